@@ -319,7 +319,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (after > this.#savedId) this.',
       'if (after > this.#savedId + 1) this.',
     ),
-    directed: 'test/node/node.test.ts: promises leave in the order in which they were made, each after its own save',
+    directed:
+      'test/whole-node/node.test.ts: promises leave in the order in which they were made, each after its own save',
   },
   {
     ...bug('timestamps going back', 'raft/replication.ts', 'Math.max(unixMs, s.log.lastTimes.timestampMs)', 'unixMs'),
@@ -432,7 +433,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'message.term !== raft.currentTerm',
       'message.term > raft.currentTerm',
     ),
-    directed: 'test/node/forwarding.test.ts: a leader refuses commands that were forwarded for',
+    directed: 'test/whole-node/forwarding.test.ts: a leader refuses commands that were forwarded for',
   },
   {
     ...bug(
@@ -452,7 +453,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (store.appliedIndex < role.noopIndex) return',
       '',
     ),
-    directed: 'test/node/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
+    directed: 'test/whole-node/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
   },
   {
     ...bug(
@@ -461,7 +462,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (proposal.key === null) continue\n',
       "if (proposal.key !== '') continue\n",
     ),
-    directed: 'test/node/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
+    directed:
+      'test/whole-node/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
   },
   {
     ...bug(
@@ -470,7 +472,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const committed = store.find(key)',
       "const committed = store.find('')",
     ),
-    directed: 'test/node/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
+    directed: 'test/whole-node/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
   },
   {
     ...bug(
@@ -479,7 +481,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'else if (key !== null && keys.has(key)) again.push(proposal)',
       "else if (key !== null && keys.has('')) again.push(proposal)",
     ),
-    directed: 'test/node/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
+    directed:
+      'test/whole-node/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
   },
   {
     ...bug(
@@ -504,7 +507,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'kind === proposal.kind',
     ),
     directed:
-      'test/node/keys.test.ts: a different command with a used key is refused, whether or not the first one is committed',
+      'test/whole-node/keys.test.ts: a different command with a used key is refused, whether or not the first one is committed',
   },
   {
     ...bug(
@@ -514,7 +517,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#commitAsRepeat(pending, { id: first, timestampMs: 0 })\n',
     ),
     directed:
-      'test/node/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
+      'test/whole-node/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
   },
   {
     ...bug(
@@ -524,7 +527,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const command = { ...id, timestampMs, duplicate: false }',
     ),
     directed:
-      'test/node/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
+      'test/whole-node/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
   },
   {
     ...bug(
@@ -533,7 +536,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       "if (pending.doubt === null) this.fail(pending, code, 'not_applied', sentence)",
       "if (pending.sequence > 0) this.fail(pending, code, 'not_applied', sentence)",
     ),
-    directed: 'test/node/keys.test.ts: reports an unknown outcome',
+    directed: 'test/whole-node/keys.test.ts: reports an unknown outcome',
   },
   {
     ...bug(
@@ -543,7 +546,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       '',
     ),
     directed:
-      'test/node/forwarding.test.ts: after a reconnect a follower forwards commands with a key again, and no others',
+      'test/whole-node/forwarding.test.ts: after a reconnect a follower forwards commands with a key again, and no others',
   },
   {
     ...bug(
@@ -677,7 +680,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (catchUp.isDone) this.#deliverThrough(store.appliedIndex)',
       'this.#deliverThrough(store.appliedIndex)',
     ),
-    directed: 'test/node/catch-up.test.ts: a node does not deliver a command that was skipped while',
+    directed: 'test/whole-node/catch-up.test.ts: a node does not deliver a command that was skipped while',
   },
   {
     ...bug(
@@ -698,7 +701,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#acquiredTerm === null',
     ),
     directed:
-      'test/node/leadership.test.ts: a leader acquires leadership only when its application holds everything through the first entry of the term',
+      'test/whole-node/leadership.test.ts: a leader acquires leadership only when its application holds everything through the first entry of the term',
   },
   {
     ...bug(
@@ -708,7 +711,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#acquiredTerm = null',
     ),
     directed:
-      'test/node/leadership.test.ts: a node reports the leader, and its own leadership after its application has caught up',
+      'test/whole-node/leadership.test.ts: a node reports the leader, and its own leadership after its application has caught up',
   },
   {
     ...bugs('interrupted transfer blocks proposals after the next election', [
@@ -730,7 +733,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (confirmation !== undefined) return\n',
     ),
     directed:
-      'test/node/node-reads.test.ts: a barrier waits until the application has confirmed its state, and has applied again what it lost',
+      'test/whole-node/node-reads.test.ts: a barrier waits until the application has confirmed its state, and has applied again what it lost',
   },
 
   // Leases
@@ -961,7 +964,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const copy = encodeStore(store.copy(), storeApplier.nextTurn)',
       'await application\n    const copy = encodeStore(store.copy(), storeApplier.nextTurn)',
     ),
-    directed: 'test/node/take-snapshot.test.ts: a snapshot contains the store as it was at the beginning',
+    directed: 'test/whole-node/take-snapshot.test.ts: a snapshot contains the store as it was at the beginning',
   },
   {
     ...bug(
@@ -1159,7 +1162,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'await null\n',
     ),
     directed:
-      'test/node/install-snapshot.test.ts: a snapshot is neither acknowledged nor given to the application before it is durable',
+      'test/whole-node/install-snapshot.test.ts: a snapshot is neither acknowledged nor given to the application before it is durable',
   },
   {
     ...bug(
@@ -1177,7 +1180,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       "this.#outcomes.fail(pending, 'leadership-lost', 'unknown', sentence)",
       'void sentence\n        this.#queue(pending, nowMs)',
     ),
-    directed: 'test/node/install-snapshot.test.ts: after an installation, the fate of forwarded commands is unknown',
+    directed:
+      'test/whole-node/install-snapshot.test.ts: after an installation, the fate of forwarded commands is unknown',
   },
   {
     ...bug(
@@ -1187,7 +1191,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (key === null) this.#outcomes.applied(pending, progress.command, { ok: true, why })',
     ),
     directed:
-      'test/node/install-snapshot.test.ts: the result of a command is unknown when the application was restored from a snapshot that covers it',
+      'test/whole-node/install-snapshot.test.ts: the result of a command is unknown when the application was restored from a snapshot that covers it',
   },
 
   // Disks that fail
@@ -1313,7 +1317,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'return peer?.connected ? peer.version : version',
     ),
     directed:
-      'test/node/leader-duties.test.ts: the cluster version rises only when every member is connected and supports the next version',
+      'test/whole-node/leader-duties.test.ts: the cluster version rises only when every member is connected and supports the next version',
   },
 
   // Delivery
@@ -1325,7 +1329,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'delivery?.commit(this.#parts.raft.log.lastIndex)',
     ),
     directed:
-      'test/node/install-snapshot.test.ts: a snapshot of entries that the log holds commits these entries and replaces nothing',
+      'test/whole-node/install-snapshot.test.ts: a snapshot of entries that the log holds commits these entries and replaces nothing',
   },
   bug(
     'applied twice',
@@ -1367,7 +1371,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug('moved members never dialled', 'node/rivals.ts', 'options.transport.dialAt(id, peerAddress)', '{}'),
     directed:
-      'test/node/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
+      'test/whole-node/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
   },
   {
     ...bug(
@@ -1376,7 +1380,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'return other.hasQuorum && isStronger(other, this.#strength)',
       'return false',
     ),
-    directed: 'test/node/rivals.test.ts: a cluster gives way while a stronger one answers',
+    directed: 'test/whole-node/rivals.test.ts: a cluster gives way while a stronger one answers',
   },
   {
     ...bugs('two founders win the same members', [
@@ -1399,7 +1403,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (other.voters !== own.voters) return other.voters > own.voters',
       'if (other.voters !== own.voters) return other.voters < own.voters',
     ),
-    directed: 'test/node/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
+    directed: 'test/whole-node/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
   },
   {
     ...bug(
@@ -1408,14 +1412,14 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (other.after.index !== own.after.index) return other.after.index > own.after.index',
       'if (other.after.index !== own.after.index) return true',
     ),
-    directed: 'test/node/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
+    directed: 'test/whole-node/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
   },
   {
     ...bugs('silent cluster still stops the other one', [
       ['node/rivals.ts', 'place.found !== null && nowMs - place.found.heardMs < this.#holdMs', 'place.found !== null'],
       ['node/rivals.ts', 'hasQuorum: nowMs - quorumMs < this.#holdMs || isStarting', 'hasQuorum: true || isStarting'],
     ]),
-    directed: 'test/node/rivals.test.ts: and continues when that one is silent',
+    directed: 'test/whole-node/rivals.test.ts: and continues when that one is silent',
   },
   {
     ...bug(

@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeSet, encodeStoreCommand } from '../../src/store/command.ts'
-import { appendEntries, logOf } from '../raft/entries.ts'
 import {
   command,
   follower,
@@ -17,8 +16,9 @@ import {
   testTimings,
   tickMs,
   timeoutMs,
-} from './node-kit.ts'
-import { watch } from './watched.ts'
+} from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
+import { appendEntries, logOf } from '../raft/entries.ts'
 
 const { electionTimeoutMinMs, electionTimeoutMaxMs } = testTimings
 

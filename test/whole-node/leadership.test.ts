@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeChange } from '../../src/node/contract.ts'
+import { command, follower, leader, type NodeKit, started, testTimings, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
-import { command, follower, leader, type NodeKit, started, testTimings, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 test('a node reports the leader, and its own leadership after its application has caught up', async () => {
   const kit = await leader()

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { disk } from '../cli/status-fixture.ts'
-import { command, follower, leader, memberReport, momentMs, tickMs, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
+import { command, follower, leader, memberReport, momentMs, tickMs, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 
 test('a node reports to its connected peers about twice per second', async () => {
   const kit = await follower()

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { command, follower, leader, memberReport, momentMs, started, testTimings, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
-import { command, follower, leader, memberReport, momentMs, started, testTimings, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 test('the status of a leader shows the match index and lag of each member', async () => {
   const kit = await leader({ learners: ['n4'] }, ['n2'])

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
+import { command, follower, forwarded, leader, matched, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, encodeEntry, logOf, requestVote } from '../raft/entries.ts'
-import { command, follower, forwarded, leader, matched, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 for (const { name, error, exitCode } of [
   {

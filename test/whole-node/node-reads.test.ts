@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { command, follower, leader, matched, type NodeKit, testTimings, tickMs, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries } from '../raft/entries.ts'
-import { command, follower, leader, matched, type NodeKit, testTimings, tickMs, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 test('a read is answered when the quorum has confirmed the leader and this node has applied the commit index', async () => {
   const kit = await leader()

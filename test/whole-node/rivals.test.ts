@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import { exitCodes, ProposalError } from '../../src/errors.ts'
 import type { ClusterState, Visited } from '../../src/node/ports.ts'
 import { couldBeWeaker, isStronger, type Strength } from '../../src/node/rivals.ts'
-import { command, type KitSetup, leader, memberReport, NodeKit, testTimings, tickMs } from './node-kit.ts'
+import { command, type KitSetup, leader, memberReport, NodeKit, testTimings, tickMs } from '../node/node-kit.ts'
 
 const own: Strength = { digest: '5', after: { index: 100, term: 10 }, voters: 3, configurationIndex: 7 }
 

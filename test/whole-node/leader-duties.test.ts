@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { minKeyLifetimeMs } from '../../src/store/idempotency-table.ts'
+import { command, leader, type NodeKit, tickMs, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { commandOf } from '../store/store-kit.ts'
-import { command, leader, type NodeKit, tickMs, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 /** The store commands in the log, as text. */
 function duties(kit: NodeKit): string[] {

@@ -5,10 +5,10 @@ import { test } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
 import type { SnapshotAck } from '../../src/node/peer-messages.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'
+import { command, type KitSetup, leader, matched, type NodeKit, testTimings, timeoutMs } from '../node/node-kit.ts'
+import { metadataAt } from '../node/transfer-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, rejected } from '../raft/entries.ts'
-import { command, type KitSetup, leader, matched, type NodeKit, testTimings, timeoutMs } from './node-kit.ts'
-import { metadataAt } from './transfer-kit.ts'
-import { watch } from './watched.ts'
 
 /** A leader of term 2 that only n2 has answered. Its log begins after a snapshot through entry 10. */
 async function compacted(setup: KitSetup = {}): Promise<NodeKit> {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ApplicationStatus } from '../../src/node/contract.ts'
 import { application, disk } from '../cli/status-fixture.ts'
-import { follower, leader, memberReport, type NodeKit, testTimings } from './node-kit.ts'
+import { follower, leader, memberReport, type NodeKit, testTimings } from '../node/node-kit.ts'
 
 const broken = 'connection refused'
 

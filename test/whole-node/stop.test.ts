@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
+import { command, entryOf, follower, leader, passedOn, tickMs, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries } from '../raft/entries.ts'
-import { command, entryOf, follower, leader, passedOn, tickMs, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 test('a leader that stops refuses new commands, transfers leadership, and waits for the new leader and for requests in progress', async () => {
   const kit = await leader()

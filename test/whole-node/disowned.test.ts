@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes } from '../../src/errors.ts'
 import type { Standing } from '../../src/node/ports.ts'
+import { command, follower, leader, NodeKit, started, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
-import { command, follower, leader, NodeKit, started, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 const n2: Standing = { incarnation: 'b', run: { number: 3, id: 'r3', former: ['r2'] }, currentTerm: 1, lastIndex: 0 }
 const sentence = 'n1 reports term 1, but reported term 5 to n2 before. Restore it.'

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { entryOf, follower, leader, otherOrigin, started, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, encodeEntry, logOf } from '../raft/entries.ts'
 import { commandOf } from '../store/store-kit.ts'
-import { entryOf, follower, leader, otherOrigin, started, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 test('after a start, delivery waits until the store has applied the commit index of the leader', async () => {
   const kit = await started({ log: [1, 1, 1, 1] })

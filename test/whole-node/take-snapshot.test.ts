@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError, SnapshotError } from '../../src/errors.ts'
 import { encodeSet } from '../../src/store/command.ts'
+import { command, follower, type KitSetup, leader, type NodeKit, tickMs, timeoutMs } from '../node/node-kit.ts'
+import { Outgoing, settle } from '../node/transfer-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
-import { command, follower, type KitSetup, leader, type NodeKit, tickMs, timeoutMs } from './node-kit.ts'
-import { Outgoing, settle } from './transfer-kit.ts'
-import { watch } from './watched.ts'
 
 /** The only voter of a cluster, with this many committed and applied entries. The first one is its no-op. */
 async function applied(entries: number, setup: KitSetup = {}): Promise<NodeKit> {

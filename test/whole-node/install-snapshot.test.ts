@@ -6,10 +6,10 @@ import { test } from 'node:test'
 import { exitCodes, FatalError, StorageFullError } from '../../src/errors.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'
 import { chunkBytes } from '../../src/node/snapshot-sender.ts'
+import { command, entryOf, follower, forwarded, type NodeKit, passedOn, started, timeoutMs } from '../node/node-kit.ts'
+import { Outgoing, settle } from '../node/transfer-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
-import { command, entryOf, follower, forwarded, type NodeKit, passedOn, started, timeoutMs } from './node-kit.ts'
-import { Outgoing, settle } from './transfer-kit.ts'
-import { watch } from './watched.ts'
 
 /** Sends the whole snapshot, one chunk after another. */
 async function send(kit: NodeKit, outgoing: Outgoing): Promise<void> {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Lags } from '../../src/node/lag.ts'
+import { follower, leader, testTimings } from '../node/node-kit.ts'
 import { appendEntries } from '../raft/entries.ts'
-import { follower, leader, testTimings } from './node-kit.ts'
 
 test('a reader that applies each command after 3 s has a lag of 3 s, whatever the rate of commands', () => {
   for (const perSecond of [1, 50_000]) {

@@ -8,7 +8,6 @@ import type { Entry } from '../../src/raft/entry.ts'
 import { keyLifetimeMs } from '../../src/store/idempotency-table.ts'
 import { encodeStore } from '../../src/store/snapshot.ts'
 import { Store } from '../../src/store/store.ts'
-import { appendEntries, encodeEntry, logOf } from '../raft/entries.ts'
 import {
   command,
   digest,
@@ -22,9 +21,10 @@ import {
   passedOn,
   started,
   timeoutMs,
-} from './node-kit.ts'
-import { Outgoing } from './transfer-kit.ts'
-import { watch } from './watched.ts'
+} from '../node/node-kit.ts'
+import { Outgoing } from '../node/transfer-kit.ts'
+import { watch } from '../node/watched.ts'
+import { appendEntries, encodeEntry, logOf } from '../raft/entries.ts'
 
 function keyed(key: string, text = '[1]'): NewCommand {
   return { kind: 'json', payload: Buffer.from(text), key }

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ForwardedProposal } from '../../src/node/peer-messages.ts'
-import { appendEntries, logOf } from '../raft/entries.ts'
 import {
   command,
   entryOf,
@@ -17,8 +16,9 @@ import {
   testTimings,
   tickMs,
   timeoutMs,
-} from './node-kit.ts'
-import { watch } from './watched.ts'
+} from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
+import { appendEntries, logOf } from '../raft/entries.ts'
 
 /** Index and sequence of every command that was saved. */
 function savedCommands(kit: NodeKit): number[][] {

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { command, follower, leader, NodeKit, started, testTimings, timeoutMs } from '../node/node-kit.ts'
+import { watch } from '../node/watched.ts'
 import { appendEntries, logOf, requestPreVote, requestVote } from '../raft/entries.ts'
-import { command, follower, leader, NodeKit, started, testTimings, timeoutMs } from './node-kit.ts'
-import { watch } from './watched.ts'
 
 test('a vote leaves only after its save is durable', async () => {
   const kit = await started()
