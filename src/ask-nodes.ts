@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
-import type { AskNodes } from './cli/new-cluster.ts'
+import type { AskNodes } from './cli/environment.ts'
 import { type Address, formatAddress, parseAddress } from './config/address.ts'
 import { messageOf } from './errors.ts'
 import type { Asked } from './founding/others.ts'

@@ -10,10 +10,20 @@ import {
   loadInstanceConfig,
   loadInstanceDirectoryConfig,
 } from '../config/config.ts'
+import type { Asked } from '../founding/others.ts'
 import { version } from '../version.ts'
 import { usageError } from './failure.ts'
-import type { AskNodes } from './new-cluster.ts'
 import { openOutput, type Write } from './output.ts'
+
+/** What this node says about itself when it asks others. */
+export interface Asking extends Pick<DirectoryConfig, 'cluster' | 'peerCredentials' | 'peerInsecure'> {
+  /** NODE_ID. */
+  readonly name: string
+  readonly peerAddress: string
+}
+
+/** Asks the nodes at these addresses what they are. Resolves with their answers by address, within seconds. */
+export type AskNodes = (asking: Asking, addresses: readonly string[]) => Promise<ReadonlyMap<string, Asked>>
 
 export interface CliEnvironment {
   /** Await the promise before the next write, so that the output does not fill the memory. */

@@ -1,25 +1,13 @@
 // Begins a new cluster with earlier data, for `restore` and `recover`. Its only member is this node: the others join it with empty directories.
 
 import { randomBytes } from 'node:crypto'
-import type { DirectoryConfig } from '../config/config.ts'
 import type { FatalError } from '../errors.ts'
-import type { Asked } from '../founding/others.ts'
 import type { EntryId } from '../raft/entry.ts'
 import { lockDirectory } from '../storage/directory-lock.ts'
 import { giveToOwner, nodeDisk } from '../storage/node-disk.ts'
 import { type RestoreOptions, restoreDirectory } from '../storage/restore-directory.ts'
 import { cliExitCodes } from './exit-codes.ts'
 import type { Printed } from './sidecar-call.ts'
-
-/** What this node says about itself when it asks others. */
-export interface Asking extends Pick<DirectoryConfig, 'cluster' | 'peerCredentials' | 'peerInsecure'> {
-  /** NODE_ID. */
-  readonly name: string
-  readonly peerAddress: string
-}
-
-/** Asks the nodes at these addresses what they are. Resolves with their answers by address, within seconds. */
-export type AskNodes = (asking: Asking, addresses: readonly string[]) => Promise<ReadonlyMap<string, Asked>>
 
 export interface NewCluster extends Omit<RestoreOptions, 'disk' | 'identity' | 'mayGoOn'> {
   readonly identity: Omit<RestoreOptions['identity'], 'incarnation'>

@@ -13,8 +13,9 @@ import { nodeDisk } from '../storage/node-disk.ts'
 import { refuseUsed } from '../storage/restore-directory.ts'
 import { openSurvivor, type Survivor } from '../storage/survivor.ts'
 import { nextTurn } from './check-contents.ts'
+import type { AskNodes } from './environment.ts'
 import { cliExitCodes } from './exit-codes.ts'
-import { type AskNodes, beginCluster, nextSteps, refusedFor } from './new-cluster.ts'
+import { beginCluster, nextSteps, refusedFor } from './new-cluster.ts'
 import type { Printed } from './sidecar-call.ts'
 
 export interface RecoverOptions {

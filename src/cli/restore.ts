@@ -11,7 +11,8 @@ import { checkBackup, refuseUsed } from '../storage/restore-directory.ts'
 import { hasApplicationState } from '../storage/snapshot-file.ts'
 import { OpenSnapshot } from '../storage/stored-snapshot.ts'
 import { checkContents } from './check-contents.ts'
-import { type AskNodes, beginCluster, nextSteps, nothing, refusedFor } from './new-cluster.ts'
+import type { AskNodes } from './environment.ts'
+import { beginCluster, nextSteps, nothing, refusedFor } from './new-cluster.ts'
 import type { Printed } from './sidecar-call.ts'
 
 export interface RestoreSettings {

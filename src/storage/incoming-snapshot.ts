@@ -6,17 +6,26 @@ import { isDeepStrictEqual } from 'node:util'
 import { InvalidSnapshotError, StorageFullError } from '../errors.ts'
 import type { CheckStore, IncomingSnapshot, SnapshotFile } from '../node/ports.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
-import { isDiskFull } from './disk.ts'
+import { type Disk, isDiskFull } from './disk.ts'
 import type { VerifiedSnapshot } from './snapshot-file.ts'
 import { SnapshotFileError } from './snapshot-file.ts'
-import type { SnapshotStoreOptions } from './snapshot-store.ts'
+import type { Space } from './space.ts'
 import { SteadyWriter } from './steady-writer.ts'
 import { OpenSnapshot, verifySnapshot } from './stored-snapshot.ts'
+
+export interface IncomingOptions {
+  /** The disk, for slow work. */
+  readonly background: Disk
+  readonly space: Space
+  readonly cluster: string
+  /** Reports a disk failure, and returns the error to reject with. */
+  readonly failed: (error: unknown) => Error
+}
 
 export class IncomingFile implements IncomingSnapshot {
   readonly path: string
   readonly file: SnapshotFile
-  readonly #options: SnapshotStoreOptions
+  readonly #options: IncomingOptions
   /** Null when the file is not open. */
   #writer: SteadyWriter | null = null
   #verified: VerifiedSnapshot | null = null
@@ -25,7 +34,7 @@ export class IncomingFile implements IncomingSnapshot {
   #last: Promise<unknown> = Promise.resolve()
 
   /** `path` is that of the temporary file. `file` is what the leader announced. */
-  constructor(options: SnapshotStoreOptions, path: string, file: SnapshotFile) {
+  constructor(options: IncomingOptions, path: string, file: SnapshotFile) {
     this.#options = options
     this.path = path
     this.file = file

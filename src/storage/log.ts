@@ -8,7 +8,7 @@ import type { Disk, DiskFile } from './disk.ts'
 import type { EntryIndex } from './entry-index.ts'
 import { LogReader } from './log-reader.ts'
 import type { ScannedLog } from './recover-log.ts'
-import type { LogIdentity, Position } from './segment.ts'
+import type { Position } from './segment.ts'
 import {
   batchHeaderBytes,
   beginningBytes,
@@ -18,8 +18,7 @@ import {
   segmentHeaderBytes,
   segmentName,
 } from './segment.ts'
-import { SegmentAllocator } from './segment-allocator.ts'
-import type { Space } from './space.ts'
+import { type AllocatorOptions, SegmentAllocator } from './segment-allocator.ts'
 
 /** Limits how long one write blocks the event loop, and how much space the unused end of a segment can waste. */
 export const maxBatchBytes = 1024 * 1024
@@ -27,16 +26,9 @@ export const maxBatchBytes = 1024 * 1024
 /** Unit in which file systems read and write. */
 const blockBytes = 4096
 
-export interface LogOptions {
-  readonly disk: Disk
-  /** The same disk, for reading old entries. */
+export interface LogOptions extends AllocatorOptions {
+  /** The same disk as `disk`, for reading old entries. */
   readonly reading: Disk
-  readonly space: Space
-  readonly directory: string
-  readonly identity: LogIdentity
-  readonly segmentBytes: number
-  /** The disk failed, and no call waits for it. */
-  readonly onFailure: (error: unknown) => void
 }
 
 export class Log {

@@ -29,7 +29,6 @@ import type { LogIdentity } from './segment.ts'
 import { encodeSegmentHeader, logIdentity, segmentName, segmentNumber } from './segment.ts'
 import { SnapshotEncoder, snapshotId, snapshotName } from './snapshot-file.ts'
 import { isIncomingName, writeSnapshot } from './snapshot-store.ts'
-import type { StorageOptions } from './storage.ts'
 
 /** Identity that this node should have. An existing directory keeps its own, and a contradiction is refused. */
 export interface WantedIdentity {
@@ -46,6 +45,18 @@ export interface WantedIdentity {
   readonly emptyState?: Pick<StoredSnapshot, 'store' | 'application'>
 }
 
+export interface DirectoryOptions {
+  readonly disk: Disk
+  readonly directory: string
+  readonly identity: WantedIdentity
+  /** 64 random bits in hexadecimal, drawn for this process. */
+  readonly newRunId: string
+  /** How long this process promises not to vote (raft/lease.ts). Default: 0, without LEASE_READS. */
+  readonly leaseMs?: number
+  /** Size of a log segment. A start reads one segment at a time into memory. */
+  readonly segmentBytes: number
+}
+
 /** With `isLogSuperseded`, `recovered` begins after the newest snapshot already. */
 export interface OpenedDirectory extends JudgedDirectory {
   readonly metafile: Metafile
@@ -55,7 +66,7 @@ export interface OpenedDirectory extends JudgedDirectory {
   readonly isNew: boolean
 }
 
-export async function openDirectory(options: StorageOptions): Promise<OpenedDirectory> {
+export async function openDirectory(options: DirectoryOptions): Promise<OpenedDirectory> {
   const { disk, directory } = options
   await disk.makeDirectory(directory)
   const names = await disk.list(directory)
@@ -82,7 +93,7 @@ export async function isFounded(disk: Disk, directory: string): Promise<boolean>
   return (await disk.list(directory)).includes(metafileName)
 }
 
-async function found(options: StorageOptions): Promise<Metafile> {
+async function found(options: DirectoryOptions): Promise<Metafile> {
   const { disk, directory, segmentBytes } = options
   await refuseWithoutMetafile(disk, directory, await disk.list(directory))
   const { cluster, nodeId, newIncarnation: incarnation, origin, emptyState } = options.identity
@@ -172,7 +183,7 @@ function beginsWith(disk: Disk, path: string, header: Buffer, sizeBytes: number)
 
 /** The new directory holds no node yet, so a later start begins again. */
 function refuseOnFullDisk(
-  { directory, segmentBytes }: Pick<StorageOptions, 'directory' | 'segmentBytes'>,
+  { directory, segmentBytes }: Pick<DirectoryOptions, 'directory' | 'segmentBytes'>,
   cause: unknown,
 ): never {
   if (!isDiskFull(cause)) throw cause
@@ -193,7 +204,7 @@ export function isRemains(name: string): boolean {
   )
 }
 
-function checkIdentity({ directory, identity: wanted }: StorageOptions, stored: Identity): void {
+function checkIdentity({ directory, identity: wanted }: DirectoryOptions, stored: Identity): void {
   for (const [what, mine, theirs] of [
     ['cluster', wanted.cluster, stored.cluster],
     ['node', nodeName(wanted.nodeId), nodeName(stored.nodeId)],

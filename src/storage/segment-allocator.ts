@@ -4,10 +4,10 @@
 // complete segment. A segment gets its name only when its header and zeros are durable.
 
 import { StorageFullError } from '../errors.ts'
-import type { DiskFile } from './disk.ts'
+import type { Disk, DiskFile } from './disk.ts'
 import { createDurably } from './disk.ts'
-import type { LogOptions } from './log.ts'
-import { encodeSegmentHeader, segmentHeaderBytes, segmentName } from './segment.ts'
+import { encodeSegmentHeader, type LogIdentity, segmentHeaderBytes, segmentName } from './segment.ts'
+import type { Space } from './space.ts'
 
 // Between two chunks, the appends to the current segment can use the disk.
 const chunkBytes = 256 * 1024
@@ -17,8 +17,18 @@ export interface Segment {
   readonly file: DiskFile
 }
 
+export interface AllocatorOptions {
+  readonly disk: Disk
+  readonly space: Space
+  readonly directory: string
+  readonly identity: LogIdentity
+  readonly segmentBytes: number
+  /** The disk failed, and no call waits for it. */
+  readonly onFailure: (error: unknown) => void
+}
+
 export class SegmentAllocator {
-  readonly #options: LogOptions
+  readonly #options: AllocatorOptions
   readonly #ready: number[]
   #next: number
   #making: Promise<void> | null = null
@@ -30,7 +40,7 @@ export class SegmentAllocator {
   #becomesDue: (() => void) | null = null
 
   /** `current` is the segment in use. `ready` are the unused segments after it. */
-  constructor(options: LogOptions, current: number, ready: readonly number[]) {
+  constructor(options: AllocatorOptions, current: number, ready: readonly number[]) {
     this.#options = options
     this.#ready = [...ready]
     this.#next = (ready.at(-1) ?? current) + 1

@@ -9,11 +9,10 @@ import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import type { Disk, DiskFile } from './disk.ts'
 import { createTemporary, isDiskFull, temporaryEnding } from './disk.ts'
-import { IncomingFile } from './incoming-snapshot.ts'
+import { IncomingFile, type IncomingOptions } from './incoming-snapshot.ts'
 import type { RecoveredSnapshots } from './recover-snapshots.ts'
 import type { VerifiedSnapshot } from './snapshot-file.ts'
 import { hasApplicationState, SnapshotEncoder, snapshotName } from './snapshot-file.ts'
-import type { Space } from './space.ts'
 import { SteadyWriter } from './steady-writer.ts'
 import { OpenSnapshot } from './stored-snapshot.ts'
 
@@ -23,17 +22,11 @@ const checkEveryBytes = 1024 * 1024
 const noRoom = new Error('The log needs the rest of the disk')
 const incomingPattern = /^received-\d+\.snapshot\.tmp$/
 
-export interface SnapshotStoreOptions {
+export interface SnapshotStoreOptions extends IncomingOptions {
   readonly disk: Disk
-  /** The same disk, for slow work. */
-  readonly background: Disk
   /** The same disk, for reading old files. */
   readonly reading: Disk
-  readonly space: Space
   readonly directory: string
-  readonly cluster: string
-  /** Reports a disk failure, and returns the error to reject with. */
-  readonly failed: (error: unknown) => Error
 }
 
 /** Whether this is the file of a snapshot that was being received. Such a file was never used. */

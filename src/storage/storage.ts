@@ -13,23 +13,14 @@ import type { Disk } from './disk.ts'
 import { Group } from './group.ts'
 import { Log, maxBatchBytes } from './log.ts'
 import { type Identity, type Metafile, metafileFormat } from './metafile.ts'
-import type { OpenedDirectory, WantedIdentity } from './open-directory.ts'
+import type { DirectoryOptions, OpenedDirectory } from './open-directory.ts'
 import { holdsNothing, openDirectory } from './open-directory.ts'
 import { type TornTail, tornTailOf } from './recover-log.ts'
 import { serialDisk } from './serial-disk.ts'
 import { SnapshotStore } from './snapshot-store.ts'
 import { Space } from './space.ts'
 
-export interface StorageOptions {
-  readonly disk: Disk
-  readonly directory: string
-  readonly identity: WantedIdentity
-  /** 64 random bits in hexadecimal, drawn for this process. */
-  readonly newRunId: string
-  /** How long this process promises not to vote (raft/lease.ts). Default: 0, without LEASE_READS. */
-  readonly leaseMs?: number
-  /** Size of a log segment. A start reads one segment at a time into memory. */
-  readonly segmentBytes: number
+export interface StorageOptions extends DirectoryOptions {
   /** Size of the reserve, a file that is deleted when the disk is full. Default: no reserve. */
   readonly reserveBytes?: number
   /** Runs once after a delay; the returned function cancels it. */
