@@ -278,7 +278,7 @@ async function openApplication(
   logger: Logger,
   onFatal: (error: FatalError) => void,
 ): Promise<Application> {
-  // Loaded only if there is an application, because the HTTP client makes the start 20% slower.
+  // Loaded only if there is an application, because the HTTP client slows down the start.
   const { connectApplication } = await import('./delivery/application.ts')
   const cursor = await Cursor.open(storage.background, config.dataDir)
   return connectApplication({

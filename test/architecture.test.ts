@@ -66,13 +66,13 @@ describe('the check reports', () => {
     ['src/cli/a.ts', "import type { X } from '../storage/storage.ts'", 'cli may not import storage/storage.ts'],
     ['src/client/a.ts', "import { x } from '../errors.ts'", 'client may import only types from errors.ts'],
     ['src/config/a.ts', "import '../telemetry/logger.ts'", 'config may not import telemetry/logger.ts'],
-    ['src/errors.ts', "import type { X } from './config.ts'", 'errors may not import config.ts'],
+    ['src/errors.ts', "import type { X } from './json.ts'", 'errors may not import json.ts'],
     [
       'src/cellar/a.ts',
       "import '../errors.ts'",
       'cellar is not in the table of scripts/check-imports/rules.ts: add it',
     ],
-    ['src/cli/a.ts', 'const { env } = process; process.env.HOME', 'only config.ts reads process.env'],
+    ['src/cli/a.ts', 'const { env } = process; process.env.HOME', 'only config/ reads process.env'],
     [
       'src/api/a.ts',
       "import { x } from '../../test/helper.ts'",

@@ -21,8 +21,8 @@ export interface ThroughputOptions {
 const commandBytes = 128
 const keys = 10_000
 /**
- * Commands that each system gets before the measurement, so that V8 has optimised the code. A leader spends 167 µs of CPU time on each of the first
- * 30,000 commands, and 73 µs on each after the first 200,000.
+ * Commands that each system gets before the measurement, so that V8 has optimised the code. Until then, a command
+ * takes much more CPU time.
  */
 const warmUpCommands = 250_000
 /** Time for new connections and for the work of the last load to settle before a measurement. */

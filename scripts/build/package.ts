@@ -25,7 +25,7 @@ const require =
 const neverLoaded = ['light-my-request', '@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler']
 
 /**
- * env-schema validates its own options and the schema of the settings at each start, which takes a quarter of the start's CPU time. Both are
+ * env-schema validates its own options and the schema of the settings at each start, which is slow. Both are
  * constants, and the tests run them unpatched.
  */
 const quickSettings: Plugin = {

@@ -1,5 +1,5 @@
-// Which folder of src/ may import which. The files config.ts, errors.ts, json.ts, json-mistake.ts, schema.ts, sleeper.ts and version.ts count as
-// folders. All other files beside the folders are `main`: they put everything together, and no folder imports them.
+// Which folder of src/ may import which. A file beside the folders counts as a folder if the table names it. All other
+// such files are `main`: they put everything together, and no folder imports them.
 
 import { posix } from 'node:path'
 import { type Import, linesWith, readImports } from './source.ts'
@@ -90,6 +90,7 @@ const exceptions = [
     names: ['decodeConfiguration', 'isConfiguration', 'memberId', 'nodeName'],
   },
   { from: 'peers', to: 'src/raft/configuration.ts', names: ['memberRoles', 'nodeName'] },
+  { from: 'delivery', to: 'src/raft/entry.ts', names: ['isCommand'] },
   { from: 'cli', to: 'src/raft/configuration.ts', names: ['nodeName'] },
   { from: 'founding', to: 'src/raft/configuration.ts', names: ['nodeName'] },
   { from: 'telemetry', to: 'src/raft/configuration.ts', names: ['nodeName'] },
@@ -127,7 +128,7 @@ export function checkFile(file: string, source: string): readonly Violation[] {
     for (const { line, text } of found) add(line, `${folder}/ is pure: pass ${text} in, or return work for the caller`)
   }
   if (file.startsWith('src/') && folder !== 'config') {
-    for (const { line } of linesWith(source, /\bprocess\s*\.\s*env\b/g)) add(line, 'only config.ts reads process.env')
+    for (const { line } of linesWith(source, /\bprocess\s*\.\s*env\b/g)) add(line, 'only config/ reads process.env')
   }
   return violations
 }
@@ -182,5 +183,5 @@ function resolveTarget(file: string, specifier: string): string | null {
 function folderOf(file: string): string | null {
   const [, folder, name] = /^src\/(?:([^/]+)\/.*|([^/]+)\.ts)$/.exec(file) ?? []
   if (name === undefined) return folder ?? null
-  return ['config', 'errors', 'json', 'json-mistake', 'schema', 'sleeper', 'version'].includes(name) ? name : 'main'
+  return Object.hasOwn(folders, name) ? name : 'main'
 }

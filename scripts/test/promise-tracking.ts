@@ -1,4 +1,4 @@
-// node:test follows every promise that a test makes, to name the test that an uncaught error came from. That took a third of the CPU time of tests
+// node:test follows every promise that a test makes, to name the test that an uncaught error came from. That slows down tests
 // with many promises. It needs its hook only while suites are declared; afterwards an uncaught error still fails the file.
 
 import { type AsyncHook, createHook } from 'node:async_hooks'

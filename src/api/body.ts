@@ -1,4 +1,4 @@
-// Reads the body of a request, byte for byte and bounded. It reads the stream directly, because Fastify's body parsing takes 4 µs more per request.
+// Reads the body of a request, byte for byte and bounded. It reads the stream directly, because Fastify's body parsing is slower.
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
@@ -35,7 +35,7 @@ export function readProposal(
       else reject(refusal)
     }
     if (announcedBytes > limitBytes) throw tooLarge()
-    // If there is room in this turn, reading begins synchronously. Node would otherwise buffer the body first, which takes 10 µs more.
+    // If there is room in this turn, reading begins synchronously. Node would otherwise buffer the body first, which is slower.
     const isTaken = pace.take(announcedBytes, () => {
       const refusal = node.admit(announcedBytes)
       if (refusal === null) readBody(raw, limitBytes, tooLarge, bodies, take, reject)

@@ -3,7 +3,7 @@
 // command that the application rejects.
 
 import type { DeliverySource } from '../node/ports.ts'
-import type { Entry } from '../raft/entry.ts'
+import { type Entry, isCommand } from '../raft/entry.ts'
 import { maxRequestBytes, requestBytesOf } from './apply-request.ts'
 import { BatchSize } from './batch-size.ts'
 import type { Failure } from './hooks.ts'
@@ -143,10 +143,6 @@ export class Batches {
   reject(index: number, reason: string, nowMs: number): void {
     this.#rejection = { index, reason, retryAtMs: nowMs + slowRetryMs }
   }
-}
-
-function isCommand({ kind }: Entry): boolean {
-  return kind === 'json' || kind === 'bytes'
 }
 
 function held(index: number): Stop {

@@ -183,7 +183,7 @@ function optionsFor(credentials: Credentials, cluster: string): { server: TlsOpt
   const secrets = new SharedSecrets(credentials.secrets, cluster)
   // Node supports pre-shared keys only in TLS 1.2. No other suite has forward secrecy and authenticated encryption without Diffie-Hellman parameters.
   const version = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const
-  // The default curve is secp384r1, with which a handshake takes four times as long.
+  // The default curve is secp384r1, with which a handshake takes much longer.
   const context = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', ecdhCurve: 'X25519', ...version, secureOptions }
   return {
     server: { ...context, pskIdentityHint: secrets.hint, pskCallback: (_socket, name) => secrets.keyNamed(name) },

@@ -14,7 +14,7 @@ export class KeyOrder {
   readonly #heads: string[] = []
 
   /**
-   * Fills an empty order with distinct keys in any order. For a million keys, this takes a third of the time of adding each key. Pivots from the
+   * Fills an empty order with distinct keys in any order. This is much faster than adding each key. Pivots from the
    * sample divide the keys into buckets, and each bucket is sorted separately. The sample should be small and random.
    */
   async fill(keys: Iterable<string>, sample: readonly string[], giveWay: () => Promise<void>): Promise<void> {

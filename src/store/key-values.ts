@@ -7,8 +7,8 @@ import { KeyOrder } from './key-order.ts'
 export interface KeyValue {
   readonly key: string
   /**
-   * JSON text as the client sent it, with spaces for line breaks. Unlike the parsed value, it loses no precision, takes a third less memory, and
-   * halves the work of the garbage collector.
+   * JSON text as the client sent it, with spaces for line breaks. Unlike the parsed value, it loses no precision, takes less memory, and
+   * makes less work for the garbage collector.
    */
   readonly valueJson: string
   readonly createdIndex: number
