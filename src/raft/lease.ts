@@ -8,7 +8,7 @@
 // 1. The voter keeps its promise, and does not vote.
 // 2. The voter is the leader itself. Then it no longer leads.
 // 3. The voter votes because a leader asked for the election (TimeoutNow). That leader led the term just before. If it held the lease, it gave up the
-// lease before it asked. If it is a later leader, this proof applies to its own election.
+//    lease before it asked. If it is a later leader, this proof applies to its own election.
 //
 // Why such a voter exists while members change: the leader counts the promises of a majority of its latest configuration. The first winner of a later
 // term has every committed entry, so its latest configuration is the same one or the one before it. These two differ by at most one voter, so their

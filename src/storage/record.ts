@@ -12,7 +12,8 @@
 //      38      6  sequence
 //      44      1  kind: 1 noop, 2 configuration, 3 json, 4 bytes, 5 store
 //      45      1  1 when attributes follow, otherwise 0
-//      46      …  attributes: a byte each for the length of the key and of the trace context (0: none), then these two in ASCII
+//      46      …  attributes: a byte each for the length of the key and of the trace context (0: none),
+//                 then these two in ASCII
 //       …      …  payload
 //
 // Little-endian throughout. Records follow each other without padding.

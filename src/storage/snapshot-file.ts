@@ -23,8 +23,8 @@
 //
 //  chunk         0     4  crc32 over the bytes from 4 to the end of the chunk
 //                4     4  bytes of content, at most 256 KiB
-//                8     1  section: 1 the store, 2 the application's part. Any other value is refused, and so is the store after the
-//                         application's part
+//                8     1  section: 1 the store, 2 the application's part. Any other value is refused,
+//                         and so is the store after the application's part
 //                9     …  content
 //
 //  end           0     9  as in a chunk, section 0

@@ -1,10 +1,14 @@
 // The store in a snapshot, as lines:
 //
 //   raft-sidecar-store 1 {"clusterTimeMs":9000,"maxKeys":250000,"version":5}
-//   k ["key",index,term,timestampMs,clusterTimeMs,"digest"]<tab>result as JSON, or nothing      idempotency keys, in the order of the log
-//   s [index,"reason"]                                                                          skipped commands
-//   h [index,index of the hold,term of the hold,clusterTimeMs]                                  held commands
-//   i ["key",createdIndex,modifiedIndex]<tab>value as JSON                                      key-value data, in no particular order
+//   k ["key",index,term,timestampMs,clusterTimeMs,"digest"]<tab>result as JSON, or nothing
+//       idempotency keys, in the order of the log
+//   s [index,"reason"]
+//       skipped commands
+//   h [index,index of the hold,term of the hold,clusterTimeMs]
+//       held commands
+//   i ["key",createdIndex,modifiedIndex]<tab>value as JSON
+//       key-value data, in no particular order
 //   end <lines before this one>
 //
 // Writing and reading both return to the event loop after each chunk, whatever the size of the store.
