@@ -15,9 +15,9 @@ import {
   sharedSecret,
   type TestNode,
   unprotected,
-  until,
 } from '../../test/peers/peer-kit.ts'
 import { Random } from '../../test/raft/random.ts'
+import { until } from '../../test/until.ts'
 import type { FuzzOptions } from './target.ts'
 
 export const name = 'handshake'
@@ -76,7 +76,7 @@ async function letMemberIn(a: TestNode, security: SecurityOptions): Promise<void
   const both = members({ a: a.address, b: b.address })
   a.transport.setMembers(both)
   b.transport.setMembers(both)
-  await until(() => connected(a, 'b') && connected(b, 'a'), 'a member connects')
+  await until('a member connects', () => connected(a, 'b') && connected(b, 'a'))
   a.transport.setMembers(members({ a: a.address }))
   await bench.close()
 }

@@ -6,8 +6,9 @@ import { test } from 'node:test'
 import { readLines } from '../../src/api/batch.ts'
 import { ProposalError } from '../../src/errors.ts'
 import type { NewCommand } from '../../src/node/contract.ts'
+import { until } from '../until.ts'
 import { appliedAt, type FakeNode } from './fake-node.ts'
-import { type Reply, type Send, startApi, until } from './running-api.ts'
+import { type Reply, type Send, startApi } from './running-api.ts'
 
 const ndjson = { 'content-type': 'application/x-ndjson' }
 const timestamp = '2026-11-23T05:00:00.123Z'
@@ -234,7 +235,7 @@ test('an aborted batch proposes no command and releases its memory', async (t) =
   }
   // This batch takes 90% of MAX_PENDING_BYTES, so it fits only if the aborted batches hold nothing.
   const line = `"${'x'.repeat(1_000)}"\n`
-  await until(async () => (await batch(send, line.repeat(90))).status === 200, 'there is room again')
+  await until('there is room again', async () => (await batch(send, line.repeat(90))).status === 200)
   assert.ok(node.batches.every(({ commands }) => commands.length === 90))
 })
 

@@ -4,9 +4,10 @@ import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { type TestContext, test } from 'node:test'
 import { ReadError } from '../../src/errors.ts'
+import { until } from '../until.ts'
 import { assertFits, readDocument } from './described.ts'
 import { openEvents } from './event-source.ts'
-import { type RunningApi, startApi, until } from './running-api.ts'
+import { type RunningApi, startApi } from './running-api.ts'
 
 const timestamp = '2026-11-23T05:00:00.123Z'
 const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
@@ -100,10 +101,10 @@ for (const [query, sentence] of invalid) {
 test('a long poll is answered as soon as there is a command, and no sooner', async (t) => {
   const { node, send } = await startWith(t, 5)
   const waiting = send('GET', '/v1/commands?after=5&wait=60s')
-  await until(() => node.waiters.size === 1, 'the poll waits')
+  await until('the poll waits', () => node.waiters.size === 1)
   // An entry that is not a command does not end the poll, but the poll now waits for entries after it.
   node.commit(null)
-  await until(() => [...node.waiters].some(({ after }) => after === 6), 'the poll waits for entries after it')
+  await until('the poll waits for entries after it', () => [...node.waiters].some(({ after }) => after === 6))
   node.commit('7')
   const { json } = await waiting
   assert.deepEqual([(json.commands as { index: number }[]).map(({ index }) => index), json.through], [[7], 7])
@@ -117,7 +118,7 @@ test('a long poll that times out is answered with an empty page', async (t) => {
 test('a long poll is answered immediately when the API closes', async (t) => {
   const { api, node, send } = await startWith(t, 5)
   const waiting = send('GET', '/v1/commands?after=5&wait=60s')
-  await until(() => node.waiters.size === 1, 'the poll waits')
+  await until('the poll waits', () => node.waiters.size === 1)
   const closed = api.close()
   const reply = await waiting
   assert.deepEqual([reply.status, reply.json], [200, { commands: [], through: 5 }])
@@ -190,25 +191,25 @@ test('a stream refuses the parameters `limit` and `wait`', async (t) => {
 test('while no command is committed, each heartbeat has the index up to which the log was read', async (t) => {
   const { node, port } = await startWith(t, 2)
   const stream = await openEvents(t, port, '/v1/commands?after=2')
-  await until(() => node.waiters.size === 1, 'the stream waits')
+  await until('the stream waits', () => node.waiters.size === 1)
   node.wakeAll()
-  await until(() => stream.text().includes(':\nid: 2\n\n'), 'a heartbeat comes')
+  await until('a heartbeat comes', () => stream.text().includes(':\nid: 2\n\n'))
   node.commit(null)
-  await until(() => stream.text().includes(':\nid: 3\n\n'), 'the id of the heartbeat advances')
+  await until('the id of the heartbeat advances', () => stream.text().includes(':\nid: 3\n\n'))
   assert.equal(stream.events.length, 0)
 })
 
 test('a stream ends with an error event when the log is compacted past its position', async (t) => {
   const { node, port } = await startWith(t, 2)
   const stream = await openEvents(t, port, '/v1/commands?after=2')
-  await until(() => node.waiters.size === 1, 'the stream waits')
+  await until('the stream waits', () => node.waiters.size === 1)
   node.firstIndex = 9
   node.commit('3')
   const [event] = await stream.take(1)
   assert.equal(event?.name, 'error')
   const problem = JSON.parse(String(event?.data))
   assert.deepEqual([problem.status, problem.code, problem.firstIndex], [410, 'compacted', 9])
-  await until(stream.ended, 'the stream ends')
+  await until('the stream ends', stream.ended)
 })
 
 test('a stream ends without an error event when the node stops, and with an error event when the node has a bug', async (t) => {
@@ -219,7 +220,7 @@ test('a stream ends without an error event when the node stops, and with an erro
     const { node, port } = await startWith(t, 2)
     node.waitCommitted = () => Promise.reject(error)
     const stream = await openEvents(t, port, '/v1/commands?after=2')
-    await until(stream.ended, 'the stream ends')
+    await until('the stream ends', stream.ended)
     assert.equal(stream.events[0]?.name, name)
     assert.doesNotMatch(stream.text(), /secret/)
   }
@@ -229,9 +230,9 @@ test('a stream ends with a complete response when the API closes', async (t) => 
   const { api, node, port } = await startWith(t, 2, { closeTimeoutMs: 60_000 })
   const stream = await openEvents(t, port, '/v1/commands')
   await stream.take(2)
-  await until(() => node.waiters.size === 1, 'the stream waits')
+  await until('the stream waits', () => node.waiters.size === 1)
   await api.close()
-  await until(stream.ended, 'the stream ends')
+  await until('the stream ends', stream.ended)
   assert.equal(stream.response.complete, true)
 })
 
@@ -280,12 +281,12 @@ test('the number of streams and waiting polls is limited, and a stream that ends
   assert.equal((await send('GET', '/v1/commands?after=2&wait=1s')).status, 429)
   assert.equal((await send('GET', '/v1/commands')).status, 200, 'a request that does not wait is served')
   second.response.destroy()
-  await until(async () => (await send('GET', '/v1/commands?after=2&wait=1ms')).status === 200, 'there is room again')
+  await until('there is room again', async () => (await send('GET', '/v1/commands?after=2&wait=1ms')).status === 200)
   first.response.destroy()
-  await until(async () => {
+  await until('there is room again', async () => {
     const third = await openEvents(t, port, '/v1/commands?after=2')
     return third.response.statusCode === 200
-  }, 'there is room again')
+  })
 })
 
 test('a stream whose client does not read is closed, and makes room for another stream', async (t) => {
@@ -294,10 +295,10 @@ test('a stream whose client does not read is closed, and makes room for another 
   for (let i = 0; i < 64; i++) node.commit(payload)
   const stuck = await openEvents(t, port, '/v1/commands')
   stuck.response.pause()
-  await until(async () => {
+  await until('the stuck stream is closed', async () => {
     const next = await openEvents(t, port, '/v1/commands?after=64')
     return next.response.statusCode === 200
-  }, 'the stuck stream is closed')
+  })
 })
 
 test('HEAD is refused, because it would read the whole log or never end', async (t) => {

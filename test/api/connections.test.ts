@@ -5,8 +5,9 @@ import { connect, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { ProposalError } from '../../src/errors.ts'
 import type { AppliedCommand } from '../../src/node/contract.ts'
+import { until } from '../until.ts'
 import { appliedAt } from './fake-node.ts'
-import { jsonType, startApi, until } from './running-api.ts'
+import { jsonType, startApi } from './running-api.ts'
 
 function raw(port: number): { socket: Socket; received: () => string; ended: Promise<string> } {
   const socket = connect(port, '127.0.0.1')
@@ -61,10 +62,10 @@ test('pipelined commands are answered in order', async (t) => {
   node.onPropose = () => new Promise((resolve) => release.push(resolve))
   const { socket, received } = raw(port)
   socket.write(post('1') + post('2'))
-  await until(() => release.length === 2, 'both are proposed')
+  await until('both are proposed', () => release.length === 2)
   release[1]?.(appliedAt(2))
   release[0]?.(appliedAt(1))
-  await until(() => received().includes('"index":2'), 'both are answered')
+  await until('both are answered', () => received().includes('"index":2'))
   assert.ok(received().indexOf('"index":1') < received().indexOf('"index":2'))
   socket.destroy()
 })
@@ -85,7 +86,7 @@ test('commands that arrive together are proposed in one turn of the event loop',
   }
   const { socket } = raw(port)
   socket.write(post('[1]').repeat(3))
-  await until(() => turns.length === 3, 'the commands are proposed')
+  await until('the commands are proposed', () => turns.length === 3)
   assert.equal(new Set(turns).size, 1)
   socket.destroy()
 })
@@ -99,7 +100,7 @@ test('ten slow clients do not hold up the others, and get their answers', async 
     for (const { socket } of slow) socket.write(text.slice(at, at + 20))
     assert.equal((await send('POST', '/v1/commands', { headers: jsonType, body: '1' })).status, 200)
   }
-  await until(() => slow.every(({ received }) => received().startsWith('HTTP/1.1 200')), 'the slow ones are answered')
+  await until('the slow ones are answered', () => slow.every(({ received }) => received().startsWith('HTTP/1.1 200')))
   assert.equal(node.proposals.filter(({ command }) => command.payload.length === 7).length, 10)
   for (const { socket } of slow) socket.destroy()
 })
@@ -113,7 +114,7 @@ test('the API continues to serve after a client disconnects before its answer', 
     })
   const { socket, ended } = raw(port)
   socket.write(post('1'))
-  await until(() => node.proposals.length === 1, 'the command is proposed')
+  await until('the command is proposed', () => node.proposals.length === 1)
   socket.destroy()
   await ended
   release(appliedAt(1))
@@ -129,7 +130,7 @@ test('closing the API answers the pending commands, closes all connections and a
   const idle = raw(port)
   idle.socket.write('GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n')
   for (const { socket } of clients) socket.write(post('1'))
-  await until(() => settle.length === 2 && idle.received() !== '', 'the commands are proposed')
+  await until('the commands are proposed', () => settle.length === 2 && idle.received() !== '')
   const closed = api.close()
   await Promise.all([idle.ended, silent.ended])
   await assert.rejects(
@@ -154,7 +155,7 @@ test('a command that arrives on an open connection during the close is not propo
     })
   const { socket, ended } = raw(port)
   socket.write(post('1'))
-  await until(() => node.proposals.length === 1, 'the first is proposed')
+  await until('the first is proposed', () => node.proposals.length === 1)
   const closed = api.close()
   socket.write(post('2'))
   const before = node.proposals.length
@@ -170,7 +171,7 @@ test('closing the API ends after closeTimeoutMs when the node never answers', as
   node.onPropose = () => new Promise(() => {})
   const { socket, ended } = raw(port)
   socket.write(post('1'))
-  await until(() => node.proposals.length === 1, 'the command is proposed')
+  await until('the command is proposed', () => node.proposals.length === 1)
   await api.close()
   assert.equal(await ended, '')
 })

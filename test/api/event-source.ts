@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import type { TestContext } from 'node:test'
-import { until } from './running-api.ts'
+import { until } from '../until.ts'
 
 export interface ReceivedEvent {
   readonly id: string | null
@@ -62,7 +62,7 @@ export async function openEvents(
     text: () => text,
     ended: () => ended,
     async take(count) {
-      await until(() => events.length >= count, `${count} events have come: ${text}`)
+      await until(`${count} events have come: ${text}`, () => events.length >= count)
       return events
     },
   }

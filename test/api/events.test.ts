@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeChange } from '../../src/node/contract.ts'
+import { until } from '../until.ts'
 import { assertFits, readDocument } from './described.ts'
 import { openEvents } from './event-source.ts'
 import { fullDisk } from './problems.ts'
-import { startApi, until } from './running-api.ts'
+import { startApi } from './running-api.ts'
 
 const members = [{ id: 'n1', peerAddress: '127.0.0.1:4000', role: 'voter' }] as const
 const leader = { id: 'n1', term: 3, self: true, appUrl: null }
@@ -94,9 +95,9 @@ test('the API subscribes to the node and runs health checks only while a client 
   })
   assert.deepEqual([node.subscribers.size, checks], [0, 0])
   const events = await openEvents(t, port, '/v1/events')
-  await until(() => checks > 2, 'health checks run while a client is connected')
+  await until('health checks run while a client is connected', () => checks > 2)
   events.response.destroy()
-  await until(() => node.subscribers.size === 0, 'the subscription ends')
+  await until('the subscription ends', () => node.subscribers.size === 0)
 })
 
 test('a client that does not read is disconnected, so that the events that wait for it stay bounded', async (t) => {
@@ -106,15 +107,15 @@ test('a client that does not read is disconnected, so that the events that wait 
   deaf.response.pause()
   const appUrl = `http://${'x'.repeat(32 * 1024)}`
   let told = 0
-  await until(() => {
+  await until('the client is disconnected', () => {
     // The socket buffers take megabytes before anything waits.
     for (let more = 0; more < 10; more++) node.tell({ type: 'leader', leader: { ...leader, appUrl }, term: ++told })
     return node.subscribers.size === 0
-  }, 'the client is disconnected')
+  })
   // The bound leaves room for the socket buffers, whose size the system chooses.
   assert.ok(told * appUrl.length < 32 * 1024 * 1024, `${told} events were held for the client`)
   deaf.response.resume()
-  await until(deaf.ended, 'the client notices')
+  await until('the client notices', deaf.ended)
   assert.equal(deaf.response.complete, false)
 })
 
@@ -123,7 +124,7 @@ test('events end when the API closes', async (t) => {
   const events = await openEvents(t, port, '/v1/events')
   await events.take(4)
   await api.close()
-  await until(events.ended, 'the stream ends')
+  await until('the stream ends', events.ended)
   assert.equal(events.response.complete, true)
   assert.equal(node.subscribers.size, 0)
 })

@@ -24,7 +24,7 @@ import { IdempotencyTable } from '../../src/store/idempotency-table.ts'
 import { KeyValues } from '../../src/store/key-values.ts'
 import { Skips } from '../../src/store/skips.ts'
 import { Store } from '../../src/store/store.ts'
-import { application, disk, report } from '../cli/status-fixture.ts'
+import { application, member, nodeStatus, report } from '../statuses.ts'
 
 export const timestampMs = Date.parse('2026-11-23T05:00:00.123Z')
 
@@ -225,11 +225,10 @@ export class FakeNode implements Node {
     return this.onBackup()
   }
   status(): NodeStatus {
-    return {
+    return nodeStatus({
       id: this.id,
       role: this.role,
       term: this.currentTerm,
-      clusterVersion: 5,
       leader: this.leaderView,
       holdsQuorum: this.quorum,
       commitIndex: this.commitIndex,
@@ -237,35 +236,21 @@ export class FakeNode implements Node {
       storeLagMs: 0,
       application: { ...application, appliedIndex: this.applied.application },
       lastIndex: 43,
-      durableIndex: 42,
       firstIndex: this.firstIndex,
       members: [
-        {
-          id: 'n1',
+        member('n1', {
           peerAddress: '127.0.0.1:4000',
-          role: 'voter',
-          self: true,
           leader: true,
-          reachable: true,
-          reachesBack: true,
-          sinceMs: null,
-          appUrl: null,
-          clockAheadMs: 0,
-          refusal: null,
           matchIndex: 43,
           lag: 0,
           lagMs: 0,
-          snapshotPercent: null,
           report: report(),
-        },
+        }),
       ],
       configuration: { members: [{ id: 'n1', peerAddress: '127.0.0.1:4000', role: 'voter' }] },
-      pendingProposals: 0,
       snapshot: { index: 40, term: 2, sizeBytes: 1_234 },
-      compactionBlocked: null,
-      disk,
       uptimeMs: 1_000,
-    }
+    })
   }
   counters(): ReturnType<Node['counters']> {
     throw new Error('The API does not use counters')

@@ -5,7 +5,8 @@ import { connect, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { BodyBudget } from '../../src/api/body-budget.ts'
 import { ProposalError } from '../../src/errors.ts'
-import { jsonType, startApi, until } from './running-api.ts'
+import { until } from '../until.ts'
+import { jsonType, startApi } from './running-api.ts'
 
 const limits = { maxCommandBytes: 60_000, maxPendingBytes: 100_000 }
 
@@ -52,7 +53,7 @@ test('a full node refuses a command before its body is read', async (t) => {
     return new ProposalError('too-many-proposals', 'not_applied', 'No room.')
   }
   const uploads = ['/v1/commands', '/v1/commands/batch'].map((path) => new Upload(t, port, 50_000, path))
-  await until(() => uploads.every(({ received }) => received !== ''), 'both are answered')
+  await until('both are answered', () => uploads.every(({ received }) => received !== ''))
   for (const { received } of uploads) {
     assert.match(received, /^HTTP\/1\.1 429 /)
     assert.match(received, /\r\nretry-after: 1\r\n/)
@@ -76,7 +77,7 @@ test('slow uploads beyond MAX_PENDING_BYTES are refused, and the other uploads c
   const uploads = Array.from({ length: 5 }, () => new Upload(t, port, 60_000))
   for (const upload of uploads) upload.send(30_000)
   const refused = () => uploads.filter(({ received }) => received !== '')
-  await until(() => refused().length === 2, 'two of them are refused')
+  await until('two of them are refused', () => refused().length === 2)
   for (const { received } of refused()) {
     assert.match(received, /^HTTP\/1\.1 429 /)
     assert.match(received, /\r\nretry-after: 1\r\n/)
@@ -84,7 +85,7 @@ test('slow uploads beyond MAX_PENDING_BYTES are refused, and the other uploads c
   }
   assert.equal(node.proposals.length, 0)
   for (const upload of uploads) upload.send(30_000)
-  await until(() => node.proposals.length === 3, 'the others are proposed')
+  await until('the others are proposed', () => node.proposals.length === 3)
   assert.ok(node.proposals.every(({ command }) => command.payload.length === 60_000))
   // The API has read and dropped the rest of the refused body, so the connection stays open.
   const [again] = refused()
@@ -101,12 +102,12 @@ test('an upload makes room for others when it is aborted or complete', async (t)
     // A body of more than 64 KiB arrives in several chunks.
     const body = `${'1'.repeat(1_000)}\n`.repeat(70)
     const batch = async () => (await send('POST', '/v1/commands/batch', { headers, body })).status
-    await until(async () => (await batch()) === 429, 'there is no room')
+    await until('there is no room', async () => (await batch()) === 429)
     for (const upload of held) {
       if (end === 'whole') upload.send(30_000)
       else upload.leave()
     }
-    await until(async () => (await batch()) === 200, `there is room when they are ${end}`)
+    await until(`there is room when they are ${end}`, async () => (await batch()) === 200)
     assert.equal(node.proposals.length, before + (end === 'whole' ? 3 : 0))
   }
 })
@@ -115,7 +116,7 @@ test('the upload of a batch counts towards the same limit', async (t) => {
   const { port } = await startApi(t, limits)
   const uploads = Array.from({ length: 3 }, () => new Upload(t, port, 50_000, '/v1/commands/batch'))
   for (const upload of uploads) upload.send(40_000)
-  await until(() => uploads.some(({ received }) => received.startsWith('HTTP/1.1 429 ')), 'one of them is refused')
+  await until('one of them is refused', () => uploads.some(({ received }) => received.startsWith('HTTP/1.1 429 ')))
   assert.equal(uploads.filter(({ received }) => received !== '').length, 1)
 })
 
@@ -133,9 +134,9 @@ test('a batch counts towards the same limit while its lines are checked', async 
   }
   const first = new Upload(t, port, lines.length, '/v1/commands/batch')
   first.send(lines)
-  await until(() => first.received !== '', 'the first is answered')
+  await until('the first is answered', () => first.received !== '')
   assert.match(first.received, /^HTTP\/1\.1 200 /)
-  await until(() => second.received !== '', 'the second is refused')
+  await until('the second is refused', () => second.received !== '')
   assert.match(second.received, /^HTTP\/1\.1 429 /)
 })
 
@@ -143,7 +144,7 @@ test('a body that arrives in one chunk is accepted, even if slow uploads have re
   const { port, send } = await startApi(t, limits)
   const uploads = Array.from({ length: 4 }, () => new Upload(t, port, 60_000))
   for (const upload of uploads) upload.send(33_000)
-  await until(() => uploads.some(({ received }) => received.startsWith('HTTP/1.1 429 ')), 'one of them is refused')
+  await until('one of them is refused', () => uploads.some(({ received }) => received.startsWith('HTTP/1.1 429 ')))
   assert.equal((await send('POST', '/v1/commands', { headers: jsonType, body: '1' })).status, 200)
 })
 
@@ -165,10 +166,10 @@ test('commands that wait for raft-min-index count towards the same limit', async
   const statuses = (await Promise.all([first, second])).map(({ status }) => status)
   assert.deepEqual(statuses.toSorted(), [200, 429])
   const third = send('POST', '/v1/commands', { headers, body })
-  await until(() => {
+  await until('there is room again', () => {
     release()
     return node.proposals.length === 2
-  }, 'there is room again')
+  })
   assert.equal((await third).status, 200)
 })
 
@@ -202,29 +203,29 @@ test('a listener at its connection limit closes an idle connection, but no conne
   }
   const idle = new Upload(t, port, 10)
   idle.send(10)
-  await until(() => idle.received !== '', 'the first is served')
+  await until('the first is served', () => idle.received !== '')
   const begun = requests
   const [second, third] = [new Upload(t, port, 10), new Upload(t, port, 10)]
   await until(
-    () => idle.closed && requests === begun + 2,
     'two requests have begun, and the first connection is closed',
+    () => idle.closed && requests === begun + 2,
   )
   const fourth = new Upload(t, port, 10)
-  await until(() => fourth.closed, 'the fourth is closed')
+  await until('the fourth is closed', () => fourth.closed)
   assert.equal(fourth.received, '')
   for (const upload of [second, third]) upload.send(10)
-  await until(() => second.received !== '' && third.received !== '', 'both requests are served')
+  await until('both requests are served', () => second.received !== '' && third.received !== '')
 })
 
 test('a flood of silent connections does not close the idle connection of a client', async (t) => {
   const { port } = await startApi(t, { openFileLimit: () => 20 })
   const client = new Upload(t, port, 10)
   client.send(10)
-  await until(() => client.received !== '', 'the client is served')
+  await until('the client is served', () => client.received !== '')
   const flood = Array.from({ length: 50 }, () => connect(port, '127.0.0.1').on('error', () => {}))
   t.after(() => {
     for (const socket of flood) socket.destroy()
   })
-  await until(() => flood.filter((socket) => socket.closed).length >= 40, 'most of the flood is closed')
+  await until('most of the flood is closed', () => flood.filter((socket) => socket.closed).length >= 40)
   assert.equal(client.closed, false)
 })

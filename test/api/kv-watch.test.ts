@@ -6,10 +6,11 @@ import { type TestContext, test } from 'node:test'
 import { openKeys } from '../../src/api/kv-stream.ts'
 import { ReadError } from '../../src/errors.ts'
 import { Random } from '../raft/random.ts'
+import { until } from '../until.ts'
 import { assertFits, readDocument } from './described.ts'
 import { type EventSource, openEvents, type ReceivedEvent } from './event-source.ts'
 import { emptyStoreAt, FakeNode } from './fake-node.ts'
-import { type RunningApi, startApi, until } from './running-api.ts'
+import { type RunningApi, startApi } from './running-api.ts'
 
 function brief({ id, name, data }: ReceivedEvent): string {
   const { key, value, index } = JSON.parse(String(data))
@@ -102,7 +103,7 @@ test('a stream that begins without a leader is open at once, and gets its events
   node.onBarrier = () => Promise.reject(new ReadError('no-leader', 'There is no leader.'))
   const stream = await openEvents(t, port, '/v1/kv')
   assert.equal(stream.response.statusCode, 200)
-  await until(() => node.barriers.length === 1, 'the stream asks the quorum')
+  await until('the stream asks the quorum', () => node.barriers.length === 1)
   assert.equal(stream.events.length, 0)
   node.set('b', '3')
   node.onBarrier = () => Promise.resolve(44)
@@ -122,7 +123,7 @@ test('a stream is linearizable unless the request has consistency=local, and ref
   node.onBarrier = () => Promise.reject(new ReadError('no-leader', 'There is no leader.'))
   const headers = { accept: 'text/event-stream' }
   const waiting = await openEvents(t, port, '/v1/kv')
-  await until(() => node.barriers.length === 1, 'the stream asks the quorum')
+  await until('the stream asks the quorum', () => node.barriers.length === 1)
   assert.equal(waiting.events.length, 0)
   await expectEvents(await openEvents(t, port, '/v1/kv?consistency=local'), ['set a/1 1', 'set b 2', 'synced 43 #43'])
   for (const query of ['limit=1', 'after=a']) {
@@ -156,7 +157,7 @@ test('a stream counts towards the limit of streams, and ends when the API closes
   const second = await send('GET', '/v1/kv', { headers: { accept: 'text/event-stream' } })
   assert.deepEqual([second.status, second.json.code], [429, 'too-many-streams'])
   await api.close()
-  await until(stream.ended, 'the stream ends')
+  await until('the stream ends', stream.ended)
   assert.equal(stream.response.complete, true)
 })
 

@@ -6,7 +6,6 @@ import { pino } from 'pino'
 import { Pool } from 'undici'
 import type { ApiOptions, ListenTarget } from '../../src/api/options.ts'
 import { type Api, createApi } from '../../src/api/server.ts'
-import { until as waitUntil } from '../until.ts'
 import { assertDescribed } from './described.ts'
 import { FakeNode } from './fake-node.ts'
 
@@ -79,8 +78,4 @@ function sender(t: TestContext, port: number): Send {
 export function portOf(target: ListenTarget): number {
   assert('port' in target)
   return target.port
-}
-
-export async function until(condition: () => boolean | Promise<boolean>, what: string): Promise<void> {
-  await waitUntil(what, condition)
 }

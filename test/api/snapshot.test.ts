@@ -6,8 +6,9 @@ import { type IncomingMessage, request } from 'node:http'
 import { connect } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { SnapshotError } from '../../src/errors.ts'
+import { until } from '../until.ts'
 import { FakeBackup } from './fake-backup.ts'
-import { type RunningApi, startApi, until } from './running-api.ts'
+import { type RunningApi, startApi } from './running-api.ts'
 
 const MiB = 1024 * 1024
 /** More than the socket buffers take. Zeros cost nothing until they are read. */
@@ -52,7 +53,7 @@ for (const sizeBytes of [0, 1, 256 * 1024, 3 * MiB + 17]) {
     assert.equal(headers['raft-snapshot-term'], '2')
     assert.equal(headers['raft-index'], '41')
     assert.ok(backup.reads.every(({ wanted }) => wanted <= 256 * 1024))
-    await until(() => backup.closed === 1, 'the file is closed')
+    await until('the file is closed', () => backup.closed === 1)
   })
 }
 
@@ -81,7 +82,7 @@ test('the backup file is closed when its client disconnects during the download,
   const { port, node, send } = await startWith(t, backup)
   const { response } = await begin(port)
   response.once('data', () => response.destroy())
-  await until(() => backup.closed === 1, 'the file is closed')
+  await until('the file is closed', () => backup.closed === 1)
   const next = new FakeBackup(10)
   node.onBackup = async () => next
   assert.equal((await send('GET', '/v1/snapshot')).status, 200)
@@ -100,12 +101,12 @@ test('the backup file is closed without a read when its client disconnects befor
   }
   const call = request({ port, host: '127.0.0.1', path: '/v1/snapshot' }).end()
   call.on('error', () => {})
-  await until(() => asked, 'the backup is asked for')
+  await until('the backup is asked for', () => asked)
   call.destroy()
   // The API has noticed the disconnect once it has answered a later connection.
   await download(port, '/livez')
   ready()
-  await until(() => backup.closed === 1, 'the file is closed')
+  await until('the file is closed', () => backup.closed === 1)
   assert.deepEqual(backup.reads, [])
 })
 
@@ -117,7 +118,7 @@ test('a client that does not read is disconnected, and the backup file is closed
   t.after(() => socket.destroy())
   socket.write('GET /v1/snapshot HTTP/1.1\r\nhost: localhost\r\n\r\n')
   socket.pause()
-  await until(() => backup.closed === 1, 'the file is closed')
+  await until('the file is closed', () => backup.closed === 1)
 })
 
 test('a read error aborts the connection, so that the client does not take the truncated backup for a complete one', async (t) => {
@@ -134,7 +135,7 @@ test('a read error aborts the connection, so that the client does not take the t
     const { port } = await startWith(t, backup)
     fault(backup)
     await assert.rejects(download(port), /aborted|ECONNRESET/)
-    await until(() => backup.closed === 1, 'the file is closed')
+    await until('the file is closed', () => backup.closed === 1)
   }
 })
 
@@ -144,7 +145,7 @@ test('closing the API ends a download in progress', async (t) => {
   const { response } = await begin(port)
   response.on('error', () => {})
   await api.close()
-  await until(() => backup.closed === 1, 'the file is closed')
+  await until('the file is closed', () => backup.closed === 1)
 })
 
 test('HEAD is refused, because it would take a snapshot without sending it', async (t) => {

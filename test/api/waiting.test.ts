@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createWaitingApi } from '../../src/api/waiting.ts'
+import { until } from '../until.ts'
 import { openEvents } from './event-source.ts'
-import { portOf, until } from './running-api.ts'
+import { portOf } from './running-api.ts'
 
 test('a node without a cluster says why it waits, and does not make an EventSource give up', async (t) => {
   const listen = { host: '127.0.0.1', port: 0 }
@@ -17,6 +18,6 @@ test('a node without a cluster says why it waits, and does not make an EventSour
   assert.match(await response.text(), /"detail":"This node waits for n2\."/)
   const stream = await openEvents(t, port, '/v1/kv')
   assert.equal(stream.response.statusCode, 200)
-  await until(stream.ended, 'the stream ends')
+  await until('the stream ends', stream.ended)
   assert.equal(stream.text(), 'retry: 1000\n\n')
 })

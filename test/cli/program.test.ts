@@ -9,9 +9,9 @@ import { Readable } from 'node:stream'
 import { after, before, describe, it } from 'node:test'
 import type { CliEnvironment } from '../../src/cli/environment.ts'
 import { exitCodes, FatalError } from '../../src/errors.ts'
+import { member, statusOf } from '../statuses.ts'
 import { type Outcome, runAt } from './command-line.ts'
 import { type Answers, type Request, startFakeSidecar } from './fake-sidecar.ts'
-import { member, statusOf } from './status-fixture.ts'
 
 const place = { index: 42, term: 3, timestamp: '2026-11-23T05:00:00.123Z' }
 const item = { key: 'k', value: { a: [1] }, createdIndex: 40, modifiedIndex: 41 }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { statusScreen, whyScreen } from '../../src/cli/status-screen.ts'
-import { application, disk, member, report, sinceMs, statusOf } from './status-fixture.ts'
+import { application, disk, member, report, sinceMs, statusOf } from '../statuses.ts'
 
 const down = { reachable: false, leader: false }
 const nowMs = sinceMs + 252_000

@@ -20,8 +20,9 @@ import { SnapshotError } from '../../src/errors.ts'
 import { FakeBackup } from '../api/fake-backup.ts'
 import { FakeNode } from '../api/fake-node.ts'
 import { fullDisk } from '../api/problems.ts'
-import { apiOptions, type RunningApi, startApi, until } from '../api/running-api.ts'
+import { apiOptions, type RunningApi, startApi } from '../api/running-api.ts'
 import type { Answers } from '../cli/fake-sidecar.ts'
+import { until } from '../until.ts'
 import { applied, connect, failure, noLeader, ok, problem, scene } from './client-kit.ts'
 
 async function start(
@@ -110,7 +111,7 @@ test('an address that is neither HTTP nor a unix socket is refused', () => {
 test('a signal ends a call that waits for a connection', async (t) => {
   const { client, sidecar } = await scene(t, () => () => {})
   const all = Array.from({ length: 64 }, () => failure(client.barrier()))
-  await until(() => sidecar.requests.length === 64, 'every connection is in use')
+  await until('every connection is in use', () => sidecar.requests.length === 64)
   const abort = new AbortController()
   const waiting = client.barrier({ signal: abort.signal })
   abort.abort(new Error('enough'))
@@ -229,7 +230,7 @@ for (const [name, fetch] of ways) {
     const left = new FakeBackup(64_000_000)
     node.onBackup = async () => left
     for await (const _ of (await client.openBackup()).body) break
-    await until(() => left.closed === 1, 'the file is closed')
+    await until('the file is closed', () => left.closed === 1)
   })
 
   test(`with ${name}, a failed snapshot is an error with its code and without an outcome`, async (t) => {

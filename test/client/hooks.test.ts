@@ -5,7 +5,7 @@ import { type ClientRequest, request as httpRequest } from 'node:http'
 import { Readable } from 'node:stream'
 import { describe, it } from 'node:test'
 import { type CommandMeta, createHooks, type LeadershipChange, PoisonCommand } from '../../src/client/hooks.ts'
-import { until } from '../api/running-api.ts'
+import { until } from '../until.ts'
 import { batch, deliver, positionOf, recorder, timestamp } from './hook-kit.ts'
 import { servers } from './hook-servers.ts'
 
@@ -180,7 +180,7 @@ for (const [name, serve] of servers) {
       const note = (what: string) => (answer: { status: number; text: string }) =>
         void answers.push(`${what} ${answer.status} ${answer.text}`)
       const all = [deliver(served, 0, [1, 2]).then(note('first'))]
-      await until(() => isApplying, 'the first one is applied')
+      await until('the first one is applied', () => isApplying)
       all.push(
         deliver(served, 0, [1, 2]).then(note('again')),
         served.send('GET', '/position').then(note('position')),
@@ -213,7 +213,7 @@ for (const [name, serve] of servers) {
         },
       })
       const first = deliver(served, 0, [1])
-      await until(() => applied.length === 1, 'the first one is applied')
+      await until('the first one is applied', () => applied.length === 1)
       const left = httpRequest(`${served.url}/apply`, {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
@@ -310,7 +310,7 @@ for (const [name, serve] of servers) {
       })
       const response = await late.open('POST', '/snapshot')
       await assert.rejects(response.body.text())
-      await until(() => late.errors.length === 1, 'the error is reported')
+      await until('the error is reported', () => late.errors.length === 1)
     })
 
     it('a truncated or invalid state does not replace the old state and its position', async (t) => {
@@ -327,7 +327,7 @@ for (const [name, serve] of servers) {
       const broken = httpRequest(`${served.url}/snapshot`, { method: 'PUT', headers })
       // Send the whole state, but do not end the request.
       broken.write('"new"')
-      await until(() => broken.writableLength === 0, 'the state was sent')
+      await until('the state was sent', () => broken.writableLength === 0)
       await cut(broken)
       assert.equal(await positionOf(served), 3)
       const garbage = await served.send('PUT', '/snapshot', { headers, body: Buffer.from('{') })

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import type { ServerResponse } from 'node:http'
 import { test } from 'node:test'
 import { CompactedError, createClient, type LoggedCommand } from '../../src/client/client.ts'
-import { until } from '../api/running-api.ts'
 import type { Request } from '../cli/fake-sidecar.ts'
+import { until } from '../until.ts'
 import { failure, noLeader, problem, scene } from './client-kit.ts'
 
 const timestamp = '2026-11-23T05:00:00.123Z'
@@ -132,10 +132,10 @@ test('the connection closes when a watch is left early, and when the answer is n
     else response.writeHead(200, { 'content-type': 'text/html' }).flushHeaders()
   })
   await take(client.watch(), 1)
-  await until(() => closed === 1, 'the connection is closed')
+  await until('the connection is closed', () => closed === 1)
   isStream = false
   await failure(take(client.watch(), 1))
-  await until(() => closed === 2, 'the other connection is closed')
+  await until('the other connection is closed', () => closed === 2)
 })
 
 test('a watch does not read ahead of its reader', async () => {

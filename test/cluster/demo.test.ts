@@ -5,8 +5,8 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { compiledPath } from '../../scripts/build/compile.ts'
+import { until } from '../until.ts'
 
 const project = resolve(import.meta.dirname, '../..')
 
@@ -42,12 +42,8 @@ async function start(t: TestContext, ...flags: readonly string[]): Promise<Run> 
   return { demo, output, exitCode: async () => (await exited)[0] as number | null, temporary }
 }
 
-async function until(what: string, condition: () => boolean | Promise<boolean>, run: Run): Promise<void> {
-  for (let left = 600; left > 0; left--) {
-    if (await condition()) return
-    await sleep(100)
-  }
-  assert.fail(`Timed out waiting for ${what}. Output of the demo:\n${run.output()}`)
+function withOutputOf(run: Run): (error: Error) => never {
+  return ({ message }) => assert.fail(`${message}. Output of the demo:\n${run.output()}`)
 }
 
 /** Processes with this TMPDIR. Empty on systems without /proc. */
@@ -93,18 +89,22 @@ describe('the demo', { timeout: 180_000 }, () => {
   for (const [end, [when, signal, exitCode]] of Object.entries(ends)) {
     it(`leaves nothing behind after ${end}`, async (t) => {
       const run = await start(t)
-      await until('the moment of the signal', () => when.test(run.output()), run)
+      await until('the moment of the signal', () => when.test(run.output())).catch(withOutputOf(run))
       if (process.platform === 'linux') assert.ok((await processesOf(run.temporary)).length >= 8)
       run.demo.kill(signal)
       assert.equal(await run.exitCode(), exitCode)
-      await until('its processes to be gone', async () => (await processesOf(run.temporary)).length === 0, run)
-      await until('its directory to be gone', async () => (await directoriesOf(run.temporary)).length === 0, run)
+      await until('its processes to be gone', async () => (await processesOf(run.temporary)).length === 0).catch(
+        withOutputOf(run),
+      )
+      await until('its directory to be gone', async () => (await directoriesOf(run.temporary)).length === 0).catch(
+        withOutputOf(run),
+      )
     })
   }
 
   it('fails with the last lines of a process that ended unexpectedly', async (t) => {
     const run = await start(t)
-    await until('everything to be started', () => starting.test(run.output()), run)
+    await until('everything to be started', () => starting.test(run.output())).catch(withOutputOf(run))
     const program = compiledPath('test/apps/task-queue/main.ts')
     const application = (await processesOf(run.temporary)).find((line) => line.includes(`${program} --name n2`))
     if (application === undefined) return t.skip('the processes cannot be seen here')

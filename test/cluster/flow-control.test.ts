@@ -51,7 +51,7 @@ describe('a leader under far more load than its application can take', { skip: m
     const restingMiB = memoryMiB(pid).now
 
     const crowd = new Crowd(leader)
-    await crowd.until(() => crowd.refusals >= clients && crowd.acknowledged.length >= 15)
+    await crowd.writeUntil(() => crowd.refusals >= clients && crowd.acknowledged.length >= 15)
     const duringLoad = await until('the loaded leader to answer', () => machines.cluster.status(leader.id))
     await crowd.stop()
 
@@ -99,7 +99,7 @@ class Crowd {
   }
 
   /** Rejects when a request failed with anything but a 429. */
-  async until(isEnough: () => boolean): Promise<void> {
+  async writeUntil(isEnough: () => boolean): Promise<void> {
     await until('enough refusals and answers', async () => (isEnough() || this.#failure !== null ? true : null)).catch(
       (cause) => {
         throw new Error(this.text, { cause })

@@ -5,11 +5,11 @@ import type { ServerResponse } from 'node:http'
 import { test } from 'node:test'
 import { decodePart } from '../../src/delivery/application-part.ts'
 import { Webhook } from '../../src/delivery/webhook.ts'
+import { until } from '../until.ts'
 import { FakeClock, setEntry } from './fixtures.ts'
 import { commands, type Kit, setUpWith } from './kit.ts'
 import { startKvApp } from './kv-app.ts'
 import { startServer } from './test-server.ts'
-import { until } from './until.ts'
 
 type Answer = (response: ServerResponse) => void
 

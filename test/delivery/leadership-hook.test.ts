@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import type { ServerResponse } from 'node:http'
 import { test } from 'node:test'
 import { type LeadershipEvent, LeadershipHook } from '../../src/delivery/leadership-hook.ts'
+import { until } from '../until.ts'
 import { FakeClock, someUnixMs } from './fixtures.ts'
 import { MemoryCursor, recordLog } from './kit.ts'
 import { startServer } from './test-server.ts'
-import { until } from './until.ts'
 
 const timeoutMs = 1000
 

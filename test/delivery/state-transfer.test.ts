@@ -6,9 +6,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
 import { Webhook } from '../../src/delivery/webhook.ts'
+import { until } from '../until.ts'
 import { collect, FakeClock, jsonEntry, someUnixMs } from './fixtures.ts'
 import { startServer, startStreamServer, type TestServer } from './test-server.ts'
-import { until } from './until.ts'
 
 type Answer = (response: ServerResponse, request: IncomingMessage) => void
 type Outcome = { readonly type: string; readonly kind?: string; readonly [field: string]: unknown }
@@ -382,12 +382,10 @@ test('the state is read only as fast as the application reads it, and the time-o
   await withApp('at once', answer, async ({ webhook, clock }) => {
     const source = endless(256 * 1024)
     const outcome = webhook.restore({ position: 4, body: source.body })
-    let before = -1
-    let turns = 0
-    await until(() => {
-      turns = source.pulled === before && source.pulled > 0 ? turns + 1 : 0
-      before = source.pulled
-      return turns === 1000
+    await until('the reading to stand still for 1,000 turns', async () => {
+      const before = source.pulled
+      for (let turns = 0; turns < 1000; turns++) await new Promise(setImmediate)
+      return before > 0 && source.pulled === before
     })
     // The buffers of the two sockets may hold this much.
     assert.ok(source.pulled < 64 * 1024 * 1024, `${source.pulled} bytes were read`)

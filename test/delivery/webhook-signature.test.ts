@@ -9,10 +9,10 @@ import { HealthCheck } from '../../src/delivery/health.ts'
 import { LeadershipHook } from '../../src/delivery/leadership-hook.ts'
 import { Webhook } from '../../src/delivery/webhook.ts'
 import { WebhookSigner } from '../../src/delivery/webhook-signature.ts'
+import { until } from '../until.ts'
 import { collect, entry, jsonEntry } from './fixtures.ts'
 import { MemoryCursor, recordLog } from './kit.ts'
 import { realClock, startServer } from './test-server.ts'
-import { until } from './until.ts'
 
 const oldSecret = `whsec_${Buffer.alloc(24, 'old').toString('base64')}`
 const newSecret = `whsec_${Buffer.alloc(64, 'new').toString('base64')}`

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeStatus, OtherCluster } from '../../src/node/contract.ts'
 import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../src/node/diagnosis.ts'
-import { application, disk, member, nodeStatus, report, settings } from '../cli/status-fixture.ts'
+import { application, disk, member, nodeStatus, report, settings } from '../statuses.ts'
 
 const down = { reachable: false, leader: false }
 const alone = [member('n1'), member('n2', down), member('n3', down)]

@@ -12,9 +12,9 @@ import type { Surroundings } from '../../src/node/rivals.ts'
 import { type Entry, type EntryId, type EntryTimes, isCommand, type NodeId } from '../../src/raft/entry.ts'
 import type { AppendEntries } from '../../src/raft/messages.ts'
 import type { Recovered } from '../../src/raft/work.ts'
-import { disk } from '../cli/status-fixture.ts'
 import { appendEntries, encodeEntry, founding, logOf } from '../raft/entries.ts'
 import { testTimings } from '../raft/test-node.ts'
+import { report } from '../statuses.ts'
 import { FakeDelivery, FakeStorage, FakeTransport, ManualClock, testSettings } from './fakes.ts'
 
 export { testTimings }
@@ -286,8 +286,8 @@ export function matched(fields: {
 /** What a healthy member says about itself. */
 export function memberReport(from: NodeId, change: Partial<MemberReport> = {}): MemberReportMessage {
   const { release: version, settings } = testSettings
-  const report = { version, settings, roleMs: 0, disk, application: null, ...change }
-  return { type: 'MemberReport', from, to: 'n1', term: 1, unixMs: 1_000_000, report, progress: [] }
+  const reported = report({ version, settings, roleMs: 0, ...change })
+  return { type: 'MemberReport', from, to: 'n1', term: 1, unixMs: 1_000_000, report: reported, progress: [] }
 }
 
 /** A command as the leader of the term would append it. */

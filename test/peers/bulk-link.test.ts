@@ -6,6 +6,7 @@ import { Packr } from 'msgpackr'
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
 import type { Channel } from '../../src/peers/channel.ts'
 import { encodeMessage, maxChunkBytes } from '../../src/peers/codec.ts'
+import { until } from '../until.ts'
 import {
   type Bench,
   chunk,
@@ -17,7 +18,6 @@ import {
   members,
   numbered,
   unprotected,
-  until,
   withBench,
 } from './peer-kit.ts'
 
@@ -54,7 +54,7 @@ describe('bulk link', () => {
       for (let i = 0; i < 8; i++) a.transport.send(chunk(i * maxChunkBytes, bytes))
       a.transport.send(forwarded(1024 * 1024))
       for (let n = 1; n <= 1000; n++) a.transport.send(numbered(n))
-      await until(() => b.events.messages.filter(isNumbered).length === 1000, 'all other messages arrive')
+      await until('all other messages arrive', () => b.events.messages.filter(isNumbered).length === 1000)
       assert.equal(chunks(b.events.messages).length, before)
       assert.equal(b.events.messages.filter(({ type }) => type === 'ForwardedProposals').length, 0)
       proxy.link('bulk').release()
@@ -67,7 +67,7 @@ describe('bulk link', () => {
       const consensus = proxy.link('consensus')
       proxy.link('bulk').cut()
       // Messages on the cut link are lost. The second `up` event is the only sign of that.
-      await until(() => a.events.ups.length === 2, 'the return of the bulk link is reported')
+      await until('the return of the bulk link is reported', () => a.events.ups.length === 2)
       await chunksArrive(a, b.events)
       assert.ok(connected(a, 'b') && !consensus.ended)
       assert.deepEqual([a.events.downs, b.events.downs], [[], []])
@@ -77,7 +77,7 @@ describe('bulk link', () => {
         ['Lost the bulk connection to b'],
       )
       a.transport.send(numbered(1))
-      await until(() => b.events.messages.some(isNumbered), 'the consensus link still works')
+      await until('the consensus link still works', () => b.events.messages.some(isNumbered))
     }))
 
   test('the bulk link stays open when the consensus link is cut and dialled again', () =>
@@ -85,8 +85,8 @@ describe('bulk link', () => {
       const { a, b, proxy } = await proxied(bench)
       const bulk = proxy.link('bulk')
       proxy.link('consensus').cut()
-      await until(() => a.events.ups.length === 2, 'the consensus link is up again')
-      await until(() => b.events.downs.length === 1, 'the loss is reported')
+      await until('the consensus link is up again', () => a.events.ups.length === 2)
+      await until('the loss is reported', () => b.events.downs.length === 1)
       assert.deepEqual(a.events.downs, ['b'])
       await chunksArrive(a, b.events)
       assert.equal(bulk.ended, false)
@@ -100,10 +100,10 @@ describe('bulk link', () => {
       const c = await bench.node('c')
       a.transport.setMembers(members({ a: a.address, b: b.address, c: c.address }))
       c.transport.setMembers(members({ a: a.address, c: c.address }))
-      await until(() => connected(a, 'c'), 'a connects to c')
+      await until('a connects to c', () => connected(a, 'c'))
       await chunksArrive({ transport: { send: (m) => a.transport.send({ ...m, to: 'c' }) } }, c.events)
       await c.transport.close()
-      await until(() => a.lines.some((line) => line.startsWith('Cannot reach c')), 'a dial to c fails')
+      await until('a dial to c fails', () => a.lines.some((line) => line.startsWith('Cannot reach c')))
       assert.equal(a.lines.filter((line) => line.startsWith('Cannot open a bulk connection to c')).length, 0)
     }))
 
@@ -124,17 +124,17 @@ describe('bulk link', () => {
       // Chunks fill the queue only when the bulk link is up. Before that, they are dropped.
       const isFull = () => a.lines.some((line) => line.includes('bulk messages too slowly'))
       let sent = 0
-      await until(() => {
+      await until('the queue is full', () => {
         for (let i = 0; i < 64; i++) a.transport.send(chunk(sent++, bytes))
         return isFull()
-      }, 'the queue is full')
+      })
       const peer = peers[1]
       assert.ok(peer !== undefined)
       peer.socket.resume()
-      await until(() => peer.frames.filter(({ type }) => type === 22).length >= 4, 'chunks arrive')
+      await until('chunks arrive', () => peer.frames.filter(({ type }) => type === 22).length >= 4)
       a.transport.send(chunk(sent, Uint8Array.of(1)))
       const last = () => peer.frames.filter(({ type }) => type === 22).at(-1)
-      await until(() => last()?.body.length === 1, 'the last chunk arrives')
+      await until('the last chunk arrives', () => last()?.body.length === 1)
       const whole = peer.frames.filter(({ type }) => type === 22)
       const offsets = whole.slice(0, -1).map(({ header }) => offsetOf(header))
       assert.ok(offsets.length < sent, 'some chunks were dropped')
@@ -154,7 +154,7 @@ describe('messages on the wrong link', () => {
     for (const channel of channels) {
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a', { channel })
-      await until(() => peer.greetings.length === 1, 'a answers')
+      await until('a answers', () => peer.greetings.length === 1)
       const [answer] = peer.greetings
       assert.ok(answer?.type === 'hello' && answer.hello.channel === channel)
       peers.push(peer)
@@ -172,7 +172,7 @@ describe('messages on the wrong link', () => {
         const other = channel === 'consensus' ? 'bulk' : 'consensus'
         const { a, peers } = await called(bench, channel, other)
         peers[0]?.say(encodeMessage(message))
-        await until(() => peers[0]?.ended === true, 'the link is closed')
+        await until('the link is closed', () => peers[0]?.ended === true)
         assert.deepEqual(a.events.messages, [])
         assert.equal(peers[1]?.ended, false)
         assert.ok(
@@ -191,7 +191,7 @@ describe('answers for the wrong link', () => {
       )
       const a = await bench.node('a')
       a.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => a.lines.length > 0, 'a logs the refusal')
+      await until('a logs the refusal', () => a.lines.length > 0)
       assert.match(
         a.lines[0] ?? '',
         /^The process that answers as b .* is not a peer: a call for consensus was answered with one for bulk/,

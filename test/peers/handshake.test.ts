@@ -5,6 +5,7 @@ import { type Frame, frame, frameBytes } from '../../src/peers/frames.ts'
 import type { Greeting } from '../../src/peers/greeting.ts'
 import { encodeHello, encodeRefusal, type Identity } from '../../src/peers/handshake.ts'
 import { packHeader } from '../../src/peers/header.ts'
+import { until } from '../until.ts'
 import {
   type Bench,
   connected,
@@ -16,7 +17,6 @@ import {
   numbers,
   sharedSecret,
   unprotected,
-  until,
   withBench,
 } from './peer-kit.ts'
 
@@ -70,7 +70,7 @@ describe('callers', () => {
           for (let call = 0; call < 3; call++) {
             const peer = new HandPeer(await bench.dial(a.address))
             peer.say(greeting)
-            await until(() => peer.ended, 'the connection is closed')
+            await until('the connection is closed', () => peer.ended)
             assert.deepEqual(peer.greetings.map(refusalCode), [isTold ? code : 'refused'])
           }
           assert.equal(a.lines.filter((line) => line.startsWith('Refused') && line.includes(`(${code})`)).length, 1)
@@ -83,7 +83,7 @@ describe('callers', () => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
       peer.say(laterHello(9, 6))
-      await until(() => peer.ended, 'the connection is closed')
+      await until('the connection is closed', () => peer.ended)
       const [greeting] = peer.greetings
       assert.equal(
         greeting?.type === 'refused' && greeting.refusal.sentence,
@@ -96,7 +96,7 @@ describe('callers', () => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
       peer.say(laterHello(9, 5))
-      await until(() => peer.greetings.length === 1, 'a answers')
+      await until('a answers', () => peer.greetings.length === 1)
       const [greeting] = peer.greetings
       assert.ok(greeting?.type === 'hello')
       assert.equal(greeting.version, 5)
@@ -109,7 +109,7 @@ describe('callers', () => {
       for (const own of [identity('b', { cluster: 'other' }), identity('b', { foundingDigest: '02' })]) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(own, 'a')
-        await until(() => peer.ended, 'the connection is closed')
+        await until('the connection is closed', () => peer.ended)
       }
       assert.equal(a.lines.filter((line) => line.startsWith('Refused')).length, 2)
     }))
@@ -121,21 +121,21 @@ describe('callers', () => {
       for (let call = 0; call < 2; call++) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity('b'), 'a')
-        await until(() => peer.greetings.length === 1, 'the greeting is accepted')
+        await until('the greeting is accepted', () => peer.greetings.length === 1)
         peers.push(peer)
       }
       const [older, newer] = peers
       newer?.say(readIndexRequest(2))
-      await until(() => a.events.messages.length === 1, 'a message arrives on the newer connection')
+      await until('a message arrives on the newer connection', () => a.events.messages.length === 1)
       // The peer has found that the older connection works after all.
       newer?.socket.destroy()
       older?.say(readIndexRequest(3))
-      await until(() => a.events.messages.length === 2, 'a message arrives on the older connection')
+      await until('a message arrives on the older connection', () => a.events.messages.length === 2)
       assert.deepEqual(numbers(a.events.messages), [2, 3])
       // Each refused dial to port 1 is also reported as a loss, so only the losses from here on count.
       older?.socket.destroy()
       const before = a.events.downs.length
-      await until(() => a.events.downs.length > before, 'the loss of the last connection is reported')
+      await until('the loss of the last connection is reported', () => a.events.downs.length > before)
     }))
 
   test('the oldest connection is closed when a peer opens too many', () =>
@@ -147,7 +147,7 @@ describe('callers', () => {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity('b'), 'a')
         peers.push(peer)
-        await until(() => peer.greetings.length === 1, 'the greeting is accepted')
+        await until('the greeting is accepted', () => peer.greetings.length === 1)
       }
       assert.equal(peers.at(-1)?.ended, false)
     }))
@@ -156,7 +156,7 @@ describe('callers', () => {
     withBench(async (bench) => {
       const [a, b] = await bench.pair()
       a.transport.setMembers(members({ a: a.address }))
-      await until(() => b.lines.some((line) => line.includes('(not-a-member)')), 'b is told')
+      await until('b is told', () => b.lines.some((line) => line.includes('(not-a-member)')))
       assert.equal(connected(b, 'a'), false)
       b.transport.send(numbered(1, 'b', 'a'))
       assert.deepEqual(a.events.messages, [])
@@ -193,7 +193,7 @@ describe('answers', { concurrency: true }, () => {
         // With this random value, the normal backoff would dial again immediately.
         const a = await bench.node('a', { foundingDigest: '01', random: () => 0 })
         a.transport.setMembers(members({ a: a.address, b: address }))
-        await until(() => dials === 2, 'a dials again')
+        await until('a dials again', () => dials === 2)
         assert.equal(a.lines.filter((logged) => line.test(logged)).length, 1, a.lines.join('\n'))
         assert.deepEqual(a.events.ups, [])
         assert.equal(a.transport.peers()[0]?.connected, false)
@@ -207,7 +207,7 @@ describe('refusals', () => {
       const a = await bench.node('a')
       const b = await bench.node('b', { cluster: 'other' })
       a.transport.setMembers(members({ a: a.address, b: b.address }))
-      await until(() => a.lines.length > 0 && b.lines.length > 0, 'both log')
+      await until('both log', () => a.lines.length > 0 && b.lines.length > 0)
       assert.match(
         a.lines.join('\n'),
         /^Connection refused by b at .* \(refused\), it says: the log of the refusing node/,
@@ -239,12 +239,12 @@ describe('strangers', () => {
           })
           socket.resume()
           socket.write(bytes)
-          await until(() => closed, 'its connection is closed')
+          await until('its connection is closed', () => closed)
         }
         assert.equal(a.lines.filter((line) => line.startsWith('Closed a connection from 127.0.0.1')).length, 1)
         assert.ok(connected(a, 'b') && connected(b, 'a'))
         b.transport.send(numbered(1, 'b', 'a'))
-        await until(() => a.events.messages.length === 1, 'members still exchange messages')
+        await until('members still exchange messages', () => a.events.messages.length === 1)
       }))
   }
 
@@ -252,7 +252,7 @@ describe('strangers', () => {
     withBench(async (bench) => {
       const a = await bench.node('a', { rpcTimeoutMs: 1000 })
       const peer = new HandPeer(await bench.dial(a.address))
-      await until(() => peer.ended, 'its connection is closed')
+      await until('its connection is closed', () => peer.ended)
     }))
 
   test('at most 128 strangers stay connected, and members can still connect', () =>
@@ -260,12 +260,12 @@ describe('strangers', () => {
       const a = await bench.node('a')
       const strangers: HandPeer[] = []
       for (let i = 0; i < 134; i++) strangers.push(new HandPeer(await bench.dial(a.address, unprotected)))
-      await until(() => strangers.filter((stranger) => stranger.ended).length === 6, 'the oldest are dropped')
+      await until('the oldest are dropped', () => strangers.filter((stranger) => stranger.ended).length === 6)
       assert.ok(strangers.slice(0, 6).every((stranger) => stranger.ended))
       const b = await bench.node('b')
       a.transport.setMembers(members({ a: a.address, b: b.address }))
       b.transport.setMembers(members({ a: a.address, b: b.address }))
-      await until(() => connected(b, 'a'), 'a member connects')
+      await until('a member connects', () => connected(b, 'a'))
     }))
 })
 
@@ -275,10 +275,10 @@ describe('members', () => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => peer.greetings.length === 1, 'the greeting is accepted')
+      await until('the greeting is accepted', () => peer.greetings.length === 1)
       peer.say(frame(packHeader([14, 5, 4, 9, 0, 0, 1]), [Buffer.alloc(50, 'x')]))
       peer.say(readIndexRequest(1))
-      await until(() => peer.ended, 'its connection is closed')
+      await until('its connection is closed', () => peer.ended)
       assert.deepEqual(a.events.messages, [])
       assert.equal(
         a.lines.filter((line) => line.startsWith('Closed a connection from b: AppendEntries has a bad')).length,

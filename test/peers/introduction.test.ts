@@ -18,6 +18,7 @@ import {
 import { versionFields } from '../../src/peers/protocol-version.ts'
 import { Reception } from '../../src/peers/reception.ts'
 import { decodeRecords } from '../../src/storage/record.ts'
+import { until } from '../until.ts'
 import {
   type Bench,
   connected,
@@ -27,7 +28,6 @@ import {
   members,
   sharedSecret,
   unprotected,
-  until,
   withBench,
 } from './peer-kit.ts'
 
@@ -151,7 +151,7 @@ describe('a node without a cluster', () => {
 
         const caller = await bench.node('m')
         caller.transport.setMembers(members({ m: caller.address, a: a.address }))
-        await until(() => a.visitors.length > 1, 'the member calls again soon')
+        await until('the member calls again soon', () => a.visitors.length > 1)
         assert.equal(a.visitors[0], caller.address)
         assert.equal(connected(caller, 'a'), false)
         assert.match(caller.transport.peers()[0]?.refusal ?? '', /has not found its cluster yet/)
@@ -168,7 +168,7 @@ describe('a node without a cluster', () => {
       ]) {
         const stranger = new HandPeer(await bench.dial(a.address))
         stranger.say(greeting)
-        await until(() => stranger.ended, 'the connection is closed')
+        await until('the connection is closed', () => stranger.ended)
         assert.deepEqual(stranger.greetings, [])
       }
       await a.reception.close()
@@ -199,12 +199,12 @@ describe('a member with an old configuration', () => {
       const leader = await bench.node('n')
       leader.events.known = { committedIndex: 9, ownIndex: 9 }
       leader.transport.setMembers(members({ a: a.address, n: leader.address }))
-      await until(() => connected(leader, 'a') && connected(a, 'n'), 'both ends connect')
+      await until('both ends connect', () => connected(leader, 'a') && connected(a, 'n'))
 
       a.events.known = { committedIndex: 12, ownIndex: 12 }
       a.transport.setMembers(members({ a: a.address }))
       assert.deepEqual(a.transport.peers(), [])
-      await until(() => leader.events.removers.length > 0, 'the other node learns that it was removed')
+      await until('the other node learns that it was removed', () => leader.events.removers.length > 0)
       assert.deepEqual(leader.events.removers[0], 'a')
     }))
 
@@ -214,7 +214,7 @@ describe('a member with an old configuration', () => {
       for (let i = 0; i < 12; i++) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity(`x${i}`), 'a', { ownIndex: 2 ** 40 })
-        await until(() => peer.greetings.length === 1, 'a answers')
+        await until('a answers', () => peer.greetings.length === 1)
       }
       assert.deepEqual(
         a.transport.peers().map(({ id }) => id),
@@ -232,7 +232,7 @@ describe('a member with an old configuration', () => {
         const b = await bench.node('b')
         b.events.known = { committedIndex: ownIndex, ownIndex }
         b.transport.setMembers(members({ a: a.address, b: b.address }))
-        await until(() => b.lines.some((line) => line.includes('(not-a-member)')), 'b is refused')
+        await until('b is refused', () => b.lines.some((line) => line.includes('(not-a-member)')))
         assert.equal(b.events.removers.length > 0, isRemoved)
         await b.transport.close()
       }
@@ -247,7 +247,7 @@ describe('a member with a new address', () => {
       // Nothing listens on port 1.
       a.transport.setMembers(members({ a: a.address, b: '127.0.0.1:1' }))
       b.transport.setMembers(members({ a: a.address, b: b.address }))
-      await until(() => connected(a, 'b') && connected(b, 'a'), 'both ends connect')
+      await until('both ends connect', () => connected(a, 'b') && connected(b, 'a'))
       assert.equal(a.transport.peers()[0]?.address, b.address)
       const { downs } = a.events
       const before = downs.length
@@ -263,10 +263,10 @@ describe('a member with a new address', () => {
       const b = await bench.node('b')
       a.transport.setMembers(members({ a: a.address, b: b.address }))
       b.transport.setMembers(members({ a: a.address, b: b.address }))
-      await until(() => connected(a, 'b'), 'a connects')
+      await until('a connects', () => connected(a, 'b'))
       const { standing } = hello('b', 'a')
       peer.hello(identity('b'), 'a', { standing, peerAddress: '127.0.0.1:1' })
-      await until(() => peer.greetings.length === 1, 'a answers')
+      await until('a answers', () => peer.greetings.length === 1)
       assert.ok(connected(a, 'b'))
       assert.equal(a.transport.peers()[0]?.address, b.address)
     }))
@@ -282,7 +282,7 @@ describe('a member with a new address', () => {
       assert.equal(visited.type === 'member' && visited.id, 'b')
       assert.deepEqual(b.events.callers, [a.address])
       a.transport.dialAt('b', b.address)
-      await until(() => connected(a, 'b') && connected(b, 'a'), 'both ends connect')
+      await until('both ends connect', () => connected(a, 'b') && connected(b, 'a'))
     }))
 })
 
@@ -303,7 +303,7 @@ test('a node stops without waiting for the answer to a visit', () =>
     })
     const a = await bench.node('a')
     const visit = assert.rejects(a.transport.visit(silent, true))
-    await until(() => isCalled, 'the visit begins')
+    await until('the visit begins', () => isCalled)
     const startedMs = performance.now()
     await a.transport.close()
     assert.ok(performance.now() - startedMs < answerTimeoutMs / 2)

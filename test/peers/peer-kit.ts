@@ -14,13 +14,9 @@ import { TcpTransport } from '../../src/peers/transport.ts'
 import type { Member } from '../../src/raft/configuration.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import { decodeRecords, encodeEntry } from '../../src/storage/record.ts'
-import { until as waitUntil } from '../until.ts'
+import { until } from '../until.ts'
 
 const mebibyte = 1024 * 1024
-
-export async function until(condition: () => boolean, what: string): Promise<void> {
-  await waitUntil(what, condition)
-}
 
 export class Recorder implements TransportEvents {
   readonly messages: PeerMessage[] = []
@@ -157,7 +153,7 @@ export class Bench {
     const b = await this.node('b', overrides)
     a.transport.setMembers(members({ a: a.address, b: b.address }))
     b.transport.setMembers(members({ a: a.address, b: b.address }))
-    await until(() => connected(a, 'b') && connected(b, 'a'), 'two nodes connect')
+    await until('two nodes connect', () => connected(a, 'b') && connected(b, 'a'))
     return [a, b]
   }
 
@@ -172,7 +168,7 @@ export class Bench {
     const b = await this.node('b', { peerAddress: address })
     a.transport.setMembers(members({ a: a.address, b: address }))
     b.transport.setMembers(members({ a: a.address, b: b.address }))
-    await until(() => connected(a, 'b') && connected(b, 'a'), 'two nodes connect')
+    await until('two nodes connect', () => connected(a, 'b') && connected(b, 'a'))
     return { a, b, proxy }
   }
 
@@ -380,12 +376,12 @@ export function chunks(messages: readonly PeerMessage[]): readonly SnapshotChunk
 export async function chunksArrive(a: { readonly transport: Pick<Transport, 'send'> }, b: Recorder): Promise<void> {
   const before = chunks(b.messages).length
   let probes = 0
-  await until(() => {
+  await until('the bulk link is up', () => {
     const arrived = chunks(b.messages).length > before
     if (!arrived) a.transport.send(chunk(++probes, Uint8Array.of(1)))
     return arrived
-  }, 'the bulk link is up')
-  await until(() => chunks(b.messages).at(-1)?.offset === probes, 'the last probe has arrived')
+  })
+  await until('the last probe has arrived', () => chunks(b.messages).at(-1)?.offset === probes)
 }
 
 export function numbers(messages: readonly PeerMessage[]): number[] {

@@ -8,6 +8,7 @@ import { freePorts } from '../../scripts/demo/ports.ts'
 import { parseAddress } from '../../src/config/address.ts'
 import { backoffMs, refusedBackoffMs } from '../../src/peers/backoff.ts'
 import { appendEntries } from '../raft/entries.ts'
+import { until } from '../until.ts'
 import {
   chunk,
   chunks,
@@ -20,7 +21,6 @@ import {
   numbers,
   sharedSecret,
   unprotected,
-  until,
   withBench,
 } from './peer-kit.ts'
 
@@ -98,10 +98,10 @@ describe('unreachable peers', () => {
       const { lookup, asked } = resolver(() => '127.0.0.1')
       const a = await bench.node('a', { lookup })
       a.transport.setMembers(members({ a: a.address, b: `b.test:${port}` }))
-      await until(() => asked.length >= 4, 'a dials several times')
+      await until('a dials several times', () => asked.length >= 4)
       const b = await bench.node('b', { listen: { host: '127.0.0.1', port } })
       b.transport.setMembers(members({ a: a.address, b: `b.test:${port}` }))
-      await until(() => connected(a, 'b'), 'a connects')
+      await until('a connects', () => connected(a, 'b'))
       assert.ok(a.events.downs.length >= 3 && a.events.downs.length <= asked.length)
       assert.equal(a.lines.filter((line) => line.startsWith('Cannot reach b')).length, 1)
       assert.equal(a.lines.filter((line) => line.startsWith('Connected to b')).length, 1)
@@ -116,7 +116,7 @@ describe('unreachable peers', () => {
         ])
       const a = await bench.node('a', { lookup })
       a.transport.setMembers(members({ a: a.address, b: `b.test:${(await freePorts(1))[0]}` }))
-      await until(() => a.events.downs.length > 0, 'the refusal is reported')
+      await until('the refusal is reported', () => a.events.downs.length > 0)
     }))
 
   test('a peer is not dialled before the transport has started', () =>
@@ -128,7 +128,7 @@ describe('unreachable peers', () => {
       a.transport.setMembers(members({ b: first }))
       a.transport.setMembers(members({ b: second }))
       await a.transport.start(a.events)
-      await until(() => a.events.ups.length === 1, 'a connects')
+      await until('a connects', () => a.events.ups.length === 1)
       assert.equal(dials, 0)
     }))
 
@@ -140,10 +140,10 @@ describe('unreachable peers', () => {
       const a = await bench.node('a', { random: () => (draws++ === 0 ? 0 : 100_000) })
       const address = `127.0.0.1:${port}`
       a.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => a.events.downs.length === 2, 'the long wait has begun')
+      await until('the long wait has begun', () => a.events.downs.length === 2)
       const b = await bench.node('b', { listen: { host: '127.0.0.1', port } })
       b.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => connected(a, 'b'), 'a dials immediately')
+      await until('a dials immediately', () => connected(a, 'b'))
     }))
 })
 
@@ -158,14 +158,14 @@ describe('peers with a new address', () => {
       const both = members({ a: a.address, b: `b.test:${port}` })
       a.transport.setMembers(both)
       here.transport.setMembers(both)
-      await until(() => connected(a, 'b'), 'a connects')
+      await until('a connects', () => connected(a, 'b'))
       await here.transport.close()
       current = '127.0.0.2'
       const there = await bench.node('b', { listen: { host: '127.0.0.2', port } })
       there.transport.setMembers(both)
-      await until(() => connected(a, 'b') && connected(there, 'a'), 'the nodes connect again')
+      await until('the nodes connect again', () => connected(a, 'b') && connected(there, 'a'))
       a.transport.send(numbered(1))
-      await until(() => there.events.messages.length === 1, 'a message arrives at the new address')
+      await until('a message arrives at the new address', () => there.events.messages.length === 1)
       assert.ok(asked.length >= 2)
       assert.ok(asked.every((name) => name === 'b.test'))
     }))
@@ -178,9 +178,9 @@ describe('peers with a new address', () => {
       a.transport.setMembers(members({ a: a.address, b: moved.address }))
       assert.equal(connected(a, 'b'), false)
       await b.transport.close()
-      await until(() => connected(a, 'b'), 'a connects')
+      await until('a connects', () => connected(a, 'b'))
       a.transport.send(numbered(5))
-      await until(() => moved.events.messages.length === 1, 'a message arrives')
+      await until('a message arrives', () => moved.events.messages.length === 1)
       assert.deepEqual(numbers(moved.events.messages), [5])
     }))
 })
@@ -194,7 +194,7 @@ describe('half-open connections', () => {
       const address = await bench.server((socket) => sockets.push(socket.resume()))
       const a = await bench.node('a', { rpcTimeoutMs })
       a.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => sockets.length >= 3 && sockets.slice(0, 2).every(({ destroyed }) => destroyed), 'a dials again')
+      await until('a dials again', () => sockets.length >= 3 && sockets.slice(0, 2).every(({ destroyed }) => destroyed))
       assert.deepEqual(a.events.ups, [])
       assert.equal(a.lines.filter((line) => line.includes('did not answer the greeting')).length, 1)
     }))
@@ -215,8 +215,8 @@ describe('half-open connections', () => {
         const heartbeat = setInterval(() => a.transport.send(numbered(1)), 5)
         try {
           await until(
-            () => a.events.ups.length >= 2 && a.events.downs.length >= 1,
             'the connection is closed and dialled again',
+            () => a.events.ups.length >= 2 && a.events.downs.length >= 1,
           )
         } finally {
           clearInterval(heartbeat)
@@ -235,11 +235,11 @@ describe('half-open connections', () => {
         socket.once('data', () => socket.on('data', pong))
       })
       a.transport.setMembers(members({ a: a.address, b }))
-      await until(() => connected(a, 'b'), 'the outgoing links are up')
+      await until('the outgoing links are up', () => connected(a, 'b'))
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => peer.ended, 'the silent link is closed')
-      await until(() => a.events.downs.length === 1, 'the loss is reported')
+      await until('the silent link is closed', () => peer.ended)
+      await until('the loss is reported', () => a.events.downs.length === 1)
       assert.ok(connected(a, 'b'))
       assert.ok(a.lines.some((line) => line.includes('Closed a connection from b: nothing was heard for 180 ms')))
     }))
@@ -250,7 +250,7 @@ describe('half-open connections', () => {
       // Waits for several time-outs. Each silent connection is closed after one time-out.
       for (let i = 0; i < 3; i++) {
         const silent = new HandPeer(await bench.dial(a.address))
-        await until(() => silent.ended, 'the silent connection is closed')
+        await until('the silent connection is closed', () => silent.ended)
       }
       assert.deepEqual([a.events.downs, b.events.downs], [[], []])
       assert.deepEqual([a.events.ups, b.events.ups], [['b'], ['a']])
@@ -264,14 +264,14 @@ describe('established connections', () => {
       const stalled = proxy.link('consensus')
       stalled.hold()
       let sent = 0
-      await until(() => {
+      await until('a message arrives', () => {
         a.transport.send(numbered(++sent))
         return b.events.messages.length > 0
-      }, 'a message arrives')
+      })
       stalled.release()
-      await until(() => stalled.ended, 'the stalled link is closed')
+      await until('the stalled link is closed', () => stalled.ended)
       a.transport.send(numbered(++sent))
-      await until(() => numbers(b.events.messages).includes(sent), 'the new link is in use')
+      await until('the new link is in use', () => numbers(b.events.messages).includes(sent))
       assert.ok(!numbers(b.events.messages).includes(1))
       assert.deepEqual([a.events.ups, a.events.downs, b.events.downs], [['b', 'b'], [], []])
     }))
@@ -283,11 +283,11 @@ describe('established connections', () => {
       stalled.hold()
       const offsets = () => chunks(b.events.messages).map(({ offset }) => offset)
       a.transport.send(chunk(1, Uint8Array.of(1)))
-      await until(() => a.events.ups.length === 2, 'a new link replaces the stalled link')
+      await until('a new link replaces the stalled link', () => a.events.ups.length === 2)
       a.transport.send(chunk(2, Uint8Array.of(1)))
-      await until(() => offsets().length === 1, 'the new link is used')
+      await until('the new link is used', () => offsets().length === 1)
       stalled.release()
-      await until(() => stalled.ended, 'the stalled link is read and then closed')
+      await until('the stalled link is read and then closed', () => stalled.ended)
       assert.deepEqual(offsets(), [2, 1])
       assert.deepEqual([a.events.downs, b.events.downs], [[], []])
     }))
@@ -299,11 +299,11 @@ describe('established connections', () => {
       proxy.holdsNew = true
       paused.hold()
       a.transport.send(numbered(1))
-      await until(() => proxy.links.length > 3, 'more than one new link is tried')
+      await until('more than one new link is tried', () => proxy.links.length > 3)
       paused.release()
-      await until(() => b.events.messages.length === 1, 'the message arrives')
+      await until('the message arrives', () => b.events.messages.length === 1)
       a.transport.send(numbered(2))
-      await until(() => b.events.messages.length === 2, 'the link is still in use')
+      await until('the link is still in use', () => b.events.messages.length === 2)
       assert.deepEqual([a.events.ups, a.events.downs, b.events.downs], [['b'], [], []])
     }))
 
@@ -314,7 +314,7 @@ describe('established connections', () => {
       // The kernel accepts most of this message immediately, and then shows no progress.
       const entries = [entry(1, 1, Buffer.alloc(4_000_000))]
       a.transport.send(appendEntries({ from: 'a', to: 'b', term: 1, entries }))
-      await until(() => b.events.messages.length === 1, 'the message arrives')
+      await until('the message arrives', () => b.events.messages.length === 1)
       // A busy machine may dial another link, but that link must not replace the slow one.
       assert.deepEqual(a.events.ups, ['b'])
     }))
@@ -341,10 +341,10 @@ describe('processes', () => {
       try {
         const address = await firstLine(child)
         a.transport.setMembers(members({ a: a.address, b: address }))
-        await until(() => connected(a, 'b') && a.events.messages.length > 0, 'both links are up')
+        await until('both links are up', () => connected(a, 'b') && a.events.messages.length > 0)
         const before = a.events.downs.length
         child.kill('SIGKILL')
-        await until(() => a.events.downs.length >= before + 3, 'both losses and a refused dial are reported')
+        await until('both losses and a refused dial are reported', () => a.events.downs.length >= before + 3)
         assert.equal(connected(a, 'b'), false)
       } finally {
         child.kill('SIGKILL')
@@ -358,7 +358,7 @@ describe('processes', () => {
       try {
         const address = await firstLine(child)
         a.transport.setMembers(members({ a: a.address, b: address }))
-        await until(() => child.exitCode !== null, 'the process exits')
+        await until('the process exits', () => child.exitCode !== null)
         assert.equal(child.exitCode, 0)
       } finally {
         child.kill('SIGKILL')

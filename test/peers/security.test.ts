@@ -10,6 +10,7 @@ import { packHeader } from '../../src/peers/header.ts'
 import { encodeIntroduction } from '../../src/peers/introduction.ts'
 import type { Credentials, SecurityOptions } from '../../src/peers/security.ts'
 import { SharedSecrets } from '../../src/peers/shared-secret.ts'
+import { until } from '../until.ts'
 import { certificateOfA, certificateOfB, foreignCertificateOfB } from './certificates.ts'
 import {
   type Bench,
@@ -22,7 +23,6 @@ import {
   sharedSecret,
   type TestNode,
   unprotected,
-  until,
   withBench,
 } from './peer-kit.ts'
 
@@ -45,10 +45,10 @@ async function introduce(bench: Bench, ofA: SecurityOptions, ofB: SecurityOption
 }
 
 async function exchange(a: TestNode, b: TestNode): Promise<void> {
-  await until(() => connected(a, 'b') && connected(b, 'a'), 'both nodes connect')
+  await until('both nodes connect', () => connected(a, 'b') && connected(b, 'a'))
   a.transport.send(numbered(1, 'a', 'b'))
   b.transport.send(numbered(2, 'b', 'a'))
-  await until(() => a.events.messages.length === 1 && b.events.messages.length === 1, 'messages arrive both ways')
+  await until('messages arrive both ways', () => a.events.messages.length === 1 && b.events.messages.length === 1)
 }
 
 describe('valid credentials', () => {
@@ -87,7 +87,7 @@ describe('valid credentials', () => {
       })
       const a = await bench.node('a', { security: both })
       a.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => connected(a, 'b'), 'a connects')
+      await until('a connects', () => connected(a, 'b'))
     }, sharedSecret))
 })
 
@@ -112,11 +112,11 @@ describe('invalid credentials', () => {
     test(`two nodes do not connect ${name}, and the log says what to do`, () =>
       withBench(async (bench) => {
         const [a, b] = await introduce(bench, ofA, ofB)
-        await until(() => [...a.lines, ...b.lines].some((each) => line.test(each)), `a line like ${line}`)
+        await until(`a line like ${line}`, () => [...a.lines, ...b.lines].some((each) => line.test(each)))
         const refusals = () => [a, b].flatMap(({ transport }) => transport.peers().map(({ refusal }) => refusal ?? ''))
         // Without TLS at one end, both only see that the connection closes.
         if (ofA !== unprotected)
-          await until(() => refusals().some((refusal) => line.test(refusal)), `a refusal like ${line}`)
+          await until(`a refusal like ${line}`, () => refusals().some((refusal) => line.test(refusal)))
         assert.deepEqual([a.events.greetings, b.events.greetings], [[], []], 'neither has seen a greeting of the other')
         assert.deepEqual([a.events.ups, b.events.ups], [[], []])
       }))
@@ -127,7 +127,7 @@ describe('invalid credentials', () => {
       const a = await bench.node('a', { security: sharedSecret })
       const b = await bench.node('b', { security: sharedSecret, cluster: 'other' })
       a.transport.setMembers(members({ a: a.address, b: b.address }))
-      await until(() => a.lines.some((line) => line.includes('the same PEER_SECRET_FILE and CLUSTER')), 'a says why')
+      await until('a says why', () => a.lines.some((line) => line.includes('the same PEER_SECRET_FILE and CLUSTER')))
       assert.deepEqual(b.events.greetings, [])
     }))
 })
@@ -139,11 +139,11 @@ describe('renewed credentials', () => {
       await exchange(a, b)
       for (const node of [a, b]) node.transport.renewCredentials({ kind: 'secret', secrets: ['new'] })
       a.transport.send(numbered(3, 'a', 'b'))
-      await until(() => b.events.messages.length === 2, 'the existing connection continues')
+      await until('the existing connection continues', () => b.events.messages.length === 2)
       await assert.rejects(bench.dial(a.address, secrets('old')))
       const peer = new HandPeer(await bench.dial(a.address, secrets('new')))
       peer.hello(identity('b'), 'a')
-      await until(() => peer.greetings.length === 1, 'a answers')
+      await until('a answers', () => peer.greetings.length === 1)
     }))
 
   test('invalid new credentials are refused, and the previous credentials stay in use', () =>
@@ -190,7 +190,7 @@ describe('strangers at a port with TLS', () => {
       for (const bytes of [frameBytes(encodeHello(hello('b', 'a'))), frameBytes(frame(packHeader([16, 1])))]) {
         const peer = new HandPeer(await dialPlain(a.address))
         peer.socket.write(bytes)
-        await until(() => peer.ended, 'its connection is closed')
+        await until('its connection is closed', () => peer.ended)
         assert.deepEqual(peer.greetings, [])
       }
       assert.deepEqual(a.events.greetings, [])
@@ -223,7 +223,7 @@ describe('strangers at a port with TLS', () => {
         }
         for (let i = 0; i < 300; i++) dial()
         try {
-          await until(() => dialled > 1000, 'connections are dropped and renewed')
+          await until('connections are dropped and renewed', () => dialled > 1000)
           const b = await bench.node('b', { security: sharedSecret })
           a.transport.setMembers(members({ a: a.address, b: b.address }))
           b.transport.setMembers(members({ a: a.address, b: b.address }))
@@ -250,7 +250,7 @@ describe('a caller with a valid certificate', () => {
             const place = { cluster: 'test', incarnation: 'i', peerAddress: 'b:1', wantsToJoin: true }
             caller.say(encodeIntroduction({ ...place, name }))
           }
-          await until(() => caller.ended, 'the refusal')
+          await until('the refusal', () => caller.ended)
         },
         { credentials: certificateOfA, allowsPlain: false },
       ))
@@ -263,7 +263,7 @@ describe('log lines', () => {
       for (let call = 0; call < 50; call++) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.say(encodeHello(hello(`stranger-${call}`, 'a', { cluster: call % 2 === 0 ? 'test' : `other-${call}` })))
-        await until(() => peer.ended, 'its connection is closed')
+        await until('its connection is closed', () => peer.ended)
       }
       assert.equal(a.lines.length, 2, a.lines.join('\n'))
     }))

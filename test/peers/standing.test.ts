@@ -9,6 +9,7 @@ import { frame, frameBytes } from '../../src/peers/frames.ts'
 import { encodeHello, encodeRefusal } from '../../src/peers/handshake.ts'
 import { packHeader } from '../../src/peers/header.ts'
 import { versionFields } from '../../src/peers/protocol-version.ts'
+import { until } from '../until.ts'
 import {
   type Bench,
   chunksArrive,
@@ -23,7 +24,6 @@ import {
   run,
   standing,
   type TestNode,
-  until,
   withBench,
 } from './peer-kit.ts'
 
@@ -87,7 +87,7 @@ describe('standing of a member', () => {
         for (const channel of ['consensus', 'bulk'] as const) {
           const peer = new HandPeer(await bench.dial(a.address))
           peer.hello(identity('b'), 'a', { channel, standing: { ...known, ...shown } })
-          await until(() => peer.greetings.length === 1, 'a answers')
+          await until('a answers', () => peer.greetings.length === 1)
           assert.deepEqual(refusals(peer), [says === null ? 'hello' : 'amnesia'])
           if (says !== null) assert.deepEqual(accusers(peer), [own], 'the refusing node shows its standing')
         }
@@ -109,12 +109,12 @@ describe('standing of a member', () => {
         const a = await bench.node('a', {}, events)
         a.transport.setMembers(members({ a: a.address, b: address }))
         if (says === null) {
-          await until(() => events.ups.length === 1, 'b is connected')
+          await until('b is connected', () => events.ups.length === 1)
           return
         }
-        await until(() => typeof a.transport.peers()[0]?.refusal === 'string', 'it is refused')
+        await until('it is refused', () => typeof a.transport.peers()[0]?.refusal === 'string')
         assert.match(a.transport.peers()[0]?.refusal ?? '', says)
-        await until(() => peers[0]?.ended === true, 'b has received the refusal')
+        await until('b has received the refusal', () => peers[0]?.ended === true)
         assert.deepEqual(refusals(peers[0] ?? assert.fail()), ['hello', 'amnesia'])
         assert.deepEqual(accusers(peers[0] ?? assert.fail()), [own])
         assert.deepEqual(events.ups, [])
@@ -131,7 +131,7 @@ describe('standing of a member', () => {
       a.transport.setMembers(both)
       b.transport.setMembers(both)
       const refusal = (node: TestNode) => node.transport.peers()[0]?.refusal ?? ''
-      await until(() => refusal(a) !== '' && refusal(b) !== '', 'both know the reason')
+      await until('both know the reason', () => refusal(a) !== '' && refusal(b) !== '')
       assert.match(refusal(a), /^Refused .* \(amnesia\): b reports data directory/)
       assert.match(
         refusal(b),
@@ -151,11 +151,11 @@ describe('refused answers', () => {
       for (let call = 0; call < 3; call++) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity('b'), 'a')
-        await until(() => peer.greetings.length === 1, 'a answers')
+        await until('a answers', () => peer.greetings.length === 1)
         peer.say(encodeRefusal({ code: 'amnesia', sentence: 'a has forgotten its vote', standing: known }))
-        await until(() => peer.ended, 'its link is closed')
+        await until('its link is closed', () => peer.ended)
       }
-      await until(() => typeof a.transport.peers()[0]?.refusal === 'string', 'a knows the reason')
+      await until('a knows the reason', () => typeof a.transport.peers()[0]?.refusal === 'string')
       const sentence = 'b connected, then refused this node (amnesia), it says: a has forgotten its vote'
       assert.equal(a.transport.peers()[0]?.refusal, sentence)
       assert.equal(a.lines.filter((line) => line === sentence).length, 1)
@@ -168,9 +168,9 @@ describe('refused answers', () => {
       const [a] = await bench.pair()
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => peer.greetings.length === 1, 'a answers')
+      await until('a answers', () => peer.greetings.length === 1)
       peer.say(encodeRefusal({ code: 'amnesia', sentence: 'a has forgotten its vote', standing: known }))
-      await until(() => peer.ended, 'its link is closed')
+      await until('its link is closed', () => peer.ended)
       assert.deepEqual([a.events.accusations, connected(a, 'b')], [[], true])
     }))
 
@@ -179,9 +179,9 @@ describe('refused answers', () => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => peer.greetings.length === 1, 'a answers')
+      await until('a answers', () => peer.greetings.length === 1)
       peer.say(encodeRefusal({ code: 'founding', sentence: 'a was founded elsewhere' }))
-      await until(() => peer.ended, 'its link is closed')
+      await until('its link is closed', () => peer.ended)
       assert.deepEqual([a.events.accusations, typeof a.transport.peers()[0]?.refusal], [[], 'string'])
     }))
 
@@ -190,9 +190,9 @@ describe('refused answers', () => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => peer.greetings.length === 1, 'a answers')
+      await until('a answers', () => peer.greetings.length === 1)
       peer.say(frame(packHeader([1, 'amnesia', 'a has forgotten its vote'])))
-      await until(() => peer.ended, 'its link is closed')
+      await until('its link is closed', () => peer.ended)
       assert.deepEqual([a.events.accusations, a.transport.peers()[0]?.refusal], [[], null])
     }))
 })
@@ -210,9 +210,9 @@ describe('refused calls', () => {
       })
       const a = await bench.node('a')
       a.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => a.events.accusations.length === 1, 'a is refused')
+      await until('a is refused', () => a.events.accusations.length === 1)
       assert.deepEqual(a.events.accusations, [{ by: 'b', standing: known, sentence: 'a has forgotten its vote' }])
-      await until(() => a.events.accusations.length === 2, 'a is refused again')
+      await until('a is refused again', () => a.events.accusations.length === 2)
       await a.transport.close()
       assert.equal(a.events.accusations.length, 2)
     }))
@@ -227,7 +227,7 @@ describe('greetings', () => {
         a.events.shown = standing('a', { currentTerm, lastIndex: 10 * currentTerm })
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity('b'), 'a')
-        await until(() => peer.greetings.length === 1, 'a answers')
+        await until('a answers', () => peer.greetings.length === 1)
         const [answer] = peer.greetings
         if (answer?.type === 'hello') seen.push(answer.hello.standing)
       }
@@ -241,9 +241,9 @@ describe('greetings', () => {
       })
       a.events.shown = standing('a', { currentTerm: 3, lastIndex: 30 })
       a.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => seen.length >= 3, 'a calls')
+      await until('a calls', () => seen.length >= 3)
       a.events.shown = standing('a', { currentTerm: 4, lastIndex: 40 })
-      await until(() => seen.at(-1)?.currentTerm === 4, 'a calls again')
+      await until('a calls again', () => seen.at(-1)?.currentTerm === 4)
       assert.deepEqual(
         seen.slice(0, 3).map(({ currentTerm, lastIndex }) => [currentTerm, lastIndex]),
         [
@@ -267,7 +267,7 @@ describe('greetings', () => {
           standing: standing('b', { run: run(id) }),
           channel: called.events.greetings.length === 1 ? 'bulk' : 'consensus',
         })
-        await until(() => peer.greetings.length === 1, 'a answers')
+        await until('a answers', () => peer.greetings.length === 1)
       }
       assert.equal(called.events.greetings.length, 2)
     }))
@@ -279,13 +279,13 @@ describe('greetings', () => {
       for (let call = 1; call <= 3; call++) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity('b'), 'a')
-        await until(() => peer.ended, 'it is refused')
+        await until('it is refused', () => peer.ended)
         assert.equal(a.events.greetings.length, call)
       }
       a.events.judge = async () => null
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => peer.greetings.length === 1, 'a answers')
+      await until('a answers', () => peer.greetings.length === 1)
       assert.deepEqual(refusals(peer), ['hello'])
     }))
 
@@ -321,7 +321,7 @@ describe('greetings', () => {
       for (const shown of [run('b1'), run('b2', 'b1'), { number: 4000, id: 'i'.repeat(64), former }]) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity('b'), 'a', { standing: standing('b', { run: shown }) })
-        await until(() => peer.greetings.length === 1, 'a answers')
+        await until('a answers', () => peer.greetings.length === 1)
         assert.deepEqual(a.events.greetings.at(-1)?.standing.run, shown)
       }
     }))
@@ -332,7 +332,7 @@ describe('greetings', () => {
         const a = await listener(bench)
         const peer = new HandPeer(await bench.dial(a.address))
         peer.say(frame(packHeader([...start, ...fields])))
-        await until(() => peer.ended, 'the connection is closed')
+        await until('the connection is closed', () => peer.ended)
         assert.deepEqual([peer.greetings, a.events.greetings], [[], []])
       }))
   }
@@ -352,13 +352,13 @@ describe('pending judgements', () => {
       const a = await listener(bench, events)
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => decide.length === 1, 'the judgement is requested')
+      await until('the judgement is requested', () => decide.length === 1)
       peer.say(encodeMessage(numbered(1, 'b', 'a')))
-      await until(() => peer.ended, 'its link is closed')
+      await until('its link is closed', () => peer.ended)
       decide[0]?.(null)
       const next = new HandPeer(await bench.dial(a.address))
       next.hello(identity('b'), 'a')
-      await until(() => next.greetings.length === 1, 'the next link is accepted')
+      await until('the next link is accepted', () => next.greetings.length === 1)
       assert.deepEqual([peer.greetings, events.messages], [[], []])
       assert.ok(
         a.lines.some(
@@ -378,7 +378,7 @@ describe('pending judgements', () => {
       const { events, decide } = held()
       const a = await bench.node('a', {}, events)
       a.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => calls === 2, 'a calls again')
+      await until('a calls again', () => calls === 2)
       decide[0]?.(null)
       assert.deepEqual([events.ups, events.messages], [[], []])
     }))
@@ -396,7 +396,7 @@ describe('pending judgements', () => {
       a.transport.setMembers(members({ a: a.address, b: address }))
       const caller = new HandPeer(await bench.dial(a.address))
       caller.hello(identity('b'), 'a')
-      await until(() => caller.ended && answers.length >= 2 && answers[0]?.ended === true, 'both links are closed')
+      await until('both links are closed', () => caller.ended && answers.length >= 2 && answers[0]?.ended === true)
       assert.deepEqual([caller.greetings, events.ups, connected(a, 'b')], [[], [], false])
       for (const one of decide) one(null)
     }))
@@ -407,15 +407,15 @@ describe('pending judgements', () => {
       const a = await listener(bench, events)
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => decide.length === 1, 'the judgement is requested')
+      await until('the judgement is requested', () => decide.length === 1)
       peer.socket.destroy()
       const next = new HandPeer(await bench.dial(a.address))
       next.hello(identity('b'), 'a')
       next.socket.resume()
       decide[0]?.(null)
-      await until(() => next.greetings.length === 1, 'the next link is accepted')
+      await until('the next link is accepted', () => next.greetings.length === 1)
       next.say(encodeMessage(numbered(3, 'b', 'a')))
-      await until(() => events.messages.length === 1, 'a message arrives')
+      await until('a message arrives', () => events.messages.length === 1)
       assert.deepEqual([numbers(events.messages), events.greetings.length], [[3], 1])
     }))
 
@@ -427,15 +427,14 @@ describe('pending judgements', () => {
       for (let call = 1; call <= 2; call++) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity('b'), 'a')
-        await until(() => peer.ended, 'its link is closed')
+        await until('its link is closed', () => peer.ended)
         assert.deepEqual([peer.greetings, events.greetings.length], [[], call])
       }
       const b = await bench.node('b')
       b.transport.setMembers(members({ a: a.address, b: b.address }))
       a.transport.setMembers(members({ a: a.address, b: b.address }))
-      await until(
-        () => a.lines.some((line) => line.includes('the disk is gone')),
-        'the failure is logged when a itself called',
+      await until('the failure is logged when a itself called', () =>
+        a.lines.some((line) => line.includes('the disk is gone')),
       )
       assert.deepEqual([events.ups, a.transport.peers()[0]?.refusal], [[], null])
     }))
@@ -447,11 +446,11 @@ describe('pending judgements', () => {
         const a = await listener(bench, events)
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity('b'), 'a')
-        await until(() => decide.length === 1, 'the judgement is requested')
+        await until('the judgement is requested', () => decide.length === 1)
         const lines = a.lines.length
         await a.transport.close()
         decide[0]?.(sentence)
-        await until(() => peer.ended, 'the link is closed')
+        await until('the link is closed', () => peer.ended)
         assert.deepEqual([peer.greetings, a.lines.slice(lines)], [[], []])
       }
     }))
@@ -462,10 +461,10 @@ describe('pending judgements', () => {
       const a = await listener(bench, events)
       const peer = new HandPeer(await bench.dial(a.address))
       peer.hello(identity('b'), 'a')
-      await until(() => decide.length === 1, 'the judgement is requested')
+      await until('the judgement is requested', () => decide.length === 1)
       a.transport.setMembers(members({ a: a.address }))
       decide[0]?.(null)
-      await until(() => peer.ended, 'the link is closed')
+      await until('the link is closed', () => peer.ended)
       assert.deepEqual(refusals(peer), ['not-a-member'])
     }))
 })
@@ -476,11 +475,11 @@ describe('links of a former process', () => {
       const a = await listener(bench)
       const former = new HandPeer(await bench.dial(a.address))
       former.hello(identity('b'), 'a', { standing: standing('b', { run: run('first') }) })
-      await until(() => former.greetings.length === 1, 'the former process is accepted')
+      await until('the former process is accepted', () => former.greetings.length === 1)
       const successor = new HandPeer(await bench.dial(a.address))
       const second = standing('b', { run: run('second', 'first') })
       successor.hello(identity('b'), 'a', { standing: second, channel: 'bulk' })
-      await until(() => successor.greetings.length === 1 && former.ended, 'its successor is accepted')
+      await until('its successor is accepted', () => successor.greetings.length === 1 && former.ended)
       assert.equal(successor.ended, false)
     }))
 
@@ -489,12 +488,12 @@ describe('links of a former process', () => {
       const a = await listener(bench, thatHasMet(known))
       const whole = new HandPeer(await bench.dial(a.address))
       whole.hello(identity('b'), 'a', { standing: known })
-      await until(() => whole.greetings.length === 1, 'the process is accepted')
+      await until('the process is accepted', () => whole.greetings.length === 1)
       const impostor = new HandPeer(await bench.dial(a.address))
       impostor.hello(identity('b'), 'a', { standing: standing('b', { incarnation: 'b-2' }) })
-      await until(() => impostor.ended, 'the other process is refused')
+      await until('the other process is refused', () => impostor.ended)
       whole.say(encodeMessage(numbered(4, 'b', 'a')))
-      await until(() => a.events.messages.length === 1, 'the link still works')
+      await until('the link still works', () => a.events.messages.length === 1)
       assert.deepEqual(numbers(a.events.messages), [4])
     }))
 })

@@ -4,7 +4,8 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Transport, TransportEvents } from '../../src/node/ports.ts'
 import { appendEntries } from '../raft/entries.ts'
-import { chunk, chunksArrive, entry, members, numbered, numbers, Recorder, standing, until } from './peer-kit.ts'
+import { until } from '../until.ts'
+import { chunk, chunksArrive, entry, members, numbered, numbers, Recorder, standing } from './peer-kit.ts'
 
 const chunkBytes = 256 * 1024
 const chunks = 128
@@ -42,7 +43,7 @@ export function transportContract(name: string, createNetwork: () => TransportNe
 
   async function connect(a: Side, b: Side): Promise<void> {
     introduce(a, b)
-    await until(() => isUp(a) && isUp(b), 'both links are up')
+    await until('both links are up', () => isUp(a) && isUp(b))
   }
 
   function isUp(side: Side): boolean {
@@ -59,7 +60,7 @@ export function transportContract(name: string, createNetwork: () => TransportNe
           a.transport.send(numbered(n))
           if (n % 1000 === 999) await new Promise((resolve) => setImmediate(resolve))
         }
-        await until(() => b.events.messages.length >= sent.length, 'all have arrived')
+        await until('all have arrived', () => b.events.messages.length >= sent.length)
         assert.deepEqual(numbers(b.events.messages), sent)
       }))
 
@@ -71,7 +72,7 @@ export function transportContract(name: string, createNetwork: () => TransportNe
         const entries = [entry(9, 1, Buffer.from('x')), entry(10, 2, Buffer.alloc(300_000, 'y')), entry(11, 2)]
         a.transport.send(appendEntries({ from: 'a', to: 'b', term: 2, prev, entries, leaderCommit: 9, round: 3 }))
         b.transport.send(numbered(1, 'b', 'a'))
-        await until(() => b.events.messages.length === 1 && a.events.messages.length === 1, 'both have arrived')
+        await until('both have arrived', () => b.events.messages.length === 1 && a.events.messages.length === 1)
         const message = b.events.messages[0]
         assert.ok(message?.type === 'AppendEntries')
         assert.deepEqual([message.from, message.to, message.term, message.prev], ['a', 'b', 2, prev])
@@ -108,7 +109,7 @@ export function transportContract(name: string, createNetwork: () => TransportNe
           if (sent < chunks) a.transport.send(numbered(sent))
         }
         a.events.onReceived(numbered(0))
-        await until(() => received.length === chunks, 'the whole snapshot has arrived')
+        await until('the whole snapshot has arrived', () => received.length === chunks)
         assert.deepEqual(
           received,
           Array.from({ length: chunks }, (_, i) => i),
@@ -127,16 +128,16 @@ export function transportContract(name: string, createNetwork: () => TransportNe
             decide = resolve
           })
         introduce(a, b)
-        await until(() => b.events.greetings.length > 0, 'b is asked to judge a')
+        await until('b is asked to judge a', () => b.events.greetings.length > 0)
         assert.deepEqual(b.events.greetings[0], { id: 'a', standing: standing('a', { currentTerm: 7, lastIndex: 9 }) })
         a.transport.send(numbered(1))
         b.transport.send(numbered(1, 'b', 'a'))
         assert.deepEqual([a.events.ups, b.events.ups], [[], []])
         decide(null)
-        await until(() => isUp(a) && isUp(b), 'both links are up')
+        await until('both links are up', () => isUp(a) && isUp(b))
         a.transport.send(numbered(2))
         b.transport.send(numbered(2, 'b', 'a'))
-        await until(() => b.events.messages.length > 0 && a.events.messages.length > 0, 'messages flow')
+        await until('messages flow', () => b.events.messages.length > 0 && a.events.messages.length > 0)
         assert.deepEqual([numbers(a.events.messages), numbers(b.events.messages)], [[2], [2]])
       }))
 
@@ -147,16 +148,16 @@ export function transportContract(name: string, createNetwork: () => TransportNe
         a.events.judge = async () => judgement
         introduce(a, b)
         const says = (side: Side) => side.transport.peers()[0]?.refusal?.includes('b has forgotten its vote')
-        await until(() => says(a) === true && says(b) === true, 'both know the reason')
+        await until('both know the reason', () => says(a) === true && says(b) === true)
         a.transport.send(numbered(1))
         b.transport.send(numbered(1, 'b', 'a'))
         assert.deepEqual([a.events.ups, b.events.ups], [[], []])
         judgement = null
-        await until(() => isUp(a) && isUp(b), 'both links are up')
+        await until('both links are up', () => isUp(a) && isUp(b))
         assert.deepEqual([a.transport.peers()[0]?.refusal, b.transport.peers()[0]?.refusal], [null, null])
         assert.deepEqual([a.events.messages, b.events.messages], [[], []])
         await b.transport.close()
-        await until(() => !isUp(a), 'b is gone')
+        await until('b is gone', () => !isUp(a))
         assert.equal(a.transport.peers()[0]?.refusal, null, 'the earlier refusal is not the reason for this loss')
       }))
 
@@ -164,9 +165,9 @@ export function transportContract(name: string, createNetwork: () => TransportNe
       withNetwork(async (start) => {
         const [a, b] = [await start('a'), await start('b')]
         await connect(a, b)
-        await until(() => a.events.ups.includes('b'), 'a is told of b')
+        await until('a is told of b', () => a.events.ups.includes('b'))
         await b.transport.close()
-        await until(() => a.events.downs.includes('b') && !isUp(a), 'a is told that b is gone')
+        await until('a is told that b is gone', () => a.events.downs.includes('b') && !isUp(a))
       }))
 
     test('the transport drops messages to a node that is not a member or not connected', () =>
@@ -176,7 +177,7 @@ export function transportContract(name: string, createNetwork: () => TransportNe
         await connect(a, b)
         a.transport.send(numbered(2, 'a', 'c'))
         a.transport.send(numbered(3))
-        await until(() => b.events.messages.length > 0, 'a message arrives')
+        await until('a message arrives', () => b.events.messages.length > 0)
         assert.deepEqual(numbers(b.events.messages), [3])
       }))
 

@@ -6,6 +6,7 @@ import { spokenVersions } from '../../src/peers/protocol-version.ts'
 import type { SecurityOptions } from '../../src/peers/security.ts'
 import { foundingDigest } from '../../src/storage/founding-digest.ts'
 import { appendEntries } from '../raft/entries.ts'
+import { until } from '../until.ts'
 import { certificateOfA, certificateOfB } from './certificates.ts'
 import {
   Bench,
@@ -18,7 +19,6 @@ import {
   numbers,
   sharedSecret,
   unprotected,
-  until,
   withBench,
 } from './peer-kit.ts'
 import { transportContract } from './transport-contract.ts'
@@ -114,7 +114,7 @@ describe('queue of a stuck peer', () => {
       const maxQueueBytes = 2 * 1024 * 1024
       const a = await bench.node('a', { maxQueueBytes })
       a.transport.setMembers(members({ a: a.address, b: address }))
-      await until(() => connected(a, 'b'), 'the peer has answered')
+      await until('the peer has answered', () => connected(a, 'b'))
 
       const record = entry(1, 1, Buffer.alloc(100_000))
       const last = 400
@@ -126,7 +126,7 @@ describe('queue of a stuck peer', () => {
       assert.ok(peer !== undefined)
       peer.socket.resume()
       const rounds = () => peer.frames.filter(({ type }) => type === 14).map(({ header }) => roundOf(header))
-      await until(() => rounds().includes(last), 'the newest message arrives')
+      await until('the newest message arrives', () => rounds().includes(last))
 
       const seen = rounds()
       assert.ok(seen.length < last, 'some messages were dropped')
@@ -164,7 +164,7 @@ describe('sending', () => {
       const [a, b] = await bench.pair()
       a.transport.send(numbered(1))
       await a.transport.close()
-      await until(() => b.events.messages.length === 1, 'the message arrives')
+      await until('the message arrives', () => b.events.messages.length === 1)
       assert.deepEqual(numbers(b.events.messages), [1])
     }))
 })

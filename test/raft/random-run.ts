@@ -399,12 +399,12 @@ function heal(cluster: Cluster, full: NodeId | null): void {
       members.every(({ id, role }) => role !== 'joining' && cluster.node(id).raft.commitIndex === commitIndex)
     )
   }
-  waitFor(cluster, isSettled, 'to elect a leader and agree on everything')
+  runUntil(cluster, isSettled, 'to elect a leader and agree on everything')
   const leader = cluster.leader()
   assert(leader !== null)
   const before = leader.raft.commitIndex
   // A leadership transfer from the fault phase may still refuse the first proposal.
-  waitFor(
+  runUntil(
     cluster,
     () => {
       const now = cluster.leader()
@@ -413,7 +413,7 @@ function heal(cluster: Cluster, full: NodeId | null): void {
     },
     'to commit another command',
   )
-  waitFor(cluster, isSettled, 'to tell every node of the commit')
+  runUntil(cluster, isSettled, 'to tell every node of the commit')
   for (const { id } of leader.raft.log.configuration.configuration.members) {
     const node = cluster.node(id)
     let readId = cluster.read(node.id)
@@ -423,11 +423,11 @@ function heal(cluster: Cluster, full: NodeId | null): void {
       if (outcome?.index === null) readId = cluster.read(node.id)
       return outcome !== undefined && outcome.index !== null
     }
-    waitFor(cluster, answered, `to answer a read on ${node.id}`)
+    runUntil(cluster, answered, `to answer a read on ${node.id}`)
   }
 }
 
-function waitFor(cluster: Cluster, condition: () => boolean, what: string): void {
+function runUntil(cluster: Cluster, condition: () => boolean, what: string): void {
   for (let waitedMs = 0; waitedMs < 30_000; waitedMs += 50) {
     if (condition()) return
     cluster.run(50)

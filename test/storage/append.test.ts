@@ -16,9 +16,9 @@ import {
   isIoError,
   open,
   readAll,
+  runTurnsUntil,
   temporaryDirectory,
   turn,
-  until,
 } from './storage-kit.ts'
 
 const term1 = { currentTerm: 1, votedFor: 'n1' }
@@ -132,11 +132,11 @@ test('saves that arrive during a write share the next writes, which have a limit
   const durable: number[] = []
   for (const one of list) void save([one]).then(() => durable.push(one.index))
   for (const expected of [[], [1], [1, 2, 3], [1, 2, 3, 4, 5]]) {
-    await until(() => syncs.held === 1)
+    await runTurnsUntil(() => syncs.held === 1)
     assert.deepEqual(durable, expected)
     syncs.release()
   }
-  await until(() => durable.length === list.length)
+  await runTurnsUntil(() => durable.length === list.length)
   assert.deepEqual(await readAll(storage, list.length), list)
 })
 
@@ -148,7 +148,7 @@ test('a save replaces entries that are still waiting for several writes', async 
   const saves = entries(1, 6, 1, 0.4 * maxBatchBytes).map((one) => save([one]))
   saves.push(save(entries(3, 3, 2), { currentTerm: 2, votedFor: null }))
   for (let writes = 0; writes < 3; writes++) {
-    await until(() => syncs.held === 1)
+    await runTurnsUntil(() => syncs.held === 1)
     assert(
       (await readAll(storage, 6)).every(({ index }) => index < 3),
       'replaced entries are never returned',
@@ -200,15 +200,15 @@ test('saves that arrive during a write share the next one, and resolve in order'
   const disk = new MemoryDisk()
   const { save, storage } = await open(disk.mount(), { segmentBytes: 65_536 })
   await save([], term1)
-  await until(() => disk.count('rename') === 3)
+  await runTurnsUntil(() => disk.count('rename') === 3)
   const syncs = holdSyncs(disk)
   const before = { write: disk.count('write'), sync: disk.count('sync') }
   const order: number[] = []
   const saves = Array.from({ length: 100 }, (_, at) => save(entries(at + 1, at + 1, 1)).then(() => order.push(at + 1)))
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   assert.deepEqual(order, [])
   syncs.release()
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   assert.deepEqual(order, [1])
   assert.deepEqual(ids(await storage.read(1, 100, 1e6)), ['1/1'], 'only durable entries are returned')
   syncs.release()
@@ -233,12 +233,12 @@ test('merged saves have the same result as separate ones', async () => {
     save(entries(3, 4, 3), { currentTerm: 3, votedFor: 'n2' }),
     save(entries(5, 6, 3)),
   ]
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   syncs.release()
   await saves[0]
   // Entries 3 to 5 were durable for a moment, but are replaced by what is being written.
   assert.deepEqual(ids(await storage.read(1, 9, 1e6)), ['1/1', '1/2'])
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   syncs.release()
   await Promise.all(saves)
   const expected = ['1/1', '1/2', '3/3', '3/4', '3/5', '3/6']
@@ -256,7 +256,7 @@ test('a read during a truncation returns only entries that were not replaced', a
   await save(entries(1, 9, 1), term1)
   const reads = hold(disk, (operation) => operation.kind === 'read')
   const reading = storage.read(2, 8, 1e6)
-  await until(() => reads.held === 1)
+  await runTurnsUntil(() => reads.held === 1)
   await save(entries(5, 6, 2), { currentTerm: 2, votedFor: null })
   disk.turn = async () => {}
   reads.release()
@@ -268,7 +268,7 @@ test('the log writes one mark when it is idle, and none while saves arrive', asy
   const disk = new MemoryDisk()
   const { save, time } = await open(disk.mount(), { segmentBytes: 65_536 })
   await save([], term1)
-  await until(() => disk.count('rename') === 3)
+  await runTurnsUntil(() => disk.count('rename') === 3)
   const syncs = () => disk.count('sync')
   const before = syncs()
   for (let index = 1; index <= 20; index++) {
@@ -280,17 +280,17 @@ test('the log writes one mark when it is idle, and none while saves arrive', asy
   assert.equal(time.pending, 1)
   time.fire()
   // The sync of the mark.
-  await until(() => syncs() - before === 22)
+  await runTurnsUntil(() => syncs() - before === 22)
   assert.equal(time.pending, 0)
 })
 
 test('the log waits longer for its mark on a slow disk, so that the next save rarely waits for the mark', async () => {
   const disk = new MemoryDisk()
   const { save, time } = await open(disk.mount(), { segmentBytes: 65_536 })
-  await until(() => disk.count('rename') === 3)
+  await runTurnsUntil(() => disk.count('rename') === 3)
   const syncs = hold(disk, ({ kind }) => kind === 'sync')
   const slow = save(entries(1, 1, 0))
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   for (let looks = 0; looks < 5; looks++) time.fire()
   syncs.release()
   await slow
@@ -301,7 +301,7 @@ test('the log waits longer for its mark on a slow disk, so that the next save ra
   }
   assert.equal(syncs.held, 0)
   time.fire()
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
 })
 
 test('a vote is soon written to both slots of the metafile, even if the log is never idle', async () => {
@@ -326,7 +326,7 @@ for (const kind of ['write', 'sync'] as const) {
     const disk = new MemoryDisk()
     const { save, failures, storage, time } = await open(disk.mount())
     await save(entries(1, 3, 1), term1)
-    await until(() => disk.count('rename') === 3)
+    await runTurnsUntil(() => disk.count('rename') === 3)
     disk.before = (operation) => {
       if (operation.kind === kind) throw systemError('EIO', 'broken', operation.path)
     }
@@ -384,14 +384,14 @@ test('the next segment is prepared in step with the use of the current one, and 
   }
   const { save } = await open(disk.mount(), { segmentBytes: 4 * MiB })
   const chunksOfNext = () => zeroed.get([...zeroed.keys()].find((path) => path.includes('0000000002')) ?? '') ?? 0
-  await until(() => chunksOfNext() === 1)
+  await runTurnsUntil(() => chunksOfNext() === 1)
   await save(entries(1, 1, 1, 0.9 * MiB), term1)
-  await until(() => chunksOfNext() === 8)
+  await runTurnsUntil(() => chunksOfNext() === 8)
   for (let settled = 0; settled < 100; settled++) await turn()
   assert.equal(chunksOfNext(), 8, 'twice what was used, in chunks of a quarter of a MiB')
   await save(entries(2, 2, 1, 0.9 * MiB))
   await save(entries(3, 3, 1, 0.9 * MiB))
-  await until(() => chunksOfNext() === 16)
+  await runTurnsUntil(() => chunksOfNext() === 16)
 })
 
 test('an append does not wait until a slow disk has prepared the whole next segment', async () => {
@@ -401,7 +401,7 @@ test('an append does not wait until a slow disk has prepared the whole next segm
   const zeroFills = hold(disk, ({ kind, path }) => kind === 'zeroFill' && path.includes('0000000002'))
   const list = entries(1, 5, 1, 0.9 * MiB)
   const saved = Promise.all(list.map((one, at) => save([one], at === 0 ? term1 : null)))
-  await until(() => zeroFills.held === 1)
+  await runTurnsUntil(() => zeroFills.held === 1)
   for (let settled = 0; settled < 100; settled++) await turn()
   // The append waits only for the chunk in progress, not for all sixteen.
   zeroFills.release()

@@ -18,8 +18,8 @@ import {
   readAll,
   readSnapshot,
   receive,
+  runTurnsUntil,
   snapshotMetadata,
-  until,
 } from './storage-kit.ts'
 
 const at = (term: number) => ({ currentTerm: term, votedFor: null })
@@ -104,13 +104,13 @@ test('reads return no old entries once a snapshot is being installed, and new en
   await receive(storage, snapshot)
   const syncs = hold(disk, ({ kind, path }) => kind === 'sync' && path.endsWith('.segment'))
   const inFlight = save(entries(10, 12, 1))
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   const installing = save(entries(21, 25, 2), null, snapshot.metadata)
   const following = save(entries(24, 26, 2))
   syncs.release()
   await inFlight
   assert.deepEqual(await storage.read(1, 30, 1e6), [])
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   assert.deepEqual(await storage.read(21, 30, 1e6), [], 'the new beginning of the log is not durable yet')
   disk.turn = async () => {}
   syncs.release()
@@ -125,9 +125,9 @@ for (const kind of ['open', 'read'] as const) {
     await opened.save(entries(1, 60, 1, 200), at(2))
     const reads = hold(disk, (operation) => operation.kind === kind && operation.path.endsWith(segmentName(1)))
     const reading = opened.storage.read(1, 60, 1e6)
-    await until(() => reads.held === 1)
+    await runTurnsUntil(() => reads.held === 1)
     await install(opened, 70, 2)
-    await until(() => !segments(disk).includes(1))
+    await runTurnsUntil(() => !segments(disk).includes(1))
     disk.turn = async () => {}
     reads.release()
     assert.deepEqual(await reading, [])
@@ -150,7 +150,7 @@ test('a compaction hides entries immediately, and removes only segments that hol
   storage.compact({ index: 25, term: 2 })
   assert.deepEqual(await storage.read(25, 40, 1e6), [])
   assert.deepEqual(ids(await storage.read(26, 40, 1e6)), ids(entries(26, 40, 2)))
-  await until(() => segments(disk).length < before.length)
+  await runTurnsUntil(() => segments(disk).length < before.length)
   await save(entries(41, 45, 2))
   assert.deepEqual(ids(await storage.read(38, 50, 1e6)), ids(entries(38, 45, 2)))
   storage.compact({ index: 25, term: 2 })
@@ -214,9 +214,9 @@ test('a read returns fewer entries when its segment is removed at the same time'
   const { disk, storage } = await grown()
   const opens = hold(disk, ({ kind, path }) => kind === 'open' && path.endsWith(segmentName(2)))
   const reading = storage.read(1, 40, 1e6)
-  await until(() => opens.held === 1)
+  await runTurnsUntil(() => opens.held === 1)
   storage.compact({ index: 30, term: 2 })
-  await until(() => !segments(disk).includes(2))
+  await runTurnsUntil(() => !segments(disk).includes(2))
   opens.release()
   disk.turn = async () => {}
   // The read may return entries of the first segment that it had read before the compaction.
@@ -251,7 +251,7 @@ test('the removal of segments is repeated when the disk is too full for it', asy
     if (kind === 'remove') throw systemError('ENOSPC', 'no room', path)
   }
   storage.compact({ index: 20, term: 1 })
-  await until(() => disk.count('remove') > 0)
+  await runTurnsUntil(() => disk.count('remove') > 0)
   for (let turns = 0; turns < 20; turns++) await Promise.resolve()
   assert(segments(disk).includes(1))
   disk.before = () => {}
@@ -273,7 +273,7 @@ for (const kind of ['remove', 'syncDirectory'] as const) {
       if (current === kind) throw systemError('EIO', 'broken', path)
     }
     storage.compact({ index: 30, term: 2 })
-    await until(() => failures.length === 1)
+    await runTurnsUntil(() => failures.length === 1)
     await assert.rejects(save(entries(41, 41, 2)), isIoError)
     disk.before = () => {}
     await storage.close()

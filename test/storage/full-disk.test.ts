@@ -9,7 +9,7 @@ import { segmentName } from '../../src/storage/segment.ts'
 import { snapshotName } from '../../src/storage/snapshot-file.ts'
 import type { Operation, OperationKind, PowerFailure } from './memory-disk.ts'
 import { losesEverything, losesNothing, losesSome, MemoryDisk, systemError } from './memory-disk.ts'
-import { rest, untilInTime } from './pace.ts'
+import { fireTimersUntil, rest } from './pace.ts'
 import type { Opened } from './storage-kit.ts'
 import {
   directory,
@@ -23,9 +23,9 @@ import {
   pieces,
   readAll,
   receive,
+  runTurnsUntil,
   seeded,
   snapshotMetadata,
-  until,
 } from './storage-kit.ts'
 
 const segmentBytes = 4096
@@ -49,7 +49,7 @@ async function openFilling(machine: MemoryDisk): Promise<Filling> {
 async function openWhole(machine: MemoryDisk): Promise<Filling> {
   const opened = await openFilling(machine)
   const names = () => [...machine.files().keys()]
-  await untilInTime(opened.time, () => names().length === 4 && !names().some((name) => name.endsWith('.tmp')))
+  await fireTimersUntil(opened.time, () => names().length === 4 && !names().some((name) => name.endsWith('.tmp')))
   return opened
 }
 
@@ -141,10 +141,10 @@ for (const [name, isMet, shortBytes] of meetings) {
       const opened = await openWhole(machine)
       const full = fillAt(machine, isMet, shortBytes, after, 1)
       const progress = saveAll(opened)
-      await untilInTime(opened.time, () => progress.acknowledged === last)
+      await fireTimersUntil(opened.time, () => progress.acknowledged === last)
       assert.equal(full.met, 1)
       full.end()
-      await untilInTime(opened.time, () => !opened.storage.isFull)
+      await fireTimersUntil(opened.time, () => !opened.storage.isFull)
       assert.deepEqual(opened.changes, [true, false])
       assert.deepEqual(ids(await readAll(opened.storage, last)), all)
       await opened.storage.close()
@@ -160,7 +160,7 @@ for (const [name, isMet, shortBytes] of meetings) {
       const opened = await openWhole(machine)
       const full = fillAt(machine, isMet, shortBytes, after, Number.POSITIVE_INFINITY)
       const progress = saveAll(opened)
-      await untilInTime(opened.time, () => full.met > 3)
+      await fireTimersUntil(opened.time, () => full.met > 3)
       await rest(opened.time)
       const waitingAt = progress.acknowledged
       await rest(opened.time)
@@ -169,7 +169,7 @@ for (const [name, isMet, shortBytes] of meetings) {
       assert.equal(opened.storage.isFull, true)
       assert.deepEqual(ids(await readAll(opened.storage, last)), all.slice(0, waitingAt), 'reads must continue')
       full.end()
-      await untilInTime(opened.time, () => progress.acknowledged === last && !opened.storage.isFull)
+      await fireTimersUntil(opened.time, () => progress.acknowledged === last && !opened.storage.isFull)
       assert.deepEqual(opened.changes, [true, false])
       await opened.storage.close()
       assert.deepEqual(opened.failures, [])
@@ -190,7 +190,7 @@ for (const [name, isMet, shortBytes] of meetings) {
       const opened = await openWhole(machine)
       const full = fillAt(machine, isMet, shortBytes, after, Number.POSITIVE_INFINITY)
       const progress = saveAll(opened)
-      await untilInTime(opened.time, () => full.met > 3)
+      await fireTimersUntil(opened.time, () => full.met > 3)
       await rest(opened.time)
       const { acknowledged } = progress
       assert(acknowledged < last)
@@ -219,7 +219,7 @@ test('the log uses the reserve when other files fill the disk, then waits, and r
   assert.equal(storage.isFull, false, 'no operation has failed yet')
   // The first segment has room and the second exists. The third is created when the second is used.
   for (let index = 1; index <= 4; index++) await save(entries(index, index, 1, 1016))
-  await untilInTime(time, () => machine.files().has(`${directory}/${segmentName(3)}`))
+  await fireTimersUntil(time, () => machine.files().has(`${directory}/${segmentName(3)}`))
   assert.equal(storage.isFull, true)
   assert.deepEqual(changes, [true])
   assert.equal(machine.files().has(`${directory}/reserve`), false)
@@ -231,13 +231,13 @@ test('the log uses the reserve when other files fill the disk, then waits, and r
       acknowledged = index
     }
   })()
-  await untilInTime(time, () => machine.files().has(`${directory}/${segmentName(5)}`))
+  await fireTimersUntil(time, () => machine.files().has(`${directory}/${segmentName(5)}`))
   await rest(time)
   assert.equal(machine.freeBytes, 0)
   assert.equal(acknowledged, 15)
   assert.deepEqual(changes, [true])
   machine.take('/elsewhere/filler')
-  await untilInTime(time, () => acknowledged === 18 && !storage.isFull)
+  await fireTimersUntil(time, () => acknowledged === 18 && !storage.isFull)
   await saving
   assert.deepEqual(changes, [true, false])
   assert.equal(machine.files().get(`${directory}/reserve`)?.length, reserveBytes)
@@ -256,8 +256,8 @@ test('the preparation of the next segment is repeated without waiting for append
     1,
   )
   const { storage, time } = await open(machine.mount(), { segmentBytes: 1024 * 1024, reserveBytes })
-  await untilInTime(time, () => full.met === 1)
-  await untilInTime(time, () => !storage.isFull)
+  await fireTimersUntil(time, () => full.met === 1)
+  await fireTimersUntil(time, () => !storage.isFull)
   assert.equal(machine.files().get(`${directory}/${segmentName(2)}`)?.length, 1024 * 1024)
 })
 
@@ -269,13 +269,13 @@ test('a vote is saved on a full disk, even if the log has no room for a mark', a
   const record = segmentBytes - 32 - 48 - recordHeaderBytes
   await save(entries(1, 1, 1, record), term1)
   await save(entries(2, 2, 1, record))
-  await untilInTime(time, () => storage.isFull)
+  await fireTimersUntil(time, () => storage.isFull)
   await rest(time)
   let isSaved = false
   save([], { currentTerm: 2, votedFor: 'n2' }).then(() => {
     isSaved = true
   })
-  await untilInTime(time, () => isSaved)
+  await fireTimersUntil(time, () => isSaved)
   machine.failPower(losesEverything)
   const again = await open(machine.mount())
   assert.deepEqual(again.storage.recovered.hardState, { currentTerm: 2, votedFor: 'n2' })
@@ -310,7 +310,7 @@ for (const shortBytes of [undefined, 700]) {
     const isLarge = (operation: Operation) => isAppend(operation) && operation.bytes > 48
     const full = fillAt(machine, isLarge, shortBytes, 0, Number.POSITIVE_INFINITY)
     const waiting = save(entries(4, 4, 1, 1016))
-    await untilInTime(time, () => full.met > 3)
+    await fireTimersUntil(time, () => full.met > 3)
     const closing = storage.close()
     await assert.rejects(waiting, StorageFullError)
     await closing
@@ -331,13 +331,13 @@ test('a vote waits when even the metafile has no room, as on a copy-on-write fil
     const saved = opened.save(entries(2, 2, 2), { currentTerm: 2, votedFor: 'n2' }).then(() => {
       isSaved = true
     })
-    await untilInTime(opened.time, () => full.met > 3)
+    await fireTimersUntil(opened.time, () => full.met > 3)
     assert.equal(isSaved, false)
     assert.equal(opened.storage.isFull, true)
     const { storage } = await open(MemoryDisk.holding(machine.files()).mount())
     assert.deepEqual([storage.recovered.hardState, ids(await readAll(storage))], [term1, ['1/1']])
     full.end()
-    await untilInTime(opened.time, () => isSaved)
+    await fireTimersUntil(opened.time, () => isSaved)
     await saved
     await opened.storage.close()
     assert.deepEqual(opened.failures, [])
@@ -354,7 +354,7 @@ test('close finishes saves that fit into existing segments of a full disk, and n
   machine.capacityBytes = 0
   // Fill one segment to its last byte. The next one begins with a mark, and keeps room for another one. There is no room for a third segment.
   await save(entries(1, 1, 1, segmentBytes - 32 - 48 - recordHeaderBytes), term1)
-  await untilInTime(time, () => storage.isFull)
+  await fireTimersUntil(time, () => storage.isFull)
   const small = save(entries(2, 2, 1, segmentBytes - 32 - 48 - 48 - 48 - recordHeaderBytes))
   await storage.close()
   await small
@@ -403,7 +403,7 @@ test('a save that waits for room is rejected when the disk fails', async () => {
     throw systemError('EIO', 'broken', path)
   }
   const rejected = assert.rejects(waiting, isIoError)
-  await untilInTime(time, () => failures.length === 1)
+  await fireTimersUntil(time, () => failures.length === 1)
   await rejected
   machine.before = () => {}
   await storage.close()
@@ -452,7 +452,7 @@ test('a directory can be opened on a full disk, and the storage reports that the
   assert.deepEqual(ids(await readAll(storage)), ['1/1', '1/2'])
   await save(entries(3, 3, 1, 500))
   machine.capacityBytes = Number.POSITIVE_INFINITY
-  await untilInTime(time, () => !storage.isFull)
+  await fireTimersUntil(time, () => !storage.isFull)
   assert.deepEqual(changes, [false])
 })
 
@@ -464,7 +464,7 @@ async function openNearlyFull(machine: MemoryDisk) {
   const { save, storage, time } = filling
   await save([], term1)
   for (let index = 1; index <= 12; index++) await save(entries(index, index, 1, 1016))
-  await untilInTime(time, () => machine.files().has(`${directory}/${segmentName(5)}`))
+  await fireTimersUntil(time, () => machine.files().has(`${directory}/${segmentName(5)}`))
   machine.capacityBytes = sizeOf(machine) + segmentBytes
   const take = (index: number, segments: number) =>
     storage.takeSnapshot(snapshotMetadata(index, 1), pieces('store'), pieces(Buffer.alloc(segments * segmentBytes)))
@@ -477,7 +477,7 @@ test('a snapshot uses the space of the reserve, which compaction frees again, an
   assert.equal((await take(12, 2.5)).lastIncluded.index, 12)
   assert(!hasReserve())
   storage.compact({ index: 12, term: 1 })
-  await untilInTime(time, hasReserve)
+  await fireTimersUntil(time, hasReserve)
   assert.deepEqual(changes, [])
 })
 
@@ -485,9 +485,9 @@ test('the disk is full when compaction does not free enough space for the reserv
   const machine = new MemoryDisk()
   const { storage, time, take } = await openNearlyFull(machine)
   await take(12, 2.5)
-  await untilInTime(time, () => storage.isFull)
+  await fireTimersUntil(time, () => storage.isFull)
   storage.compact({ index: 12, term: 1 })
-  await untilInTime(time, () => !storage.isFull)
+  await fireTimersUntil(time, () => !storage.isFull)
 })
 
 test('a snapshot that does not fit, even with the reserve, leaves the disk to the log', async () => {
@@ -499,7 +499,7 @@ test('a snapshot that does not fit, even with the reserve, leaves the disk to th
       (error) => error instanceof StorageFullError && /needs more than/.test(error.message),
     )
     await save(entries(13 + attempt, 13 + attempt, 1, 100))
-    await untilInTime(time, hasReserve)
+    await fireTimersUntil(time, hasReserve)
   }
   assert.deepEqual(changes, [])
   machine.capacityBytes += 5 * segmentBytes
@@ -515,7 +515,7 @@ test('the snapshot before the newest one is removed when the next one does not f
   await assert.rejects(take(12, 4.5), StorageFullError)
   await assert.rejects(take(12, 4.5), StorageFullError)
   await storage.room()
-  await untilInTime(time, () => !machine.files().has(`${directory}/${snapshotName({ index: 4, term: 1 })}`))
+  await fireTimersUntil(time, () => !machine.files().has(`${directory}/${snapshotName({ index: 4, term: 1 })}`))
   assert.equal((await take(12, 4.5)).lastIncluded.index, 12)
 })
 
@@ -537,11 +537,11 @@ test("a leader's snapshot without room gets the space of the reserve", async () 
   })
   await rest()
   assert.equal(isInstalled, false)
-  await untilInTime(time, () => isInstalled)
+  await fireTimersUntil(time, () => isInstalled)
   await installed
   full.end()
   machine.capacityBytes *= 2
-  await untilInTime(time, () => !storage.isFull)
+  await fireTimersUntil(time, () => !storage.isFull)
   assert.deepEqual(changes, [true, false])
   assert.deepEqual(failures, [])
   await storage.close()
@@ -563,7 +563,7 @@ test('a snapshot that hangs delays neither saves nor the next segment', async ()
   await save(entries(1, 1, 1, 1016), term1)
   const held = hold(machine, ({ path }) => path.includes('.snapshot'))
   void storage.takeSnapshot(snapshotMetadata(1, 1), pieces(), pieces('state'))
-  await until(() => held.held === 1)
+  await runTurnsUntil(() => held.held === 1)
   for (let index = 2; index <= last; index++) await save(entries(index, index, 1, 1016))
   await save([], { currentTerm: 2, votedFor: 'n2' })
   assert.deepEqual(ids(await readAll(storage, last)), all)
@@ -573,7 +573,7 @@ test('a disk that hangs on the next segment does not delay appends to the curren
   const machine = new MemoryDisk()
   const held = hold(machine, ({ kind, path }) => kind === 'zeroFill' && path.includes(segmentName(2)))
   const { save, storage } = await open(machine.mount(), { segmentBytes: 64 * 1024 })
-  await until(() => held.held === 1)
+  await runTurnsUntil(() => held.held === 1)
   for (let index = 1; index <= last; index++) await save(entries(index, index, 1, 1016), index === 1 ? term1 : null)
   assert.deepEqual(ids(await readAll(storage, last)), all)
   assert.equal(held.held, 1)
@@ -583,8 +583,8 @@ test('the log always finds a free thread, because segments, reads and other work
   const machine = new MemoryDisk()
   const { save, storage, time } = await open(machine.mount(), { segmentBytes: 64 * 1024, reserveBytes })
   await save(entries(1, 12, 1, 1016), term1)
-  await untilInTime(time, () => machine.files().has(`${directory}/reserve`))
-  await until(() => machine.files().has(`${directory}/${segmentName(2)}`))
+  await fireTimersUntil(time, () => machine.files().has(`${directory}/reserve`))
+  await runTurnsUntil(() => machine.files().has(`${directory}/${segmentName(2)}`))
   const hung = new Map<string, number>()
   machine.turn = ({ kind, path }) => {
     const isLog = path.endsWith(segmentName(1)) || path.endsWith(segmentName(2))

@@ -25,9 +25,9 @@ import {
   open,
   pieces,
   receive,
+  runTurnsUntil,
   seeded,
   snapshotMetadata,
-  until,
 } from './storage-kit.ts'
 
 type Files = Map<string, Buffer>
@@ -82,7 +82,7 @@ async function installed(): Promise<Files> {
   const snapshot = encodeSnapshot(snapshotMetadata(50, 2), [Buffer.from('state at 50')], 'orders', store)
   await receive(storage, snapshot)
   await save(entries(51, 52, 2), term(2), snapshot.metadata)
-  await until(() => machine.count('remove') > 0)
+  await runTurnsUntil(() => machine.count('remove') > 0)
   machine.failPower(losesNothing)
   return machine.files()
 }

@@ -18,8 +18,8 @@ import {
   readAll,
   readSnapshot,
   readStore,
+  runTurnsUntil,
   snapshotMetadata,
-  until,
 } from './storage-kit.ts'
 
 type Files = Map<string, Buffer>
@@ -346,7 +346,7 @@ test('a torn tail is cut off only if everything else is intact', async () => {
   await save(entries(1, 3, 2), term2)
   await storage.takeSnapshot(snapshotMetadata(2, 2), pieces(), pieces('state'))
   await save(entries(4, 4, 2))
-  await until(() => machine.files().has(segment(2)))
+  await runTurnsUntil(() => machine.files().has(segment(2)))
   const files = machine.files()
   const bytes = files.get(segment(1)) as Buffer
   bytes[bytes.lastIndexOf('RBAT') + 60] = 7

@@ -1,11 +1,11 @@
 // Lets manual time pass until a condition holds or nothing more happens.
 
 import type { ManualTime } from './storage-kit.ts'
-import { turn, until } from './storage-kit.ts'
+import { runTurnsUntil, turn } from './storage-kit.ts'
 
 /** Waits for the condition while timers fire. */
-export function untilInTime(time: ManualTime, condition: () => boolean): Promise<void> {
-  return until(() => {
+export function fireTimersUntil(time: ManualTime, condition: () => boolean): Promise<void> {
+  return runTurnsUntil(() => {
     if (condition()) return true
     time.fire()
     return false

@@ -17,8 +17,8 @@ import {
   readSnapshot,
   readStore,
   receive,
+  runTurnsUntil,
   snapshotMetadata,
-  until,
 } from './storage-kit.ts'
 
 const term2 = { currentTerm: 2, votedFor: null }
@@ -32,7 +32,7 @@ async function started() {
   const disk = new MemoryDisk()
   const opened = await open(disk.mount(), { segmentBytes: 65_536 })
   await opened.save(entries(1, 9, 1), term2)
-  await until(() => disk.count('rename') === 3)
+  await runTurnsUntil(() => disk.count('rename') === 3)
   const files = () => [...disk.files().keys()].filter((name) => name.includes('snapshot'))
   return { ...opened, disk, files }
 }
@@ -186,7 +186,7 @@ test('a snapshot that is being installed is kept when another one is received', 
   await receive(storage, snapshot(20))
   const renames = hold(disk, ({ kind }) => kind === 'rename')
   const saving = save([], null, snapshot(20).metadata)
-  await until(() => renames.held === 1)
+  await runTurnsUntil(() => renames.held === 1)
   const next = await storage.receiveSnapshot(snapshot(30).file)
   await next.append(snapshot(30).bytes)
   disk.turn = async () => {}
@@ -202,7 +202,7 @@ test('only the later of two snapshots is installed when both are saved before a 
   const { disk, storage, save, files } = await started()
   const syncs = hold(disk, ({ kind, path }) => kind === 'sync' && path.endsWith('.segment'))
   const inFlight = save(entries(10, 12, 1))
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   const saves = [inFlight]
   for (const index of [20, 30]) {
     await receive(storage, snapshot(index))

@@ -7,8 +7,8 @@ import { StorageFullError } from '../../src/errors.ts'
 import { Space, type SpaceOptions } from '../../src/storage/space.ts'
 import type { Operation } from './memory-disk.ts'
 import { losesEverything, MemoryDisk, systemError } from './memory-disk.ts'
-import { rest, untilInTime } from './pace.ts'
-import { directory, entries, hold, ManualTime, open, turn, until } from './storage-kit.ts'
+import { fireTimersUntil, rest } from './pace.ts'
+import { directory, entries, hold, ManualTime, open, runTurnsUntil, turn } from './storage-kit.ts'
 
 const KiB = 1024
 const path = `${directory}/reserve`
@@ -64,7 +64,7 @@ test('the reserve is written in chunks with pauses, and is durable', async () =>
     if (kind === 'write') filled.push(bytes)
   }
   const { space, time, changes, delays } = await openSpace(machine)
-  await untilInTime(time, () => machine.files().has(path))
+  await fireTimersUntil(time, () => machine.files().has(path))
   await rest(time)
   assert.deepEqual(filled, [256 * KiB, 256 * KiB, 256 * KiB, 232 * KiB])
   assert.deepEqual(delays, [10, 10, 10], 'no timer is needed when the reserve exists')
@@ -101,13 +101,13 @@ test('the start, saves and new segments do not wait for the reserve', async () =
   const machine = new MemoryDisk()
   const held = hold(machine, (operation) => operation.kind === 'sync' && isOfReserve(operation))
   const { save, storage, time } = await open(machine.mount(), { reserveBytes: 300 * KiB })
-  await until(() => held.held === 1)
+  await runTurnsUntil(() => held.held === 1)
   await save(entries(1, 2, 1, 1500), term1)
   await save(entries(3, 4, 1, 1500))
   assert.equal(storage.isFull, false)
   machine.turn = async () => {}
   held.release()
-  await untilInTime(time, () => machine.files().has(path))
+  await fireTimersUntil(time, () => machine.files().has(path))
 })
 
 test('a disk without room for the reserve counts as full from the start', async () => {
@@ -119,7 +119,7 @@ test('a disk without room for the reserve counts as full from the start', async 
   assert.deepEqual(changes, [])
   assert.equal(machine.count('write'), 0, 'nothing is written without enough room')
   machine.capacityBytes++
-  await untilInTime(time, () => !space.isFull)
+  await fireTimersUntil(time, () => !space.isFull)
   assert.deepEqual(sizes(machine), [[path, 1000 * KiB]])
   assert.deepEqual(changes, [false])
 })
@@ -128,7 +128,7 @@ test('a write without room gets the space of the reserve', async () => {
   const machine = new MemoryDisk()
   machine.capacityBytes = 2000 * KiB
   const { space, time, changes } = await openSpace(machine)
-  await untilInTime(time, () => machine.files().has(path))
+  await fireTimersUntil(time, () => machine.files().has(path))
   fill(machine, 700 * KiB)
   await space.noRoomFor(400 * KiB)
   assert.equal(space.isFull, true)
@@ -142,14 +142,14 @@ test('the reserve does not take the room that a failed write needs, until that w
   const machine = new MemoryDisk()
   machine.capacityBytes = 2000 * KiB
   const { space, time, changes } = await openSpace(machine)
-  await untilInTime(time, () => machine.files().has(path))
+  await fireTimersUntil(time, () => machine.files().has(path))
   fill(machine, 700 * KiB)
   await space.noRoomFor(400 * KiB)
   await rest(time)
   assert.equal(space.isFull, true, 'there is room for the reserve, but not for both')
   machine.put('/elsewhere/snapshot', Buffer.alloc(200 * KiB))
   space.freed()
-  await untilInTime(time, () => !space.isFull)
+  await fireTimersUntil(time, () => !space.isFull)
   assert(machine.files().has(path))
   assert.deepEqual(changes, [true, false])
 })
@@ -163,7 +163,7 @@ test('without a reserve the disk counts as full until there is room for the fail
   await rest(time)
   assert.deepEqual(changes, [true])
   fill(machine, 499 * KiB)
-  await untilInTime(time, () => !space.isFull)
+  await fireTimersUntil(time, () => !space.isFull)
   assert.deepEqual(changes, [true, false])
   assert.equal(time.pending, 0)
 })
@@ -172,7 +172,7 @@ test('a reserve that is still being written is cancelled when its room is needed
   const machine = new MemoryDisk()
   const held = hold(machine, ({ kind }) => kind === 'sync')
   const { space } = await openSpace(machine)
-  await until(() => held.held === 1)
+  await runTurnsUntil(() => held.held === 1)
   let hasRoom = false
   const room = space.noRoomFor(1).then(() => {
     hasRoom = true
@@ -191,7 +191,7 @@ test('a reserve that is finished at the moment when its room is needed is remove
     machine.capacityBytes = 400 * KiB
     const { space, time } = await openSpace(machine, { reserveBytes: 250 * KiB })
     const held = hold(machine, (operation) => operation.kind === kind)
-    await untilInTime(time, () => held.held === 1)
+    await fireTimersUntil(time, () => held.held === 1)
     const room = space.noRoomFor(200 * KiB)
     machine.turn = async () => {}
     held.release()
@@ -206,7 +206,7 @@ test('a reserve that is finished at the moment when its room is needed is remove
 test('a write that must succeed is repeated immediately, then every half second, and the reserve returns after it', async () => {
   const machine = new MemoryDisk()
   const { space, time, delays } = await openSpace(machine)
-  await untilInTime(time, () => machine.files().has(path))
+  await fireTimersUntil(time, () => machine.files().has(path))
   delays.length = 0
   const full = systemError('EDQUOT', 'quota exceeded', '/x')
   let attempts = 0
@@ -222,10 +222,10 @@ test('a write that must succeed is repeated immediately, then every half second,
   time.fire()
   await rest()
   assert.equal(attempts, 2)
-  await untilInTime(time, () => attempts === 4)
+  await fireTimersUntil(time, () => attempts === 4)
   assert.equal(await done, 'done')
   assert.deepEqual(new Set(delays), new Set([500]))
-  await untilInTime(time, () => !space.isFull)
+  await fireTimersUntil(time, () => !space.isFull)
   assert(machine.files().has(path))
 })
 
@@ -233,10 +233,10 @@ test('the reserve does not take room that a failed write needs while free space 
   const machine = new MemoryDisk()
   const held = hold(machine, ({ kind }) => kind === 'room')
   const opening = openSpace(machine)
-  await until(() => held.held === 1)
+  await runTurnsUntil(() => held.held === 1)
   held.release()
   const { space, time, changes } = await opening
-  await until(() => held.held === 1)
+  await runTurnsUntil(() => held.held === 1)
   let finish: () => void = () => {}
   const trying = space.retry(systemError('ENOSPC', 'full', '/x'), 10, () => {
     return new Promise<void>((resolve) => {
@@ -249,7 +249,7 @@ test('the reserve does not take room that a failed write needs while free space 
   assert.deepEqual(sizes(machine), [])
   finish()
   await trying
-  await untilInTime(time, () => !space.isFull)
+  await fireTimersUntil(time, () => !space.isFull)
   assert.deepEqual(sizes(machine), [[path, 1000 * KiB]])
   assert.deepEqual(changes, [true, false])
 })
@@ -270,7 +270,7 @@ test('any error other than a full disk ends the repetition', async () => {
 test('closing ends the repetition of writes and the creation of the reserve', async () => {
   const machine = new MemoryDisk()
   const { space, time } = await openSpace(machine)
-  await until(() => machine.count('write') === 1)
+  await runTurnsUntil(() => machine.count('write') === 1)
   const full = systemError('ENOSPC', 'full', '/x')
   const trying = assert.rejects(
     space.retry(full, 10, () => Promise.reject(full)),
@@ -288,12 +288,12 @@ test('the reserve is tried less and less often when the disk reports more room t
   const machine = new MemoryDisk()
   machine.takes = ({ kind, bytes }) => (kind === 'write' ? bytes - 1 : bytes)
   const { space, time, delays } = await openSpace(machine)
-  await untilInTime(time, () => delays.length === 9)
+  await fireTimersUntil(time, () => delays.length === 9)
   assert.deepEqual(delays, [1000, 2000, 4000, 8000, 16_000, 30_000, 30_000, 30_000, 30_000])
   assert.equal(space.isFull, true)
   machine.takes = ({ bytes }) => bytes
   space.freed()
-  await untilInTime(time, () => !space.isFull)
+  await fireTimersUntil(time, () => !space.isFull)
   assert(machine.files().has(path))
 })
 
@@ -306,7 +306,7 @@ test('a disk error while the reserve is being created is reported', async () => 
     machine.before = (operation) => {
       if (operation.kind === kind) throw systemError('EIO', 'broken', operation.path)
     }
-    await untilInTime(time, () => failures.length > 0)
+    await fireTimersUntil(time, () => failures.length > 0)
     await space.close()
   }
 })

@@ -6,7 +6,7 @@ import { exitCodes, FatalError } from '../../src/errors.ts'
 import { recordHeaderBytes, recordSizeAt } from '../../src/storage/record.ts'
 import { segmentName } from '../../src/storage/segment.ts'
 import { MemoryDisk } from './memory-disk.ts'
-import { directory, entries, hold, ids, open, until } from './storage-kit.ts'
+import { directory, entries, hold, ids, open, runTurnsUntil } from './storage-kit.ts'
 
 const path = `${directory}/${segmentName(1)}`
 const term1 = { currentTerm: 1, votedFor: 'n1' }
@@ -69,7 +69,7 @@ test('a read during an append detects bit rot, and does not return entries that 
   const at = (offsets.get(2) as number) + 50
   const syncs = hold(machine, ({ kind }) => kind === 'sync')
   const appending = save(entries(6, 7, 1))
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   machine.rot(path, at, 3)
   await assert.rejects(storage.read(1, 7, 1e6), isDamageAt(offsets.get(2) as number))
   assert.deepEqual(ids(await storage.read(3, 7, 1e6)), ['1/3', '1/4', '1/5'])

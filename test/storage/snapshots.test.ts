@@ -23,10 +23,10 @@ import {
   readSnapshot,
   readStore,
   receive,
+  runTurnsUntil,
   snapshotMetadata,
   temporaryDirectory,
   turn,
-  until,
 } from './storage-kit.ts'
 
 const term1 = { currentTerm: 1, votedFor: 'n1' }
@@ -37,7 +37,7 @@ async function started() {
   const disk = new MemoryDisk()
   const opened = await open(disk.mount(), { segmentBytes: 65_536 })
   await opened.save(entries(1, 30, 1), term1)
-  await until(() => disk.count('rename') === 3)
+  await runTurnsUntil(() => disk.count('rename') === 3)
   const take = (
     index: number,
     application: AsyncIterable<Uint8Array> = pieces(`state at ${index}`),
@@ -96,7 +96,7 @@ test('the two newest snapshots are kept, and an open snapshot stays readable aft
   assert(oldest)
   await take(15)
   await take(20)
-  await until(() => snapshots().length === 2)
+  await runTurnsUntil(() => snapshots().length === 2)
   assert.deepEqual(snapshots(), [path(15), path(20)])
   const application: Uint8Array[] = []
   for await (const part of oldest.application()) application.push(part)
@@ -212,7 +212,7 @@ test('appends continue while a snapshot waits for the disk', async () => {
   const { disk, take, save, storage } = await started()
   const syncs = hold(disk, ({ kind, path: name }) => kind === 'sync' && isTemporary(name))
   const taking = take(10)
-  await until(() => syncs.held === 1)
+  await runTurnsUntil(() => syncs.held === 1)
   await save(entries(31, 40, 1))
   assert.equal((await storage.read(31, 40, 1e6)).length, 10)
   syncs.release()
@@ -255,7 +255,7 @@ function slowPart() {
   }
   return {
     part,
-    asked: () => until(() => isAsked),
+    asked: () => runTurnsUntil(() => isAsked),
     give: (text: string) => settle.give(text),
     fail: (error: Error) => settle.fail(error),
   }
@@ -351,11 +351,11 @@ test("the leader's snapshot cancels one that waits for a slow application", asyn
   const saving = save([], null, installed.metadata)
   // The own snapshot ends before the installation is finished, because that may need the room.
   await taking
-  await until(() => renames.held === 1)
+  await runTurnsUntil(() => renames.held === 1)
   disk.turn = async () => {}
   renames.release()
   await saving
-  await until(() => snapshots().length === 1)
+  await runTurnsUntil(() => snapshots().length === 1)
   assert.deepEqual(await readSnapshot(storage), { id: '1/50', application: 'state at 50' })
   await save(entries(51, 60, 1))
   await take(55)
@@ -377,7 +377,7 @@ test('the stream of the application is closed when a snapshot fails', async () =
     if (kind === 'sync' && isTemporary(name)) throw systemError('ENOSPC', 'no room', name)
   }
   await assert.rejects(take(10, application()), StorageFullError)
-  await until(() => isReturned)
+  await runTurnsUntil(() => isReturned)
 })
 
 test('reading the state of the application detects bit rot in it', async () => {

@@ -132,7 +132,8 @@ export async function open(disk: Disk, overrides: Partial<StorageOptions> = {}):
   return { storage, time, tornTails, failures, save, settle }
 }
 
-export async function until(condition: () => boolean): Promise<void> {
+/** Runs the event loop turn by turn, so that work on a disk in memory stops at the same step in every run. */
+export async function runTurnsUntil(condition: () => boolean): Promise<void> {
   for (let turns = 0; !condition(); turns++) {
     assert(turns < 10_000, 'the condition was not met within 10,000 turns')
     await turn()

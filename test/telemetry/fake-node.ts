@@ -1,85 +1,22 @@
 // The status and the counters of a node for the tests in this folder.
 
-import type { NodeStatus, ProposalCounters } from '../../src/node/contract.ts'
-import { application, disk } from '../cli/status-fixture.ts'
+import type { ProposalCounters } from '../../src/node/contract.ts'
+import { application, member, nodeStatus } from '../statuses.ts'
 
-export const status: NodeStatus = {
-  id: 'n1',
+export const status = nodeStatus({
   role: 'leader',
-  term: 3,
-  clusterVersion: 5,
   leader: { id: 'n1', term: 3, self: true, appUrl: null },
   holdsQuorum: true,
-  commitIndex: 41,
-  storeIndex: 41,
-  storeLagMs: 20,
   application: { ...application, appliedIndex: 40, lagMs: 1500, blocked: 'it answered 503' },
-  lastIndex: 42,
-  durableIndex: 42,
-  firstIndex: 1,
   members: [
-    {
-      id: 'n1',
-      peerAddress: 'a:1',
-      role: 'voter',
-      self: true,
-      leader: true,
-      reachable: true,
-      reachesBack: true,
-      sinceMs: null,
-      appUrl: null,
-      clockAheadMs: 250,
-      refusal: null,
-      matchIndex: 42,
-      lag: 0,
-      lagMs: 0,
-      snapshotPercent: null,
-      report: null,
-    },
-    {
-      id: 'n2',
-      peerAddress: 'b:1',
-      role: 'voter',
-      self: false,
-      leader: false,
-      reachable: true,
-      reachesBack: true,
-      sinceMs: null,
-      appUrl: null,
-      clockAheadMs: null,
-      refusal: null,
-      matchIndex: 41,
-      lag: 1,
-      lagMs: 0,
-      snapshotPercent: null,
-      report: null,
-    },
-    {
-      id: 'n3',
-      peerAddress: 'c:1',
-      role: 'voter',
-      self: false,
-      leader: false,
-      reachable: false,
-      reachesBack: true,
-      sinceMs: null,
-      appUrl: null,
-      clockAheadMs: null,
-      refusal: null,
-      matchIndex: 2,
-      lag: 40,
-      lagMs: 0,
-      snapshotPercent: null,
-      report: null,
-    },
+    member('n1', { leader: true, clockAheadMs: 250, matchIndex: 42, lag: 0, lagMs: 0 }),
+    member('n2', { leader: false, clockAheadMs: null, matchIndex: 41, lag: 1, lagMs: 0 }),
+    member('n3', { reachable: false, clockAheadMs: null, matchIndex: 2, lag: 40, lagMs: 0 }),
   ],
-  configuration: { members: [] },
   snapshot: { index: 30, term: 1, sizeBytes: 4096 },
-  compactionBlocked: null,
-  disk,
   pendingProposals: 2,
   uptimeMs: 1000,
-}
+})
 
 export const counters: ProposalCounters = {
   applied: 7,

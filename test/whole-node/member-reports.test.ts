@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { disk } from '../cli/status-fixture.ts'
 import { command, follower, leader, memberReport, momentMs, tickMs, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
+import { disk } from '../statuses.ts'
 
 test('a node reports to its connected peers about twice per second', async () => {
   const kit = await follower()
@@ -18,7 +18,7 @@ test('a node reports to its connected peers about twice per second', async () =>
   assert.ok(reports.length >= 16 && reports.length <= 20, `${reports.length} reports`)
   const { report, progress } = reports.at(-1) ?? assert.fail()
   assert.deepEqual([report.version, report.settings], ['0.4.0', { HEARTBEAT_INTERVAL_MS: '300' }])
-  assert.deepEqual(report.disk, { isStalled: false, isFull: false, syncMs: null, room: kit.storage.free })
+  assert.deepEqual(report.disk, { ...disk, syncMs: null, room: kit.storage.free })
   assert.deepEqual(progress, [])
 })
 

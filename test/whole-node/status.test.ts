@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { command, follower, leader, memberReport, momentMs, started, testTimings, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
+import { application } from '../statuses.ts'
 
 test('the status of a leader shows the match index and lag of each member', async () => {
   const kit = await leader({ learners: ['n4'] }, ['n2'])
@@ -46,12 +47,10 @@ test('the status of a leader shows the match index and lag of each member', asyn
     },
   )
   assert.deepEqual(status.application, {
+    ...application,
     appliedIndex: 0,
     lagMs: null,
-    unanswered: null,
     blocked: 'The application answers 503',
-    warning: null,
-    rejected: null,
   })
   assert.equal(status.uptimeMs, kit.clock.nowMs)
 })

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ApplicationStatus } from '../../src/node/contract.ts'
-import { application, disk } from '../cli/status-fixture.ts'
 import { follower, leader, memberReport, type NodeKit, testTimings } from '../node/node-kit.ts'
+import { application, disk } from '../statuses.ts'
 
 const broken = 'connection refused'
 

@@ -42,7 +42,7 @@ class Site {
     for (const machine of machines) machine.start()
   }
 
-  until(what: string, isTrue: () => boolean): void {
+  runUntil(what: string, isTrue: () => boolean): void {
     this.world.run(this.world.nowMs + 30_000, isTrue)
     assert.ok(isTrue(), what)
   }
@@ -55,11 +55,11 @@ test('machines that all get other addresses find a leader again', () =>
     const site = new Site()
     const machines = site.create([1, 2, 3])
     site.restart(machines)
-    site.until('the cluster is founded', () => machines.some(leads))
+    site.runUntil('the cluster is founded', () => machines.some(leads))
     for (const machine of machines) machine.address = `moved-${machine.address}`
     site.restart(machines)
     assert.ok(!machines.some(leads))
-    site.until('the moved machines have a leader', () => machines.some(leads))
+    site.runUntil('the moved machines have a leader', () => machines.some(leads))
   }))
 
 test('of two clusters that come to see each other, the larger one continues', () =>
@@ -68,11 +68,11 @@ test('of two clusters that come to see each other, the larger one continues', ()
     const large = site.create([1, 2, 3])
     const small = site.create([4])
     site.restart([...large, ...small])
-    site.until('both are founded', () => large.some(leads) && small.some(leads))
+    site.runUntil('both are founded', () => large.some(leads) && small.some(leads))
     const all = [...large, ...small]
     for (const machine of all) machine.means = all
     site.restart(all)
-    site.until('only the larger one has a leader', () => large.some(leads) && !small.some(leads))
+    site.runUntil('only the larger one has a leader', () => large.some(leads) && !small.some(leads))
     site.world.run(site.world.nowMs + 10_000, () => small.some(leads))
     assert.deepEqual([large.some(leads), small.some(leads)], [true, false])
   }))

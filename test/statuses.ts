@@ -1,8 +1,9 @@
 // The status of a healthy follower in a cluster of three, which each test can change.
+// Only this file lists every field, so a new field needs a default here and no change in other tests.
 
-import { describe, type StatusResponse } from '../../src/api/status.ts'
-import type { ApplicationStatus, DiskStatus, MemberReport, MemberStatus, NodeStatus } from '../../src/node/contract.ts'
-import { type DiagnosisSettings, findProblems } from '../../src/node/diagnosis.ts'
+import { describe, type StatusResponse } from '../src/api/status.ts'
+import type { ApplicationStatus, DiskStatus, MemberReport, MemberStatus, NodeStatus } from '../src/node/contract.ts'
+import { type DiagnosisSettings, findProblems } from '../src/node/diagnosis.ts'
 
 export const sinceMs = Date.parse('2026-11-23T05:00:00.123Z')
 
