@@ -24,6 +24,7 @@ import { IdempotencyTable } from '../../src/store/idempotency-table.ts'
 import { KeyValues } from '../../src/store/key-values.ts'
 import { Skips } from '../../src/store/skips.ts'
 import { Store } from '../../src/store/store.ts'
+import { entry } from '../entries.ts'
 import { application, member, nodeStatus, report } from '../statuses.ts'
 
 export const timestampMs = Date.parse('2026-11-23T05:00:00.123Z')
@@ -141,8 +142,9 @@ export class FakeNode implements Node {
     if (first !== null)
       return appliedAt(first.id.index, { result: JSON.parse(String(first.resultJson)), duplicate: true })
     const index = this.store.appliedIndex + 1
-    const place = { index, term: 3, timestampMs, clusterTimeMs: 0, origin: 0, sequence: 0 }
-    const result = this.store.apply({ ...place, kind: 'store', payload, key, traceparent: null, record: payload })
+    const result = this.store.apply(
+      entry({ term: 3, index, kind: 'store', timestampMs, clusterTimeMs: 0, key, payload }),
+    )
     this.commitIndex = index
     this.applied.store = index
     this.#wake()

@@ -8,7 +8,8 @@ import { type TestContext, test } from 'node:test'
 import { lockDirectory } from '../../src/storage/directory-lock.ts'
 import { nodeDisk } from '../../src/storage/node-disk.ts'
 import { encodeSet, encodeStoreCommand } from '../../src/store/command.ts'
-import { entry, open, pieces, snapshotMetadata, turn } from '../storage/storage-kit.ts'
+import { entry } from '../entries.ts'
+import { open, pieces, snapshotMetadata, turn } from '../storage/storage-kit.ts'
 import { type Outcome, runAt } from './command-line.ts'
 
 const firstSegment = '0000000001.segment'
@@ -21,14 +22,17 @@ async function directoryOf(t: TestContext): Promise<string> {
   const configuration = Buffer.from('{"members":[{"id":"n1","peerAddress":"a:1","role":"voter"}]}')
   await save(
     [
-      entry(1, 1, { kind: 'noop', payload: Buffer.alloc(0) }),
-      entry(2, 1, { kind: 'configuration', payload: configuration }),
-      entry(3, 1, { payload: Buffer.from('{"op":"set",\n"key":"k","value":12345678901234567890}') }),
-      entry(4, 1, { payload: Buffer.from('"replaced"') }),
+      entry({ term: 1, index: 1, kind: 'noop', payload: Buffer.alloc(0) }),
+      entry({ term: 1, index: 2, kind: 'configuration', payload: configuration }),
+      entry({ term: 1, index: 3, payload: Buffer.from('{"op":"set",\n"key":"k","value":12345678901234567890}') }),
+      entry({ term: 1, index: 4, payload: Buffer.from('"replaced"') }),
     ],
     { currentTerm: 1, votedFor: 'n2' },
   )
-  await save([entry(4, 2, { kind: 'bytes', payload: Buffer.from([0, 255]) })], { currentTerm: 2, votedFor: null })
+  await save([entry({ term: 2, index: 4, kind: 'bytes', payload: Buffer.from([0, 255]) })], {
+    currentTerm: 2,
+    votedFor: null,
+  })
   await storage.takeSnapshot(snapshotMetadata(3, 1), pieces('store'), pieces('state'))
   // Storage creates the next segment in the background.
   while (!(await readdir(directory)).includes('0000000002.segment')) await turn()
@@ -141,14 +145,16 @@ async function keyedDirectory(t: TestContext): Promise<string> {
   const { storage, save } = await open(nodeDisk, { directory })
   await save(
     [
-      entry(1, 1, { key: 'order-7', payload: Buffer.from('{"n":1}') }),
-      entry(2, 1, { key: '"a\\b"', traceparent, payload: Buffer.from('{"n":2}') }),
-      entry(3, 1, { kind: 'bytes', traceparent, payload: Buffer.from([0, 255]) }),
-      entry(4, 1, {
+      entry({ term: 1, index: 1, key: 'order-7', payload: Buffer.from('{"n":1}') }),
+      entry({ term: 1, index: 2, key: '"a\\b"', traceparent, payload: Buffer.from('{"n":2}') }),
+      entry({ term: 1, index: 3, kind: 'bytes', traceparent, payload: Buffer.from([0, 255]) }),
+      entry({
+        term: 1,
+        index: 4,
         kind: 'store',
         payload: encodeStoreCommand({ op: 'skip', index: 2, heldAt: 3, reason: 'unknown' }),
       }),
-      entry(5, 1, { kind: 'store', key: 'k', payload: encodeSet('a', Buffer.from('[1,\n2]'), null) }),
+      entry({ term: 1, index: 5, kind: 'store', key: 'k', payload: encodeSet('a', Buffer.from('[1,\n2]'), null) }),
     ],
     { currentTerm: 1, votedFor: null },
   )
@@ -191,7 +197,10 @@ test('`log dump` replaces control characters in a command', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-log-'))
   t.after(() => rm(directory, { recursive: true }))
   const { storage, save } = await open(nodeDisk, { directory })
-  await save([entry(1, 1, { payload: Buffer.from('not JSON \u001b[2J') })], { currentTerm: 1, votedFor: null })
+  await save([entry({ term: 1, index: 1, payload: Buffer.from('not JSON \u001b[2J') })], {
+    currentTerm: 1,
+    votedFor: null,
+  })
   await storage.close()
   assert.match((await look(directory, 'dump')).stdout, /not JSON \ufffd\[2J\n$/)
   const [, line] = (await look(directory, 'dump', '--json')).stdout.split('\n')
@@ -202,8 +211,8 @@ test('`log verify` reports a torn tail, and that the directory is sound', async 
   const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-log-'))
   t.after(() => rm(directory, { recursive: true }))
   const { save, storage } = await open(nodeDisk, { directory })
-  await save([entry(1, 1)], { currentTerm: 1, votedFor: null })
-  await save([entry(2, 1)])
+  await save([entry({ term: 1, index: 1 })], { currentTerm: 1, votedFor: null })
+  await save([entry({ term: 1, index: 2 })])
   // Keep the segment as it would be after a crash, without the data that `close` writes.
   const then = await readFile(join(directory, firstSegment))
   await storage.close()

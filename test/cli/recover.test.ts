@@ -13,16 +13,8 @@ import { lockDirectory } from '../../src/storage/directory-lock.ts'
 import { nodeDisk } from '../../src/storage/node-disk.ts'
 import type { DurableStorage } from '../../src/storage/storage.ts'
 import { encodeSet } from '../../src/store/command.ts'
-import {
-  entry,
-  founding,
-  open,
-  pieces,
-  readAll,
-  readSnapshot,
-  readStore,
-  snapshotMetadata,
-} from '../storage/storage-kit.ts'
+import { entry } from '../entries.ts'
+import { founding, open, pieces, readAll, readSnapshot, readStore, snapshotMetadata } from '../storage/storage-kit.ts'
 import { type Outcome, runAt } from './command-line.ts'
 
 interface Machine {
@@ -34,11 +26,11 @@ interface Machine {
 const store = 'raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":250000,"version":0}\nend 1\n'
 const someMembers = Buffer.from(JSON.stringify(founding))
 const written: readonly Entry[] = [
-  entry(1, 1, { kind: 'noop', payload: Buffer.alloc(0) }),
-  entry(2, 1, { key: 'first' }),
-  entry(3, 1, { kind: 'configuration', payload: someMembers }),
-  entry(4, 2),
-  entry(5, 2, { kind: 'store', payload: encodeSet('k', Buffer.from('1'), 4) }),
+  entry({ term: 1, index: 1, kind: 'noop', payload: Buffer.alloc(0) }),
+  entry({ term: 1, index: 2, key: 'first' }),
+  entry({ term: 1, index: 3, kind: 'configuration', payload: someMembers }),
+  entry({ term: 2, index: 4 }),
+  entry({ term: 2, index: 5, kind: 'store', payload: encodeSet('k', Buffer.from('1'), 4) }),
 ]
 
 /** The data directory of n1, whose application is at 4. */

@@ -11,7 +11,7 @@ import { packHeader } from '../../src/peers/header.ts'
 import type { SecurityOptions } from '../../src/peers/security.ts'
 import { readMetafile } from '../../src/storage/metafile.ts'
 import { nodeDisk } from '../../src/storage/node-disk.ts'
-import { encodeEntry } from '../../src/storage/record.ts'
+import { entry } from '../entries.ts'
 import { Bench, HandPeer, identity, unprotected } from '../peers/peer-kit.ts'
 import { appendEntries } from '../raft/entries.ts'
 import { until } from '../until.ts'
@@ -51,16 +51,12 @@ function hostile(from: string, to: string, { currentTerm: term, lastIndex }: Sta
   const prev = { term, index: lastIndex }
   const append = appendEntries({ ...envelope, prev, round: 1 })
   const answer = { type: 'AppendEntriesResponse', ...envelope, round: 1, leaseMs: 0, isStorageFull: false } as const
-  const configuration = encodeEntry({
+  const configuration = entry({
     term,
     index: lastIndex + 1,
     kind: 'configuration',
     timestampMs: max48,
     clusterTimeMs: 0,
-    origin: 0,
-    sequence: 0,
-    key: null,
-    traceparent: null,
     payload: Buffer.from('{"members":5}'),
   })
   const messages: readonly PeerMessage[] = [

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Failure } from '../../src/delivery/hooks.ts'
-import { entry, FakeLog, jsonEntry } from './fixtures.ts'
+import { entry } from '../entries.ts'
+import { FakeLog, jsonEntry } from './fixtures.ts'
 import {
   command,
   commands,
@@ -19,7 +20,14 @@ import {
 
 test('commands are delivered in order, and other entries only move the applied index', async () => {
   const { hooks, log, clock, events, delivery, start } = setUp()
-  log.append(entry(1, 'noop'), command(2), entry(3, 'store'), command(4), entry(5, 'noop'), entry(6, 'store'))
+  log.append(
+    entry({ term: 3, index: 1, kind: 'noop' }),
+    command(2),
+    entry({ term: 3, index: 3, kind: 'store' }),
+    command(4),
+    entry({ term: 3, index: 5, kind: 'noop' }),
+    entry({ term: 3, index: 6, kind: 'store' }),
+  )
   start()
   for (const index of [2, 5, 6]) {
     delivery.commit(index)
@@ -72,7 +80,12 @@ test('a request has at most 32 MiB, where the helpers for applications stop, wha
   const { hooks, log, clock, delivery, start } = setUp({ maxBatchBytes: 64 * MiB })
   const large = Buffer.alloc(12 * MiB, 'x')
   // Opaque bytes grow by a third in the request.
-  log.append(entry(1, 'json', large), entry(2, 'json', large), entry(3, 'bytes', large), entry(4, 'bytes', large))
+  log.append(
+    entry({ term: 3, index: 1, payload: large }),
+    entry({ term: 3, index: 2, payload: large }),
+    entry({ term: 3, index: 3, kind: 'bytes', payload: large }),
+    entry({ term: 3, index: 4, kind: 'bytes', payload: large }),
+  )
   start()
   delivery.commit(4)
   await clock.settle()
@@ -81,7 +94,7 @@ test('a request has at most 32 MiB, where the helpers for applications stop, wha
 
 test('a long run of store entries does not block the event loop', async () => {
   const { log, clock, delivery, start } = setUp({ maxBatchCommands: 10 })
-  log.append(...Array.from({ length: 100 }, (_, i) => entry(i + 1, 'store')))
+  log.append(...Array.from({ length: 100 }, (_, i) => entry({ term: 3, index: i + 1, kind: 'store' })))
   start()
   delivery.commit(100)
   const seen = new Set<number>()
@@ -321,7 +334,7 @@ test('an application that answers with another position immediately gets the com
 
 test('an application whose position is before store entries has not lost its state', async () => {
   const { hooks, log, clock, events, delivery } = await setUpAt(1)
-  log.append(entry(2, 'store'), command(3))
+  log.append(entry({ term: 3, index: 2, kind: 'store' }), command(3))
   delivery.commit(2)
   await clock.settle()
   hooks.script.push(down)
@@ -445,7 +458,7 @@ test('an application without GET /position continues after the cursor, which is 
   hooks.told = null
   hooks.holds = true
   const { log, clock, delivery, start } = setUp({ hooks, cursor, maxBatchCommands: 1 })
-  log.append(...commands(1, 4), entry(5, 'noop'))
+  log.append(...commands(1, 4), entry({ term: 3, index: 5, kind: 'noop' }))
   start()
   delivery.commit(5)
   await clock.settle()

@@ -3,34 +3,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { encodePart } from '../../src/delivery/application-part.ts'
 import type { DeliverySource, KeptResult, SnapshotFile, StoredSnapshot } from '../../src/node/ports.ts'
-import type { Entry, EntryKind } from '../../src/raft/entry.ts'
+import type { Entry } from '../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
+import { entry } from '../entries.ts'
 
 export const someUnixMs = Date.UTC(2026, 10, 23, 5, 0, 0, 123)
 
-export function entry(
-  index: number,
-  kind: EntryKind,
-  payload: string | Uint8Array = '',
-  { key = null, traceparent = null }: Partial<Pick<Entry, 'key' | 'traceparent'>> = {},
-): Entry {
-  const bytes = Buffer.from(payload)
-  const fields = {
-    index,
-    term: 3,
-    kind,
-    timestampMs: someUnixMs,
-    clusterTimeMs: 0,
-    origin: 0,
-    sequence: 0,
-    key,
-    traceparent,
-  }
-  return { ...fields, payload: bytes, record: bytes }
-}
-
 export function jsonEntry(index: number, value: unknown): Entry {
-  return entry(index, 'json', JSON.stringify(value))
+  return entry({ term: 3, index, payload: JSON.stringify(value), timestampMs: someUnixMs })
 }
 
 export function setEntry(index: number, key: string, value: unknown): Entry {

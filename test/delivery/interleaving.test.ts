@@ -6,7 +6,8 @@ import fc from 'fast-check'
 import { decodePart } from '../../src/delivery/application-part.ts'
 import type { ApplicationHooks, ApplicationState, ApplyOutcome, RestoreOutcome } from '../../src/delivery/hooks.ts'
 import type { Entry } from '../../src/raft/entry.ts'
-import { collect, entry, FakeClock, FakeLog, FakeSnapshot, jsonEntry } from './fixtures.ts'
+import { entry } from '../entries.ts'
+import { collect, FakeClock, FakeLog, FakeSnapshot, jsonEntry } from './fixtures.ts'
 import { down, type Kit, setUpWith } from './kit.ts'
 
 type Action =
@@ -109,7 +110,7 @@ class Run {
     for (let i = 0; i < entries; i++) {
       const index = this.log.entries.length + 1
       const number = (index * 7919 + seed) % 1_000_003
-      this.log.append(number % 5 === 0 ? entry(index, 'store') : jsonEntry(index, index))
+      this.log.append(number % 5 === 0 ? entry({ term: 3, index, kind: 'store' }) : jsonEntry(index, index))
       if (number % 11 === 0) this.log.skipped.add(index)
     }
   }

@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError, InvalidSnapshotError } from '../../src/errors.ts'
-import { entry, FakeLog, FakeSnapshot } from './fixtures.ts'
+import { entry } from '../entries.ts'
+import { FakeLog, FakeSnapshot } from './fixtures.ts'
 import { commands, down, failure, MemoryCursor, ScriptedHooks, setUp, setUpAt } from './kit.ts'
 
 /** A log with the entries 8 to 10. Command 6 is the last command in the snapshot at 7. */
 function compactedLog(): FakeLog {
   const log = new FakeLog()
-  log.append(...commands(1, 6), entry(7, 'noop'), ...commands(8, 10))
+  log.append(...commands(1, 6), entry({ term: 3, index: 7, kind: 'noop' }), ...commands(8, 10))
   log.compact(7)
   log.snapshot = new FakeSnapshot(7, 6, 'state ', 'at 6')
   return log
@@ -47,7 +48,7 @@ for (const [name, snapshot, outcome] of [
     const { hooks, log, clock, alarms, delivery, start } = setUp({ maxBatchCommands: 1 })
     log.snapshot = snapshot
     if (outcome !== null) hooks.restoreScript.push(outcome)
-    log.append(entry(1, 'noop'), ...commands(2, 5))
+    log.append(entry({ term: 3, index: 1, kind: 'noop' }), ...commands(2, 5))
     start()
     delivery.commit(5)
     await clock.settle()
@@ -89,7 +90,13 @@ for (const [position, calls, events] of [
 /** As after `restore` or `recover`: the snapshot ends with command `last`, and the indexes up to 9 were left out. */
 function restoredLog(last: number): FakeLog {
   const log = new FakeLog()
-  log.append(...commands(1, 6), entry(7, 'noop'), entry(8, 'noop'), entry(9, 'noop'), ...commands(10, 11))
+  log.append(
+    ...commands(1, 6),
+    entry({ term: 3, index: 7, kind: 'noop' }),
+    entry({ term: 3, index: 8, kind: 'noop' }),
+    entry({ term: 3, index: 9, kind: 'noop' }),
+    ...commands(10, 11),
+  )
   log.compact(9)
   log.snapshot = new FakeSnapshot(9, last, last === 0 ? '' : 'state')
   return log

@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodePart, encodePart } from '../../src/delivery/application-part.ts'
-import { collect, entry, FakeSnapshot } from './fixtures.ts'
+import { entry } from '../entries.ts'
+import { collect, FakeSnapshot } from './fixtures.ts'
 import { command, MemoryResults, setUp, setUpAt } from './kit.ts'
 
-const keyed = (index: number) => entry(index, 'json', '0', { key: `k${index}` })
+const keyed = (index: number) => entry({ term: 3, index, payload: '0', key: `k${index}` })
 
 test('the first answer to a keyed command is kept, and answers to other commands are not', async () => {
   const { hooks, log, clock, delivery } = await setUpAt(0)

@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { entry } from '../entries.ts'
 import { watch } from '../node/watched.ts'
-import { entry, FakeSnapshot } from './fixtures.ts'
+import { FakeSnapshot } from './fixtures.ts'
 import { command, commands, down, MemoryCursor, type Reply, ScriptedHooks, setUp, setUpAt, take } from './kit.ts'
 
 const rejecting =
@@ -17,7 +18,7 @@ const rejecting =
 
 test('delivery sends the commands before a rejected command, and stops there', async () => {
   const { hooks, log, clock, alarms, delivery, start } = setUp()
-  log.append(command(1), command(2), entry(3, 'noop'), command(4), command(5))
+  log.append(command(1), command(2), entry({ term: 3, index: 3, kind: 'noop' }), command(4), command(5))
   hooks.script.push(rejecting(4), rejecting(4), rejecting(4))
   start()
   delivery.commit(5)
@@ -66,7 +67,7 @@ test('delivery reports the rejected command until it is applied, even while the 
 
 test('a skipped command is not delivered, and the commands around it are', async () => {
   const { hooks, log, clock, events, delivery, start } = setUp()
-  log.append(...commands(1, 3), entry(4, 'store'), command(5))
+  log.append(...commands(1, 3), entry({ term: 3, index: 4, kind: 'store' }), command(5))
   log.skipped.add(2)
   start()
   delivery.commit(5)
@@ -130,7 +131,7 @@ test('the cursor never names a skipped command', async () => {
 
 test('the retry of a failed batch leaves out a command that was skipped meanwhile', async () => {
   const { hooks, log, clock, events, delivery, start } = setUp()
-  log.append(...commands(1, 3), entry(4, 'store'))
+  log.append(...commands(1, 3), entry({ term: 3, index: 4, kind: 'store' }))
   hooks.script.push(down)
   start()
   delivery.commit(3)
@@ -144,7 +145,7 @@ test('the retry of a failed batch leaves out a command that was skipped meanwhil
 
 test('delivery continues immediately when the rejected command is skipped', async () => {
   const { hooks, log, clock, events, alarms, delivery } = await setUpAt(2)
-  log.append(...commands(3, 4), entry(5, 'store'))
+  log.append(...commands(3, 4), entry({ term: 3, index: 5, kind: 'store' }))
   hooks.script.push(rejecting(3))
   delivery.commit(4)
   await clock.settle()

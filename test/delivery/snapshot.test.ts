@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodePart } from '../../src/delivery/application-part.ts'
-import { collect, entry } from './fixtures.ts'
+import { entry } from '../entries.ts'
+import { collect } from './fixtures.ts'
 import { command, commands, down, setUp, setUpAt } from './kit.ts'
 
 /** Returns `position: state`, followed by the results. */
@@ -16,7 +17,7 @@ async function shown(part: AsyncIterable<Uint8Array> | null) {
 
 test('a batch ends at the snapshot marker, and delivery continues after the application has begun to send its state', async () => {
   const { hooks, log, clock, events, delivery } = await setUpAt(2)
-  log.append(...commands(3, 4), entry(5, 'store'), ...commands(6, 8))
+  log.append(...commands(3, 4), entry({ term: 3, index: 5, kind: 'store' }), ...commands(6, 8))
   const part = delivery.snapshotAt(5)
   delivery.commit(8)
   await clock.settle()
@@ -33,7 +34,7 @@ test('an application that is already at the marker is asked for its state immedi
 
 test('the application part has the results of keyed commands up to the marker, and no later results', async () => {
   const { log, clock, delivery } = await setUpAt(0)
-  log.append(...[1, 2, 3].map((index) => entry(index, 'json', '0', { key: `k${index}` })), command(4))
+  log.append(...[1, 2, 3].map((index) => entry({ term: 3, index, payload: '0', key: `k${index}` })), command(4))
   delivery.learn([{ index: 9, resultJson: '"later"' }])
   const part = delivery.snapshotAt(2)
   delivery.commit(4)

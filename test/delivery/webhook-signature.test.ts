@@ -9,8 +9,9 @@ import { HealthCheck } from '../../src/delivery/health.ts'
 import { LeadershipHook } from '../../src/delivery/leadership-hook.ts'
 import { Webhook } from '../../src/delivery/webhook.ts'
 import { WebhookSigner } from '../../src/delivery/webhook-signature.ts'
+import { entry } from '../entries.ts'
 import { until } from '../until.ts'
-import { collect, entry, jsonEntry } from './fixtures.ts'
+import { collect, jsonEntry } from './fixtures.ts'
 import { MemoryCursor, recordLog } from './kit.ts'
 import { realClock, startServer } from './test-server.ts'
 
@@ -62,8 +63,8 @@ const refused = /No matching signature found/
 
 const batch = [
   jsonEntry(42, { name: 'Jörg 🚣' }),
-  entry(44, 'bytes', Uint8Array.of(0, 255)),
-  entry(45, 'json', '{ "a":1e400 }', { key: 'k' }),
+  entry({ term: 3, index: 44, kind: 'bytes', payload: Uint8Array.of(0, 255) }),
+  entry({ term: 3, index: 45, payload: '{ "a":1e400 }', key: 'k' }),
 ]
 
 for (const [name, secrets, known, unknown] of [

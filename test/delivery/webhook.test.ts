@@ -5,7 +5,8 @@ import { maxRetryAfterMs } from '../../src/delivery/answers.ts'
 import type { ApplyOutcome } from '../../src/delivery/hooks.ts'
 import { Webhook, type WebhookOptions } from '../../src/delivery/webhook.ts'
 import { maxJsonDepth } from '../../src/json.ts'
-import { entry, jsonEntry, someUnixMs } from './fixtures.ts'
+import { entryFields, type GivenFields } from '../entries.ts'
+import { jsonEntry, someUnixMs } from './fixtures.ts'
 import { realClock, startServer, type TestServer } from './test-server.ts'
 
 type Answer = (response: ServerResponse) => void
@@ -161,6 +162,12 @@ for (const [name, answer, expected] of table) {
   })
 }
 
+/** The record is only the payload, so that its header cannot hide an estimate of the request size that is too low. */
+function commandOf(given: GivenFields & { readonly index: number }) {
+  const fields = entryFields({ term: 3, timestampMs: someUnixMs, ...given })
+  return { ...fields, record: fields.payload }
+}
+
 test('requests stay below the size that the application has refused, until it takes a larger one', async () => {
   let status = 413
   await withApp(
@@ -246,7 +253,10 @@ test('a request whose connection is refused is retried after a second, because t
 test('a JSON command reaches the application byte for byte as it was proposed', async () => {
   const odd = '{ "a":1e400,"a" : -0.0, "\\u00fc":12345678901234567890 ,"ü":["\\/"]}\n'
   await withApp(reply(204), async (webhook, received) => {
-    await webhook.apply(40, [entry(41, 'json', odd), entry(44, 'bytes', Uint8Array.of(0, 255, 254))])
+    await webhook.apply(40, [
+      commandOf({ index: 41, payload: odd }),
+      commandOf({ index: 44, kind: 'bytes', payload: Uint8Array.of(0, 255, 254) }),
+    ])
     assert.deepEqual(received, [
       {
         method: 'POST',
@@ -267,10 +277,10 @@ test('a command reaches the application with its idempotency key and its trace c
   const stamp = '"term":3,"timestamp":"2026-11-23T05:00:00.123Z"'
   await withApp(reply(204), async (webhook, received) => {
     await webhook.apply(40, [
-      entry(41, 'json', '1', { key }),
-      entry(42, 'bytes', 'x', { traceparent }),
-      entry(43, 'json', ' [2]', { key: 'k', traceparent }),
-      entry(44, 'json', '3'),
+      commandOf({ index: 41, payload: '1', key }),
+      commandOf({ index: 42, kind: 'bytes', payload: 'x', traceparent }),
+      commandOf({ index: 43, payload: ' [2]', key: 'k', traceparent }),
+      commandOf({ index: 44, payload: '3' }),
     ])
     assert.equal(
       received[0]?.body,
@@ -289,7 +299,7 @@ test('keys and trace contexts of any length fit into the request', async () => {
   await withApp(reply(204), async (webhook, received) => {
     await webhook.apply(
       40,
-      Array.from({ length: 100 }, (_, i) => entry(41 + i, 'json', '0', worst)),
+      Array.from({ length: 100 }, (_, i) => commandOf({ index: 41 + i, payload: '0', ...worst })),
     )
     const body = JSON.parse(received[0]?.body ?? '')
     assert.equal(body.commands.length, 100)
@@ -310,7 +320,7 @@ for (const [name, traces, expected] of [
   test(`the request for ${name} ${expected === undefined ? 'has no trace context' : 'has the trace context of the first command'}`, async () => {
     await withApp(reply(204), async (webhook, received) => {
       const commands = traces.map((id, i) =>
-        entry(41 + i, 'json', '1', { traceparent: id === null ? null : traceOf(id) }),
+        commandOf({ index: 41 + i, payload: '1', traceparent: id === null ? null : traceOf(id) }),
       )
       await webhook.apply(40, commands)
       assert.equal(received[0]?.traceparent, expected)
@@ -324,7 +334,9 @@ test('names and numbers of any length fit into the request', async () => {
   await withApp(
     reply(204),
     async (webhook, received) => {
-      const commands = [0, 1, 2, 3].map((i) => ({ ...entry(most - 3 + i, 'bytes', 'x'.repeat(i)), term: most }))
+      const commands = [0, 1, 2, 3].map((i) =>
+        commandOf({ term: most, index: most - 3 + i, kind: 'bytes', payload: 'x'.repeat(i) }),
+      )
       await webhook.apply(most - 4, commands)
       const body = JSON.parse(received[0]?.body ?? '')
       assert.equal(body.cluster, cluster)

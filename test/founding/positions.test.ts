@@ -5,8 +5,9 @@ import { test } from 'node:test'
 import { ReadError } from '../../src/errors.ts'
 import { openEvents } from '../api/event-source.ts'
 import { startApi } from '../api/running-api.ts'
-import { entry, FakeLog, FakeSnapshot } from '../delivery/fixtures.ts'
+import { FakeLog, FakeSnapshot } from '../delivery/fixtures.ts'
 import { commands, setUp } from '../delivery/kit.ts'
+import { entry } from '../entries.ts'
 
 test('a client that follows the log is told when its position is after the end of the log', async (t) => {
   const { node, send, port } = await startApi(t)
@@ -25,7 +26,7 @@ test('a client that follows the log is told when its position is after the end o
 /** The cluster began after 5 without data, and has the entries 6 to 9. Command 7 is the last one in the snapshot. */
 function foundedLog(snapshot: FakeSnapshot | null): FakeLog {
   const log = new FakeLog()
-  log.append(...commands(1, 5), entry(6, 'noop'), ...commands(7, 9))
+  log.append(...commands(1, 5), entry({ term: 3, index: 6, kind: 'noop' }), ...commands(7, 9))
   log.compact(5)
   log.beginning = { index: 5, isEmpty: true }
   log.snapshot = snapshot

@@ -9,9 +9,10 @@ import { FrameParser, frame, frameBytes, ProtocolError } from '../../src/peers/f
 import { maxUint48, packHeader, unpackHeader } from '../../src/peers/header.ts'
 import { maxResultBytes, maxResultsPerFrame } from '../../src/peers/results-codec.ts'
 import { decodeRecords } from '../../src/storage/record.ts'
+import { entry } from '../entries.ts'
 import { appendEntries } from '../raft/entries.ts'
 import { anyMessage, messages } from './generated-messages.ts'
-import { chunk, entry } from './peer-kit.ts'
+import { chunk } from './peer-kit.ts'
 
 const raw = new Packr({ useRecords: false })
 const ends = { from: 'a', to: 'b' } as const
@@ -41,7 +42,10 @@ describe('codec', () => {
   }
 
   test('the codec sends log records without copying them', () => {
-    const entries = [entry(4, 2, Buffer.from('one')), entry(5, 2, Buffer.from('two'))]
+    const entries = [
+      entry({ term: 2, index: 4, kind: 'bytes', payload: Buffer.from('one') }),
+      entry({ term: 2, index: 5, kind: 'bytes', payload: Buffer.from('two') }),
+    ]
     const { body } = encodeMessage(appendEntries({ term: 2, prev: { term: 2, index: 3 }, entries }))
     assert.ok(body.every((part, i) => part === entries[i]?.record))
   })
@@ -120,12 +124,24 @@ describe('codec', () => {
     ['an unknown type', packHeader([99, 1])],
     ['an empty array', packHeader([])],
     ['a body where none belongs', packHeader([16, 3]), Uint8Array.of(1)],
-    ['fewer entries than announced', packHeader([...prev, 2]), entry(10, 5).record],
-    ['entries that the header does not announce', packHeader([...prev, 0]), entry(10, 5).record],
-    ['a gap before the entries', packHeader([...prev, 1]), entry(11, 5).record],
-    ['an entry of a later term than that of the leader', packHeader([...prev, 1]), entry(10, 6).record],
-    ['an entry of an earlier term than the entry before it', packHeader([...prev, 1]), entry(10, 3).record],
-    ['a damaged record', packHeader([...prev, 1]), entry(10, 5, Buffer.from('x')).record.map((byte) => byte ^ 1)],
+    ['fewer entries than announced', packHeader([...prev, 2]), entry({ term: 5, index: 10 }).record],
+    ['entries that the header does not announce', packHeader([...prev, 0]), entry({ term: 5, index: 10 }).record],
+    ['a gap before the entries', packHeader([...prev, 1]), entry({ term: 5, index: 11 }).record],
+    [
+      'an entry of a later term than that of the leader',
+      packHeader([...prev, 1]),
+      entry({ term: 6, index: 10 }).record,
+    ],
+    [
+      'an entry of an earlier term than the entry before it',
+      packHeader([...prev, 1]),
+      entry({ term: 3, index: 10 }).record,
+    ],
+    [
+      'a damaged record',
+      packHeader([...prev, 1]),
+      entry({ term: 5, index: 10, kind: 'bytes', payload: Buffer.from('x') }).record.map((byte) => byte ^ 1),
+    ],
     ['proposals larger than their payloads', packHeader([19, 1, 1, [1], [0], [0], [0], [3]]), Uint8Array.of(1, 2)],
     ['proposals smaller than their payloads', packHeader([19, 1, 1, [1], [0], [0], [0], [1]]), Uint8Array.of(1, 2)],
     ['proposals of an unknown kind', packHeader([19, 1, 1, [1], [3], [0], [0], [0]])],

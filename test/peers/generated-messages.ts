@@ -5,7 +5,7 @@ import { membershipErrorCodes } from '../../src/errors.ts'
 import type { CommandState } from '../../src/node/contract.ts'
 import type { ForwardedProposal, ForwardRefused, PeerMessage } from '../../src/node/peer-messages.ts'
 import { maxUint48 } from '../../src/peers/header.ts'
-import { entry } from './peer-kit.ts'
+import { entry } from '../entries.ts'
 
 const uint48 = fc.nat({ max: 2 ** 31 - 1 }).map((n) => (n % 2 === 0 ? n : maxUint48 - n))
 const uint32 = fc.nat({ max: 2 ** 31 - 1 }).map((n) => (n % 2 === 0 ? n : 2 ** 32 - 1 - n))
@@ -27,7 +27,7 @@ const appendEntries = fc
     round: natural,
   })
   .map(({ index, term, payloads, round }): PeerMessage => {
-    const entries = payloads.map((bytes, i) => entry(index + 1 + i, term, bytes))
+    const entries = payloads.map((bytes, i) => entry({ term, index: index + 1 + i, kind: 'bytes', payload: bytes }))
     return {
       type: 'AppendEntries',
       from: 'a',

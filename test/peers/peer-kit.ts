@@ -12,8 +12,7 @@ import { Security, type SecurityOptions } from '../../src/peers/security.ts'
 import type { TransportOptions } from '../../src/peers/settings.ts'
 import { TcpTransport } from '../../src/peers/transport.ts'
 import type { Member } from '../../src/raft/configuration.ts'
-import type { Entry } from '../../src/raft/entry.ts'
-import { decodeRecords, encodeEntry } from '../../src/storage/record.ts'
+import { decodeRecords } from '../../src/storage/record.ts'
 import { until } from '../until.ts'
 
 const mebibyte = 1024 * 1024
@@ -341,21 +340,6 @@ export class ProxiedLink {
     this.#caller.destroy()
     this.#callee.destroy()
   }
-}
-
-export function entry(index: number, term: number, payload: Uint8Array = new Uint8Array(0)): Entry {
-  return encodeEntry({
-    term,
-    index,
-    kind: 'bytes',
-    timestampMs: 1_700_000_000_000,
-    clusterTimeMs: 0,
-    origin: 7,
-    sequence: index,
-    key: null,
-    traceparent: null,
-    payload,
-  })
 }
 
 /** A message that a test can recognise by its number. */

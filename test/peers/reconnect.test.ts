@@ -7,13 +7,13 @@ import { compiledPath } from '../../scripts/build/compile.ts'
 import { freePorts } from '../../scripts/demo/ports.ts'
 import { parseAddress } from '../../src/config/address.ts'
 import { backoffMs, refusedBackoffMs } from '../../src/peers/backoff.ts'
+import { entry } from '../entries.ts'
 import { appendEntries } from '../raft/entries.ts'
 import { until } from '../until.ts'
 import {
   chunk,
   chunks,
   connected,
-  entry,
   HandPeer,
   identity,
   members,
@@ -312,7 +312,7 @@ describe('established connections', () => {
       const { a, b, proxy } = await bench.proxied()
       proxy.link('consensus').slowDown(20_000)
       // The kernel accepts most of this message immediately, and then shows no progress.
-      const entries = [entry(1, 1, Buffer.alloc(4_000_000))]
+      const entries = [entry({ term: 1, index: 1, kind: 'bytes', payload: Buffer.alloc(4_000_000) })]
       a.transport.send(appendEntries({ from: 'a', to: 'b', term: 1, entries }))
       await until('the message arrives', () => b.events.messages.length === 1)
       // A busy machine may dial another link, but that link must not replace the slow one.

@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Transport, TransportEvents } from '../../src/node/ports.ts'
+import { entry } from '../entries.ts'
 import { appendEntries } from '../raft/entries.ts'
 import { until } from '../until.ts'
-import { chunk, chunksArrive, entry, members, numbered, numbers, Recorder, standing } from './peer-kit.ts'
+import { chunk, chunksArrive, members, numbered, numbers, Recorder, standing } from './peer-kit.ts'
 
 const chunkBytes = 256 * 1024
 const chunks = 128
@@ -69,7 +70,11 @@ export function transportContract(name: string, createNetwork: () => TransportNe
         const [a, b] = [await start('a'), await start('b')]
         await connect(a, b)
         const prev = { term: 1, index: 8 }
-        const entries = [entry(9, 1, Buffer.from('x')), entry(10, 2, Buffer.alloc(300_000, 'y')), entry(11, 2)]
+        const entries = [
+          entry({ term: 1, index: 9, kind: 'bytes', payload: Buffer.from('x') }),
+          entry({ term: 2, index: 10, kind: 'bytes', payload: Buffer.alloc(300_000, 'y') }),
+          entry({ term: 2, index: 11 }),
+        ]
         a.transport.send(appendEntries({ from: 'a', to: 'b', term: 2, prev, entries, leaderCommit: 9, round: 3 }))
         b.transport.send(numbered(1, 'b', 'a'))
         await until('both have arrived', () => b.events.messages.length === 1 && a.events.messages.length === 1)

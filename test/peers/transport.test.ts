@@ -5,13 +5,13 @@ import { exitCodes, FatalError } from '../../src/errors.ts'
 import { spokenVersions } from '../../src/peers/protocol-version.ts'
 import type { SecurityOptions } from '../../src/peers/security.ts'
 import { foundingDigest } from '../../src/storage/founding-digest.ts'
+import { entry } from '../entries.ts'
 import { appendEntries } from '../raft/entries.ts'
 import { until } from '../until.ts'
 import { certificateOfA, certificateOfB } from './certificates.ts'
 import {
   Bench,
   connected,
-  entry,
   HandPeer,
   identity,
   members,
@@ -116,7 +116,7 @@ describe('queue of a stuck peer', () => {
       a.transport.setMembers(members({ a: a.address, b: address }))
       await until('the peer has answered', () => connected(a, 'b'))
 
-      const record = entry(1, 1, Buffer.alloc(100_000))
+      const record = entry({ term: 1, index: 1, kind: 'bytes', payload: Buffer.alloc(100_000) })
       const last = 400
       for (let round = 1; round <= last; round++) {
         a.transport.send(appendEntries({ from: 'a', to: 'b', term: 1, entries: [record], round }))
@@ -154,7 +154,7 @@ describe('sending', () => {
   test('a message that is larger than a frame is a broken invariant', () =>
     withBench(async (bench) => {
       const [a] = await bench.pair({ maxFrameBytes: 100_000 })
-      const entries = [entry(1, 1, Buffer.alloc(100_000))]
+      const entries = [entry({ term: 1, index: 1, kind: 'bytes', payload: Buffer.alloc(100_000) })]
       const message = appendEntries({ from: 'a', to: 'b', term: 1, entries })
       assert.throws(() => a.transport.send(message), /a frame has at most 100000 bytes/)
     }))

@@ -6,7 +6,7 @@ import {
   type IndexedConfiguration,
   type Member,
 } from '../../src/raft/configuration.ts'
-import type { Entry, EntryFields, NodeId, Proposal } from '../../src/raft/entry.ts'
+import type { Entry, EntryFields, EntryId, NodeId, Proposal } from '../../src/raft/entry.ts'
 import type {
   AppendEntries,
   AppendEntriesResponse,
@@ -15,6 +15,7 @@ import type {
   RequestVote,
 } from '../../src/raft/messages.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
+import { entryFields, type GivenFields } from '../entries.ts'
 
 const headerBytes = 8
 
@@ -25,28 +26,20 @@ export function encodeEntry(fields: EntryFields): Entry {
   return { ...fields, record, payload: record.subarray(headerBytes) }
 }
 
-export function entry(term: number, index: number, payloadBytes = 0): Entry {
-  return encodeEntry({
-    term,
-    index,
-    kind: 'bytes',
-    timestampMs: index,
-    clusterTimeMs: index,
-    origin: 1,
-    sequence: index,
-    key: null,
-    traceparent: null,
-    payload: new Uint8Array(payloadBytes),
-  })
+/** The times of the entry are its index, as in `snapshotOf`. */
+function coreEntry(given: EntryId & GivenFields): Entry {
+  return encodeEntry(
+    entryFields({ kind: 'bytes', timestampMs: given.index, clusterTimeMs: given.index, origin: 1, ...given }),
+  )
 }
 
-export function configurationEntry(term: number, index: number, configuration: Configuration): Entry {
-  return encodeEntry({ ...entry(term, index), kind: 'configuration', payload: encodeConfiguration(configuration) })
+export function configurationEntry(id: EntryId, configuration: Configuration): Entry {
+  return coreEntry({ ...id, kind: 'configuration', payload: encodeConfiguration(configuration) })
 }
 
 /** Entries from index 1 (or `from`) on, one for each term given. */
 export function logOf(terms: readonly number[], from = 1): Entry[] {
-  return terms.map((term, i) => entry(term, from + i))
+  return terms.map((term, i) => coreEntry({ term, index: from + i }))
 }
 
 export function proposal(sequence: number, payloadBytes = 0): Proposal {

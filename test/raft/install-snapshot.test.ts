@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { NodeId } from '../../src/raft/entry.ts'
+import { entry } from '../entries.ts'
 import {
   appendEntries,
   configurationEntry,
-  entry,
   founding,
   installSnapshot,
   logOf,
@@ -332,7 +332,12 @@ describe('the configuration of a snapshot', () => {
 
   test('replaces the configuration of the log, and is reported', () => {
     const node = follower()
-    node.receive(appendEntries({ term: 1, entries: [entry(1, 1), configurationEntry(1, 2, five)] }))
+    node.receive(
+      appendEntries({
+        term: 1,
+        entries: [entry({ term: 1, index: 1 }), configurationEntry({ term: 1, index: 2 }, five)],
+      }),
+    )
     node.receive(installSnapshot(1, snapshot))
     assert.deepEqual(node.raft.log.configuration, snapshot.configuration)
     assert.deepEqual(node.configurations.at(-1), snapshot.configuration)
@@ -341,7 +346,13 @@ describe('the configuration of a snapshot', () => {
   test('is in force again when a later configuration entry is truncated', () => {
     const node = follower()
     node.receive(installSnapshot(1, snapshot))
-    node.receive(appendEntries({ term: 1, prev: { term: 1, index: 9 }, entries: [configurationEntry(1, 10, five)] }))
+    node.receive(
+      appendEntries({
+        term: 1,
+        prev: { term: 1, index: 9 },
+        entries: [configurationEntry({ term: 1, index: 10 }, five)],
+      }),
+    )
     assert.deepEqual(node.raft.log.configuration, { index: 10, configuration: five })
     node.receive(appendEntries({ from: 'n3', term: 2, prev: { term: 1, index: 9 }, entries: logOf([2], 10) }))
     assert.deepEqual(node.raft.log.configuration, snapshot.configuration)
@@ -353,7 +364,13 @@ describe('the configuration of a snapshot', () => {
     node.crash()
     node.restart()
     assert.deepEqual(node.raft.log.configuration, snapshot.configuration)
-    node.receive(appendEntries({ term: 1, prev: { term: 1, index: 9 }, entries: [configurationEntry(1, 10, five)] }))
+    node.receive(
+      appendEntries({
+        term: 1,
+        prev: { term: 1, index: 9 },
+        entries: [configurationEntry({ term: 1, index: 10 }, five)],
+      }),
+    )
     node.crash()
     node.restart()
     assert.deepEqual(node.raft.log.configuration, { index: 10, configuration: five })

@@ -6,7 +6,8 @@ import { isUpToDate } from '../../src/raft/entry.ts'
 import { RaftLog } from '../../src/raft/log.ts'
 import { TermRuns } from '../../src/raft/term-runs.ts'
 import type { Recovered } from '../../src/raft/work.ts'
-import { configurationEntry, entry, founding, logOf, snapshotOf } from './entries.ts'
+import { entry } from '../entries.ts'
+import { configurationEntry, founding, logOf, snapshotOf } from './entries.ts'
 
 const everything = 1_000_000
 
@@ -85,7 +86,8 @@ test('appended entries replace every entry from their first index on', () => {
 describe('an impossible append stops the process', () => {
   const broken: Readonly<Record<string, (log: RaftLog) => void>> = {
     'a gap': (log) => log.append(logOf([2], 5)),
-    'entries that do not follow each other': (log) => log.append([entry(2, 4), entry(2, 6)]),
+    'entries that do not follow each other': (log) =>
+      log.append([entry({ term: 2, index: 4 }), entry({ term: 2, index: 6 })]),
     'terms that decrease': (log) => log.append(logOf([1], 4)),
   }
   for (const [what, append] of Object.entries(broken)) {
@@ -238,7 +240,7 @@ describe('the configuration in force', () => {
 
   test('is the last appended one, and rolls back when that entry is truncated', () => {
     const log = logWith([1])
-    log.append([configurationEntry(1, 2, two), configurationEntry(1, 3, three)])
+    log.append([configurationEntry({ term: 1, index: 2 }, two), configurationEntry({ term: 1, index: 3 }, three)])
     assert.deepEqual(log.configuration, { index: 3, configuration: three })
     log.append(logOf([2], 3))
     assert.deepEqual(log.configuration, { index: 2, configuration: two })
@@ -326,7 +328,11 @@ describe('compaction removes the entries that a snapshot covers', () => {
   test('a compaction keeps the configuration at the base, so that the log can roll back to it', () => {
     const members = (id: string) => founding([id]).configuration
     const log = logWith([1])
-    log.append([configurationEntry(1, 2, members('n2')), entry(1, 3), configurationEntry(1, 4, members('n4'))])
+    log.append([
+      configurationEntry({ term: 1, index: 2 }, members('n2')),
+      entry({ term: 1, index: 3 }),
+      configurationEntry({ term: 1, index: 4 }, members('n4')),
+    ])
     log.compactTo(3)
     assert.deepEqual(log.configuration, { index: 4, configuration: members('n4') })
     assert.deepEqual(log.configurationAt(3), { index: 2, configuration: members('n2') })

@@ -43,7 +43,11 @@ const toFollower: readonly (readonly [name: string, message: Received, reason: R
   ],
   [
     'a configuration without voters',
-    appendEntries({ term: 2, prev: { term: 2, index: 3 }, entries: [configurationEntry(2, 4, { members: [] })] }),
+    appendEntries({
+      term: 2,
+      prev: { term: 2, index: 3 },
+      entries: [configurationEntry({ term: 2, index: 4 }, { members: [] })],
+    }),
     /entry 4 holds no valid configuration/,
   ],
   [
@@ -51,7 +55,9 @@ const toFollower: readonly (readonly [name: string, message: Received, reason: R
     appendEntries({
       term: 2,
       prev: { term: 2, index: 3 },
-      entries: [{ ...configurationEntry(2, 4, { members: [] }), payload: Buffer.from('{"members":5}') }],
+      entries: [
+        { ...configurationEntry({ term: 2, index: 4 }, { members: [] }), payload: Buffer.from('{"members":5}') },
+      ],
     }),
     /entry 4 holds no valid configuration/,
   ],
@@ -60,7 +66,7 @@ const toFollower: readonly (readonly [name: string, message: Received, reason: R
     appendEntries({
       term: 2,
       prev: { term: 2, index: 3 },
-      entries: [configurationEntry(2, 4, founding(['n1', 'n2', 'n2~0a1b2c3d']).configuration)],
+      entries: [configurationEntry({ term: 2, index: 4 }, founding(['n1', 'n2', 'n2~0a1b2c3d']).configuration)],
     }),
     /entry 4 holds no valid configuration/,
   ],

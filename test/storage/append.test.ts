@@ -4,12 +4,12 @@ import { maxBatchBytes } from '../../src/storage/log.ts'
 import { metafileFormat, metafileName } from '../../src/storage/metafile.ts'
 import { nodeDisk } from '../../src/storage/node-disk.ts'
 import { recordHeaderBytes } from '../../src/storage/record.ts'
+import { entry } from '../entries.ts'
 import { MemoryDisk, systemError } from './memory-disk.ts'
 import type { Opened } from './storage-kit.ts'
 import {
   directory,
   entries,
-  entry,
   founding,
   hold,
   ids,
@@ -111,7 +111,9 @@ test('records can have any size, even larger than a segment or a batch', async (
     3 * maxBatchBytes,
     1,
   ]
-  const list = sizes.map((size, at) => entry(at + 1, 1, { kind: 'bytes', payload: Buffer.alloc(size, at + 1) }))
+  const list = sizes.map((size, at) =>
+    entry({ term: 1, index: at + 1, kind: 'bytes', payload: Buffer.alloc(size, at + 1) }),
+  )
   const first = await open(disk.mount())
   await first.save(list.slice(0, 5), term1)
   for (const one of list.slice(5, 12)) await first.save([one])
@@ -169,8 +171,8 @@ test('a save replaces the tail from its first index on, with its terms and confi
   const payload = Buffer.from(JSON.stringify({ members: [{ id: 'n9', peerAddress: 'c:1', role: 'voter' }] }))
   const first = await open(disk.mount())
   await first.save(entries(1, 5, 1), term1)
-  await first.save([entry(6, 1, { kind: 'configuration', payload }), ...entries(7, 90, 1)])
-  await first.save([entry(4, 2, { kind: 'configuration', payload })], { currentTerm: 2, votedFor: null })
+  await first.save([entry({ term: 1, index: 6, kind: 'configuration', payload }), ...entries(7, 90, 1)])
+  await first.save([entry({ term: 2, index: 4, kind: 'configuration', payload })], { currentTerm: 2, votedFor: null })
   const expected = ['1/1', '1/2', '1/3', '2/4']
   assert.deepEqual(ids(await first.storage.read(1, 90, 1e6)), expected)
   await first.storage.close()

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { segmentName, segmentNumber } from '../../src/storage/segment.ts'
+import { entry } from '../entries.ts'
 import { MemoryDisk, systemError } from './memory-disk.ts'
 import type { Opened } from './storage-kit.ts'
 import {
   directory,
   encodeSnapshot,
   entries,
-  entry,
   hold,
   ids,
   isIoError,
@@ -297,5 +297,5 @@ test('a log is recovered when later batches have replaced its first remaining ba
   assert.equal(storage.recovered.base.term, storage.recovered.base.index < 9 ? 1 : 2)
   assert(storage.recovered.base.index <= 12)
   assert.deepEqual((await readAll(storage)).slice(-28), entries(13, 40, 2, 300))
-  await save([entry(41, 2)])
+  await save([entry({ term: 2, index: 41 })])
 })

@@ -7,6 +7,7 @@ import type { Entry, EntryId } from '../../src/raft/entry.ts'
 import type { HardState } from '../../src/raft/work.ts'
 import { segmentName } from '../../src/storage/segment.ts'
 import { snapshotName } from '../../src/storage/snapshot-file.ts'
+import { entry } from '../entries.ts'
 import type { PowerFailure } from './memory-disk.ts'
 import { losesEverything, losesSome, MemoryDisk } from './memory-disk.ts'
 import type { Encoded, Opened } from './storage-kit.ts'
@@ -14,7 +15,6 @@ import {
   directory,
   encodeSnapshot,
   entries,
-  entry,
   ids,
   isDataError,
   isUniform,
@@ -79,7 +79,7 @@ const script: readonly (Act | 'idle')[] = [
   { saves: [step(entries(11, 12, 2, 50))] },
   'idle',
   { saves: [step(entries(13, 30, 2, 200)), step(entries(20, 22, 3), { currentTerm: 3, votedFor: null })] },
-  { saves: [step([entry(23, 3, { kind: 'bytes', payload: Buffer.alloc(9000, 5) })])] },
+  { saves: [step([entry({ term: 3, index: 23, kind: 'bytes', payload: Buffer.alloc(9000, 5) })])] },
   { saves: [step(entries(24, 25, 3)), step(entries(2, 3, 4), { currentTerm: 4, votedFor: 'n1' })] },
   'idle',
   { saves: [step(entries(4, 20, 4, 400))] },

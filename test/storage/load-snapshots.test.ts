@@ -6,12 +6,12 @@ import { crc32 } from 'node:zlib'
 import { exitCodes, FatalError } from '../../src/errors.ts'
 import { segmentName } from '../../src/storage/segment.ts'
 import { snapshotName } from '../../src/storage/snapshot-file.ts'
+import { entry } from '../entries.ts'
 import { losesEverything, MemoryDisk } from './memory-disk.ts'
 import {
   directory,
   encodeSnapshot,
   entries,
-  entry,
   ids,
   open,
   pieces,
@@ -35,7 +35,11 @@ async function whole(compactThrough = 0): Promise<Files> {
   const { save, storage } = await open(machine.mount())
   for (let from = 1; from <= 36; from += 4) await save(entries(from, from + 3, from < 16 ? 1 : 2, 300), term2)
   const payload = Buffer.from(JSON.stringify(nextMembers))
-  await save([entry(37, 2), entry(38, 2, { kind: 'configuration', payload }), ...entries(39, 40, 2)])
+  await save([
+    entry({ term: 2, index: 37 }),
+    entry({ term: 2, index: 38, kind: 'configuration', payload }),
+    ...entries(39, 40, 2),
+  ])
   for (const index of [20, 30])
     await storage.takeSnapshot(snapshotMetadata(index, 2), pieces(`store at ${index}`), pieces(`state at ${index}`))
   if (compactThrough > 0) storage.compact({ index: compactThrough, term: 2 })

@@ -5,8 +5,8 @@ import { writeSync } from 'node:fs'
 import { FatalError } from '../../src/errors.ts'
 import { systemClock } from '../../src/node/system-clock.ts'
 import { nodeDisk } from '../../src/storage/node-disk.ts'
-import { encodeEntry } from '../../src/storage/record.ts'
 import { openStorage } from '../../src/storage/storage.ts'
+import { entry } from '../entries.ts'
 import { seeded, turn } from './storage-kit.ts'
 
 const directory = process.argv[2] as string
@@ -54,19 +54,7 @@ async function main(): Promise<void> {
     const hardState = random() < 0.1 || currentTerm === 0 ? { currentTerm: ++currentTerm, votedFor: 'n1' } : null
     const entries = Array.from({ length: Math.floor(random() * 6) }, () => {
       const index = ++lastIndex
-      const kind = 'bytes'
-      return encodeEntry({
-        index,
-        term: currentTerm,
-        kind,
-        timestampMs: 0,
-        clusterTimeMs: 0,
-        origin: 0,
-        sequence: 0,
-        key: null,
-        traceparent: null,
-        payload: payload(index),
-      })
+      return entry({ term: currentTerm, index, kind: 'bytes', payload: payload(index) })
     })
     const [index, term] = [lastIndex, currentTerm]
     const saved = storage.save({ id, hardState, snapshot: null, entries })

@@ -4,8 +4,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
 import { segmentName } from '../../src/storage/segment.ts'
+import { entry } from '../entries.ts'
 import { losesNothing, MemoryDisk, systemError } from './memory-disk.ts'
-import { directory, entries, entry, founding, ids, isDataError, open, readAll } from './storage-kit.ts'
+import { directory, entries, founding, ids, isDataError, open, readAll } from './storage-kit.ts'
 
 const segment = (number: number) => `${directory}/${segmentName(number)}`
 
@@ -171,7 +172,7 @@ test('recovery does not mistake a copy of a batch in a payload for a batch', asy
   await first.save(entries(1, 2, 1), { currentTerm: 1, votedFor: 'n1' })
   // The copies have every offset modulo 8, so that one of them is where a batch could begin.
   const payload = Buffer.concat(Array.from({ length: 8 }, (_, shift) => [copy, Buffer.alloc(shift + 1)]).flat())
-  await first.save([entry(3, 1, { payload })])
+  await first.save([entry({ term: 1, index: 3, payload })])
   const files = machine.files()
   const bytes = files.get(segment(1)) as Buffer
   const headers = batches(bytes)

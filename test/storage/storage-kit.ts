@@ -8,15 +8,15 @@ import type { TestContext } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
-import type { Entry, EntryFields } from '../../src/raft/entry.ts'
+import type { Entry } from '../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
 import type { HardState, Save } from '../../src/raft/work.ts'
 import type { Disk } from '../../src/storage/disk.ts'
-import { encodeEntry } from '../../src/storage/record.ts'
 import type { TornTail } from '../../src/storage/recover-log.ts'
 import { SnapshotEncoder } from '../../src/storage/snapshot-file.ts'
 import type { DurableStorage, StorageOptions } from '../../src/storage/storage.ts'
 import { openStorage } from '../../src/storage/storage.ts'
+import { entry } from '../entries.ts'
 import type { MemoryDisk, Operation } from './memory-disk.ts'
 
 export const directory = '/data'
@@ -28,28 +28,11 @@ export const founding: Configuration = {
   ],
 }
 
-export function entry(index: number, term: number, fields: Partial<EntryFields> = {}): Entry {
-  const payload = Buffer.from(JSON.stringify(`command ${index} of term ${term}`))
-  return encodeEntry({
-    index,
-    term,
-    kind: 'json',
-    timestampMs: 1_000 + index,
-    clusterTimeMs: 2_000 + index,
-    origin: 77,
-    sequence: index,
-    key: null,
-    traceparent: null,
-    payload,
-    ...fields,
-  })
-}
-
 export function entries(from: number, through: number, term: number, payloadBytes?: number): Entry[] {
   return Array.from({ length: through - from + 1 }, (_, at) =>
     payloadBytes === undefined
-      ? entry(from + at, term)
-      : entry(from + at, term, { kind: 'bytes', payload: Buffer.alloc(payloadBytes, from + at) }),
+      ? entry({ term, index: from + at })
+      : entry({ term, index: from + at, kind: 'bytes', payload: Buffer.alloc(payloadBytes, from + at) }),
   )
 }
 

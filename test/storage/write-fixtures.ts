@@ -8,6 +8,7 @@ import { Cursor } from '../../src/storage/cursor.ts'
 import { KnownPeersFile } from '../../src/storage/known-peers.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { ResultsFile } from '../../src/storage/results-file.ts'
+import { entry } from '../entries.ts'
 import {
   compacted,
   deliveredThrough,
@@ -20,7 +21,7 @@ import {
 } from './fixture-contents.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import type { Opened } from './storage-kit.ts'
-import { directory, encodeSnapshot, entry, open, pieces, receive } from './storage-kit.ts'
+import { directory, encodeSnapshot, open, pieces, receive } from './storage-kit.ts'
 
 type Fill = (opened: Opened) => Promise<void>
 
@@ -32,7 +33,7 @@ const fillCompacted: Fill = async ({ save, storage, settle }) => {
   await save(list(1, 4), { currentTerm: 1, votedFor: 'n1' })
   await save(list(5, 9))
   // Entries that a later leader replaced.
-  await save([entry(10, 1), entry(11, 1), entry(12, 1)])
+  await save([entry({ term: 1, index: 10 }), entry({ term: 1, index: 11 }), entry({ term: 1, index: 12 })])
   await settle()
   await save(list(10, 20), { currentTerm: 2, votedFor: null })
   const before = { ...snapshot, lastIncluded: { index: 15, term: 2 } }

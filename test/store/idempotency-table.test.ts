@@ -4,11 +4,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { keyLifetimeMs, minKeyLifetimeMs } from '../../src/store/idempotency-table.ts'
 import type { Store } from '../../src/store/store.ts'
-import { change, commandOf, entryAt, newStore, setOf, storeFrom, textOf } from './store-kit.ts'
+import { change, commandOf, newStore, nextEntry, setOf, storeFrom, textOf } from './store-kit.ts'
 
 /** The next entry of the log, at this cluster time. */
 function use(store: Store, key: string | null, clusterTimeMs: number): void {
-  store.apply(entryAt(store.appliedIndex + 1, { key, clusterTimeMs }))
+  store.apply(nextEntry(store, { key, clusterTimeMs }))
 }
 
 function limited(maxKeys: number): Store {
@@ -30,7 +30,7 @@ test('a key leads to its command, and a different command with the same key is r
 
 test('a key of a store command keeps the result of the command', () => {
   const store = newStore()
-  store.apply(entryAt(1, { kind: 'store', key: 'a', payload: setOf('k', '1') }))
+  store.apply(nextEntry(store, { kind: 'store', key: 'a', payload: setOf('k', '1') }))
   assert.equal(store.find('a')?.resultJson, '{"ok":true,"createdIndex":1,"modifiedIndex":1}')
 })
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseStoreCommand } from '../../src/store/command.ts'
 import { renumbered } from '../../src/store/renumber.ts'
-import { commandOf, digest, entryAt, newStore, setOf } from './store-kit.ts'
+import { commandOf, digest, newStore, nextEntry, setOf } from './store-kit.ts'
 
 /** The entries after 4 have moved. */
 const moved = (index: number) => (index > 4 ? index + 100 : index)
@@ -44,7 +44,7 @@ test('a repeated request matches its first command in the new log, also after an
   const twice = renumbered(once, (index) => index + 1000, digest)
   for (const payload of [asSent, once, twice]) {
     const store = newStore()
-    store.apply(entryAt(1, { kind: 'store', payload, key: 'pay' }))
+    store.apply(nextEntry(store, { kind: 'store', payload, key: 'pay' }))
     const first = store.find('pay')
     assert.ok(
       first !== null && store.isSame({ kind: 'store', payload: asSent }, first),

@@ -8,7 +8,7 @@ import fc from 'fast-check'
 import { InvalidSnapshotError } from '../../src/errors.ts'
 import { decodeStore, encodeStore } from '../../src/store/snapshot.ts'
 import type { Store } from '../../src/store/store.ts'
-import { change, commandOf, entryAt, type Fields, newStore, setOf, storeFrom, textOf } from './store-kit.ts'
+import { change, commandOf, type Fields, newStore, nextEntry, setOf, storeFrom, textOf } from './store-kit.ts'
 
 const key = fc.constantFrom('a', 'b', '__proto__', 'line\nbreak\ttab', 'say "ä\\",7,8]', '",1,1]', 'schlüssel')
 const place = fc.integer({ min: 1, max: 9 })
@@ -33,7 +33,7 @@ const skipping: readonly Fields[] = [
 ]
 
 function applyAll(store: Store, entries: readonly Fields[]): unknown[] {
-  return entries.map((fields) => store.apply(entryAt(store.appliedIndex + 1, fields)))
+  return entries.map((fields) => store.apply(nextEntry(store, fields)))
 }
 
 test('a store that is restored from a snapshot equals the original, and returns the same results afterwards', async () => {
@@ -69,7 +69,7 @@ test('a snapshot is not changed by writes while it is being read', async () => {
       const at = (store.appliedIndex * 7919) % count
       if (i % 4 === 0) change(store, commandOf({ op: 'delete', key: `k${at}`, ifModifiedIndex: null }))
       else if (i % 4 === 1) change(store, setOf(`new${i}`, '"changed"'))
-      else store.apply(entryAt(store.appliedIndex + 1, { key: `x${i}`, kind: 'store', payload: setOf(`k${at}`, '0') }))
+      else store.apply(nextEntry(store, { key: `x${i}`, kind: 'store', payload: setOf(`k${at}`, '0') }))
     }
   }
   assert(chunks.length > 2, `${chunks.length} chunks`)
@@ -154,7 +154,7 @@ describe('a damaged store', () => {
   test('never stops the process, whichever byte is changed', async () => {
     const store = newStore()
     change(store, setOf('a', '"one"'), setOf('b', '2'), commandOf({ op: 'hold', index: 1 }))
-    store.apply(entryAt(4, { key: 'x' }))
+    store.apply(nextEntry(store, { key: 'x' }))
     const bytes = Buffer.from(await textOf(store))
     for (let at = 0; at < bytes.length; at++) {
       for (const flipped of [0x01, 0x80]) {

@@ -4,7 +4,7 @@ import type { Entry } from '../../src/raft/entry.ts'
 import { encodeSet, encodeStoreCommand, type StoreCommand } from '../../src/store/command.ts'
 import { decodeStore, encodeStore } from '../../src/store/snapshot.ts'
 import { type Digest, Store } from '../../src/store/store.ts'
-import { encodeEntry } from '../raft/entries.ts'
+import { entry } from '../entries.ts'
 
 export type Fields = Partial<Pick<Entry, 'term' | 'key' | 'kind' | 'clusterTimeMs' | 'payload'>>
 
@@ -15,20 +15,9 @@ export function newStore(): Store {
   return new Store(digest, null)
 }
 
-export function entryAt(index: number, fields: Fields = {}): Entry {
-  return encodeEntry({
-    term: 1,
-    index,
-    kind: 'json',
-    timestampMs: 1000 + index,
-    clusterTimeMs: 0,
-    origin: 1,
-    sequence: index,
-    key: null,
-    traceparent: null,
-    payload: Buffer.from('[1]'),
-    ...fields,
-  })
+/** The entry that the store applies next. By default, the cluster time stands still and all commands are equal. */
+export function nextEntry(store: Store, fields: Fields): Entry {
+  return entry({ term: 1, index: store.appliedIndex + 1, clusterTimeMs: 0, payload: '[1]', ...fields })
 }
 
 /** `value` is JSON text. */
@@ -41,7 +30,7 @@ export const commandOf = (command: Exclude<StoreCommand, { readonly op: 'set' }>
 
 /** Applies store commands as the next entries of the log. */
 export function change(store: Store, ...payloads: readonly Uint8Array[]): unknown[] {
-  return payloads.map((payload) => store.apply(entryAt(store.appliedIndex + 1, { kind: 'store', payload })))
+  return payloads.map((payload) => store.apply(nextEntry(store, { kind: 'store', payload })))
 }
 
 export async function textOf(store: Store): Promise<string> {

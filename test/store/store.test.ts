@@ -4,7 +4,8 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
 import { maxDeletedKeys } from '../../src/store/command.ts'
-import { change, commandOf, entryAt, newStore, setOf, textOf } from './store-kit.ts'
+import { entry } from '../entries.ts'
+import { change, commandOf, newStore, nextEntry, setOf, textOf } from './store-kit.ts'
 
 const invalid = { ok: false, code: 'invalid-command' }
 const notHeld = { ok: false, code: 'not-held' }
@@ -95,7 +96,7 @@ describe('hold, release and skip', () => {
 
   test('a command is skipped only while its hold lasts', () => {
     const store = newStore()
-    store.apply(entryAt(1))
+    store.apply(entry({ term: 1, index: 1 }))
     assert.deepEqual(change(store, skip(1, 2), hold(1), release(1), release(1), skip(1, 3)), [
       notHeld,
       { ok: true },
@@ -110,14 +111,14 @@ describe('hold, release and skip', () => {
 
   test('a decision that belongs to an earlier hold does not skip a command that is held again', () => {
     const store = newStore()
-    store.apply(entryAt(1))
+    store.apply(entry({ term: 1, index: 1 }))
     assert.deepEqual(change(store, hold(1), hold(1), skip(1, 2)), [{ ok: true }, { ok: true }, notHeld])
     assert.notEqual(store.skips.holdOf(1), null)
   })
 
   test('a skipped command cannot be held again, so that delivery does not stop before it', () => {
     const store = newStore()
-    store.apply(entryAt(1))
+    store.apply(entry({ term: 1, index: 1 }))
     change(store, hold(1), skip(1, 2))
     assert.deepEqual(change(store, hold(1)), [notHeld])
     assert.equal(store.skips.holdOf(1), null)
@@ -140,14 +141,14 @@ test('entries of the application and of Raft change no key and have no result', 
   const store = newStore()
   const payload = setOf('k', '1')
   for (const kind of ['json', 'bytes', 'noop', 'configuration'] as const) {
-    assert.equal(store.apply(entryAt(store.appliedIndex + 1, { kind, payload })), null)
+    assert.equal(store.apply(nextEntry(store, { kind, payload })), null)
   }
   assert.deepEqual([store.size, store.appliedIndex], [0, 4])
 })
 
 test('the store refuses a gap between entries', () => {
   const store = newStore()
-  assert.throws(() => store.apply(entryAt(2)), /Entry 2 does not follow 0/)
+  assert.throws(() => store.apply(entry({ term: 1, index: 2 })), /Entry 2 does not follow 0/)
 })
 
 describe('for random payloads', () => {

@@ -2,9 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { entryOf, follower, leader, otherOrigin, started, timeoutMs } from '../node/node-kit.ts'
+import { entry } from '../entries.ts'
+import { follower, leader, otherOrigin, started, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
-import { appendEntries, encodeEntry, logOf } from '../raft/entries.ts'
+import { appendEntries, logOf } from '../raft/entries.ts'
 import { commandOf } from '../store/store-kit.ts'
 
 test('after a start, delivery waits until the store has applied the commit index of the leader', async () => {
@@ -31,7 +32,7 @@ for (const [name, interrupt] of [
 ] as const) {
   test(`a node does not deliver a command that was skipped while ${name}`, async () => {
     const kit = await follower()
-    const [command] = [entryOf(1, 1, otherOrigin, 1)]
+    const [command] = [entry({ term: 1, index: 1, origin: otherOrigin })]
     await kit.receive(appendEntries({ term: 1, entries: [command] }))
     const [from, term] = interrupt === 'election' ? ['n3', 2] : ['n2', 1]
     if (interrupt === 'connection') kit.transport.events?.peerDown('n2')
@@ -42,7 +43,7 @@ for (const [name, interrupt] of [
     const decision = [
       commandOf({ op: 'hold', index: 1 }),
       commandOf({ op: 'skip', index: 1, heldAt: 2, reason: 'It fails' }),
-    ].map((payload, i) => encodeEntry({ ...entryOf(term, i + 2, otherOrigin, i + 2), kind: 'store', payload }))
+    ].map((payload, i) => entry({ term, index: i + 2, origin: otherOrigin, kind: 'store', payload }))
     const prev = { term: 1, index: 1 }
     await kit.receive(appendEntries({ from, term, prev, entries: decision, leaderCommit: 3 }))
     assert.deepEqual([kit.delivery.commitIndex, kit.delivery.source?.isSkipped(1)], [3, true])
@@ -51,9 +52,11 @@ for (const [name, interrupt] of [
 
 test('delivery passes entries without a command while no majority confirms the new leader, so that a snapshot is possible', async () => {
   const kit = await follower()
-  await kit.receive(appendEntries({ term: 1, entries: [entryOf(1, 1, otherOrigin, 1)], leaderCommit: 1 }))
-  const noop = { ...entryOf(2, 2, otherOrigin, 2), kind: 'noop', payload: Buffer.alloc(0) } as const
-  const later = [encodeEntry(noop), entryOf(2, 3, otherOrigin, 3)]
+  await kit.receive(
+    appendEntries({ term: 1, entries: [entry({ term: 1, index: 1, origin: otherOrigin })], leaderCommit: 1 }),
+  )
+  const noop = entry({ term: 2, index: 2, origin: otherOrigin, kind: 'noop', payload: Buffer.alloc(0) })
+  const later = [noop, entry({ term: 2, index: 3, origin: otherOrigin })]
   await kit.receive(
     appendEntries({ from: 'n3', term: 2, prev: { term: 1, index: 1 }, entries: later, leaderCommit: 2 }),
   )

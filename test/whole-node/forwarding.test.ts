@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ForwardedProposal } from '../../src/node/peer-messages.ts'
+import { entry } from '../entries.ts'
 import {
   command,
-  entryOf,
   follower,
   forwarded,
   leader,
@@ -154,7 +154,7 @@ test('a follower forwards commands to the leader with its term, and learns the o
     [],
     'the follower appends nothing itself',
   )
-  const entries = [...logOf([1]), entryOf(1, 2, origin, 1)]
+  const entries = [...logOf([1]), entry({ term: 1, index: 2, origin, sequence: 1 })]
   await kit.receive(appendEntries({ term: 1, entries, leaderCommit: 2 }))
   await kit.apply()
   assert.deepEqual(waiting.value, { index: 2, term: 1, timestampMs: 1002, duplicate: false, result: '2' })
@@ -169,7 +169,7 @@ test('a follower forwards more commands only when the leader has appended or ref
   assert.deepEqual(sizes(proposals), [400, 500])
   kit.forget()
 
-  const entries = [...logOf([1]), entryOf(1, 2, origin, 1)]
+  const entries = [...logOf([1]), entry({ term: 1, index: 2, origin, sequence: 1 })]
   await kit.receive(appendEntries({ term: 1, entries, leaderCommit: 2 }))
   assert.deepEqual(kit.sent('ForwardedProposals'), [], 'the third command does not fit beside the second')
   const refusal = { type: 'ForwardRefused', from: 'n2', to: 'n1', term: 1, origin, reason: 'tail-full' } as const
@@ -203,7 +203,11 @@ test('after a reconnect a follower forwards commands with a key again, and no ot
     [[1, 'K']],
   )
   // Both commands had reached the leader before the connection was lost.
-  const entries = [...logOf([1]), entryOf(1, 2, origin, 2), entryOf(1, 3, origin, 1)]
+  const entries = [
+    ...logOf([1]),
+    entry({ term: 1, index: 2, origin, sequence: 2 }),
+    entry({ term: 1, index: 3, origin, sequence: 1 }),
+  ]
   await kit.receive(appendEntries({ term: 1, entries, leaderCommit: 3 }))
   await kit.catchUp()
   await kit.apply()
@@ -291,7 +295,7 @@ test('a command that was lost with the old leader is forwarded again, and one th
   kit.forget()
   const [noop] = logOf([2], 2)
   assert(noop !== undefined, 'There is no entry')
-  const first = entryOf(1, 1, origin, 1)
+  const first = entry({ term: 1, index: 1, origin, sequence: 1 })
   await kit.receive(appendEntries({ term: 2, from: 'n3', entries: [first, noop] }))
   assert.deepEqual(kit.sent('ForwardedProposals'), [], 'a commit must first prove that the command was lost')
   await kit.receive(appendEntries({ term: 2, from: 'n3', prev: { term: 2, index: 2 }, leaderCommit: 2 }))
@@ -302,7 +306,7 @@ test('a command that was lost with the old leader is forwarded again, and one th
   await kit.catchUp('n3')
   await kit.apply()
   assert.deepEqual([kept.state, lost.state], ['resolved', 'pending'])
-  const again = entryOf(2, 3, origin, 2)
+  const again = entry({ term: 2, index: 3, origin, sequence: 2 })
   await kit.receive(
     appendEntries({ term: 2, from: 'n3', prev: { term: 2, index: 2 }, entries: [again], leaderCommit: 3 }),
   )

@@ -6,7 +6,8 @@ import { test } from 'node:test'
 import { exitCodes, FatalError, StorageFullError } from '../../src/errors.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'
 import { chunkBytes } from '../../src/node/snapshot-sender.ts'
-import { command, entryOf, follower, forwarded, type NodeKit, passedOn, started, timeoutMs } from '../node/node-kit.ts'
+import { entry } from '../entries.ts'
+import { command, follower, forwarded, type NodeKit, passedOn, started, timeoutMs } from '../node/node-kit.ts'
 import { Outgoing, settle } from '../node/transfer-kit.ts'
 import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
@@ -110,7 +111,7 @@ test('after an installation, the fate of forwarded commands is unknown, and comm
     passedOn(kit).proposals.map(({ sequence }) => sequence),
     [2],
   )
-  const entries = [entryOf(1, 11, origin, 2)]
+  const entries = [entry({ term: 1, index: 11, origin, sequence: 2 })]
   await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 10 }, entries, leaderCommit: 11 }))
   kit.delivery.appliedIndex = 11
   kit.delivery.events?.applied(11, entries, ['done'])
@@ -123,7 +124,9 @@ test('the result of a command is unknown when the application was restored from 
   const waiting = watch(kit.node.propose(command(), timeoutMs))
   await kit.settle()
   const { origin } = passedOn(kit)
-  await kit.receive(appendEntries({ term: 1, entries: [entryOf(1, 1, origin, 1)], leaderCommit: 1 }))
+  await kit.receive(
+    appendEntries({ term: 1, entries: [entry({ term: 1, index: 1, origin, sequence: 1 })], leaderCommit: 1 }),
+  )
   await send(kit, new Outgoing({ index: 10 }))
   assert.equal(waiting.state, 'pending')
   kit.delivery.appliedIndex = 10

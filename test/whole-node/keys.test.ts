@@ -4,14 +4,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NewCommand } from '../../src/node/contract.ts'
 import type { ForwardedProposal } from '../../src/node/peer-messages.ts'
-import type { Entry } from '../../src/raft/entry.ts'
+import type { Entry, EntryId } from '../../src/raft/entry.ts'
 import { keyLifetimeMs } from '../../src/store/idempotency-table.ts'
 import { encodeStore } from '../../src/store/snapshot.ts'
 import { Store } from '../../src/store/store.ts'
+import { entry, type GivenFields } from '../entries.ts'
 import {
   command,
   digest,
-  entryOf,
   follower,
   forwarded,
   leader,
@@ -24,16 +24,15 @@ import {
 } from '../node/node-kit.ts'
 import { Outgoing } from '../node/transfer-kit.ts'
 import { watch } from '../node/watched.ts'
-import { appendEntries, encodeEntry, logOf } from '../raft/entries.ts'
+import { appendEntries, logOf } from '../raft/entries.ts'
 
 function keyed(key: string, text = '[1]'): NewCommand {
   return { kind: 'json', payload: Buffer.from(text), key }
 }
 
-/** A command with a key, as a leader appends it. */
-function entryUnder(key: string, term: number, index: number, options: { origin?: number; sequence?: number } = {}) {
-  const { origin = otherOrigin, sequence = index } = options
-  return entryOf(term, index, origin, sequence, { key, payload: Buffer.from('[1]') })
+/** The command of `keyed` in the log. By default, another node has proposed it. */
+function keyedEntry(fields: EntryId & GivenFields): Entry {
+  return entry({ origin: otherOrigin, clusterTimeMs: fields.index, payload: '[1]', ...fields })
 }
 
 function passedUnder(keys: readonly string[], text = '[1]') {
@@ -163,7 +162,7 @@ test('a repeat on a follower waits until the first command is committed and appl
   const { origin, term } = passedOn(kit)
   const repeats = [{ sequence: 1, first: { term: 1, index: 1 } }]
   await kit.receive({ type: 'ForwardRepeated', from: 'n2', to: 'n1', term, origin, repeats })
-  await kit.receive(appendEntries({ term: 1, entries: [entryUnder('a', 1, 1)] }))
+  await kit.receive(appendEntries({ term: 1, entries: [keyedEntry({ term: 1, index: 1, key: 'a' })] }))
   assert.equal(waiting.state, 'pending')
   await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 1 }, leaderCommit: 1 }))
   assert.equal(waiting.state, 'pending')
@@ -173,7 +172,10 @@ test('a repeat on a follower waits until the first command is committed and appl
 
 test('a repeat is not forwarded again when its key has expired on the follower but not on the leader', async () => {
   const kit = await follower()
-  const entries = [entryUnder('a', 1, 1), { ...entryUnder('b', 1, 2), clusterTimeMs: 1 + keyLifetimeMs }]
+  const entries = [
+    keyedEntry({ term: 1, index: 1, key: 'a' }),
+    keyedEntry({ term: 1, index: 2, key: 'b', clusterTimeMs: 1 + keyLifetimeMs }),
+  ]
   await kit.receive(appendEntries({ term: 1, entries, leaderCommit: 2 }))
   const waiting = watch(kit.node.propose(keyed('a'), timeoutMs))
   await kit.settle()
@@ -192,13 +194,13 @@ test('a repeat is proposed again when another leader has replaced the first comm
   const { origin } = passedOn(kit)
   const repeats = [{ sequence: 1, first: { term: 1, index: 1 } }]
   await kit.receive({ type: 'ForwardRepeated', from: 'n2', to: 'n1', term: 1, origin, repeats })
-  await kit.receive(appendEntries({ term: 1, entries: [entryUnder('a', 1, 1)] }))
+  await kit.receive(appendEntries({ term: 1, entries: [keyedEntry({ term: 1, index: 1, key: 'a' })] }))
   kit.forget()
   await kit.receive(appendEntries({ from: 'n3', term: 2, entries: logOf([2]), leaderCommit: 1 }))
   assert.equal(waiting.state, 'pending')
   const again = passedOn(kit)
   assert.deepEqual([again.to, again.term, again.proposals.map(({ key }) => key)], ['n3', 2, ['a']])
-  const entries = [entryUnder('a', 2, 2, { origin, sequence: 1 })]
+  const entries = [keyedEntry({ term: 2, index: 2, key: 'a', origin, sequence: 1 })]
   await kit.receive(appendEntries({ from: 'n3', term: 2, prev: { term: 2, index: 1 }, entries, leaderCommit: 2 }))
   await kit.catchUp('n3')
   await kit.apply()
@@ -217,12 +219,12 @@ test('a new leader appends no proposals before it knows every key of its log', a
   assert.equal(kit.lastIndex, 4, 'only the no-op is appended')
   assert.equal(kit.delivery.commitIndex, 0, 'nothing is delivered yet')
   const [read] = kit.storage.reads
-  read?.resolve([...logOf([1, 1]), entryUnder('a', 1, 3)])
+  read?.resolve([...logOf([1, 1]), keyedEntry({ term: 1, index: 3, key: 'a' })])
   await kit.settle()
   await kit.answer('n2')
   kit.delivery.appliedIndex = 4
   kit.delivery.answers.set(3, { type: 'known', json: '"three"' })
-  kit.delivery.events?.applied(4, [entryUnder('a', 1, 3)], ['three'])
+  kit.delivery.events?.applied(4, [keyedEntry({ term: 1, index: 3, key: 'a' })], ['three'])
   await kit.settle()
   assert.equal(kit.lastIndex, 4)
   assert.deepEqual([waiting.value?.index, waiting.value?.duplicate, waiting.value?.result], [3, true, '"three"'])
@@ -251,7 +253,10 @@ async function storeTextOf(...entries: readonly Entry[]): Promise<string> {
 }
 
 test('a node that starts from a snapshot answers repeats of commands in it', async () => {
-  const store = await storeTextOf(entryUnder('a', 1, 1), entryUnder('b', 1, 2))
+  const store = await storeTextOf(
+    keyedEntry({ term: 1, index: 1, key: 'a' }),
+    keyedEntry({ term: 1, index: 2, key: 'b' }),
+  )
   const kit = await started({ snapshot: { term: 1, index: 2 }, store })
   kit.delivery.appliedIndex = 2
   kit.delivery.answers.set(2, { type: 'known', json: '"answer 2"' })
@@ -267,8 +272,8 @@ test('a node asks the other nodes for a result that its application has not retu
   await kit.settle()
   const { origin } = passedOn(kit)
   const entries = [
-    entryUnder('a', 1, 1, { origin, sequence: 1 }),
-    encodeEntry({ ...entryUnder('', 1, 2, { origin, sequence: 2 }), key: null }),
+    keyedEntry({ term: 1, index: 1, key: 'a', origin, sequence: 1 }),
+    keyedEntry({ term: 1, index: 2, origin, sequence: 2, key: null }),
   ]
   await kit.receive(appendEntries({ term: 1, entries, leaderCommit: 2 }))
   kit.delivery.appliedIndex = 2
@@ -298,7 +303,7 @@ test('a client learns the index of its command when no node knows the result in 
   const waiting = watch(kit.node.propose(keyed('a'), timeoutMs))
   await kit.settle()
   const { origin } = passedOn(kit)
-  const entries = [entryUnder('a', 1, 1, { origin, sequence: 1 })]
+  const entries = [keyedEntry({ term: 1, index: 1, key: 'a', origin, sequence: 1 })]
   await kit.receive(appendEntries({ term: 1, entries, leaderCommit: 1 }))
   kit.delivery.appliedIndex = 1
   kit.delivery.events?.applied(1, entries, null)
@@ -326,9 +331,9 @@ test('a result that is too long to keep goes to the first request, and is unknow
 
 test('a repeat gets the result that is known, even if its key has expired while it waited', async () => {
   const kit = await follower()
-  await kit.receive(appendEntries({ term: 1, entries: [entryUnder('a', 1, 1)], leaderCommit: 1 }))
+  await kit.receive(appendEntries({ term: 1, entries: [keyedEntry({ term: 1, index: 1, key: 'a' })], leaderCommit: 1 }))
   const waiting = watch(kit.node.propose(keyed('a'), timeoutMs))
-  const later = { ...entryUnder('b', 1, 2), clusterTimeMs: 1 + keyLifetimeMs }
+  const later = keyedEntry({ term: 1, index: 2, key: 'b', clusterTimeMs: 1 + keyLifetimeMs })
   await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 1 }, entries: [later], leaderCommit: 2 }))
   assert.equal(waiting.state, 'pending')
   kit.delivery.answers.set(1, { type: 'known', json: '"one"' })
@@ -396,7 +401,10 @@ test('a command with a key is proposed again after a snapshot that may contain i
   const waiting = watch(kit.node.propose(keyed('b'), timeoutMs))
   await kit.settle()
   const { origin } = passedOn(kit)
-  const store = await storeTextOf(entryUnder('a', 1, 1), entryUnder('b', 1, 2))
+  const store = await storeTextOf(
+    keyedEntry({ term: 1, index: 1, key: 'a' }),
+    keyedEntry({ term: 1, index: 2, key: 'b' }),
+  )
   const outgoing = new Outgoing({ index: 2, store })
   await kit.receive(outgoing.offer)
   kit.forget()
@@ -425,7 +433,10 @@ async function inDoubt(wait: 'applied' | 'committed' = 'applied') {
   await kit.settle()
   const { origin } = passedOn(kit)
   kit.transport.connected.delete('n2')
-  const outgoing = new Outgoing({ index: 2, store: await storeTextOf(entryUnder('a', 1, 1), entryUnder('c', 1, 2)) })
+  const outgoing = new Outgoing({
+    index: 2,
+    store: await storeTextOf(keyedEntry({ term: 1, index: 1, key: 'a' }), keyedEntry({ term: 1, index: 2, key: 'c' })),
+  })
   await kit.receive(outgoing.offer)
   for (const chunk of outgoing.chunksFrom(0)) await kit.receive(chunk)
   assert.equal(waiting.state, 'pending')
@@ -463,7 +474,7 @@ for (const [wait, state] of [
 ] as const) {
   test(`a command that appears in the log after such a snapshot is not proposed again (wait=${wait})`, async () => {
     const { kit, waiting, origin } = await inDoubt(wait)
-    const entries = [entryUnder('b', 1, 3, { origin, sequence: 1 })]
+    const entries = [keyedEntry({ term: 1, index: 3, key: 'b', origin, sequence: 1 })]
     await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 2 }, entries, leaderCommit: 3 }))
     kit.transport.connected.add('n2')
     await kit.advance(50)

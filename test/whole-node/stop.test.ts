@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
-import { command, entryOf, follower, leader, passedOn, tickMs, timeoutMs } from '../node/node-kit.ts'
+import { entry } from '../entries.ts'
+import { command, follower, leader, passedOn, tickMs, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { appendEntries } from '../raft/entries.ts'
 
@@ -79,7 +80,7 @@ test('a stopping follower waits until its clients have their answers', async () 
   const stop = watch(kit.node.stop(10_000))
   await kit.advance(tickMs)
   assert.equal(stop.state, 'pending')
-  const entries = [entryOf(1, 1, origin, 1)]
+  const entries = [entry({ term: 1, index: 1, origin, sequence: 1 })]
   await kit.receive(appendEntries({ term: 1, entries, leaderCommit: 1 }))
   await kit.advance(tickMs)
   assert.deepEqual([waiting.state, stop.state], ['resolved', 'resolved'])
