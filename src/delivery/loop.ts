@@ -14,7 +14,7 @@ import type { HealthGate } from './health.ts'
 import type { ApplicationHooks, ApplyOutcome } from './hooks.ts'
 import type { Logger } from './logger.ts'
 import { type FailedAttempt, Obstacle, type ObstacleKind } from './obstacle.ts'
-import { Progress } from './progress.ts'
+import { ApplicationPosition } from './position.ts'
 import { restoreNewest } from './restoration.ts'
 import type { KeptResults } from './results.ts'
 import type { SnapshotMarker } from './snapshot-marker.ts'
@@ -62,7 +62,7 @@ export class DeliveryLoop {
   readonly #options: LoopOptions
   readonly #source: DeliverySource
   readonly #events: DeliveryEvents
-  readonly #progress: Progress
+  readonly #at: ApplicationPosition
   readonly #obstacle: Obstacle
   readonly #batches = new Batches()
   #state: DeliveryState = { type: 'unlocated', mayBeRestarted: false }
@@ -86,7 +86,7 @@ export class DeliveryLoop {
     this.#options = options
     this.#source = source
     this.#events = events
-    this.#progress = new Progress(options.cursor, events)
+    this.#at = new ApplicationPosition(options.cursor, events)
     this.#obstacle = new Obstacle({ ...options, activity: 'delivery' })
     this.#sleeper = new Sleeper(options.clock)
     options.gate?.watch(() => this.wake())
@@ -97,11 +97,11 @@ export class DeliveryLoop {
   }
 
   get appliedIndex(): number {
-    return this.#progress.appliedIndex
+    return this.#at.appliedIndex
   }
 
   get tellsPosition(): boolean {
-    return !this.#progress.usesCursor
+    return !this.#at.usesCursor
   }
 
   get obstacle(): string | null {
@@ -204,7 +204,7 @@ export class DeliveryLoop {
       this.#pause(unanswered(error, 'Cannot learn the position of the application: '))
       return
     }
-    if (this.#phase === 'running' && this.#continueAfter(this.#progress.locate(told), before)) confirm()
+    if (this.#phase === 'running' && this.#continueAfter(this.#at.locate(told), before)) confirm()
   }
 
   /**
@@ -224,8 +224,8 @@ export class DeliveryLoop {
     }
     // This application may reach the foreign position later, with the commands of this cluster.
     if (this.tellsPosition) this.#foreignPosition = null
-    const isRewound = position < this.#progress.position
-    if (this.#progress.adopt(position, this.#batches.unacknowledged(position, this.#source.isSkipped))) {
+    const isRewound = position < this.#at.position
+    if (this.#at.adopt(position, this.#batches.unacknowledged(position, this.#source.isSkipped))) {
       if (isRewound) this.#batches.clear()
       else this.#batches.advance(position)
     }
@@ -265,7 +265,7 @@ export class DeliveryLoop {
     const outcome = await restoreNewest({
       hooks: this.#options.hooks,
       source: this.#source,
-      progress: this.#progress,
+      at: this.#at,
       begun: (index) => {
         snapshotIndex = index
         const before = this.#restoreFailure === null ? '' : `. The last attempt failed: ${this.#restoreFailure}`
@@ -285,8 +285,8 @@ export class DeliveryLoop {
       // Everything in a snapshot is committed, even if this node does not know the commit index yet.
       this.#commitIndex = Math.max(this.#commitIndex, outcome.appliedIndex)
       this.#batches.advance(outcome.appliedIndex)
-      if (outcome.type === 'restored') this.#progress.restore(outcome.appliedIndex, outcome.position)
-      else if (outcome.appliedIndex > this.appliedIndex) this.#progress.skipTo(outcome.appliedIndex)
+      if (outcome.type === 'restored') this.#at.restore(outcome.appliedIndex, outcome.position)
+      else if (outcome.appliedIndex > this.appliedIndex) this.#at.skipTo(outcome.appliedIndex)
     }
     if (this.#state === before) this.#state = this.#located(isDoubted(before))
   }
@@ -294,7 +294,7 @@ export class DeliveryLoop {
   async #capture(): Promise<void> {
     const { marker, hooks, results } = this.#options
     if (this.appliedIndex > marker.index) marker.refuse(`the application is already at ${this.appliedIndex}`)
-    else if (!(await marker.capture(hooks, this.#progress.position, results))) this.doubt()
+    else if (!(await marker.capture(hooks, this.#at.position, results))) this.doubt()
   }
 
   async #deliver(): Promise<void> {
@@ -306,14 +306,14 @@ export class DeliveryLoop {
       await this.#rest()
     } else if (next.commands.length === 0) {
       this.#batches.advance(next.lastIndex)
-      this.#progress.skipTo(next.lastIndex)
+      this.#at.skipTo(next.lastIndex)
       // The log may hold many entries that are not for the application. This pause keeps them from blocking the event loop.
       await new Promise<void>((resolve) => clock.defer(resolve))
     } else {
       const before = this.#state
       const askedMs = clock.monotonicMs()
       const index = next.commands[0]?.index ?? null
-      const outcome = await this.#answerTo(index, hooks.apply(this.#progress.position, next.commands))
+      const outcome = await this.#answerTo(index, hooks.apply(this.#at.position, next.commands))
       this.#events.answered(outcome.type, clock.monotonicMs() - askedMs)
       this.#batches.answered(next, outcome.load ?? 0)
       if (this.#phase !== 'stopped') this.#judge(outcome, next, before)
@@ -376,7 +376,7 @@ export class DeliveryLoop {
     this.#restoreFailure = null
     this.#obstacle.overcome()
     this.#batches.advance(lastIndex)
-    this.#progress.advance(lastIndex, commands, results)
+    this.#at.advance(lastIndex, commands, results)
   }
 
   /** Waits while nothing can be delivered, and asks the application for its position about every second. */

@@ -13,8 +13,8 @@ const checkEveryMs = 1000
 export interface RestorationOptions {
   readonly hooks: ApplicationHooks
   readonly source: DeliverySource
-  /** Progress of the application (see progress.ts). */
-  readonly progress: { readonly appliedIndex: number; readonly position: number }
+  /** Position of the application (see position.ts). */
+  readonly at: { readonly appliedIndex: number; readonly position: number }
   /** Called before the snapshot through this index is sent to the application. */
   readonly begun: (snapshotIndex: number) => void
   /** Whether this process is closing. Then the rest of the snapshot is not read. */
@@ -32,7 +32,7 @@ export type Restoration =
 /** Throws FatalError when the snapshot is damaged. */
 export async function restoreNewest(options: RestorationOptions): Promise<Restoration> {
   const { beginning } = options.source
-  const { position } = options.progress
+  const { position } = options.at
   // This cluster did not begin with the data of that application, which may be the last copy. So a snapshot must not replace it.
   if (beginning.isEmpty && position > 0 && position <= beginning.index) return foreign(position, true)
   try {
@@ -66,7 +66,7 @@ async function openNewest(source: DeliverySource): Promise<StoredSnapshot | null
 }
 
 async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions): Promise<Restoration> {
-  const { hooks, source, progress, begun, isClosing } = options
+  const { hooks, source, at, begun, isClosing } = options
   const appliedIndex = stored.metadata.lastIncluded.index
   if (appliedIndex < source.firstIndex - 1) {
     return withoutSnapshot(options, `the newest snapshot ends at ${appliedIndex}`)
@@ -74,10 +74,10 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   const part = await decodePart(stored.application())
   if (part === null) return withoutSnapshot(options, `the snapshot at ${appliedIndex} has no state of an application`)
   const { position } = part.state
-  if (progress.position === position) return { type: 'not-behind', appliedIndex }
+  if (at.position === position) return { type: 'not-behind', appliedIndex }
   // There is no command between `position` and the end of the snapshot. An application that is there has the state of another cluster, or of this one
   // before it was restored. It must not continue with that state.
-  if (position === 0) return foreign(progress.position, false)
+  if (position === 0) return foreign(at.position, false)
   begun(appliedIndex)
   const outcome = await hooks.restore({ position, body: untilClosing(part.state.body, isClosing) })
   switch (outcome.type) {
@@ -116,16 +116,12 @@ function foreign(position: number, mayBeOnlyCopy: boolean): Restoration {
   return { type: 'failed', kind: 'unreadable', reason, retryAfterMs: checkEveryMs }
 }
 
-function withoutSnapshot(
-  { progress, source }: RestorationOptions,
-  why: string,
-  retryAfterMs = checkEveryMs,
-): Restoration {
-  const next = progress.appliedIndex + 1
+function withoutSnapshot({ at, source }: RestorationOptions, why: string, retryAfterMs = checkEveryMs): Restoration {
+  const next = at.appliedIndex + 1
   if (next >= source.firstIndex) return { type: 'replay' }
   const { index, isEmpty } = source.beginning
   // The log is whole. An empty application has everything from before its first entry.
-  if (isEmpty && progress.position === 0 && source.firstIndex === index + 1)
+  if (isEmpty && at.position === 0 && source.firstIndex === index + 1)
     return { type: 'not-behind', appliedIndex: index }
   const reason =
     `Cannot deliver commands: the application needs those from ${next} on, the log begins at ${source.firstIndex}, and ${why}. ` +

@@ -5,7 +5,6 @@ import type { Configuration, Member } from '../raft/configuration.ts'
 import type { CommandKind, EntryId } from '../raft/entry.ts'
 import type { RoleName } from '../raft/work.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
-import type { DiskRoom } from './ports.ts'
 
 /** What a client proposes: a command of the application, or a change of the store. */
 export type ProposalKind = CommandKind | 'store'
@@ -160,6 +159,11 @@ export interface DiskStatus {
   readonly syncMs: number | null
   /** Null until it was measured. */
   readonly room: DiskRoom | null
+}
+
+export interface DiskRoom {
+  readonly freeBytes: number
+  readonly totalBytes: number
 }
 
 export interface MemberStatus extends MemberProgress {

@@ -1,15 +1,17 @@
 // Notices when the disk is stalled or full, and measures its speed and free space.
 
 import type { DiskStatus } from './contract.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
 import type { DiskRoom } from './ports.ts'
+import type { SnapshotTaker } from './snapshot-taker.ts'
 
 const measureEveryMs = 10_000
 /** A single slow write says little about the disk. */
 const minWrites = 5
 
 export class DiskWatch {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #snapshotTaker: SnapshotTaker
   #isStalled = false
   #isFull = false
   #room: DiskRoom | null = null
@@ -19,8 +21,9 @@ export class DiskWatch {
   #writes = { count: 0, totalMs: 0 }
   #measuredMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, snapshotTaker: SnapshotTaker) {
+    this.#core = core
+    this.#snapshotTaker = snapshotTaker
   }
 
   get status(): DiskStatus {
@@ -33,7 +36,7 @@ export class DiskWatch {
   }
 
   tick(nowMs: number): void {
-    const { raft, snapshotTaker, options } = this.#parts
+    const { raft, options } = this.#core
     if (nowMs - this.#measuredMs >= measureEveryMs) this.#measure(nowMs)
     // A write that takes less time is slow, but the disk works.
     const isStalled = raft.storageWaitMs(nowMs) >= options.raft.electionTimeoutMaxMs
@@ -43,7 +46,7 @@ export class DiskWatch {
     this.#isStalled = isStalled
     this.#isFull = isFull
     options.observer.event({ type: 'storage', isStalled, isFull })
-    if (isFull && !wasFull) snapshotTaker.hurry()
+    if (isFull && !wasFull) this.#snapshotTaker.hurry()
   }
 
   #measure(nowMs: number): void {
@@ -58,6 +61,6 @@ export class DiskWatch {
       this.#room = room
       this.#isAsking = false
     }
-    this.#parts.options.storage.room().then(answered, () => answered(null))
+    this.#core.options.storage.room().then(answered, () => answered(null))
   }
 }

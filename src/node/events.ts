@@ -1,8 +1,9 @@
-// Derives events from the state of the core and the application, for logs, metrics, subscribers and the application.
+// Derives events from the state of the algorithm and the application, for logs, metrics, subscribers and the application.
 
 import type { NodeId } from '../raft/entry.ts'
 import type { Leadership, NodeChange } from './contract.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
+import type { Reads } from './reads.ts'
 
 interface KnownLeader {
   readonly id: NodeId | null
@@ -10,7 +11,8 @@ interface KnownLeader {
 }
 
 export class Events {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #reads: Reads
   readonly #listeners = new Set<(change: NodeChange) => void>()
   #role = 'follower'
   #leader: KnownLeader
@@ -19,9 +21,10 @@ export class Events {
   /** The term in which the application was told that it acquired leadership, until it is told that it lost it. */
   #acquiredTerm: number | null = null
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    this.#leader = { id: null, term: parts.raft.currentTerm }
+  constructor(core: Core, reads: Reads) {
+    this.#core = core
+    this.#reads = reads
+    this.#leader = { id: null, term: core.raft.currentTerm }
   }
 
   subscribe(changed: (change: NodeChange) => void): () => void {
@@ -35,7 +38,7 @@ export class Events {
 
   /** Called at the end of each turn. */
   update(): void {
-    const { raft, reads, loop, options } = this.#parts
+    const { raft, options } = this.#core
     const { observer } = options
     const { role, currentTerm: term, leader: id, roleReason } = raft
     const before = this.#leader
@@ -46,10 +49,10 @@ export class Events {
     this.#leader = { id, term }
     if (before.id !== id) {
       observer.event({ type: 'leader', leader: id, term, lost: raft.lostLeader })
-      reads.repeat()
-      loop.schedule()
+      this.#reads.repeat()
+      this.#core.schedule()
     }
-    if (!isSameLeader) this.publish({ type: 'leader', leader: this.#parts.leader(), term })
+    if (!isSameLeader) this.publish({ type: 'leader', leader: this.#core.leader(), term })
     this.updateLeadership()
   }
 
@@ -58,8 +61,8 @@ export class Events {
    * because `acquired` waits until the application has applied everything that was committed before the election.
    */
   updateLeadership(): void {
-    const { role, currentTerm: term } = this.#parts.raft
-    const leader = this.#parts.leader()
+    const { role, currentTerm: term } = this.#core.raft
+    const leader = this.#core.leader()
     const leads = leader?.self === true && role.name === 'leader'
     const tell = (event: Leadership['event']) => {
       this.#toldLeader = { id: leader?.id ?? null, term: leader === null ? this.#toldLeader.term : term }
@@ -71,7 +74,7 @@ export class Events {
     }
     const told = this.#toldLeader
     if (leader === null ? told.id !== null : told.id !== leader.id || told.term !== term) tell('changed')
-    if (leads && this.#acquiredTerm === null && this.#parts.appliedIndex('application') >= role.noopIndex) {
+    if (leads && this.#acquiredTerm === null && this.#core.appliedIndex('application') >= role.noopIndex) {
       this.#acquiredTerm = term
       tell('acquired')
     }

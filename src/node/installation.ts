@@ -1,5 +1,5 @@
 // A snapshot from the leader, from its first bytes until it is installed. After a lost connection, the transfer continues where it stopped. When the
-// snapshot is complete and verified, the core decides whether to install it. The next snapshot can begin only after that.
+// snapshot is complete and verified, the algorithm decides whether to install it. The next snapshot can begin only after that.
 
 import { isDeepStrictEqual } from 'node:util'
 import { InvalidSnapshotError, StorageFullError } from '../errors.ts'
@@ -7,7 +7,8 @@ import { assert } from '../raft/assert.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import { decodeStore } from '../store/snapshot.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
+import type { Events } from './events.ts'
 import type { SnapshotChunk, SnapshotOffer } from './peer-messages.ts'
 import type { IncomingSnapshot, SnapshotFile } from './ports.ts'
 import { windowBytes } from './snapshot-sender.ts'
@@ -17,7 +18,7 @@ interface Transfer {
   readonly from: NodeId
   readonly term: number
   readonly file: SnapshotFile
-  /** `complete`: the snapshot is verified, and the core decides about it in the next turn. */
+  /** `complete`: the snapshot is verified, and the algorithm decides about it in the next turn. */
   state: 'receiving' | 'verifying' | 'complete' | 'installing'
   /** Null while storage opens the incomplete file. */
   incoming: IncomingSnapshot | null
@@ -31,45 +32,47 @@ interface Transfer {
 const maxUnwrittenBytes = 2 * windowBytes
 
 export class Installation {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #events: Events
   #transfer: Transfer | null = null
   /** Disk operations, one after another. */
   #work: Promise<void> = Promise.resolve()
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, events: Events) {
+    this.#core = core
+    this.#events = events
   }
 
   received(message: SnapshotOffer | SnapshotChunk): void {
-    const { raft } = this.#parts
+    const { raft } = this.#core
     if (message.term !== raft.currentTerm || raft.leader !== message.from) return
     if (message.type === 'SnapshotOffer') this.#offered(message)
     else this.#chunk(message)
   }
 
-  /** The core installs the complete snapshot. */
+  /** The algorithm installs the complete snapshot. */
   begin(): void {
     assert(this.#transfer?.state === 'complete', 'Cannot install a snapshot that has not arrived')
     this.#transfer.state = 'installing'
   }
 
-  /** Called in each turn, after the core has decided. Drops a snapshot that the core did not install. */
+  /** Called in each turn, after the algorithm has decided. Drops a snapshot that the algorithm did not install. */
   dropDeclined(): void {
     if (this.#transfer?.state === 'complete') this.#transfer = null
   }
 
   /** The save that installs the snapshot is durable. */
   end(): void {
-    const { events, options } = this.#parts
+    const { options } = this.#core
     assert(this.#transfer?.state === 'installing', 'A snapshot became durable before its installation began')
     const { from, file } = this.#transfer
     this.#transfer = null
     options.observer.event({ type: 'snapshotInstalled', from, file })
-    events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: nodeName(from) })
+    this.#events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: nodeName(from) })
   }
 
   #offered(offer: SnapshotOffer): void {
-    const { raft, options } = this.#parts
+    const { raft, options } = this.#core
     const { file, from, term } = offer
     if (file.lastIncluded.index <= raft.commitIndex) {
       // The log is already committed through the snapshot. Acknowledge the whole file. The leader learns from the next heartbeat how far the log
@@ -127,7 +130,7 @@ export class Installation {
 
   #do(transfer: Transfer, work: () => Promise<IncomingSnapshot>): void {
     // Another snapshot may replace this one at any time. Then this one must not be finished, because storage is about to discard it.
-    const isCurrent = () => this.#transfer === transfer && this.#parts.loop.state !== 'stopped'
+    const isCurrent = () => this.#transfer === transfer && this.#core.state !== 'stopped'
     this.#work = this.#work
       .then(async () => {
         if (!isCurrent()) return
@@ -139,29 +142,29 @@ export class Installation {
         } else this.#acknowledge(transfer, incoming.sizeBytes)
       })
       .catch((error: unknown) => {
-        const { loop, options } = this.#parts
+        const { options } = this.#core
         if (this.#transfer === transfer) this.#transfer = null
         // The disk is full, or the snapshot is damaged. The next offer continues with the bytes that storage has kept.
         const isSetback = error instanceof StorageFullError || error instanceof InvalidSnapshotError
         if (isSetback) options.observer.event({ type: 'snapshotSkipped', reason: error.message })
-        else loop.fail(error)
+        else this.#core.fail(error)
       })
   }
 
   async #verify(transfer: Transfer, incoming: IncomingSnapshot, isCurrent: () => boolean): Promise<void> {
-    const { storeApplier, loop, options } = this.#parts
+    const { options } = this.#core
     const snapshot = await incoming.finish(async (chunks, metadata) => {
-      await decodeStore(chunks, metadata, storeApplier.nextTurn)
+      await decodeStore(chunks, metadata, this.#core.nextTurn)
     })
     if (!isCurrent()) return
     const { from, term, file } = transfer
     transfer.state = 'complete'
     this.#acknowledge(transfer, file.sizeBytes)
-    loop.enqueue({ type: 'receive', message: { type: 'InstallSnapshot', from, to: options.id, term, snapshot } })
+    this.#core.enqueue({ type: 'receive', message: { type: 'InstallSnapshot', from, to: options.id, term, snapshot } })
   }
 
   #acknowledge({ from: to, term, file }: Pick<Transfer, 'from' | 'term' | 'file'>, offset: number): void {
-    const { id, transport } = this.#parts.options
+    const { id, transport } = this.#core.options
     transport.send({ type: 'SnapshotAck', from: id, to, term, lastIncluded: file.lastIncluded, offset })
   }
 }

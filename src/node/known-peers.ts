@@ -85,8 +85,8 @@ export class KnownPeers {
 
   /** See TransportEvents. Rejects when a new incarnation or run cannot be saved. */
   async greeted(id: NodeId, standing: Standing): Promise<string | null> {
-    const forgotten = this.judge(id, standing)
-    if (forgotten !== null) return forgotten
+    const lostData = this.judge(id, standing)
+    if (lostData !== null) return lostData
     await this.#remember(id, standing).durable
     return null
   }

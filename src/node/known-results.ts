@@ -5,8 +5,9 @@ import type { EntryId } from '../raft/entry.ts'
 import type { KeyedCommand } from '../store/idempotency-table.ts'
 import type { Store, StoreResult } from '../store/store.ts'
 import type { CommandResult } from './contract.ts'
-import type { ForwardedProposal } from './peer-messages.ts'
-import type { Delivery } from './ports.ts'
+import type { Core } from './core.ts'
+import type { ForwardedProposal, ResultsRequest } from './peer-messages.ts'
+import type { Delivery, KeptResult } from './ports.ts'
 
 export type KnownResult =
   | { readonly type: 'known'; readonly result: CommandResult }
@@ -43,4 +44,49 @@ export function knownResult(
 export function firstWithKey(key: string | null, id: EntryId, store: Store): KeyedCommand | null {
   const first = key === null ? null : store.find(key)
   return first?.id.index === id.index && first.id.term === id.term ? first : null
+}
+
+/** Limit for one message. */
+const maxIndexes = 200
+
+/** Asks the other nodes for application results that this node does not know, when clients wait for them. The other applications may not have applied the command yet. So it repeats the request until the result is known or the client's time is over. */
+export class ResultsOfOthers {
+  readonly #core: Core
+  #askedMs = Number.NEGATIVE_INFINITY
+  /** The next request begins after this index. Otherwise results that no node knows would fill every request. */
+  #askedThrough = 0
+
+  constructor(core: Core) {
+    this.#core = core
+  }
+
+  /** `indexes`: the commands whose results are wanted. */
+  ask(indexes: readonly number[], nowMs: number): void {
+    const { raft, options } = this.#core
+    const { id, transport } = options
+    if (indexes.length === 0 || nowMs - this.#askedMs < options.raft.heartbeatIntervalMs) return
+    this.#askedMs = nowMs
+    const wanted = this.#next([...new Set(indexes)].sort((a, b) => a - b))
+    for (const peer of transport.peers()) {
+      if (peer.connected)
+        transport.send({ type: 'ResultsRequest', from: id, to: peer.id, term: raft.currentTerm, indexes: wanted })
+    }
+  }
+
+  answer({ from, term, indexes }: ResultsRequest): void {
+    const { id, transport, delivery } = this.#core.options
+    const results: KeptResult[] = []
+    for (const index of indexes.slice(0, maxIndexes)) {
+      const answer = delivery?.answerTo(index)
+      if (answer?.type === 'known') results.push({ index, resultJson: answer.json })
+    }
+    if (results.length > 0) transport.send({ type: 'ResultsResponse', from: id, to: from, term, results })
+  }
+
+  #next(indexes: readonly number[]): readonly number[] {
+    const later = indexes.filter((index) => index > this.#askedThrough)
+    const wanted = [...later, ...indexes.slice(0, indexes.length - later.length)].slice(0, maxIndexes)
+    this.#askedThrough = wanted.at(-1) ?? 0
+    return wanted
+  }
 }

@@ -2,7 +2,8 @@
 
 import { encodeStoreCommand, type StoreCommand } from '../store/command.ts'
 import { minKeyLifetimeMs } from '../store/idempotency-table.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
+import type { Routing } from './routing.ts'
 
 type Duty = Extract<StoreCommand, { readonly op: 'limit' | 'release' | 'version' }>
 
@@ -11,11 +12,13 @@ const maxHoldMs = 30_000
 const timeoutMs = 10_000
 
 export class LeaderDuties {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #routing: Routing
   #isProposing = false
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, routing: Routing) {
+    this.#core = core
+    this.#routing = routing
   }
 
   /** Call this only on a leader that a quorum confirms, and whose store has applied the first entry of its term. */
@@ -23,7 +26,7 @@ export class LeaderDuties {
     const duty = this.#isProposing ? null : this.#nextDuty(clusterTimeMs)
     if (duty === null) return
     this.#isProposing = true
-    this.#parts.routing
+    this.#routing
       .propose({ kind: 'store', payload: encodeStoreCommand(duty) }, 'applied', timeoutMs)
       // The next tick tries again if it is still due.
       .catch(() => {})
@@ -33,8 +36,8 @@ export class LeaderDuties {
   }
 
   #nextDuty(clusterTimeMs: number): Duty | null {
-    const { store, options } = this.#parts
-    const version = this.#parts.commonVersion()
+    const { store, options } = this.#core
+    const version = this.#core.commonVersion()
     if (version !== null && version > store.version) return { op: 'version', version }
     // This node's limit for idempotency keys applies to all nodes while this node leads.
     const { maxIdempotencyKeys: maxKeys } = options.limits
@@ -48,7 +51,7 @@ export class LeaderDuties {
    * not receive any.
    */
   #isTimeUnknown(clusterTimeMs: number): boolean {
-    const { isFullOfKeys, idempotencyKeys } = this.#parts.store
+    const { isFullOfKeys, idempotencyKeys } = this.#core.store
     return isFullOfKeys && clusterTimeMs - (idempotencyKeys.oldest?.clusterTimeMs ?? 0) >= minKeyLifetimeMs
   }
 }

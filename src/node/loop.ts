@@ -1,22 +1,111 @@
-// The loop of a node: inputs → core → (send ∥ save) → the readers of the log. Each turn of the event loop first passes all inputs to the core (`raft/`),
+// The loop of a node: inputs → algorithm → (send ∥ save) → the readers of the log. Each turn of the event loop first passes all inputs to the algorithm (`raft/`),
 // and then does the resulting work once. So requests that arrive together share one append, one save and one message.
 
-import { exitCodes, FatalError, messageOf } from '../errors.ts'
 import { withNames } from '../raft/configuration.ts'
-import type { Input, Work } from '../raft/work.ts'
-import type { NodeOptions } from './node-options.ts'
-import { Parts } from './parts.ts'
+import type { Work } from '../raft/work.ts'
+import { Core, type NodeOptions, type Turns } from './core.ts'
+import { DiskWatch } from './disk-watch.ts'
+import { Events } from './events.ts'
+import { Installation } from './installation.ts'
+import { KnownPeers } from './known-peers.ts'
+import { ResultsOfOthers } from './known-results.ts'
+import { Lags } from './lag.ts'
+import { LeaderDuties } from './leader-duties.ts'
+import { MemberChanges } from './member-changes.ts'
+import { MemberReports } from './member-reports.ts'
+import { Membership } from './membership.ts'
 import { PeerEvents } from './peer-events.ts'
+import type { DeliverySource } from './ports.ts'
+import { Proposals } from './proposals.ts'
+import { Readers } from './readers.ts'
+import { Reads } from './reads.ts'
+import { Rivals } from './rivals.ts'
+import { Routing } from './routing.ts'
+import { Saves } from './saves.ts'
+import { Skipping } from './skipping.ts'
+import { SnapshotTaker } from './snapshot-taker.ts'
+import { Snapshots } from './snapshots.ts'
+import { Status } from './status.ts'
+import { StoreApplier } from './store-applier.ts'
+import { UsefulLeader } from './useful-leader.ts'
 
-type State = 'new' | 'running' | 'stopping' | 'stopped'
+/** Each part gets the neighbours that it calls. So calls lead only to parts that stand earlier in this list. */
+function createParts(core: Core) {
+  const { id, clock } = core.options
+  const lags = new Lags()
+  const proposals = new Proposals(core)
+  const resultsOfOthers = new ResultsOfOthers(core)
+  const reports = new MemberReports(core)
+  const snapshots = new Snapshots(core)
+  const reads = new Reads(core, core.randomId())
+  const events = new Events(core, reads)
+  const rivals = new Rivals(core, reports)
+  const routing = new Routing(core, proposals, rivals)
+  const snapshotTaker = new SnapshotTaker(core, events)
+  const diskWatch = new DiskWatch(core, snapshotTaker)
+  const installation = new Installation(core, events)
+  const saves = new Saves(core, diskWatch, installation)
+  const readers = new Readers(core, proposals, routing, reads, events, snapshotTaker, lags)
+  const storeApplier = new StoreApplier(core, readers)
+  const skipping = new Skipping(core, routing, snapshotTaker)
+  const memberChanges = new MemberChanges(core, reports)
+  const membership = new Membership(core, memberChanges, core.randomId())
+  const leaderDuties = new LeaderDuties(core, routing)
+  const usefulLeader = new UsefulLeader(core, reports)
+  const knownPeers = new KnownPeers({
+    id,
+    store: core.options.knownPeers,
+    after: clock.after,
+    onFailure: (error) => core.fail(error),
+  })
+  const status = new Status(core, { proposals, readers, lags, reports, rivals, diskWatch, snapshotTaker, snapshots })
+  const peerEvents = new PeerEvents(core, {
+    proposals,
+    routing,
+    resultsOfOthers,
+    readers,
+    lags,
+    skipping,
+    membership,
+    reports,
+    status,
+    rivals,
+    knownPeers,
+    installation,
+    snapshots,
+  })
+  return {
+    lags,
+    proposals,
+    resultsOfOthers,
+    snapshots,
+    reads,
+    events,
+    rivals,
+    routing,
+    snapshotTaker,
+    diskWatch,
+    installation,
+    saves,
+    readers,
+    storeApplier,
+    skipping,
+    memberChanges,
+    membership,
+    leaderDuties,
+    usefulLeader,
+    knownPeers,
+    status,
+    peerEvents,
+  }
+}
 
-export class Loop {
-  readonly parts: Parts
+export class Loop implements Turns {
+  readonly core: Core
+  /** Only the loop and node.ts see all parts. */
+  readonly parts: Readonly<ReturnType<typeof createParts>>
   readonly #options: NodeOptions
   readonly #tickIntervalMs: number
-  #state: State = 'new'
-  #inputs: Input[] = []
-  #isTurnScheduled = false
   #isTickDue = false
   #cancelTimer: () => void = () => {}
 
@@ -24,72 +113,53 @@ export class Loop {
     this.#options = options
     // Ten ticks per heartbeat are precise enough for every timeout, and cost an idle process almost nothing.
     this.#tickIntervalMs = Math.min(Math.max(options.raft.heartbeatIntervalMs / 10, 2), 30)
-    this.parts = new Parts(options, this)
-  }
-
-  get state(): State {
-    return this.#state
+    this.core = new Core(options, this)
+    this.parts = createParts(this.core)
   }
 
   async start(): Promise<void> {
     const { storage, transport, delivery, observer } = this.#options
-    const { raft, ownMembership, storeApplier, source, readers, rivals } = this.parts
+    const { raft } = this.core
+    const { storeApplier, reads, readers, rivals, peerEvents } = this.parts
     const { index, configuration } = raft.log.configuration
     observer.event({ type: 'configuration', index, configuration })
-    transport.setMembers(ownMembership.connected)
+    transport.setMembers(this.core.connectedMembers)
     try {
       if (storage.newestSnapshot !== null) await storeApplier.load()
     } catch (error) {
-      this.fail(error)
+      this.core.fail(error)
     }
-    if (this.#state !== 'new') return
-    delivery?.start(source, readers)
-    await transport.start(new PeerEvents(this.parts))
+    if (this.core.state !== 'new') return
+    delivery?.start(deliverySource(this.core, reads, storeApplier), readers)
+    await transport.start(peerEvents)
     // The node may have been stopped, or have failed, in the meantime.
-    if (this.#state !== 'new') return
-    this.#state = 'running'
+    if (this.core.state !== 'new') return
+    this.core.become('running')
     rivals.start(this.#options.clock.monotonicMs())
     this.#scheduleTick()
-    this.schedule()
-  }
-
-  /** Passes an input to the core in the next turn. */
-  enqueue(input: Input): void {
-    this.#inputs.push(input)
-    this.schedule()
-  }
-
-  /** Requests another turn. */
-  schedule(): void {
-    if (this.#isTurnScheduled || this.#state === 'new' || this.#state === 'stopped') return
-    this.#isTurnScheduled = true
-    this.#options.clock.defer(() => {
-      this.#isTurnScheduled = false
-      if (this.#state !== 'stopped') this.guard(() => this.#turn())
-    })
+    this.core.schedule()
   }
 
   #scheduleTick(): void {
     this.#cancelTimer = this.#options.clock.after(this.#tickIntervalMs, () => {
       this.#isTickDue = true
       // The tick is deferred like all input. So after a pause of this process, messages that arrived meanwhile are handled before the timeouts.
-      this.schedule()
+      this.core.schedule()
       this.#scheduleTick()
     })
   }
 
   /** One turn: all inputs first, then all resulting work. */
-  #turn(): void {
-    const { raft, saves, routing, catchUp, reads, snapshots, events } = this.parts
+  turn(): void {
+    const { raft } = this.core
+    const { saves, routing, readers, reads, snapshots, events } = this.parts
     const nowMs = this.#options.clock.monotonicMs()
     const savedId = saves.takeSaved()
     if (savedId !== null) raft.step(nowMs, { type: 'saved', id: savedId })
-    const inputs = this.#inputs
-    this.#inputs = []
-    for (const input of inputs) raft.step(nowMs, input)
+    for (const input of this.core.takeInputs()) raft.step(nowMs, input)
     if (this.#isTickDue) this.#tick(nowMs)
     routing.proposeWaiting(nowMs)
-    catchUp.run()
+    readers.catchUp()
     const readId = reads.takeQuestion(nowMs)
     if (readId !== null) raft.step(nowMs, { type: 'readIndex', readId })
     this.#perform(raft.takeWork(), nowMs)
@@ -99,40 +169,43 @@ export class Loop {
 
   /** What depends only on time. */
   #tick(nowMs: number): void {
-    const { raft, routing, diskWatch, compaction, snapshotTaker, lags, membership, leaderDuties } = this.parts
-    const { proposals, resultsOfOthers, reads, reports, rivals, reachability, store, usefulLeader } = this.parts
-    const { transport, storage, clock } = this.#options
+    const { raft } = this.core
+    const { routing, diskWatch, snapshotTaker, lags, memberChanges, leaderDuties } = this.parts
+    const { proposals, resultsOfOthers, reads, status, rivals, usefulLeader } = this.parts
+    const { storage } = this.#options
     this.#isTickDue = false
     routing.tick()
     diskWatch.tick(nowMs)
-    raft.step(nowMs, { type: 'tick', isFull: storage.isFull, neededFrom: compaction.neededFrom })
+    raft.step(nowMs, { type: 'tick', isFull: storage.isFull, neededFrom: snapshotTaker.neededFrom })
     snapshotTaker.tick()
     const { role } = raft
     if (role.name === 'leader' && raft.holdsQuorum(nowMs)) {
       lags.observe(raft.commitIndex, nowMs)
-      membership.changes.followMoves(nowMs)
+      memberChanges.followMoves(nowMs)
       usefulLeader.tick(nowMs)
-      if (store.appliedIndex >= role.noopIndex) leaderDuties.tick(nowMs + role.clusterTimeOffsetMs)
+      if (this.core.store.appliedIndex >= role.noopIndex) leaderDuties.tick(nowMs + role.clusterTimeOffsetMs)
     }
     proposals.expire(nowMs)
-    resultsOfOthers.ask(nowMs)
+    resultsOfOthers.ask(proposals.unanswered, nowMs)
     reads.tick(nowMs)
-    reports.tick(nowMs)
+    status.reportIfDue(nowMs)
     rivals.tick(nowMs)
-    reachability.update(transport.peers(), clock.unixMs())
+    status.noteReachability()
   }
 
-  /** Does what the core has decided. Promises leave only after the save that they depend on. */
+  /** Does what the algorithm has decided. Promises leave only after the save that they depend on. */
   #perform(work: Work, nowMs: number): void {
     const { transport, storage, observer } = this.#options
-    const { raft, ownMembership, saves, installation, snapshots, events, readers, reads } = this.parts
+    const { raft } = this.core
+    const { saves, installation, snapshots, events, readers, storeApplier, reads } = this.parts
     for (const { from, reason } of work.impossible) transport.reject(from, reason)
     for (const message of work.send) transport.send(message)
     for (const save of work.saves) {
       const durable = saves.begin(save, nowMs)
       if (save.snapshot === null) continue
       installation.begin()
-      readers.install(save.snapshot, durable, nowMs)
+      readers.jumpTo(save.snapshot, nowMs)
+      storeApplier.install(save.snapshot.lastIncluded.index, durable)
     }
     installation.dropDeclined()
     if (work.promises.length > 0) saves.promise(work.promisesAfter, work.promises)
@@ -143,17 +216,18 @@ export class Loop {
     for (const snapshot of work.snapshots) snapshots.send(snapshot)
     if (work.configuration !== null) {
       const { index, configuration } = work.configuration
-      transport.setMembers(ownMembership.connected)
+      transport.setMembers(this.core.connectedMembers)
       observer.event({ type: 'configuration', ...work.configuration })
       events.publish({ type: 'membership', index, configuration: withNames(configuration) })
     }
     for (const { to, from, through, maxBytes } of work.loads) {
       storage.read(from, Math.min(through, raft.log.durableIndex), maxBytes).then(
-        (entries) => this.enqueue({ type: 'loaded', to, from, entries }),
-        (error) => this.fail(error),
+        (entries) => this.core.enqueue({ type: 'loaded', to, from, entries }),
+        (error) => this.core.fail(error),
       )
     }
-    readers.committed(work.commitIndex, nowMs)
+    const committed = readers.takeCommitted(work.commitIndex, nowMs)
+    if (committed !== null) storeApplier.applyThrough(work.commitIndex, committed)
     for (const { readId, index } of work.reads) reads.answered(readId, index)
   }
 
@@ -161,13 +235,13 @@ export class Loop {
   async stop(graceMs: number): Promise<void> {
     const { transport, delivery, storage } = this.#options
     const { proposals, knownPeers } = this.parts
-    if (this.#state === 'running') {
-      this.#state = 'stopping'
+    if (this.core.state === 'running') {
+      this.core.become('stopping')
       proposals.refuseQueued()
       await this.#settled(graceMs)
     }
-    if (this.#state === 'stopped') return
-    this.#halt()
+    if (this.core.state === 'stopped') return
+    this.core.halt()
     await Promise.allSettled([delivery?.close()])
     await Promise.allSettled([transport.close(), knownPeers.close()])
     await Promise.allSettled([storage.close()])
@@ -176,44 +250,49 @@ export class Loop {
   /** Resolves when every client has its answer and another node leads, or none can lead without a quorum. Also resolves when the time is over. */
   async #settled(graceMs: number): Promise<void> {
     const { clock, id: own } = this.#options
-    const { raft, proposals, usefulLeader } = this.parts
+    const { raft } = this.core
+    const { proposals, usefulLeader } = this.parts
     const deadlineMs = clock.monotonicMs() + graceMs
     let to = usefulLeader.successor(0)
-    while (clock.monotonicMs() < deadlineMs && this.#state === 'stopping') {
+    while (clock.monotonicMs() < deadlineMs && this.core.state === 'stopping') {
       // Repeat this, because the node that should take over may die. Null keeps a transfer in progress.
-      this.enqueue({ type: 'transferLeadership', to })
+      this.core.enqueue({ type: 'transferLeadership', to })
       to = null
       // Wait until another node leads. Otherwise this node's application is never told that it lost leadership.
-      const leads = this.parts.voters.some((id) => id !== own) && raft.reachesQuorum(clock.monotonicMs())
+      const leads = this.core.voters.some((id) => id !== own) && raft.reachesQuorum(clock.monotonicMs())
       if (!leads && proposals.size === 0) return
       await new Promise<void>((resolve) => clock.after(this.#tickIntervalMs, resolve))
     }
   }
 
-  /** Runs a callback of another part. Stops the node when the callback throws. */
-  guard(run: () => void): void {
-    try {
-      run()
-    } catch (error) {
-      this.fail(error)
-    }
-  }
-
-  /** Stops the node after a failed disk or a broken invariant, because nothing that it sends after that can be trusted. */
-  fail(error: unknown): void {
-    if (this.#state === 'stopped') return
-    this.#halt()
-    const reason = messageOf(error)
-    const fatal =
-      error instanceof FatalError
-        ? error
-        : new FatalError(exitCodes.software, `A broken invariant stops this node: ${reason}`, { cause: error })
-    this.#options.onFatal(fatal)
-  }
-
-  #halt(): void {
-    this.#state = 'stopped'
+  /** Requests in progress get the answers that are possible now. */
+  abandon(): void {
+    const { snapshots, storeApplier, proposals, reads, membership } = this.parts
     this.#cancelTimer()
-    this.parts.stop()
+    snapshots.stop()
+    storeApplier.stop()
+    proposals.abandon()
+    reads.abandon()
+    membership.stop()
+  }
+}
+
+function deliverySource(core: Core, reads: Reads, storeApplier: StoreApplier): DeliverySource {
+  return {
+    beginning: core.beginning,
+    read: (from, through, maxBytes) => core.readLog(from, through, maxBytes),
+    get firstIndex() {
+      return core.firstIndex
+    },
+    openSnapshot: async () => {
+      await storeApplier.loaded()
+      return core.state === 'stopped' ? null : await core.options.storage.openSnapshot()
+    },
+    isSkipped: (index) => core.store.skips.skipOf(index) !== null,
+    isHeld: (index) => core.store.skips.holdOf(index) !== null,
+    confirmCommitted: () => reads.barrier('store', Number.POSITIVE_INFINITY, 'read-index'),
+    get oldestKeyIndex() {
+      return core.store.idempotencyKeys.oldest?.id.index ?? Number.POSITIVE_INFINITY
+    },
   }
 }

@@ -1,14 +1,21 @@
-// The leader's part of a change of the members: it visits a new node, proposes the change to the core, and waits for the commit.
+// The leader's part of a change of the members: it visits a new node, proposes the change to the algorithm, and waits for the commit.
 
-import { MembershipError } from '../errors.ts'
-import { type Configuration, isMember, type Member, memberId, nodeName } from '../raft/configuration.ts'
+import { MembershipError, type MembershipErrorCode } from '../errors.ts'
+import {
+  type Configuration,
+  isMember,
+  type Member,
+  memberId,
+  nodeName,
+  quorum,
+  voterIds,
+} from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import { changed, type MemberChange, type MembershipOutcome, type MembershipRefusal } from '../raft/membership.ts'
-import type { MembershipChange } from './contract.ts'
-import { refusalOf } from './membership-refusal.ts'
-import type { Parts } from './parts.ts'
+import type { MembershipChange, Tolerance } from './contract.ts'
+import type { Core } from './core.ts'
+import type { MemberReports } from './member-reports.ts'
 import type { MembersAnswer, MembersOrder, Newcomer } from './peer-messages.ts'
-import { toleranceOf } from './tolerance.ts'
 
 /** The wanted change of one member. */
 export type Wanted =
@@ -24,10 +31,12 @@ const maxClockErrorS = 60
 const snapshotsOnDisk = 2
 
 export class MemberChanges {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #reports: MemberReports
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, reports: MemberReports) {
+    this.#core = core
+    this.#reports = reports
   }
 
   /**
@@ -35,7 +44,7 @@ export class MemberChanges {
    * have answered the order.
    */
   async carryOut(order: MembersOrder, deadlineMs: number): Promise<MembersAnswer | null> {
-    const { role, currentTerm } = this.#parts.raft
+    const { role, currentTerm } = this.#core.raft
     if (role.name !== 'leader') return null
     try {
       const isDryRun = order.kind === 'change' && order.isDryRun
@@ -63,7 +72,7 @@ export class MemberChanges {
 
   /** Dials the new node, so that the cluster adds no node that it cannot reach. Resolves with the node's id as a member. */
   async #visit(peerAddress: string): Promise<NodeId> {
-    const { transport, storage } = this.#parts.options
+    const { transport, storage } = this.#core.options
     const visited = await transport.visit(peerAddress).catch((error: Error) => {
       throw new MembershipError('cannot-join', `Cannot add the node at ${error.message}`)
     })
@@ -71,7 +80,7 @@ export class MemberChanges {
       if (this.#isMember(visited.id)) return visited.id
       throw unfit(peerAddress, 'it has data of another cluster, or was removed. Move its DATA_DIR away, and start it')
     }
-    const clockErrorS = Math.round(Math.abs(visited.unixMs - this.#parts.unixMs()) / 1000)
+    const clockErrorS = Math.round(Math.abs(visited.unixMs - this.#core.unixMs()) / 1000)
     if (clockErrorS > maxClockErrorS)
       throw unfit(
         peerAddress,
@@ -86,40 +95,42 @@ export class MemberChanges {
 
   /** Called by the leader at every tick. Records the new address of a member that was moved, after another member has reached it there. */
   followMoves(nowMs: number): void {
-    const { members, raft, options } = this.#parts
+    const { members, raft, options } = this.#core
     for (const { id, peerAddress: known } of members) {
       const peerAddress = id === options.id ? this.#ownAddress(known) : this.#addressOf(id)
       if (peerAddress === null || peerAddress === known) continue
       const change = { kind: 'move', id, peerAddress } as const
-      raft.changeMembers(nowMs, { change, unixMs: this.#parts.unixMs() })
+      raft.changeMembers(nowMs, { change, unixMs: this.#core.unixMs() })
       return
     }
   }
 
   #addressOf(id: NodeId): string | null {
-    return this.#parts.options.transport.peers().find((peer) => peer.id === id)?.address ?? null
+    return this.#core.options.transport.peers().find((peer) => peer.id === id)?.address ?? null
   }
 
   /** Where the other members reach this leader. The known address stays while any of them still uses it. */
   #ownAddress(known: string): string | null {
-    const { reports, options } = this.#parts
+    const { options } = this.#core
     const own = nodeName(options.id)
-    const addresses = reports.current.flatMap(({ leader, leaderAddress }) => (leader === own && leaderAddress) || [])
+    const addresses = this.#reports.current.flatMap(
+      ({ leader, leaderAddress }) => (leader === own && leaderAddress) || [],
+    )
     return addresses.includes(known) ? known : (addresses[0] ?? null)
   }
 
   #isMember(id: NodeId): boolean {
-    return isMember(this.#parts.raft.log.configuration.configuration, id)
+    return isMember(this.#core.raft.log.configuration.configuration, id)
   }
 
   async #apply(wanted: Wanted, isDryRun: boolean, term: number, deadlineMs: number): Promise<MembersAnswer | null> {
-    const { raft, options } = this.#parts
+    const { raft, options } = this.#core
     const { clock, transport } = options
     const patientUntilMs = Math.min(deadlineMs, clock.monotonicMs() + options.raft.electionTimeoutMaxMs)
     // After the deadline, the client has been told to ask again.
     while (clock.monotonicMs() < deadlineMs && raft.currentTerm === term) {
       const { index, configuration } = raft.log.configuration
-      const change = coreChange(wanted, configuration)
+      const change = raftChange(wanted, configuration)
       if (typeof change === 'string') throw refusalOf(wanted, change).error
       const after = change === null ? configuration : changed(configuration, change)
       const isReachable = (id: NodeId) =>
@@ -142,16 +153,16 @@ export class MemberChanges {
   }
 
   #propose(change: MemberChange, dryRun: boolean, force: boolean): MembershipOutcome {
-    const { raft, loop, options } = this.#parts
-    const request = { change, unixMs: this.#parts.unixMs(), dryRun, force }
+    const { raft, options } = this.#core
+    const request = { change, unixMs: this.#core.unixMs(), dryRun, force }
     const outcome = raft.changeMembers(options.clock.monotonicMs(), request)
-    loop.schedule()
+    this.#core.schedule()
     return outcome
   }
 
   /** Resolves with false when this node cannot tell, because it no longer leads or the time is over. */
   async #isCommitted(index: number, deadlineMs: number): Promise<boolean> {
-    const { raft, options } = this.#parts
+    const { raft, options } = this.#core
     const term = raft.log.termAt(index)
     while (raft.commitIndex < index) {
       if (raft.role.name !== 'leader' || options.clock.monotonicMs() >= deadlineMs) return false
@@ -161,14 +172,14 @@ export class MemberChanges {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => this.#parts.options.clock.after(pollMs, resolve))
+    return new Promise((resolve) => this.#core.options.clock.after(pollMs, resolve))
   }
 }
 
 const nothingToDo = { accepted: null, refused: null } as const
 
 /** Null: there is nothing to do. */
-function coreChange(wanted: Wanted, { members }: Configuration): MemberChange | MembershipRefusal | null {
+function raftChange(wanted: Wanted, { members }: Configuration): MemberChange | MembershipRefusal | null {
   if (wanted.kind === 'add') {
     const { member } = wanted
     return members.some(({ id }) => id === member.id) ? null : { kind: 'add', member }
@@ -192,4 +203,58 @@ function addition(id: NodeId, peerAddress: string, isForced: boolean): Wanted {
 
 function unfit(peerAddress: string, why: string): MembershipError {
   return new MembershipError('cannot-join', `Cannot add the node at ${peerAddress}: ${why}`)
+}
+
+/** The leader repeats a refused change, because the reason may pass: not at all, for an election timeout, or until the time is over. */
+type Patience = 'none' | 'brief' | 'long'
+
+/** Says why the leader refused a change of the members, what to do, and whether to repeat the change. */
+function refusalOf(change: Wanted, refused: MembershipRefusal) {
+  const [patience, code, why] = reasonOf(change, refused)
+  return { patience, error: new MembershipError(code, `Cannot ${change.kind} ${change.name}: ${why}`) }
+}
+
+function reasonOf(
+  { kind, name }: Wanted,
+  refused: MembershipRefusal,
+): readonly [Patience, MembershipErrorCode, string] {
+  switch (refused) {
+    case 'no-quorum': {
+      const missing = 'the leader would not reach a majority of the voters. Bring the missing voters back first'
+      // A new leader has not heard every voter yet.
+      return ['brief', refused, `${missing}. If a majority is lost permanently, use \`raft-sidecar recover\``]
+    }
+    case 'last-voter':
+      return ['none', refused, `${name} is the last voter. Add or promote another member first`]
+    case 'unknown-member':
+      return ['none', refused, `the cluster has no member ${name}. \`raft-sidecar members\` lists all of them`]
+    case 'still-reachable': {
+      const present = `the leader heard the present ${name} a moment ago. If it is lost, try again in a minute`
+      return ['none', refused, `${present}. If it works, give the new node another NODE_ID`]
+    }
+    case 'storage-full':
+      return ['none', refused, 'the disk of the leader is full. Free some space']
+    case 'not-ready':
+      if (kind === 'promote') return ['long', 'not-caught-up', `${name} lacks too much of the log. Try again later`]
+      return ['long', 'no-leader', 'the leader has not committed an entry of its term yet. Try again later']
+    case 'not-leader':
+    case 'transferring':
+      return ['long', 'no-leader', 'leadership is being transferred. Try again']
+    case 'change-in-progress':
+    case 'already-member':
+      return ['long', 'change-in-progress', 'another change of the members is not committed yet. Try again']
+    default:
+      return refused satisfies never
+  }
+}
+
+/** How many failures the cluster survives before, during and after a change. `after` is the configuration that the change appends. The leader promotes its joining members later. */
+function toleranceOf(before: Configuration, after: Configuration, isReachable: (id: NodeId) => boolean): Tolerance {
+  const spare = (configuration: Configuration, willVote: readonly NodeId[] = []) => {
+    const voters = [...voterIds(configuration), ...willVote]
+    const reachable = voters.filter((id) => willVote.includes(id) || isReachable(id))
+    return Math.max(reachable.length - quorum(voters.length), 0)
+  }
+  const joining = after.members.filter(({ role }) => role === 'joining').map(({ id }) => id)
+  return { before: spare(before), during: Math.min(spare(before), spare(after)), after: spare(after, joining) }
 }

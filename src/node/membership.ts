@@ -7,8 +7,9 @@ import { MembershipError } from '../errors.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { ChangedMembership, MembershipChange } from './contract.ts'
-import { idOf, MemberChanges } from './member-changes.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
+import type { MemberChanges } from './member-changes.ts'
+import { idOf } from './member-changes.ts'
 import type { Joined, MembersAnswer, MembersOrder, MembersRequest, MembersResponse, Newcomer } from './peer-messages.ts'
 
 /** Share of the time that the leader may use, so that its answer still arrives in time. */
@@ -29,24 +30,24 @@ interface Asked {
 }
 
 export class Membership {
-  readonly #parts: Parts
-  readonly changes: MemberChanges
+  readonly #core: Core
+  readonly #memberChanges: MemberChanges
   readonly #asked = new Map<number, Asked>()
   /** Answers of this node as a leader, by the sender and id of the request. Null while it handles the request. Oldest first. */
   readonly #handled = new Map<string, MembersAnswer | null>()
   #lastRequestId: number
 
   /** `firstRequestId` is random, because an answer to an earlier process may still arrive. */
-  constructor(parts: Parts, firstRequestId: number) {
-    this.#parts = parts
-    this.changes = new MemberChanges(parts)
+  constructor(core: Core, memberChanges: MemberChanges, firstRequestId: number) {
+    this.#core = core
+    this.#memberChanges = memberChanges
     this.#lastRequestId = firstRequestId
   }
 
   /** See Node.changeMembers. The answer has ids instead of names. */
   async change(change: MembershipChange, timeoutMs: number, isDryRun: boolean): Promise<ChangedMembership> {
     const subject = change.kind === 'add' ? change.peerAddress : change.name
-    const id = this.#parts.members.find((member) => nodeName(member.id) === subject)?.id ?? null
+    const id = this.#core.members.find((member) => nodeName(member.id) === subject)?.id ?? null
     return await this.#demand({ kind: 'change', change, id, isDryRun }, `${change.kind} ${subject}`, timeoutMs)
   }
 
@@ -66,14 +67,14 @@ export class Membership {
 
   /** Resolves with null when a leader has the order, but does not answer in time. */
   async #ask(order: MembersOrder, timeoutMs: number): Promise<MembersAnswer | null> {
-    const { raft, loop, options } = this.#parts
+    const { raft, options } = this.#core
     const { id, transport, clock } = options
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const requestId = ++this.#lastRequestId
     const asked: Asked = { answer: null, wake: () => {} }
     this.#asked.set(requestId, asked)
     let mayTakeEffect = false
-    for (let leftMs = timeoutMs; leftMs > 0 && asked.answer === null && loop.state !== 'stopped'; ) {
+    for (let leftMs = timeoutMs; leftMs > 0 && asked.answer === null && this.#core.state !== 'stopped'; ) {
       const { leader, currentTerm: term } = raft
       if (leader !== null) {
         const ends = { from: id, to: leader, term, requestId } as const
@@ -100,7 +101,7 @@ export class Membership {
   }
 
   requested({ from, term, requestId, order, timeoutMs }: MembersRequest): void {
-    const { raft, loop, options } = this.#parts
+    const { raft, options } = this.#core
     if (term !== raft.currentTerm) return
     const name = `${from} ${requestId}`
     const known = this.#handled.get(name)
@@ -112,7 +113,7 @@ export class Membership {
     this.#handled.set(name, null)
     const [oldest = name] = this.#handled.keys()
     if (this.#handled.size > maxHandled) this.#handled.delete(oldest)
-    const answered = this.changes.carryOut(order, options.clock.monotonicMs() + timeoutMs).then((answer) => {
+    const answered = this.#memberChanges.carryOut(order, options.clock.monotonicMs() + timeoutMs).then((answer) => {
       // Without an answer, the other node asks again, or asks the next leader.
       if (answer === null) this.#handled.delete(name)
       else {
@@ -120,11 +121,11 @@ export class Membership {
         this.#answer(from, requestId, answer)
       }
     })
-    answered.catch((error: unknown) => loop.fail(error))
+    answered.catch((error: unknown) => this.#core.fail(error))
   }
 
   #answer(to: NodeId, requestId: number, answer: MembersAnswer): void {
-    const { raft, options } = this.#parts
+    const { raft, options } = this.#core
     const { id: from, transport } = options
     if (to === from) this.answered({ requestId, answer })
     else transport.send({ type: 'MembersResponse', from, to, term: raft.currentTerm, requestId, answer })

@@ -4,7 +4,6 @@ import { MembershipError, ProposalError, SnapshotError } from '../errors.ts'
 import { nodeName, withNames } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Store } from '../store/store.ts'
-import { readCommitted } from './committed-log.ts'
 import type {
   AppliedCommand,
   Backup,
@@ -23,27 +22,28 @@ import type {
   SkippedCommand,
   TakenSnapshot,
 } from './contract.ts'
+import type { Core, NodeOptions } from './core.ts'
 import { transferLeadership } from './leadership-transfer.ts'
 import { Loop } from './loop.ts'
-import type { NodeOptions } from './node-options.ts'
-import type { Parts } from './parts.ts'
 import type { Joined, Newcomer } from './peer-messages.ts'
 import type { ClusterState } from './ports.ts'
-import { lackOfSnapshots } from './snapshot-lack.ts'
+import { readCommitted } from './reads.ts'
+import { lackOfSnapshots } from './snapshot-taker.ts'
 import { viewOf } from './snapshots.ts'
-import { describeStatus } from './status.ts'
 
-export type { NodeOptions } from './node-options.ts'
+export type { NodeOptions } from './core.ts'
 
 export class RaftNode implements Node {
   readonly id: NodeId
   readonly #loop: Loop
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #parts: Loop['parts']
   #stop: Promise<void> | null = null
 
   constructor(options: NodeOptions) {
     this.id = nodeName(options.id)
     this.#loop = new Loop(options)
+    this.#core = this.#loop.core
     this.#parts = this.#loop.parts
   }
 
@@ -60,19 +60,19 @@ export class RaftNode implements Node {
   // The methods below are described in contract.ts.
 
   get currentTerm(): number {
-    return this.#parts.raft.currentTerm
+    return this.#core.raft.currentTerm
   }
 
   get commitIndex(): number {
-    return this.#parts.raft.commitIndex
+    return this.#core.raft.commitIndex
   }
 
   get store(): Store {
-    return this.#parts.store
+    return this.#core.store
   }
 
   appliedIndex(reader: Reader): number {
-    return this.#parts.appliedIndex(reader)
+    return this.#core.appliedIndex(reader)
   }
 
   admit(sizeBytes: number): ProposalError | null {
@@ -105,7 +105,7 @@ export class RaftNode implements Node {
   }
 
   readCommitted(after: number, limit: number, maxBytes: number): Promise<CommittedRead> {
-    return readCommitted(this.#parts, after, limit, maxBytes)
+    return readCommitted(this.#core, after, limit, maxBytes)
   }
 
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number> {
@@ -125,11 +125,11 @@ export class RaftNode implements Node {
   }
 
   transferLeadership(to: NodeId | null, timeoutMs: number): Promise<LeaderView> {
-    return transferLeadership(to, timeoutMs, this.#parts)
+    return transferLeadership(this.#core, this.#parts.events, this.#parts.usefulLeader, to, timeoutMs)
   }
 
   async changeMembers(change: MembershipChange, timeoutMs: number, isDryRun: boolean): Promise<ChangedMembership> {
-    if (this.#loop.state !== 'running')
+    if (this.#core.state !== 'running')
       throw new MembershipError('shutting-down', `Cannot change the members: ${this.id} is shutting down`)
     const { index, tolerance, ...configuration } = await this.#parts.membership.change(change, timeoutMs, isDryRun)
     return { index, ...withNames(configuration), tolerance }
@@ -141,10 +141,10 @@ export class RaftNode implements Node {
   }
 
   async takeSnapshot(): Promise<TakenSnapshot> {
-    if (this.#loop.state !== 'running')
+    if (this.#core.state !== 'running')
       throw new SnapshotError('shutting-down', 'Cannot take a snapshot: this node is shutting down')
     const file = await this.#parts.snapshotTaker.take()
-    return { ...viewOf(file), warning: lackOfSnapshots(this.#parts.options) }
+    return { ...viewOf(file), warning: lackOfSnapshots(this.#core.options) }
   }
 
   async openBackup(): Promise<Backup> {
@@ -154,11 +154,11 @@ export class RaftNode implements Node {
   }
 
   leader(): LeaderView | null {
-    return this.#parts.leader()
+    return this.#core.leader()
   }
 
   holdsQuorum(): boolean {
-    return this.#parts.holdsQuorum()
+    return this.#core.holdsQuorum()
   }
 
   /** What this node tells others about its cluster. */
@@ -168,11 +168,11 @@ export class RaftNode implements Node {
 
   /** Index for a read under the lease now. Null when this node holds no lease. */
   leaseReadIndex(): number | null {
-    return this.#parts.leaseReadIndex()
+    return this.#core.leaseReadIndex()
   }
 
   status(): NodeStatus {
-    return describeStatus(this.#parts, this.#parts.options.clock.monotonicMs())
+    return this.#parts.status.describe(this.#core.options.clock.monotonicMs())
   }
 
   counters(): ProposalCounters {

@@ -40,14 +40,18 @@ export class Outcomes {
   }
 
   /** The command is committed. This is the answer if the client waits for nothing more. */
-  committed(pending: Pending, command: CommittedCommand): void {
+  answerCommit(pending: Pending, command: CommittedCommand): void {
     this.#committedCount += 1
     if (pending.wait !== 'committed') return
     this.#pending.remove(pending)
     pending.resolve({ ...command, result: null })
   }
 
-  applied(pending: Pending, { index, term, timestampMs, duplicate }: CommittedCommand, result: CommandResult): void {
+  answerResult(
+    pending: Pending,
+    { index, term, timestampMs, duplicate }: CommittedCommand,
+    result: CommandResult,
+  ): void {
     this.#pending.remove(pending)
     this.#appliedCount += 1
     pending.resolve({ index, term, timestampMs, duplicate, result })
@@ -72,25 +76,25 @@ export class Outcomes {
 
   /** The time of the client is over. The application has applied everything through `appliedIndex`. */
   late(pending: Pending, appliedIndex: number): void {
-    const { progress } = pending
-    if (progress.state === 'queued') {
+    const { stage } = pending
+    if (stage.state === 'queued') {
       this.refuse(pending, 'no-leader', 'Cannot propose: no leader was found in time. `raft-sidecar status` says why')
-    } else if (progress.state !== 'committed') {
-      const sentence = `The command was sent to the leader of term ${progress.term}, but was not committed in time. It may still be committed`
+    } else if (stage.state !== 'committed') {
+      const sentence = `The command was sent to the leader of term ${stage.term}, but was not committed in time. It may still be committed`
       this.fail(pending, 'commit-timeout', 'unknown', sentence)
-    } else if (progress.isLookedUp && progress.command.index <= appliedIndex) {
+    } else if (stage.isLookedUp && stage.command.index <= appliedIndex) {
       this.resultUnknown(pending, 'no other node sent it in time')
     } else {
-      const sentence = `The command is committed at index ${progress.command.index}, but the application has not applied it yet: run "raft-sidecar status" to see why`
+      const sentence = `The command is committed at index ${stage.command.index}, but the application has not applied it yet: run "raft-sidecar status" to see why`
       this.fail(pending, 'apply-pending', 'committed', sentence)
     }
   }
 
   /** The node has stopped. */
   abandoned(pending: Pending): void {
-    const { progress } = pending
-    if (progress.state === 'committed') {
-      const sentence = `The command is committed at index ${progress.command.index}, but this node stopped before it was applied`
+    const { stage } = pending
+    if (stage.state === 'committed') {
+      const sentence = `The command is committed at index ${stage.command.index}, but this node stopped before it was applied`
       this.fail(pending, 'apply-pending', 'committed', sentence)
     } else {
       const sentence = 'The command was sent to a leader, but this node stopped before it learned the outcome'
@@ -112,6 +116,6 @@ export class Outcomes {
   }
 }
 
-function placeOf({ progress }: Pending): EntryId | null {
-  return progress.state === 'committed' ? progress.command : null
+function placeOf({ stage }: Pending): EntryId | null {
+  return stage.state === 'committed' ? stage.command : null
 }

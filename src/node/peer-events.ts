@@ -4,42 +4,63 @@ import { exitCodes, FatalError } from '../errors.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Message } from '../raft/messages.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
+import type { Installation } from './installation.ts'
+import type { KnownPeers } from './known-peers.ts'
+import type { ResultsOfOthers } from './known-results.ts'
+import type { Lags } from './lag.ts'
+import type { MemberReports } from './member-reports.ts'
+import type { Membership } from './membership.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { KnownConfigurations, Standing, TransportEvents } from './ports.ts'
+import type { Proposals } from './proposals.ts'
+import type { Readers } from './readers.ts'
+import type { Rivals } from './rivals.ts'
+import type { Routing } from './routing.ts'
+import type { Skipping } from './skipping.ts'
+import type { Snapshots } from './snapshots.ts'
+import type { Status } from './status.ts'
+
+interface Neighbours {
+  readonly proposals: Proposals
+  readonly routing: Routing
+  readonly resultsOfOthers: ResultsOfOthers
+  readonly readers: Readers
+  readonly lags: Lags
+  readonly skipping: Skipping
+  readonly membership: Membership
+  readonly reports: MemberReports
+  readonly status: Status
+  readonly rivals: Rivals
+  readonly knownPeers: KnownPeers
+  readonly installation: Installation
+  readonly snapshots: Snapshots
+}
 
 export class PeerEvents implements TransportEvents {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #neighbours: Neighbours
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, neighbours: Neighbours) {
+    this.#core = core
+    this.#neighbours = neighbours
   }
 
   received(message: PeerMessage): void {
-    const { loop } = this.#parts
-    if (loop.state !== 'stopped') loop.guard(() => this.#handle(message))
+    if (this.#core.state !== 'stopped') this.#core.guard(() => this.#handle(message))
   }
 
   #handle(message: PeerMessage): void {
-    const {
-      routing,
-      resultsOfOthers,
-      proposals,
-      skipping,
-      membership,
-      reports,
-      installation,
-      snapshots,
-      loop,
-      options,
-    } = this.#parts
+    const { routing, resultsOfOthers, proposals, skipping, membership, reports, installation, snapshots } =
+      this.#neighbours
+    const { options } = this.#core
     const nowMs = options.clock.monotonicMs()
     switch (message.type) {
       case 'ForwardedProposals':
       case 'ForwardRefused':
       case 'ForwardRepeated':
         routing.received(message, nowMs)
-        loop.schedule()
+        this.#core.schedule()
         return
       case 'ResultsRequest':
         resultsOfOthers.answer(message)
@@ -75,65 +96,68 @@ export class PeerEvents implements TransportEvents {
   }
 
   #handleRaft(message: Message, nowMs: number): void {
-    const { raft, lags, loop } = this.#parts
+    const { raft } = this.#core
     this.#remember(message)
-    if (message.type === 'AppendEntries' && message.term === raft.currentTerm) lags.observe(message.leaderCommit, nowMs)
-    loop.enqueue({ type: 'receive', message })
+    if (message.type === 'AppendEntries' && message.term === raft.currentTerm)
+      this.#neighbours.lags.observe(message.leaderCommit, nowMs)
+    this.#core.enqueue({ type: 'receive', message })
   }
 
   peerUp(id: NodeId): void {
-    const { reports, routing, snapshots, loop, options } = this.#parts
-    if (loop.state === 'stopped') return
-    loop.guard(() => {
+    const { reports, status, routing, snapshots } = this.#neighbours
+    const { options } = this.#core
+    if (this.#core.state === 'stopped') return
+    this.#core.guard(() => {
       options.observer.event({ type: 'peer', id, connected: true })
-      loop.enqueue({ type: 'peerUp', id })
+      this.#core.enqueue({ type: 'peerUp', id })
       reports.peerUp(id, options.clock.monotonicMs())
+      status.tell(id)
       routing.peerUp(id, options.clock.monotonicMs())
       snapshots.peerUp(id)
     })
   }
 
   peerDown(id: NodeId): void {
-    const { raft, catchUp, loop, options } = this.#parts
-    if (loop.state === 'stopped') return
-    loop.guard(() => {
+    const { raft, options } = this.#core
+    if (this.#core.state === 'stopped') return
+    this.#core.guard(() => {
       options.observer.event({ type: 'peer', id, connected: false })
-      loop.enqueue({ type: 'peerDown', id })
-      if (id === raft.leader) catchUp.interrupted()
+      this.#core.enqueue({ type: 'peerDown', id })
+      if (id === raft.leader) this.#neighbours.readers.interrupt()
     })
   }
 
   called(peerAddress: string): void {
-    this.#parts.rivals.called(peerAddress)
+    this.#neighbours.rivals.called(peerAddress)
   }
 
   standing(): Standing {
-    const { raft, options } = this.#parts
+    const { raft, options } = this.#core
     const { incarnation, run } = options
     return { incarnation, run, currentTerm: raft.durableTerm, lastIndex: raft.log.heldIndex }
   }
 
   configurations(): KnownConfigurations {
-    return this.#parts.ownMembership.known
+    return this.#core.configurations
   }
 
   async greeted(id: NodeId, standing: Standing): Promise<string | null> {
-    const { raft, knownPeers } = this.#parts
+    const { raft } = this.#core
     const wrongTerm = raft.whyImpossibleTerm(standing.currentTerm)
     // Do not remember an impossible term. Otherwise the real member would be refused later.
     if (wrongTerm !== null) throw new Error(wrongTerm)
-    return await knownPeers.greeted(id, standing)
+    return await this.#neighbours.knownPeers.greeted(id, standing)
   }
 
   /**
    * Stops this node when a member says that this node has lost data. A member that has itself lost data is ignored, because its memory of the cluster
    * cannot be trusted.
    */
-  disowned(by: NodeId, standing: Standing, sentence: string): void {
-    const { knownPeers, loop, options } = this.#parts
-    if (knownPeers.judge(by, standing) !== null) return
+  accusedOfLostData(by: NodeId, standing: Standing, sentence: string): void {
+    const { options } = this.#core
+    if (this.#neighbours.knownPeers.judge(by, standing) !== null) return
     const end = `If ${by} has the wrong data directory instead, stop ${by} and start ${options.id} again.`
-    loop.fail(new FatalError(exitCodes.dataError, `${by} refuses this node. ${sentence} ${end}`))
+    this.#core.fail(new FatalError(exitCodes.dataError, `${by} refuses this node. ${sentence} ${end}`))
   }
 
   /**
@@ -141,26 +165,26 @@ export class PeerEvents implements TransportEvents {
    * image of its disk may have gone its own way.
    */
   removed(by: NodeId): void {
-    const { raft, loop, options } = this.#parts
+    const { raft, options } = this.#core
     if (raft.leader !== null) return
     const sentence = `${nodeName(options.id)} was removed from the cluster, as ${by} reports`
     const remedy = 'To join again as a new member, move its DATA_DIR away, and start it.'
-    loop.fail(new FatalError(exitCodes.removed, `${sentence}. ${remedy}`))
+    this.#core.fail(new FatalError(exitCodes.removed, `${sentence}. ${remedy}`))
   }
 
   /** Remembers what the sender has promised (known-peers.ts). */
   #remember(message: Message): void {
     if (message.type !== 'AppendEntriesResponse' && message.type !== 'RequestVoteResponse') return
-    const { raft, knownPeers } = this.#parts
-    // The core will refuse an impossible message.
+    const { raft } = this.#core
+    // The algorithm will refuse an impossible message.
     if (raft.whyImpossible(message) !== null) return
     const { role, currentTerm, commitIndex } = raft
     if (message.type === 'AppendEntriesResponse') {
       const isToThisLeader = role.name === 'leader' && message.term === currentTerm
       const index = message.success && isToThisLeader ? message.matchIndex : 0
-      knownPeers.acknowledged(message.from, message.term, index, commitIndex)
+      this.#neighbours.knownPeers.acknowledged(message.from, message.term, index, commitIndex)
     } else if (message.voteGranted) {
-      knownPeers.acknowledged(message.from, message.term, 0, commitIndex)
+      this.#neighbours.knownPeers.acknowledged(message.from, message.term, 0, commitIndex)
     }
   }
 }

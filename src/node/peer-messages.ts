@@ -12,7 +12,6 @@ import type {
   MembershipChange,
   ProposalKind,
 } from './contract.ts'
-import type { KeptResult, SnapshotFile } from './ports.ts'
 
 export type PeerMessage =
   | Message
@@ -60,7 +59,6 @@ export interface ForwardRefused extends Envelope {
 export interface ForwardRepeated extends Envelope {
   readonly type: 'ForwardRepeated'
   readonly origin: number
-  /** At most 1,000. */
   readonly repeats: readonly Repeat[]
 }
 
@@ -75,6 +73,12 @@ export interface ResultsRequest extends Envelope {
   readonly type: 'ResultsRequest'
   /** Indexes of committed commands with an idempotency key, at most 200. */
   readonly indexes: readonly number[]
+}
+
+/** An application's result for a command, as JSON text. */
+export interface KeptResult {
+  readonly index: number
+  readonly resultJson: string
 }
 
 /** Those of the requested results that the sender knows. */
@@ -156,6 +160,14 @@ export interface MembersResponse extends Envelope {
 export type MembersAnswer =
   | ({ readonly kind: 'changed' } & ChangedMembership)
   | { readonly kind: 'refused'; readonly code: MembershipErrorCode; readonly message: string }
+
+/** Identifies a snapshot file. `sizeBytes` is its size on disk and on the wire. */
+export interface SnapshotFile {
+  readonly lastIncluded: EntryId
+  readonly sizeBytes: number
+  /** Checksum of all bytes before it. It is in the last four bytes of the file. */
+  readonly checksum: number
+}
 
 /** The leader offers a snapshot to a follower. It repeats the offer until the follower answers. */
 export interface SnapshotOffer extends Envelope {

@@ -5,7 +5,7 @@ import type { EntryId } from '../raft/entry.ts'
 import type { AppliedCommand, CommittedCommand, NewCommand } from './contract.ts'
 import type { ForwardedProposal } from './peer-messages.ts'
 
-export type Progress =
+export type Stage =
   | { readonly state: 'queued'; readonly sinceMs: number }
   /**
    * The leader of this term has the proposal, so only an entry of this term can belong to it. `windowBytes`: the part of the forwarding window that
@@ -24,7 +24,7 @@ export interface Pending extends ForwardedProposal {
   readonly deadlineMs: number
   readonly resolve: (command: AppliedCommand) => void
   readonly reject: (error: Error) => void
-  progress: Progress
+  stage: Stage
   /**
    * Why the log may already contain the proposal although it is proposed again. A refusal then does not prove that it was not applied. Null when this
    * is impossible.
@@ -96,7 +96,7 @@ export class PendingProposals {
       deadlineMs: nowMs + timeoutMs,
       resolve,
       reject,
-      progress: { state: 'queued', sinceMs: nowMs },
+      stage: { state: 'queued', sinceMs: nowMs },
       doubt: null,
     }
     this.#all.set(pending.sequence, pending)
@@ -105,12 +105,12 @@ export class PendingProposals {
     return pending
   }
 
-  become(pending: Pending, progress: Progress): void {
+  become(pending: Pending, stage: Stage): void {
     this.#leave(pending)
-    pending.progress = progress
-    if (progress.state === 'queued') this.#queued.add(pending)
-    else if (progress.state === 'sent') this.#windowBytes += progress.windowBytes
-    const isLookedUp = progress.state === 'repeating' || (progress.state === 'committed' && progress.isLookedUp)
+    pending.stage = stage
+    if (stage.state === 'queued') this.#queued.add(pending)
+    else if (stage.state === 'sent') this.#windowBytes += stage.windowBytes
+    const isLookedUp = stage.state === 'repeating' || (stage.state === 'committed' && stage.isLookedUp)
     if (isLookedUp) this.#lookups.add(pending)
     else this.#lookups.delete(pending)
   }
@@ -155,9 +155,9 @@ export class PendingProposals {
   }
 
   #leave(pending: Pending): void {
-    const { progress } = pending
-    if (progress.state === 'queued') this.#queued.delete(pending)
-    else if (progress.state === 'sent') this.#windowBytes -= progress.windowBytes
+    const { stage } = pending
+    if (stage.state === 'queued') this.#queued.delete(pending)
+    else if (stage.state === 'sent') this.#windowBytes -= stage.windowBytes
   }
 }
 

@@ -5,7 +5,10 @@ import type { Configuration, Member } from '../raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import type { LostLeader, Recovered, RoleName, Save } from '../raft/work.ts'
-import type { PeerMessage } from './peer-messages.ts'
+import type { DiskRoom } from './contract.ts'
+import type { KeptResult, PeerMessage, SnapshotFile } from './peer-messages.ts'
+
+export type { DiskRoom, KeptResult, SnapshotFile }
 
 /** Time and turns of the event loop. The simulator has its own implementation, so that it controls both. */
 export interface Clock {
@@ -64,19 +67,6 @@ export interface Storage {
   close(): Promise<void>
 }
 
-export interface DiskRoom {
-  readonly freeBytes: number
-  readonly totalBytes: number
-}
-
-/** Identifies a snapshot file. `sizeBytes` is its size on disk and on the wire. */
-export interface SnapshotFile {
-  readonly lastIncluded: EntryId
-  readonly sizeBytes: number
-  /** Checksum of all bytes before it. It is in the last four bytes of the file. */
-  readonly checksum: number
-}
-
 export interface StoredSnapshot {
   readonly file: SnapshotFile
   readonly metadata: SnapshotMetadata
@@ -105,12 +95,6 @@ export interface IncomingSnapshot {
    * `checkStore` rejects them. The transfer then begins again at 0.
    */
   finish(checkStore: CheckStore): Promise<SnapshotMetadata>
-}
-
-/** An application's result for a command, as JSON text. */
-export interface KeptResult {
-  readonly index: number
-  readonly resultJson: string
 }
 
 /** How a cluster stands, as one of its members sees it. It decides which of two clusters with the same name continues. */
@@ -211,7 +195,7 @@ export interface TransportEvents {
    * A member refuses this node because this node seems to have lost data. `sentence` is the reason, and `standing` is what the member reports about
    * itself. This may be called several times.
    */
-  disowned(by: NodeId, standing: Standing, sentence: string): void
+  accusedOfLostData(by: NodeId, standing: Standing, sentence: string): void
   /** A member says that this node was removed: the newest committed configuration does not hold it any more. */
   removed(by: NodeId): void
   received(message: PeerMessage): void

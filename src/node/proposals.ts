@@ -11,9 +11,9 @@ import type {
   ProposalCounters,
   Reader,
 } from './contract.ts'
+import type { Core } from './core.ts'
 import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
-import type { Parts } from './parts.ts'
 import type { ForwardedProposal, ForwardRefused } from './peer-messages.ts'
 import { type Pending, PendingProposals } from './pending.ts'
 
@@ -21,7 +21,7 @@ const snapshotSentence = 'the command may be among the entries that a snapshot h
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
 
 export class Proposals {
-  readonly #parts: Parts
+  readonly #core: Core
   readonly #pending: PendingProposals
   readonly #outcomes: Outcomes
   /** Time at which a leader that accepts commands was last known. */
@@ -29,9 +29,9 @@ export class Proposals {
   /** Term of the last committed entry. Uncommitted proposals of an older leader can no longer be committed. */
   #committedTerm = 0
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    this.#pending = new PendingProposals(parts.origin)
+  constructor(core: Core) {
+    this.#core = core
+    this.#pending = new PendingProposals(core.origin)
     this.#outcomes = new Outcomes(this.#pending)
   }
 
@@ -51,7 +51,7 @@ export class Proposals {
 
   /** Returns null when there is room for this many more proposals. Otherwise returns the reason as a sentence. */
   fullness(count: number, newBytes: number): string | null {
-    const { maxPendingProposals, maxPendingBytes } = this.#parts.options.limits
+    const { maxPendingProposals, maxPendingBytes } = this.#core.options.limits
     const { size, bytes } = this.#pending
     if (size + count <= maxPendingProposals && bytes + newBytes <= maxPendingBytes) return null
     const taken = `${size} proposals with ${bytes} bytes already wait for their answer. Try again later`
@@ -74,7 +74,7 @@ export class Proposals {
     const { payload, key = null } = command
     const full = this.fullness(1, payload.length)
     if (full !== null) return this.refuse('too-many-proposals', full)
-    const { store } = this.#parts
+    const { store } = this.#core
     const first = key === null ? null : store.find(key)
     if (first !== null && !store.isSame(command, first)) {
       const sentence = `Cannot propose under the key ${key}: it belongs to another command, at index ${first.id.index}. Use a new key`
@@ -114,9 +114,9 @@ export class Proposals {
    */
   reconnected(term: number, nowMs: number): void {
     for (const pending of this.#pending) {
-      const { progress } = pending
-      if (progress.state !== 'sent' || progress.windowBytes === 0 || progress.term !== term) continue
-      this.#pending.become(pending, { ...progress, windowBytes: 0 })
+      const { stage } = pending
+      if (stage.state !== 'sent' || stage.windowBytes === 0 || stage.term !== term) continue
+      this.#pending.become(pending, { ...stage, windowBytes: 0 })
       if (pending.key === null) continue
       pending.doubt ??= connectionSentence
       this.#queue(pending, nowMs)
@@ -145,7 +145,7 @@ export class Proposals {
     const pending = this.#sentIn(sequence, term)
     if (pending === null) return
     const { key } = pending
-    const { store } = this.#parts
+    const { store } = this.#core
     if (first === null) {
       const sentence = `Cannot propose under the key ${key}: it belongs to another command. Use a new key`
       this.#outcomes.refuse(pending, 'idempotency-key-reused', sentence)
@@ -163,7 +163,10 @@ export class Proposals {
   /**
    * The next entries of the log are committed. Returns how many of them were proposed on this node, and when the oldest of those proposals arrived.
    */
-  committed(entries: readonly Entry[], nowMs: number): { readonly count: number; readonly oldestArrivalMs: number } {
+  markCommitted(
+    entries: readonly Entry[],
+    nowMs: number,
+  ): { readonly count: number; readonly oldestArrivalMs: number } {
     let count = 0
     let oldestArrivalMs = nowMs
     for (const { index, term, timestampMs, origin, sequence } of entries) {
@@ -173,7 +176,7 @@ export class Proposals {
       }
       const pending = this.#pending.find(origin, sequence)
       // A proposal in doubt was proposed again. If its key had expired by then, the log contains it twice, and the first entry gives the answer.
-      if (pending === undefined || pending.progress.state === 'committed') continue
+      if (pending === undefined || pending.stage.state === 'committed') continue
       count += 1
       oldestArrivalMs = Math.min(oldestArrivalMs, pending.arrivedMs)
       this.#commit(pending, { index, term, timestampMs, duplicate: false }, false)
@@ -182,16 +185,16 @@ export class Proposals {
   }
 
   /** A reader has applied these entries. An undefined result means that the other reader will give it. */
-  applied(entries: readonly Entry[], results: readonly (CommandResult | undefined)[], nowMs: number): void {
+  giveResults(entries: readonly Entry[], results: readonly (CommandResult | undefined)[], nowMs: number): void {
     if (this.#pending.size === 0) return
     for (const [i, { index, term, timestampMs, origin, sequence }] of entries.entries()) {
       const result = results[i]
       const pending = result === undefined ? undefined : this.#pending.find(origin, sequence)
       if (result === undefined || pending === undefined) continue
-      const { progress } = pending
-      const isCommitted = progress.state === 'committed'
-      const command = isCommitted ? progress.command : { index, term, timestampMs, duplicate: false }
-      this.#outcomes.applied(pending, command, result)
+      const { stage } = pending
+      const isCommitted = stage.state === 'committed'
+      const command = isCommitted ? stage.command : { index, term, timestampMs, duplicate: false }
+      this.#outcomes.answerResult(pending, command, result)
     }
     this.lookUp(nowMs)
   }
@@ -199,12 +202,12 @@ export class Proposals {
   /** The reader has applied everything through this index, but its results for the entries up to there are unknown. */
   answersLost(reader: Reader, appliedIndex: number, why: string, nowMs: number): void {
     for (const pending of this.#pending) {
-      const { kind, key, progress } = pending
-      if (progress.state !== 'committed' || progress.command.index > appliedIndex) continue
-      if ((kind === 'store' || this.#parts.options.delivery === null ? 'store' : 'application') !== reader) continue
+      const { kind, key, stage } = pending
+      if (stage.state !== 'committed' || stage.command.index > appliedIndex) continue
+      if ((kind === 'store' || this.#core.options.delivery === null ? 'store' : 'application') !== reader) continue
       if (key === null) this.#outcomes.resultUnknown(pending, why)
       else {
-        this.#pending.become(pending, { ...progress, isLookedUp: true })
+        this.#pending.become(pending, { ...stage, isLookedUp: true })
         this.#lookUp(pending, nowMs)
       }
     }
@@ -212,11 +215,10 @@ export class Proposals {
 
   /** The cluster skips the command at this index. */
   skipped(index: number): void {
-    const reason = this.#parts.store.skips.skipOf(index)?.reason ?? ''
+    const reason = this.#core.store.skips.skipOf(index)?.reason ?? ''
     for (const pending of this.#pending) {
-      const { progress } = pending
-      if (progress.state === 'committed' && progress.command.index === index)
-        this.#outcomes.skipped(pending, index, reason)
+      const { stage } = pending
+      if (stage.state === 'committed' && stage.command.index === index) this.#outcomes.skipped(pending, index, reason)
     }
   }
 
@@ -227,11 +229,11 @@ export class Proposals {
   installed(term: number, nowMs: number): void {
     this.#committedTerm = Math.max(this.#committedTerm, term)
     for (const pending of this.#pending) {
-      const { progress } = pending
-      const isConcerned = (progress.state === 'sent' || progress.state === 'repeating') && progress.term <= term
+      const { stage } = pending
+      const isConcerned = (stage.state === 'sent' || stage.state === 'repeating') && stage.term <= term
       if (!isConcerned) continue
       if (pending.key === null) {
-        const sentence = `The command was sent to the leader of term ${progress.term}, and its outcome is unknown: ${snapshotSentence}`
+        const sentence = `The command was sent to the leader of term ${stage.term}, and its outcome is unknown: ${snapshotSentence}`
         this.#outcomes.fail(pending, 'leadership-lost', 'unknown', sentence)
       } else {
         // It is safe to propose the command again: if the log contains it, the leader recognises the key.
@@ -250,24 +252,24 @@ export class Proposals {
 
   /** Indexes of the application's commands whose results only other nodes can know. */
   get unanswered(): readonly number[] {
-    const appliedIndex = this.#parts.options.delivery?.appliedIndex ?? 0
-    return [...this.#pending.lookups].flatMap(({ kind, progress }) =>
-      kind !== 'store' && progress.state === 'committed' && progress.command.index <= appliedIndex
-        ? [progress.command.index]
+    const appliedIndex = this.#core.options.delivery?.appliedIndex ?? 0
+    return [...this.#pending.lookups].flatMap(({ kind, stage }) =>
+      kind !== 'store' && stage.state === 'committed' && stage.command.index <= appliedIndex
+        ? [stage.command.index]
         : [],
     )
   }
 
   #lookUp(pending: Pending, nowMs: number): void {
-    const { progress } = pending
-    if (progress.state === 'repeating') {
-      const { store } = this.#parts
-      if (progress.first.index > store.appliedIndex) return
-      const first = firstWithKey(pending.key, progress.first, store)
+    const { stage } = pending
+    if (stage.state === 'repeating') {
+      const { store } = this.#core
+      if (stage.first.index > store.appliedIndex) return
+      const first = firstWithKey(pending.key, stage.first, store)
       // Other entries have replaced the first entry with this key.
       if (first === null) this.#queue(pending, nowMs)
       else this.#commitAsRepeat(pending, first)
-    } else if (progress.state === 'committed') this.#answerAsKnown(pending, progress.command)
+    } else if (stage.state === 'committed') this.#answerAsKnown(pending, stage.command)
   }
 
   #commitAsRepeat(pending: Pending, { id, timestampMs }: { readonly id: EntryId; readonly timestampMs: number }): void {
@@ -277,9 +279,9 @@ export class Proposals {
   }
 
   #answerAsKnown(pending: Pending, command: CommittedCommand): void {
-    const { store, options } = this.#parts
+    const { store, options } = this.#core
     const known = knownResult(pending, command, store, options.delivery)
-    if (known.type === 'known') this.#outcomes.applied(pending, command, known.result)
+    if (known.type === 'known') this.#outcomes.answerResult(pending, command, known.result)
     else if (known.type === 'skipped') this.#outcomes.skipped(pending, command.index, known.reason)
     else if (known.type === 'lost') this.#outcomes.resultUnknown(pending, known.why)
   }
@@ -288,12 +290,12 @@ export class Proposals {
 
   /** Answers proposals whose time is over with what is known about them. */
   expire(nowMs: number): void {
-    const { delivery, raft } = this.#parts.options
+    const { delivery, raft } = this.#core.options
     const appliedIndex = delivery?.appliedIndex ?? 0
     this.#pending.renewCollections()
     for (const pending of this.#pending) {
-      const { progress, deadlineMs } = pending
-      const sinceMs = progress.state === 'queued' ? progress.sinceMs : Number.POSITIVE_INFINITY
+      const { stage, deadlineMs } = pending
+      const sinceMs = stage.state === 'queued' ? stage.sinceMs : Number.POSITIVE_INFINITY
       if (nowMs >= deadlineMs || nowMs - Math.max(sinceMs, this.#leaderSeenMs) >= raft.electionTimeoutMaxMs) {
         this.#outcomes.late(pending, appliedIndex)
       } else if (this.#leaderSeenMs > sinceMs && nowMs - sinceMs >= (deadlineMs - sinceMs) / 2) {
@@ -308,7 +310,7 @@ export class Proposals {
   /** The node is stopping: refuses all proposals that no leader has received. */
   refuseQueued(): void {
     for (const pending of this.#pending) {
-      if (pending.progress.state !== 'queued') continue
+      if (pending.stage.state !== 'queued') continue
       this.#outcomes.refuse(pending, 'shutting-down', 'Cannot propose: this node is shutting down')
     }
   }
@@ -323,8 +325,8 @@ export class Proposals {
 
   /** The proposal that was sent to the leader of this term. Null when its outcome is known, or when it was sent to another leader since. */
   #sentIn(sequence: number, term: number): Pending | null {
-    const pending = this.#pending.find(this.#parts.origin, sequence)
-    return pending?.progress.state === 'sent' && pending.progress.term === term ? pending : null
+    const pending = this.#pending.find(this.#core.origin, sequence)
+    return pending?.stage.state === 'sent' && pending.stage.term === term ? pending : null
   }
 
   /**
@@ -333,8 +335,8 @@ export class Proposals {
    */
   #queueOlderThan(term: number, nowMs: number): void {
     for (const pending of this.#pending) {
-      const { progress } = pending
-      const isLost = (progress.state === 'sent' || progress.state === 'repeating') && progress.term < term
+      const { stage } = pending
+      const isLost = (stage.state === 'sent' || stage.state === 'repeating') && stage.term < term
       if (isLost) this.#queue(pending, nowMs)
     }
   }
@@ -345,6 +347,6 @@ export class Proposals {
 
   #commit(pending: Pending, command: CommittedCommand, isLookedUp: boolean): void {
     this.#pending.become(pending, { state: 'committed', command, isLookedUp })
-    this.#outcomes.committed(pending, command)
+    this.#outcomes.answerCommit(pending, command)
   }
 }

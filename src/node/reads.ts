@@ -1,10 +1,11 @@
-// Linearizable reads. One question to the quorum (ReadIndex) is open at a time, and all reads that arrive meanwhile share the next one. Then each
+// Reads of the committed log, and linearizable reads. One question to the quorum (ReadIndex) is open at a time, and all reads that arrive meanwhile share the next one. Then each
 // read waits until its reader on this node has applied the index in the answer. A read under a lease needs no question.
 
-import { ReadError } from '../errors.ts'
-import type { Reader, ReadMode } from './contract.ts'
+import { CompactedError, ReadError } from '../errors.ts'
+import { isCommand } from '../raft/entry.ts'
+import type { CommittedRead, LoggedCommand, Reader, ReadMode } from './contract.ts'
+import type { Core } from './core.ts'
 import { IndexWaits, stopping } from './index-waits.ts'
-import type { Parts } from './parts.ts'
 
 /**
  * Number of questions that are remembered. Without a quorum, a read may wait for days, and its question is repeated at every heartbeat interval. An
@@ -20,7 +21,7 @@ interface Question {
 }
 
 export class Reads {
-  readonly #parts: Parts
+  readonly #core: Core
   /** Reads that wait for the quorum. Reads are numbered in the order of their arrival, and each waits until its number is confirmed. */
   readonly #asking: IndexWaits
   readonly #waits: Readonly<Record<Reader, IndexWaits>>
@@ -39,9 +40,9 @@ export class Reads {
   #confirmed = { through: 0, index: 0 }
 
   /** `firstReadId` is random, because an answer to an earlier process may still arrive. */
-  constructor(parts: Parts, firstReadId: number) {
-    const { maxPendingProposals: maxWaiting } = parts.options.limits
-    this.#parts = parts
+  constructor(core: Core, firstReadId: number) {
+    const { maxPendingProposals: maxWaiting } = core.options.limits
+    this.#core = core
     this.#lastReadId = firstReadId
     this.#asking = new IndexWaits(maxWaiting)
     this.#waits = { store: new IndexWaits(maxWaiting), application: new IndexWaits(maxWaiting) }
@@ -51,7 +52,7 @@ export class Reads {
   /** See Node.readBarrier. */
   async barrier(reader: Reader, timeoutMs: number, mode: ReadMode): Promise<number> {
     const deadlineMs = this.#nowMs + timeoutMs
-    const index = (mode === 'lease' ? this.#parts.leaseReadIndex() : null) ?? (await this.#askQuorum(deadlineMs))
+    const index = (mode === 'lease' ? this.#core.leaseReadIndex() : null) ?? (await this.#askQuorum(deadlineMs))
     await this.#waitFor(reader, index, deadlineMs, 'read-timeout')
     if (reader === 'application') await this.#confirmApplication(index, deadlineMs)
     return index
@@ -64,10 +65,10 @@ export class Reads {
 
   /** See Node.waitCommitted. */
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number> {
-    return this.#followers.wait(after + 1, this.#parts.appliedIndex('store'), this.#nowMs + timeoutMs, null, signal)
+    return this.#followers.wait(after + 1, this.#core.appliedIndex('store'), this.#nowMs + timeoutMs, null, signal)
   }
 
-  /** Id of the next question for the core. Null when no question is due. */
+  /** Id of the next question for the algorithm. Null when no question is due. */
   takeQuestion(nowMs: number): number | null {
     if (this.#isPatient || this.#asking.oldest > this.#lastArrival) return null
     this.#lastReadId += 1
@@ -85,12 +86,12 @@ export class Reads {
     this.#confirmed = { through: question.through, index }
     this.#endReads()
     // Reads that arrived after the question can be asked now. Otherwise they would wait for the next tick.
-    if (this.#asking.oldest <= this.#lastArrival) this.#parts.loop.schedule()
+    if (this.#asking.oldest <= this.#lastArrival) this.#core.schedule()
   }
 
-  /** The reader has applied more entries, or time has passed. */
-  applied(reader: Reader): void {
-    const index = this.#parts.appliedIndex(reader)
+  /** Ends the waits that are over. Call this when the reader has applied more entries, or time has passed. */
+  release(reader: Reader): void {
+    const index = this.#core.appliedIndex(reader)
     this.#waits[reader].update(index, this.#nowMs)
     if (reader === 'store') this.#followers.update(index, this.#nowMs)
   }
@@ -103,10 +104,9 @@ export class Reads {
   /** Repeats a question without an answer, because messages may be lost. Rejects reads whose time is over. */
   tick(nowMs: number): void {
     const youngest = this.#questions.at(-1)
-    if (youngest !== undefined && nowMs - youngest.askedMs >= this.#parts.options.raft.heartbeatIntervalMs)
-      this.repeat()
-    this.applied('store')
-    this.applied('application')
+    if (youngest !== undefined && nowMs - youngest.askedMs >= this.#core.options.raft.heartbeatIntervalMs) this.repeat()
+    this.release('store')
+    this.release('application')
     this.#endReads()
   }
 
@@ -117,13 +117,13 @@ export class Reads {
   }
 
   get #nowMs(): number {
-    return this.#parts.options.clock.monotonicMs()
+    return this.#core.options.clock.monotonicMs()
   }
 
   async #askQuorum(deadlineMs: number): Promise<number> {
     this.#lastArrival += 1
     const confirmed = this.#asking.wait(this.#lastArrival, 0, deadlineMs, () => {
-      return this.#parts.raft.leader === null
+      return this.#core.raft.leader === null
         ? new ReadError('no-leader', 'Cannot read: this node knows no leader. `raft-sidecar status` says why')
         : new ReadError(
             'read-timeout',
@@ -131,7 +131,7 @@ export class Reads {
           )
     })
     // Delivery repeats a refused read in each turn. So a read must not request a turn that cannot ask a question.
-    if (!this.#isPatient) this.#parts.loop.schedule()
+    if (!this.#isPatient) this.#core.schedule()
     await confirmed
     // The answer to a later question may have replaced the first one. Its index is valid too, because this read had arrived before that question.
     return this.#confirmed.index
@@ -145,7 +145,7 @@ export class Reads {
   }
 
   async #waitFor(reader: Reader, index: number, deadlineMs: number, code: ReadError['code']): Promise<void> {
-    const reached = this.#parts.appliedIndex(reader)
+    const reached = this.#core.appliedIndex(reader)
     if (reached >= index) return
     await this.#waits[reader].wait(index, reached, deadlineMs, (applied) => {
       return new ReadError(
@@ -160,7 +160,7 @@ export class Reads {
    * restarted unnoticed.
    */
   async #confirmApplication(index: number, deadlineMs: number): Promise<void> {
-    const { delivery, clock } = this.#parts.options
+    const { delivery, clock } = this.#core.options
     const confirmation = delivery?.confirm() ?? null
     if (confirmation === null) return
     let cancel = () => {}
@@ -182,7 +182,7 @@ export class Reads {
   }
 
   #observe(outcome: 'confirmed' | 'failed', askedMs: number): void {
-    this.#parts.options.observer.event({ type: 'read', outcome, durationMs: this.#nowMs - askedMs })
+    this.#core.options.observer.event({ type: 'read', outcome, durationMs: this.#nowMs - askedMs })
   }
 
   /** Forgets questions that no read waits for. */
@@ -191,4 +191,48 @@ export class Reads {
     this.#questions = this.#questions.filter(({ through }) => through >= this.#asking.oldest)
     if (this.#questions.at(-1) !== youngest) this.#isPatient = false
   }
+}
+
+/** Limit for one read, so that a long range without commands does not block the event loop. */
+const maxEntries = 10_000
+
+/** The application's commands in order, as far as the store has applied the log. See Node.readCommitted. */
+export async function readCommitted(
+  core: Core,
+  after: number,
+  limit: number,
+  maxBytes: number,
+): Promise<CommittedRead> {
+  const { beginning } = core
+  if (after > 0 && after < beginning.index) throw foreign(after, core.firstIndex)
+  let through = after === 0 && beginning.isEmpty ? beginning.index : after
+  const commands: LoggedCommand[] = []
+  while (commands.length === 0 && through < core.store.appliedIndex) {
+    const from = through + 1
+    const last = Math.min(core.store.appliedIndex, through + Math.min(maxEntries, Math.max(limit, 1)))
+    const entries = from < core.firstIndex ? [] : await core.readLog(from, last, maxBytes)
+    if (entries.length === 0 && from < core.firstIndex) throw compacted(from, core.firstIndex)
+    const end = entries.at(-1)
+    if (end === undefined || entries[0]?.index !== from) break
+    for (const entry of entries) {
+      if (!isCommand(entry)) continue
+      const { index, term, timestampMs, kind, payload, key, traceparent } = entry
+      const skipped = core.store.skips.skipOf(index) !== null
+      commands.push({ index, term, timestampMs, kind, payload, key, traceparent, skipped })
+    }
+    through = end.index
+  }
+  return { commands, through }
+}
+
+function foreign(index: number, firstIndex: number): CompactedError {
+  const sentence =
+    `Cannot read the log after ${index}: this position is from another cluster, or from this one before it was restored. ` +
+    'Discard what you have from there, and read from 0 or from a snapshot'
+  return new CompactedError(firstIndex, sentence)
+}
+
+function compacted(index: number, firstIndex: number): CompactedError {
+  const sentence = `Cannot read the log from ${index}: it begins at ${firstIndex}, because a snapshot has replaced the earlier entries`
+  return new CompactedError(firstIndex, sentence)
 }

@@ -3,7 +3,7 @@
 // the first entry of its term.
 
 import type { Entry, EntryId, Proposal } from '../raft/entry.ts'
-import type { Store } from '../store/store.ts'
+import type { Core } from './core.ts'
 
 interface Uncommitted {
   readonly id: EntryId
@@ -27,12 +27,12 @@ export interface Repetition {
 const nothing: readonly never[] = []
 
 export class RepeatedKeys {
-  readonly #store: () => Store
+  readonly #core: Core
   #uncommitted = new Map<string, Uncommitted>()
   #term = 0
 
-  constructor(store: () => Store) {
-    this.#store = store
+  constructor(core: Core) {
+    this.#core = core
   }
 
   /** Separates new keys from repeated ones. `term` is the term of this leader. */
@@ -67,8 +67,8 @@ export class RepeatedKeys {
     }
   }
 
-  /** The store has applied these entries. */
-  applied(entries: readonly Entry[]): void {
+  /** The store has applied these entries, so it knows their keys. */
+  forget(entries: readonly Entry[]): void {
     if (this.#uncommitted.size === 0) return
     for (const { key } of entries) if (key !== null) this.#uncommitted.delete(key)
   }
@@ -80,7 +80,7 @@ export class RepeatedKeys {
 
   /** The first entry with this key. Undefined when the key is free, null when the key belongs to another command. */
   #firstOf(key: string, proposal: Proposal): EntryId | null | undefined {
-    const store = this.#store()
+    const { store } = this.#core
     const committed = store.find(key)
     if (committed !== null) return store.isSame(proposal, committed) ? committed.id : null
     const uncommitted = this.#uncommitted.get(key)

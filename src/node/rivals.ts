@@ -20,22 +20,15 @@
 
 import { exitCodes, FatalError } from '../errors.ts'
 import { isOnlyVoter, nodeName, quorum } from '../raft/configuration.ts'
-import type { EntryId, NodeId } from '../raft/entry.ts'
+import type { NodeId } from '../raft/entry.ts'
 import type { FoundCluster, OtherCluster } from './contract.ts'
+import type { Core } from './core.ts'
 import { remedyFor } from './known-peers.ts'
-import type { Parts } from './parts.ts'
+import type { MemberReports } from './member-reports.ts'
 import type { ClusterState, Visited } from './ports.ts'
 
 /** What two clusters compare. */
 export type Strength = Pick<FoundCluster, 'digest' | 'after' | 'voters' | 'configurationIndex'>
-
-/** How this node finds other clusters. */
-export interface Surroundings {
-  /** How this cluster began. See Visited. */
-  readonly founding: { readonly digest: string; readonly after: EntryId }
-  /** Where other members may be: MEMBERS or JOIN, without this node. */
-  readonly addresses: readonly string[]
-}
 
 const visitEveryMs = 1000
 /** A caller that does not belong to another cluster is not visited again for this time. */
@@ -87,7 +80,8 @@ interface Found {
 }
 
 export class Rivals {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #reports: MemberReports
   readonly #places = new Map<string, Place>()
   readonly #holdMs: number
   #startedMs = 0
@@ -98,9 +92,10 @@ export class Rivals {
   /** The cluster that continues instead of this one, or another one that a member has found. */
   #other: FoundCluster | null = null
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    const { raft, surroundings } = parts.options
+  constructor(core: Core, reports: MemberReports) {
+    this.#core = core
+    this.#reports = reports
+    const { raft, surroundings } = core.options
     this.#holdMs = Math.max(minHoldMs, 3 * raft.electionTimeoutMaxMs)
     for (const peerAddress of surroundings.addresses) this.#add(peerAddress, true)
   }
@@ -136,11 +131,11 @@ export class Rivals {
 
   /** What this node tells others about its cluster. */
   get own(): ClusterState {
-    const { raft, voters, ownMembership } = this.#parts
+    const { raft, voters } = this.#core
     return {
       voters: voters.length,
-      configurationIndex: ownMembership.known.committedIndex,
-      hasQuorum: raft.role.name === 'leader' ? this.#parts.holdsQuorum() : raft.leader !== null,
+      configurationIndex: this.#core.configurations.committedIndex,
+      hasQuorum: raft.role.name === 'leader' ? this.#core.holdsQuorum() : raft.leader !== null,
       last: raft.log.lastEntry,
     }
   }
@@ -156,7 +151,7 @@ export class Rivals {
     const isNewerState = other.digest === this.#strength.digest
     const continues = this.#isBeaten(other) ? 'there' : this.own.hasQuorum ? 'here' : 'neither'
     // A follower that lacks the newest configuration soon gets it.
-    if (isNewerState && (continues !== 'there' || this.#parts.raft.leader !== null)) return null
+    if (isNewerState && (continues !== 'there' || this.#core.raft.leader !== null)) return null
     return { ...other, continues, isNewerState }
   }
 
@@ -174,7 +169,7 @@ export class Rivals {
 
   /** Whether this node is connected to the member at this place, or is there itself. */
   #isMet({ peerAddress, member }: Place): boolean {
-    const { members, options } = this.#parts
+    const { members, options } = this.#core
     if (member === options.id) return true
     return options.transport.peers().some(({ id, address, connected }) => {
       return connected && (id === member || address === peerAddress) && members.some((one) => one.id === id)
@@ -182,13 +177,13 @@ export class Rivals {
   }
 
   async #visit(place: Place, nowMs: number): Promise<void> {
-    const { loop, options } = this.#parts
+    const { options } = this.#core
     place.isVisiting = true
     place.dueMs = nowMs + visitEveryMs
     const visited = await options.transport.visit(place.peerAddress, true).catch(() => null)
     place.isVisiting = false
-    if (loop.state === 'stopped') return
-    loop.guard(() => {
+    if (this.#core.state === 'stopped') return
+    this.#core.guard(() => {
       const heardMs = options.clock.monotonicMs()
       this.#heard(place, visited, heardMs)
       this.#decide(heardMs)
@@ -204,7 +199,7 @@ export class Rivals {
   }
 
   #answered(place: Place, visited: Visited, nowMs: number): void {
-    const { members, options } = this.#parts
+    const { members, options } = this.#core
     const { peerAddress, found: before } = place
     place.member = null
     place.found = null
@@ -222,24 +217,24 @@ export class Rivals {
   }
 
   #decide(nowMs: number): void {
-    const { loop, reports, options } = this.#parts
+    const { options } = this.#core
     const own = nodeName(options.id)
-    const reported = reports.current.flatMap(({ otherCluster }) => otherCluster ?? [])
+    const reported = this.#reports.current.flatMap(({ otherCluster }) => otherCluster ?? [])
     this.#other = this.#strongest([...this.#foundHere(nowMs), ...reported])
     if (this.#other !== null && this.#isReverted(this.#other)) {
       const { id, peerAddress } = this.#other
       const why = `The data of ${own} is from an earlier time: its cluster has continued with other members, such as ${id} at ${peerAddress}.`
-      loop.fail(new FatalError(exitCodes.dataError, `${why} ${remedyFor(own)}`))
+      this.#core.fail(new FatalError(exitCodes.dataError, `${why} ${remedyFor(own)}`))
       return
     }
     const reason = this.#whyNotLead(nowMs)
     if ((reason === null) === (this.#reason === null)) return
     this.#reason = reason
-    loop.enqueue({ type: 'standBack', reason })
+    this.#core.enqueue({ type: 'standBack', reason })
   }
 
   #isReverted(other: FoundCluster): boolean {
-    const { raft } = this.#parts
+    const { raft } = this.#core
     const isAlone = isOnlyVoter(raft.log.configuration.configuration, raft.id)
     return isAlone && other.digest === this.#strength.digest && this.#isBeaten(other)
   }
@@ -262,7 +257,7 @@ export class Rivals {
     if (!this.#isFirstRound) return false
     const missing = [...this.#places.values()].filter((place) => place.isNamed && !this.#isMet(place))
     this.#isFirstRound = missing.some(({ isKnown }) => !isKnown) && nowMs - this.#startedMs < firstRoundMs
-    return this.#isFirstRound && couldBeWeaker(this.#parts.voters.length, missing.length)
+    return this.#isFirstRound && couldBeWeaker(this.#core.voters.length, missing.length)
   }
 
   #foundHere(nowMs: number): readonly FoundCluster[] {
@@ -287,7 +282,7 @@ export class Rivals {
   }
 
   get #strength(): Strength {
-    const { raft, voters, options } = this.#parts
+    const { raft, voters, options } = this.#core
     const { digest, after } = options.surroundings.founding
     return { digest, after, voters: voters.length, configurationIndex: raft.log.configuration.index }
   }

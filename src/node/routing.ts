@@ -3,16 +3,19 @@
 
 import { isMember } from '../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../raft/entry.ts'
-import { parseStoreCommand } from '../store/command.ts'
+import type { ProposalRefusal } from '../raft/work.ts'
+import { parseStoreCommand, storeCommandProblem } from '../store/command.ts'
 import type { AppliedCommand, NewCommand } from './contract.ts'
-import { Forwarding } from './forwarding.ts'
-import { Gathering } from './gathering.ts'
-import type { Parts } from './parts.ts'
-import type { ForwardedProposals, ForwardRefused, ForwardRepeated } from './peer-messages.ts'
+import type { Core } from './core.ts'
+import type { ForwardedProposal, ForwardedProposals, ForwardRefused, ForwardRepeated } from './peer-messages.ts'
+import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
+import type { Rivals } from './rivals.ts'
 
 export class Routing {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #proposals: Proposals
+  readonly #rivals: Rivals
   readonly #forwarding: Forwarding
   readonly #keys: RepeatedKeys
   readonly #gathering = new Gathering()
@@ -24,60 +27,63 @@ export class Routing {
   /** The leader that commands were last forwarded to, and its term. */
   #forwardedTo: { readonly id: NodeId; readonly term: number } | null = null
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    this.#forwarding = new Forwarding(parts)
-    this.#keys = new RepeatedKeys(() => parts.store)
+  constructor(core: Core, proposals: Proposals, rivals: Rivals) {
+    this.#core = core
+    this.#proposals = proposals
+    this.#rivals = rivals
+    this.#forwarding = new Forwarding(core)
+    this.#keys = new RepeatedKeys(core)
   }
 
   /** Whether commands wait to be appended or forwarded. */
   get isWaiting(): boolean {
-    return this.#parts.proposals.queuedCount > 0 || this.#forwarding.hasReceived
+    return this.#proposals.queuedCount > 0 || this.#forwarding.hasReceived
   }
 
   /** Takes a command of this node's client. Rejects with ProposalError. */
   propose(command: NewCommand, wait: 'applied' | 'committed', timeoutMs: number): Promise<AppliedCommand> {
-    const { raft, proposals, rivals, store, loop, options } = this.#parts
-    if (loop.state !== 'running') {
-      const doing = loop.state === 'new' ? 'starting' : 'shutting down'
-      return proposals.refuse('shutting-down', `Cannot propose: this node is ${doing}`)
+    const { raft, store, options } = this.#core
+    if (this.#core.state !== 'running') {
+      const doing = this.#core.state === 'new' ? 'starting' : 'shutting down'
+      return this.#proposals.refuse('shutting-down', `Cannot propose: this node is ${doing}`)
     }
     if (!isMember(raft.log.configuration.configuration, options.id)) {
-      return proposals.refuse('not-a-member', `Cannot propose: ${options.id} is not a member of the cluster`)
+      return this.#proposals.refuse('not-a-member', `Cannot propose: ${options.id} is not a member of the cluster`)
     }
-    const { refusal } = rivals
+    const { refusal } = this.#rivals
     // A repeated command that the store knows still gets its answer.
     const isKnown = typeof command.key === 'string' && store.find(command.key) !== null
-    if (refusal !== null && !isKnown) return proposals.refuse('no-leader', `Cannot propose: ${refusal}`)
-    const answer = proposals.add(command, wait, options.clock.monotonicMs(), timeoutMs)
-    loop.schedule()
+    if (refusal !== null && !isKnown) return this.#proposals.refuse('no-leader', `Cannot propose: ${refusal}`)
+    const answer = this.#proposals.add(command, wait, options.clock.monotonicMs(), timeoutMs)
+    this.#core.schedule()
     return answer
   }
 
   received(message: ForwardedProposals | ForwardRefused | ForwardRepeated, nowMs: number): void {
-    const { origin: own, raft, proposals } = this.#parts
+    const { origin: own, raft } = this.#core
     const { type, origin, term } = message
     if (type === 'ForwardedProposals') this.#forwarding.received(message)
     else if (origin !== own) return
     else if (type === 'ForwardRefused') {
       const { sequences, reason } = message
       if (reason !== 'tail-full' && reason !== 'storage-full') this.#refusedTerm = term
-      for (const sequence of sequences) proposals.refused(sequence, term, reason, nowMs)
+      for (const sequence of sequences) this.#proposals.refused(sequence, term, reason, nowMs)
     } else {
       const isCurrent = raft.currentTerm === term
-      for (const { sequence, first } of message.repeats) proposals.repeated(sequence, term, first, isCurrent, nowMs)
+      for (const { sequence, first } of message.repeats)
+        this.#proposals.repeated(sequence, term, first, isCurrent, nowMs)
     }
   }
 
   /** The connections to this peer were established, perhaps again. */
   peerUp(id: NodeId, nowMs: number): void {
-    if (this.#forwardedTo?.id === id) this.#parts.proposals.reconnected(this.#forwardedTo.term, nowMs)
+    if (this.#forwardedTo?.id === id) this.#proposals.reconnected(this.#forwardedTo.term, nowMs)
   }
 
   /** The store has applied the next entries of the log. */
-  applied(entries: readonly Entry[]): void {
-    this.#keys.applied(entries)
-    this.#gathering.committed(entries.length)
+  endBatch(entries: readonly Entry[]): void {
+    this.#keys.forget(entries)
+    this.#gathering.restart(entries.length)
   }
 
   tick(): void {
@@ -87,18 +93,18 @@ export class Routing {
 
   /** Called in each turn. Appends or forwards the waiting commands, if the leader can accept them now. */
   proposeWaiting(nowMs: number): void {
-    const { raft, store, proposals, loop, options } = this.#parts
+    const { raft, store, options } = this.#core
     const { role } = raft
     if (role.name === 'leader') {
       // Before that, the store does not know every key in the log.
       if (store.appliedIndex < role.noopIndex) return
       // Wait for more commands, because a few large batches cost less than many small ones.
       if (role.uncommitted.length >= options.raft.maxInFlightMessages) {
-        proposals.leaderIsBusy(nowMs)
+        this.#proposals.leaderIsBusy(nowMs)
         return
       }
-      if (this.#gathering.shouldWait(proposals.queuedCount, nowMs)) {
-        loop.schedule()
+      if (this.#gathering.shouldWait(this.#proposals.queuedCount, nowMs)) {
+        this.#core.schedule()
         return
       }
     }
@@ -108,25 +114,30 @@ export class Routing {
         this.#forwarding.refuse(message, message.proposals, 'not-leader')
       else this.#propose(withOrigin(message), nowMs, message)
     }
-    if (proposals.queuedCount === 0) return
+    if (this.#proposals.queuedCount === 0) return
     if (role.name !== 'leader') this.#forwardQueued(nowMs)
-    else if (role.transfer === null) this.#propose(proposals.takeQueued(raft.currentTerm), nowMs, null)
+    else if (role.transfer === null) this.#propose(this.#proposals.takeQueued(raft.currentTerm), nowMs, null)
   }
 
   #forwardQueued(nowMs: number): void {
-    const { origin, raft, proposals, options } = this.#parts
+    const { origin, raft, options } = this.#core
     const { currentTerm, leader } = raft
     if (this.#refusedTerm === currentTerm) return
     if (leader === null || !options.transport.peers().some((peer) => peer.id === leader && peer.connected)) return
     this.#forwardedTo = { id: leader, term: currentTerm }
     // Limit for forwarded bytes that the leader has neither appended nor refused yet.
     const windowBytes = options.raft.maxMessageBytes / 4
-    this.#forwarding.forward(proposals.takeForwarded(currentTerm, windowBytes, nowMs), origin, leader, currentTerm)
+    this.#forwarding.forward(
+      this.#proposals.takeForwarded(currentTerm, windowBytes, nowMs),
+      origin,
+      leader,
+      currentTerm,
+    )
   }
 
   /** The leader appends these proposals, or reports why not. `message` forwarded them, or is null for those of this node's own clients. */
   #propose(proposals: readonly Proposal[], nowMs: number, message: ForwardedProposals | null): void {
-    const { raft } = this.#parts
+    const { raft } = this.#core
     const { currentTerm: term, proposalRefusal } = raft
     const { fresh, again, repeats } = this.#keys.separate(term, proposals)
     this.#answerRepeats(repeats, nowMs, message)
@@ -142,7 +153,7 @@ export class Routing {
     const refused = unknown.filter((proposal) => !isAllowed(proposal))
     if (message !== null && refused.length > 0) this.#forwarding.refuse(message, refused, proposalRefusal)
     if (message !== null) return
-    for (const { sequence } of refused) this.#parts.proposals.refused(sequence, term, proposalRefusal, nowMs)
+    for (const { sequence } of refused) this.#proposals.refused(sequence, term, proposalRefusal, nowMs)
   }
 
   /** The keys of `again` are also in `fresh`. */
@@ -153,22 +164,22 @@ export class Routing {
     message: ForwardedProposals | null,
   ): void {
     if (fresh.length === 0) return
-    const { raft } = this.#parts
+    const { raft } = this.#core
     const { currentTerm: term } = raft
     const first = { term, index: raft.log.lastIndex + 1 }
     const forwardedBy = message === null ? {} : { forwardedBy: message.from }
-    raft.step(nowMs, { type: 'propose', proposals: fresh, unixMs: this.#parts.unixMs(), ...forwardedBy })
+    raft.step(nowMs, { type: 'propose', proposals: fresh, unixMs: this.#core.unixMs(), ...forwardedBy })
     this.#keys.appended(fresh, first)
     this.#answerRepeats(this.#keys.separate(term, again).repeats, nowMs, message)
   }
 
   #answerRepeats(repeats: readonly Repetition[], nowMs: number, message: ForwardedProposals | null): void {
     if (repeats.length === 0) return
-    const { raft, proposals } = this.#parts
+    const { raft } = this.#core
     if (message !== null) this.#forwarding.reportRepeated(message, repeats)
     else
       for (const { proposal, first } of repeats)
-        proposals.repeated(proposal.sequence, raft.currentTerm, first, true, nowMs)
+        this.#proposals.repeated(proposal.sequence, raft.currentTerm, first, true, nowMs)
   }
 }
 
@@ -179,4 +190,115 @@ function freesSpace({ kind, payload }: Proposal): boolean {
 
 function withOrigin({ origin, proposals }: ForwardedProposals): readonly Proposal[] {
   return proposals.map((proposal) => ({ ...proposal, origin }))
+}
+
+/** Approximate memory of a command without its payload. Without it, many tiny commands could exceed the limit. */
+const overheadBytes = 64
+
+type Sequenced = Pick<ForwardedProposal, 'sequence'>
+
+/** A follower forwards its clients' commands to the leader, and the leader reports the commands that it did not append. An appended command needs no answer, because the follower recognises its entry in the log by the origin. */
+class Forwarding {
+  readonly #core: Core
+  #received: ForwardedProposals[] = []
+  #receivedBytes = 0
+
+  constructor(core: Core) {
+    this.#core = core
+  }
+
+  /** Follower: forwards commands to the leader of this term. */
+  forward(proposals: readonly ForwardedProposal[], origin: number, leader: NodeId, term: number): void {
+    if (proposals.length === 0) return
+    const { id, transport } = this.#core.options
+    transport.send({
+      type: 'ForwardedProposals',
+      from: id,
+      to: leader,
+      term,
+      origin,
+      // Copies only the fields of the message, because pending proposals have more.
+      proposals: proposals.map(({ sequence, kind, key, traceparent, payload }) => {
+        return { sequence, kind, key, traceparent, payload }
+      }),
+    })
+  }
+
+  /** Leader: keeps forwarded commands until they can be appended. */
+  received(message: ForwardedProposals): void {
+    const { from, proposals } = message
+    const { version, transport, raft } = this.#core.options
+    for (const { kind, payload } of proposals) {
+      const problem = kind === 'store' ? storeCommandProblem(payload, version) : null
+      if (problem === null) continue
+      transport.reject(from, `it forwarded an invalid change of the store: ${problem}`)
+      return
+    }
+    // Too much is waiting already. To the clients, this is the same as too many uncommitted entries.
+    if (this.#receivedBytes >= raft.maxUncommittedBytes) {
+      this.refuse(message, proposals, 'tail-full')
+      return
+    }
+    for (const { payload } of proposals) this.#receivedBytes += overheadBytes + payload.length
+    this.#received.push(message)
+  }
+
+  get hasReceived(): boolean {
+    return this.#received.length > 0
+  }
+
+  /** Leader: takes everything that was received, oldest first. */
+  takeReceived(): readonly ForwardedProposals[] {
+    const received = this.#received
+    this.#received = []
+    this.#receivedBytes = 0
+    return received
+  }
+
+  /** Leader: tells the forwarding node which of its proposals have a repeated key. */
+  reportRepeated({ from: to, term, origin }: ForwardedProposals, repeats: readonly Repetition[]): void {
+    const { id, transport } = this.#core.options
+    const firsts = repeats.map(({ proposal, first }) => ({ sequence: proposal.sequence, first }))
+    transport.send({ type: 'ForwardRepeated', from: id, to, term, origin, repeats: firsts })
+  }
+
+  /** Leader: tells the forwarding node that none of these proposals was appended. */
+  refuse({ from: to, term, origin }: ForwardedProposals, refused: readonly Sequenced[], reason: ProposalRefusal): void {
+    const { id, transport } = this.#core.options
+    const sequences = refused.map(({ sequence }) => sequence)
+    transport.send({ type: 'ForwardRefused', from: id, to, term, origin, sequences, reason })
+  }
+}
+
+/** After fewer answers than this, waiting costs more than it saves. */
+const minAnswers = 4
+/** The wait ends after this many turns of the event loop without a new proposal. */
+const maxQuietTurns = 2
+const maxWaitMs = 3
+
+/** Lets the leader wait for a moment before it appends the next batch. Clients that were just answered usually propose again immediately. The wait puts their commands into one batch instead of two, which halves the cost for every node. */
+export class Gathering {
+  /** Whether enough commands were answered since the last batch to wait for new ones. */
+  #isDue = false
+  #sinceMs: number | null = null
+  #quietTurns = 0
+  #count = 0
+
+  /** `answers`: number of commands that were answered just now. */
+  restart(answers: number): void {
+    this.#isDue = answers >= minAnswers
+    this.#sinceMs = null
+    this.#quietTurns = 0
+    this.#count = 0
+  }
+
+  /** Whether the next batch should wait. `count`: number of proposals that are queued now. */
+  shouldWait(count: number, nowMs: number): boolean {
+    if (!this.#isDue || count === 0) return false
+    this.#sinceMs ??= nowMs
+    this.#quietTurns = count > this.#count ? 0 : this.#quietTurns + 1
+    this.#count = count
+    this.#isDue = this.#quietTurns < maxQuietTurns && nowMs - this.#sinceMs < maxWaitMs
+    return this.#isDue
+  }
 }

@@ -3,30 +3,36 @@
 import { exitCodes, FatalError } from '../errors.ts'
 import type { Message } from '../raft/messages.ts'
 import type { Save } from '../raft/work.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
+import type { DiskWatch } from './disk-watch.ts'
+import type { Installation } from './installation.ts'
 
 export class Saves {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #diskWatch: DiskWatch
+  readonly #installation: Installation
   /** The newest save that is durable. */
   #savedId = 0
   #hasChanged = false
   /** Messages that depend on a save in progress, oldest first. */
   #promises: { readonly after: number; readonly messages: readonly Message[] }[] = []
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, diskWatch: DiskWatch, installation: Installation) {
+    this.#core = core
+    this.#diskWatch = diskWatch
+    this.#installation = installation
   }
 
   /** Resolves when the save is durable. */
   begin(save: Save, nowMs: number): Promise<void> {
-    const { loop, options } = this.#parts
+    const { options } = this.#core
     // Save in a microtask, after the messages of this turn were sent. So the peers write to their disks at the same time as this node.
     const durable = Promise.resolve().then(() => options.storage.save(save))
     durable.then(
       () => {
-        if (loop.state !== 'stopped') this.#saved(save, nowMs)
+        if (this.#core.state !== 'stopped') this.#saved(save, nowMs)
       },
-      (error) => loop.fail(error),
+      (error) => this.#core.fail(error),
     )
     return durable
   }
@@ -34,7 +40,7 @@ export class Saves {
   /** Sends the messages when the save `after` is durable, which may be now. */
   promise(after: number, messages: readonly Message[]): void {
     if (after > this.#savedId) this.#promises.push({ after, messages })
-    else for (const message of messages) this.#parts.options.transport.send(message)
+    else for (const message of messages) this.#core.options.transport.send(message)
   }
 
   /** Id of the newest durable save. Null when it is the same as at the last call. */
@@ -45,9 +51,9 @@ export class Saves {
   }
 
   #saved(save: Save, begunMs: number): void {
-    const { diskWatch, installation, loop, options } = this.#parts
+    const { options } = this.#core
     const { clock, observer, transport } = options
-    loop.guard(() => {
+    this.#core.guard(() => {
       if (save.id !== this.#savedId + 1) {
         throw new FatalError(
           exitCodes.software,
@@ -64,9 +70,9 @@ export class Saves {
         this.#promises.shift()
         oldest = this.#promises[0]
       }
-      diskWatch.saved(durationMs)
-      if (save.snapshot !== null) installation.end()
-      loop.schedule()
+      this.#diskWatch.saved(durationMs)
+      if (save.snapshot !== null) this.#installation.end()
+      this.#core.schedule()
     })
   }
 }

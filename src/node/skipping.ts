@@ -7,21 +7,27 @@ import { isCommand, type NodeId } from '../raft/entry.ts'
 import { encodeStoreCommand, type StoreCommand } from '../store/command.ts'
 import type { StoreResult } from '../store/store.ts'
 import type { AppliedCommand, CommandState, SkippedCommand } from './contract.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
 import type { CommandStateRequest, CommandStateResponse } from './peer-messages.ts'
+import type { Routing } from './routing.ts'
+import type { SnapshotTaker } from './snapshot-taker.ts'
 
 export class Skipping {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #routing: Routing
+  readonly #snapshotTaker: SnapshotTaker
   /** Answers of the members to open requests, by the index of the entry that holds the command. */
   readonly #asked = new Map<number, Map<NodeId, CommandState>>()
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, routing: Routing, snapshotTaker: SnapshotTaker) {
+    this.#core = core
+    this.#routing = routing
+    this.#snapshotTaker = snapshotTaker
   }
 
   /** See Node.skip. */
   async skip(index: number, isForced: boolean, timeoutMs: number): Promise<SkippedCommand> {
-    const { clock, delivery } = this.#parts.options
+    const { clock, delivery } = this.#core.options
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(deadlineMs - clock.monotonicMs(), 1)
     await this.#mustBeSkippable(index)
@@ -49,7 +55,7 @@ export class Skipping {
    * other member then asks again.
    */
   requested({ from, index, heldAt }: CommandStateRequest): void {
-    const { raft, store, options } = this.#parts
+    const { raft, store, options } = this.#core
     const { id, transport } = options
     if (store.skips.holdOf(index)?.at.index !== heldAt) return
     void this.#ownState(index).then((state) => {
@@ -62,10 +68,10 @@ export class Skipping {
   }
 
   async #mustBeSkippable(index: number): Promise<void> {
-    const { store, source } = this.#parts
-    if (source.isSkipped(index)) throw notSkippable(index, 'it is skipped already')
+    const { store } = this.#core
+    if (store.skips.skipOf(index) !== null) throw notSkippable(index, 'it is skipped already')
     if (index > store.appliedIndex) throw notSkippable(index, 'no such command is committed')
-    const [entry] = await source.read(index, index, Number.POSITIVE_INFINITY)
+    const [entry] = await this.#core.readLog(index, index, Number.POSITIVE_INFINITY)
     if (entry === undefined) {
       throw new SkipError(
         'already-applied',
@@ -77,9 +83,9 @@ export class Skipping {
 
   /** What each member's application has done with the command, by the member's name. `unknown` for members that do not answer in time. */
   async #ask(index: number, heldAt: number, timeoutMs: number): Promise<ReadonlyMap<string, CommandState>> {
-    const { raft, options } = this.#parts
+    const { raft, options } = this.#core
     const { id, transport, clock } = options
-    const members = this.#parts.members.map((member) => member.id)
+    const members = this.#core.members.map((member) => member.id)
     const states = new Map<NodeId, CommandState>()
     this.#asked.set(heldAt, states)
     const deadlineMs = clock.monotonicMs() + timeoutMs
@@ -96,19 +102,19 @@ export class Skipping {
   }
 
   async #ownState(index: number): Promise<CommandState> {
-    const { snapshotTaker, options } = this.#parts
+    const { options } = this.#core
     const { delivery, storage } = options
     if (delivery === null) return 'no-application'
     const state = await delivery.stateOfCommand(index).catch((): CommandState => 'unknown')
     if (state === 'applied') return state
     // An application that has restarted without its state gets it back from the newest snapshot, with this command.
-    await snapshotTaker.finished()
+    await this.#snapshotTaker.finished()
     const snapshotIndex = storage.hasApplicationState ? (storage.newestSnapshot?.lastIncluded.index ?? 0) : 0
     return index <= snapshotIndex ? 'applied' : state
   }
 
   #propose(command: Exclude<StoreCommand, { readonly op: 'set' }>, timeoutMs: number): Promise<AppliedCommand> {
-    return this.#parts.routing.propose({ kind: 'store', payload: encodeStoreCommand(command) }, 'applied', timeoutMs)
+    return this.#routing.propose({ kind: 'store', payload: encodeStoreCommand(command) }, 'applied', timeoutMs)
   }
 }
 

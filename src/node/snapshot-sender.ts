@@ -1,5 +1,5 @@
 // Sends one snapshot to one follower. It offers the snapshot until the follower answers, and then sends chunks after the acknowledged position, at a
-// limited rate. After lost messages, the next offer finds the position again. The sender runs until it is stopped, because only the core knows
+// limited rate. After lost messages, the next offer finds the position again. The sender runs until it is stopped, because only the algorithm knows
 // whether the follower has installed the snapshot.
 
 import { exitCodes, FatalError } from '../errors.ts'
@@ -52,7 +52,7 @@ export class SnapshotSender {
   /** Time before which the rate limit does not allow the next chunk. */
   #paidMs: number
   /** Time at which the follower last acknowledged more bytes than before. */
-  #progressMs: number
+  #advancedMs: number
   #repeatMs: number
   #cancelRepeat: () => void = () => {}
   #cancelPause: (() => void) | null = null
@@ -62,7 +62,7 @@ export class SnapshotSender {
     this.#startedMs = options.clock.monotonicMs()
     this.#chunkBytes = Math.min(options.chunkBytes ?? chunkBytes, chunkBytes)
     this.#paidMs = this.#startedMs
-    this.#progressMs = this.#startedMs
+    this.#advancedMs = this.#startedMs
     this.#repeatMs = options.firstRepeatMs
     this.offer()
   }
@@ -108,7 +108,7 @@ export class SnapshotSender {
     } else {
       return
     }
-    if (ack.offset > this.#acknowledged) this.#progressed()
+    if (ack.offset > this.#acknowledged) this.#advance()
     else if (isSentAgain) this.#waitFor(2 * this.#repeatMs)
     this.#acknowledged = ack.offset
     this.#repeatLater()
@@ -119,10 +119,10 @@ export class SnapshotSender {
     this.#pump()
   }
 
-  #progressed(): void {
+  #advance(): void {
     const nowMs = this.#options.clock.monotonicMs()
-    this.#waitFor(2 * (nowMs - this.#progressMs))
-    this.#progressMs = nowMs
+    this.#waitFor(2 * (nowMs - this.#advancedMs))
+    this.#advancedMs = nowMs
   }
 
   #waitFor(ms: number): void {
@@ -192,7 +192,7 @@ export class SnapshotSender {
     const { clock, patienceMs, onStuck } = this.#options
     this.#cancelRepeat()
     this.#cancelRepeat = clock.after(this.#repeatMs, () => {
-      if (clock.monotonicMs() - this.#progressMs >= patienceMs) onStuck()
+      if (clock.monotonicMs() - this.#advancedMs >= patienceMs) onStuck()
       else this.offer()
     })
   }

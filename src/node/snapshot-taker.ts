@@ -1,11 +1,12 @@
 // Decides when this node takes snapshots: after a number of entries, on request, and immediately when the disk is full. It takes one snapshot at a
-// time, and pauses between snapshots, so that the disk has time for other work.
+// time, and pauses between snapshots, so that the disk has time for other work. It also decides which entries the log must keep.
 
 import { FatalError, messageOf, SnapshotError, StorageFullError } from '../errors.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import { encodeStore } from '../store/snapshot.ts'
-import type { Parts } from './parts.ts'
+import type { Core, NodeOptions } from './core.ts'
+import type { Events } from './events.ts'
 import type { SnapshotFile } from './ports.ts'
 import { viewOf } from './snapshots.ts'
 
@@ -30,7 +31,8 @@ interface Wait {
 }
 
 export class SnapshotTaker {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #events: Events
   #taking: Promise<SnapshotFile> | null = null
   /** After a failed attempt, the next one waits until the store has applied this index. */
   #notBefore = 0
@@ -42,24 +44,25 @@ export class SnapshotTaker {
   #wait: Wait | null = null
   #problem: string | null = null
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, events: Events) {
+    this.#core = core
+    this.#events = events
   }
 
   /** Why no snapshot is taken although one is due, as a sentence. Null when none is due, or when the last attempt did not fail. */
   get problem(): string | null {
-    const { store, options } = this.#parts
+    const { store, options } = this.#core
     return store.appliedIndex < this.#newestIndex + options.snapshots.threshold ? null : this.#problem
   }
 
-  /** The store has applied these entries. */
-  applied(entries: readonly Entry[]): void {
+  /** Counts entries that the store has applied. */
+  countBytes(entries: readonly Entry[]): void {
     for (const { record } of entries) this.#logBytes += record.length
   }
 
   /** Takes a snapshot when one is due. */
   tick(): void {
-    const { store, options } = this.#parts
+    const { store, options } = this.#core
     const { storage, clock, snapshots } = options
     if (storage.isFull) this.#endLongWait(clock.monotonicMs())
     const isLogSmall = this.#logBytes + smallBytes < (storage.newestSnapshot?.sizeBytes ?? 0)
@@ -82,10 +85,10 @@ export class SnapshotTaker {
 
   /** Takes a snapshot of everything that the store has applied now. Rejects with SnapshotError. */
   async take(): Promise<SnapshotFile> {
-    const wanted = this.#parts.store.appliedIndex
+    const wanted = this.#core.store.appliedIndex
     for (;;) {
       this.#mustGoOn()
-      const { newestSnapshot } = this.#parts.options.storage
+      const { newestSnapshot } = this.#core.options.storage
       if (newestSnapshot !== null && newestSnapshot.lastIncluded.index >= wanted) return newestSnapshot
       // The snapshot in progress may have begun before the wanted index, so check again after it.
       if (this.#taking === null) return await this.#begin()
@@ -98,8 +101,55 @@ export class SnapshotTaker {
     await this.#taking?.catch(() => {})
   }
 
+  /** First entry that must stay in the log. Until a snapshot holds the application's state, the log is the only copy of it. */
+  get neededFrom(): number {
+    const { delivery, storage } = this.#core.options
+    return delivery === null || storage.hasApplicationState ? Number.POSITIVE_INFINITY : 1
+  }
+
+  /** Metadata for a snapshot through this entry. Throws SnapshotError when no snapshot can be taken there. */
+  #describe(index: number): SnapshotMetadata {
+    const { log, durableTerm, currentTerm } = this.#core.raft
+    const term = log.termAt(index)
+    const refused = (why: string) =>
+      new SnapshotError('snapshot-failed', `Cannot take a snapshot through ${index}: ${why}`)
+    const difference = this.#applicationDifference()
+    if (difference !== null) throw refused(difference)
+    if (term === null) throw refused('a snapshot from the leader has replaced this entry')
+    // The leader of the current term may have replaced entries that this node had acknowledged. After a crash, this node would report only the
+    // snapshot's index, with an older term. Other nodes would then take the missing entries for lost data.
+    if (durableTerm < currentTerm) throw refused(`term ${currentTerm} is not on disk yet. Try again`)
+    // A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the application's state.
+    if (log.durableIndex < index && this.neededFrom <= index) throw refused('this entry is not on disk yet. Try again')
+    return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index) }
+  }
+
+  /** Why the log is not compacted, as a sentence. Null when it is compacted, or need not be. */
+  get compactionBlocked(): string | null {
+    const { raft, options } = this.#core
+    const difference = this.#applicationDifference()
+    if (difference !== null) return `No snapshot is taken, because ${difference}`
+    if (this.problem !== null) return this.problem
+    const { base, lastIndex } = raft.log
+    const snapshotIndex = options.storage.newestSnapshot?.lastIncluded.index ?? 0
+    if (snapshotIndex - base.index <= options.raft.maxLogEntries || this.neededFrom > snapshotIndex) return null
+    return `The application offers no snapshots. So the log keeps all ${lastIndex - base.index} entries, as the only copy of its state`
+  }
+
+  /**
+   * Describes members with and without an application. No snapshot may be taken then, because the snapshot of a member without an application lacks
+   * the application's state.
+   */
+  #applicationDifference(): string | null {
+    const { id, delivery, transport } = this.#core.options
+    const other = transport.peers().find(({ hasApplication }) => hasApplication === (delivery === null))
+    if (other === undefined) return null
+    const [having, lacking] = delivery === null ? [other.id, id] : [id, other.id]
+    return `${having} has an application and ${lacking} has none: set APP_URL on every member, or on none`
+  }
+
   get #newestIndex(): number {
-    return this.#parts.options.storage.newestSnapshot?.lastIncluded.index ?? 0
+    return this.#core.options.storage.newestSnapshot?.lastIncluded.index ?? 0
   }
 
   #endLongWait(nowMs: number): void {
@@ -118,7 +168,7 @@ export class SnapshotTaker {
   }
 
   async #take(): Promise<SnapshotFile> {
-    const { store, compaction, events, loop, options } = this.#parts
+    const { store, options } = this.#core
     const { clock, observer, snapshots } = options
     this.#startedMs = clock.monotonicMs()
     const { appliedIndex } = store
@@ -127,41 +177,41 @@ export class SnapshotTaker {
     try {
       if (appliedIndex === 0)
         throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${this.#whyNothing()}`)
-      const metadata = compaction.describe(appliedIndex)
+      const metadata = this.#describe(appliedIndex)
       const file = await this.#write(metadata)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + Math.min(durationMs * restFactor, maxRestMs)
       this.#problem = null
       this.#logBytes -= logBytes
-      if (loop.state !== 'stopped') {
-        events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: null })
-        loop.enqueue({ type: 'snapshotTaken', snapshot: metadata })
+      if (this.#core.state !== 'stopped') {
+        this.#events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: null })
+        this.#core.enqueue({ type: 'snapshotTaken', snapshot: metadata })
       }
       observer.event({ type: 'snapshotTaken', file, durationMs })
       return file
     } catch (error) {
       const nowMs = clock.monotonicMs()
       this.#restUntilMs = nowMs + Math.min(Math.max((nowMs - this.#startedMs) * restFactor, retryMs), maxRestMs)
-      if (error instanceof FatalError) loop.fail(error)
+      if (error instanceof FatalError) this.#core.fail(error)
       throw asSnapshotError(error)
     }
   }
 
   /** Why the store has applied no entry. */
   #whyNothing(): string {
-    if (this.#parts.raft.log.lastIndex === 0) return 'the log is empty'
+    if (this.#core.raft.log.lastIndex === 0) return 'the log is empty'
     const reason = 'this node has reached no majority since it started, so it does not know which entries are committed'
     return `${reason}. \`raft-sidecar status\` says what is wrong`
   }
 
   /** The store's part is written immediately. The application's state follows when delivery has reached the same entry, which may take long. */
   async #write(metadata: SnapshotMetadata): Promise<SnapshotFile> {
-    const { store, storeApplier, options } = this.#parts
+    const { store, options } = this.#core
     const { storage, delivery } = options
     const application = delivery?.snapshotAt(metadata.lastIncluded.index) ?? Promise.resolve(null)
     // Prevents an unhandled rejection, because `application` may fail before it is awaited.
     application.catch(() => {})
-    const copy = encodeStore(store.copy(), storeApplier.nextTurn)
+    const copy = encodeStore(store.copy(), this.#core.nextTurn)
     try {
       return await storage.takeSnapshot(metadata, this.#untilStopped(copy), this.#applicationPart(application))
     } catch (error) {
@@ -174,7 +224,7 @@ export class SnapshotTaker {
   async *#applicationPart(
     application: Promise<AsyncIterable<Uint8Array> | null>,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const { storage, delivery, clock } = this.#parts.options
+    const { storage, delivery, clock } = this.#core.options
     const givenUp = new Promise<never>((_resolve, reject) => {
       this.#wait = { sinceMs: clock.monotonicMs(), giveUp: reject }
     })
@@ -201,7 +251,7 @@ export class SnapshotTaker {
 
   /** A node that stops cancels the snapshot in progress. */
   #mustGoOn(): void {
-    if (this.#parts.loop.state === 'stopped')
+    if (this.#core.state === 'stopped')
       throw new SnapshotError('shutting-down', 'Cannot take a snapshot: this node is shutting down')
   }
 }
@@ -210,4 +260,16 @@ function asSnapshotError(error: unknown): SnapshotError {
   if (error instanceof SnapshotError) return error
   if (error instanceof StorageFullError) return new SnapshotError('storage-full', error.message, { cause: error })
   return new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${messageOf(error)}`, { cause: error })
+}
+
+/** What the snapshots of this node lack, as a sentence. Null when the newest snapshot holds everything, and before the first one. */
+export function lackOfSnapshots({
+  delivery,
+  storage,
+  beginning,
+}: Pick<NodeOptions, 'delivery' | 'storage' | 'beginning'>): string | null {
+  const newestIndex = storage.newestSnapshot?.lastIncluded.index ?? 0
+  // The log may begin with a snapshot that holds nothing.
+  if (delivery === null || newestIndex <= (beginning?.index ?? 0) || storage.hasApplicationState) return null
+  return 'Snapshots and backups do not hold the state of the application, because it has no snapshot hook: add the hook, or back up the application separately'
 }

@@ -4,13 +4,13 @@ import { FatalError, messageOf, SnapshotError } from '../errors.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { SnapshotToSend } from '../raft/work.ts'
 import type { Backup, SnapshotView } from './contract.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
 import type { SnapshotAck } from './peer-messages.ts'
 import type { SnapshotFile, StoredSnapshot } from './ports.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
 
 export class Snapshots {
-  readonly #parts: Parts
+  readonly #core: Core
   readonly #senders = new Map<NodeId, SnapshotSender>()
   /**
    * `repeatMs` of the last sender for each follower. The next one begins with it. Otherwise, on a slow link, it would send the same chunks again and
@@ -20,26 +20,26 @@ export class Snapshots {
   /** Followers whose snapshot is being opened. */
   readonly #opening = new Set<NodeId>()
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core) {
+    this.#core = core
   }
 
-  /** Sends a snapshot that the core has requested. */
+  /** Sends a snapshot that the algorithm has requested. */
   send(wanted: SnapshotToSend): void {
     if (this.#opening.has(wanted.to)) return
     this.#opening.add(wanted.to)
-    this.#open(wanted).catch((error: unknown) => this.#parts.loop.fail(error))
+    this.#open(wanted).catch((error: unknown) => this.#core.fail(error))
   }
 
   async #open({ to, lastIncluded }: SnapshotToSend): Promise<void> {
-    const { loop, options } = this.#parts
+    const { options } = this.#core
     const snapshot = await options.storage.openSnapshot()
     this.#opening.delete(to)
-    if (loop.state === 'stopped' || !this.#isWanted(to)) {
+    if (this.#core.state === 'stopped' || !this.#isWanted(to)) {
       await snapshot?.close()
     } else if (snapshot === null || snapshot.file.lastIncluded.index < lastIncluded.index) {
       // The requested snapshot is not durable yet, and an older one would end before the log begins.
-      loop.enqueue({ type: 'snapshotFailed', to })
+      this.#core.enqueue({ type: 'snapshotFailed', to })
       await snapshot?.close()
     } else {
       this.#begin(to, snapshot)
@@ -48,7 +48,7 @@ export class Snapshots {
 
   #begin(to: NodeId, snapshot: StoredSnapshot): void {
     this.#end(to)
-    const { raft, loop, options } = this.#parts
+    const { raft, options } = this.#core
     const repeatAfterMs = options.raft.electionTimeoutMinMs
     const { file } = snapshot
     const sender = new SnapshotSender({
@@ -60,18 +60,18 @@ export class Snapshots {
       repeatAfterMs,
       firstRepeatMs: this.#repeatMs.get(to) ?? repeatAfterMs,
       patienceMs: 10 * options.raft.electionTimeoutMaxMs,
-      onStuck: () => loop.enqueue({ type: 'snapshotFailed', to }),
+      onStuck: () => this.#core.enqueue({ type: 'snapshotFailed', to }),
       onSent: (durationMs) => options.observer.event({ type: 'snapshotSent', to, file, durationMs }),
-      onFailure: (error) => loop.fail(error),
+      onFailure: (error) => this.#core.fail(error),
     })
     this.#senders.set(to, sender)
   }
 
-  /** Called after each turn. Stops the senders that the core no longer needs. */
+  /** Called after each turn. Stops the senders that the algorithm no longer needs. */
   reconcile(): void {
     if (this.#senders.size === 0) return
     for (const [to, sender] of this.#senders) {
-      if (this.#isWanted(to) && sender.term === this.#parts.raft.currentTerm) continue
+      if (this.#isWanted(to) && sender.term === this.#core.raft.currentTerm) continue
       this.#end(to)
     }
   }
@@ -93,10 +93,10 @@ export class Snapshots {
   async openBackup(): Promise<Backup> {
     // A failed disk also stops the node.
     const report = (error: unknown) => {
-      if (error instanceof FatalError) this.#parts.loop.fail(error)
+      if (error instanceof FatalError) this.#core.fail(error)
       return error
     }
-    const stored = await this.#parts.options.storage.openSnapshot().catch((error: unknown) => {
+    const stored = await this.#core.options.storage.openSnapshot().catch((error: unknown) => {
       report(error)
       throw new SnapshotError('snapshot-failed', `Cannot open the snapshot: ${messageOf(error)}`, { cause: error })
     })
@@ -126,7 +126,7 @@ export class Snapshots {
   }
 
   #isWanted(to: NodeId): boolean {
-    const { role } = this.#parts.raft
+    const { role } = this.#core.raft
     return role.name === 'leader' && role.progress.get(to)?.state === 'snapshot'
   }
 }

@@ -5,17 +5,18 @@ import { exitCodes, FatalError, InvalidSnapshotError } from '../errors.ts'
 import { assert } from '../raft/assert.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
-import { decodeStore, type NextTurn } from '../store/snapshot.ts'
+import { decodeStore } from '../store/snapshot.ts'
 import { Store } from '../store/store.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
+import type { Readers } from './readers.ts'
 
 /** Applying more entries in one turn would block the event loop for longer than 5 ms. */
 const maxEntriesInTurn = 1000
 const maxReadBytes = 256 * 1024
 
 export class StoreApplier {
-  readonly #parts: Parts
-  #store: Store
+  readonly #core: Core
+  readonly #readers: Readers
   #commitIndex = 0
   /** Counts the snapshots that replaced the log. Work from before the latest one is discarded. */
   #generation = 0
@@ -27,13 +28,9 @@ export class StoreApplier {
     this.stop = resolve
   })
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    this.#store = new Store(parts.options.digest, null)
-  }
-
-  get store(): Store {
-    return this.#store
+  constructor(core: Core, readers: Readers) {
+    this.#core = core
+    this.#readers = readers
   }
 
   /** Resolves when no snapshot is being installed or loaded. */
@@ -44,15 +41,15 @@ export class StoreApplier {
 
   /** Loads the store from the newest snapshot. The log must contain all entries after it. */
   async load(): Promise<void> {
-    const { storage, digest } = this.#parts.options
+    const { storage, digest } = this.#core.options
     const generation = this.#generation
     const stored = await storage.openSnapshot()
     if (stored === null) return
     const { metadata } = stored
     try {
-      const contents = await decodeStore(stored.store(), metadata, this.nextTurn)
+      const contents = await decodeStore(stored.store(), metadata, this.#core.nextTurn)
       if (this.#generation !== generation) return
-      this.#store = new Store(digest, contents)
+      this.#core.store = new Store(digest, contents)
       this.#checkVersion()
     } catch (error) {
       throw error instanceof InvalidSnapshotError ? unusable(metadata, error) : error
@@ -62,9 +59,9 @@ export class StoreApplier {
   }
 
   /** Everything through this index is committed. `entries` are the last of these entries, in order. */
-  committed(commitIndex: number, entries: readonly Entry[]): void {
+  applyThrough(commitIndex: number, entries: readonly Entry[]): void {
     this.#commitIndex = commitIndex
-    const isNext = this.#loading === null && !this.#isReading && entries[0]?.index === this.#store.appliedIndex + 1
+    const isNext = this.#loading === null && !this.#isReading && entries[0]?.index === this.#core.store.appliedIndex + 1
     if (isNext && entries.length <= maxEntriesInTurn) this.#apply(entries)
     else this.#follow()
   }
@@ -80,23 +77,21 @@ export class StoreApplier {
       await this.load()
       if (!isCurrent()) return
       this.#loading = null
-      this.#parts.loop.guard(() => this.#parts.readers.storeInstalled())
+      this.#core.guard(() => this.#readers.storeInstalled())
       this.#follow()
     })
     this.#loading.catch((error: unknown) => {
-      this.#parts.loop.fail(error)
+      this.#core.fail(error)
     })
   }
 
-  readonly nextTurn: NextTurn = () => new Promise((resolve) => this.#parts.options.clock.defer(resolve))
-
   get #isStopped(): boolean {
-    return this.#parts.loop.state === 'stopped'
+    return this.#core.state === 'stopped'
   }
 
   #follow(): void {
     if (this.#isStopped || this.#isReading || this.#loading !== null) return
-    if (this.#store.appliedIndex >= this.#commitIndex) return
+    if (this.#core.store.appliedIndex >= this.#commitIndex) return
     this.#isReading = true
     this.#read().then(
       () => {
@@ -104,36 +99,36 @@ export class StoreApplier {
         this.#follow()
       },
       (error: unknown) => {
-        this.#parts.loop.fail(error)
+        this.#core.fail(error)
       },
     )
   }
 
   async #read(): Promise<void> {
     const generation = this.#generation
-    while (this.#store.appliedIndex < this.#commitIndex) {
-      const from = this.#store.appliedIndex + 1
+    while (this.#core.store.appliedIndex < this.#commitIndex) {
+      const from = this.#core.store.appliedIndex + 1
       const through = Math.min(this.#commitIndex, from + maxEntriesInTurn - 1)
-      const entries = await this.#parts.source.read(from, through, maxReadBytes)
+      const entries = await this.#core.readLog(from, through, maxReadBytes)
       if (this.#isStopped || this.#generation !== generation) return
       // The log is compacted only up to a snapshot, and a snapshot never includes more than the store has applied.
       assert(entries[0]?.index === from, () => `The committed entry ${from} is not in the log`)
       this.#apply(entries)
-      await this.nextTurn()
+      await this.#core.nextTurn()
       if (this.#isStopped || this.#generation !== generation) return
     }
   }
 
   /** A release that is too old may not understand what follows, and its store would differ from the others. */
   #checkVersion(): void {
-    const { version } = this.#parts.options
-    if (this.#store.version > version) throw tooOld(this.#store.version, version)
+    const { version } = this.#core.options
+    if (this.#core.store.version > version) throw tooOld(this.#core.store.version, version)
   }
 
   #apply(entries: readonly Entry[]): void {
-    const results = entries.map((entry) => this.#store.apply(entry))
+    const results = entries.map((entry) => this.#core.store.apply(entry))
     this.#checkVersion()
-    this.#parts.loop.guard(() => this.#parts.readers.storeApplied(entries, results))
+    this.#core.guard(() => this.#readers.storeApplied(entries, results))
   }
 }
 

@@ -5,7 +5,8 @@
 import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { ApplicationStatus } from './contract.ts'
-import type { Parts } from './parts.ts'
+import type { Core } from './core.ts'
+import type { MemberReports } from './member-reports.ts'
 
 /** An application that restarts quickly keeps its leader. */
 const patienceMs = 3000
@@ -21,19 +22,21 @@ interface Failure {
 }
 
 export class UsefulLeader {
-  readonly #parts: Parts
+  readonly #core: Core
+  readonly #reports: MemberReports
   #failure: Failure | null = null
   /** Term in which this node leads, and since when. */
   #term = { number: 0, sinceMs: 0 }
   #triedMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(core: Core, reports: MemberReports) {
+    this.#core = core
+    this.#reports = reports
   }
 
   /** Call this only on a leader that a quorum confirms. */
   tick(nowMs: number): void {
-    const { raft, loop, options } = this.#parts
+    const { raft, options } = this.#core
     const { currentTerm, lostLeader } = raft
     if (this.#term.number !== currentTerm) this.#term = { number: currentTerm, sinceMs: nowMs }
     this.#observe(nowMs)
@@ -45,18 +48,18 @@ export class UsefulLeader {
     if (to === null) return
     this.#triedMs = nowMs
     const reason = `the application of ${nodeName(options.id)} does not work, and that of ${nodeName(to)} does`
-    loop.enqueue({ type: 'transferLeadership', to, reason })
+    this.#core.enqueue({ type: 'transferLeadership', to, reason })
   }
 
   /** The voter with the longest log whose application works and has applied everything through this index. Null when there is none. */
   successor(appliedIndex: number): NodeId | null {
-    const { raft, reports, voters, options } = this.#parts
+    const { raft, voters, options } = this.#core
     const { role } = raft
     if (role.name !== 'leader') return null
     let best: { readonly id: NodeId; readonly matchIndex: number } | null = null
     for (const id of voters) {
       const progress = id === options.id ? undefined : role.progress.get(id)
-      const report = reports.of(id)
+      const report = this.#reports.of(id)
       if (progress === undefined || progress.lost || !progress.hasCaughtUp || report === null) continue
       const { disk, application } = report
       if (disk.isFull || disk.isStalled || application === null) continue
@@ -67,7 +70,7 @@ export class UsefulLeader {
   }
 
   #observe(nowMs: number): void {
-    const { raft, options } = this.#parts
+    const { raft, options } = this.#core
     const { delivery } = options
     const isBlocked = delivery !== null && (delivery.blocked !== null || delivery.rejected !== null)
     const sinceMs = isBlocked ? (this.#failure?.sinceMs ?? nowMs) : (delivery?.unanswered?.sinceMs ?? null)

@@ -11,7 +11,7 @@ import {
   type Hello,
   judgeCaller,
   type Refusal,
-  refuseAmnesia,
+  refuseLostData,
   refuseName,
   undisclosed,
 } from './handshake.ts'
@@ -40,8 +40,8 @@ export interface AcceptorEvents {
   called(peerAddress: string): void
   /** This node refused the other node, which may not be a member, or the other node refused this one. */
   refused(id: NodeId, sentence: string): void
-  /** The member says that this node has forgotten something. `standing` is the member's own. */
-  disowned(by: NodeId, standing: Standing, sentence: string): void
+  /** The member says that this node has lost data. `standing` is the member's own. */
+  accusedOfLostData(by: NodeId, standing: Standing, sentence: string): void
 }
 
 /** Pongs that may wait in the socket. A peer that reads its pongs never reaches this limit. */
@@ -110,20 +110,20 @@ export class Acceptor {
     // It may have joined after the last entry that this node knows.
     if (!this.#events.isMember(hello.id)) this.#events.called(hello.peerAddress)
     onCaller(hello)
-    void this.#checkAmnesia(call, hello)
+    void this.#checkLostData(call, hello)
   }
 
   #introduced({ cluster, wantsToJoin, peerAddress }: Introduction): void {
     if (cluster === this.#settings.identity.cluster && !wantsToJoin) this.#events.called(peerAddress)
   }
 
-  async #checkAmnesia(call: Call, hello: Hello): Promise<void> {
+  async #checkLostData(call: Call, hello: Hello): Promise<void> {
     const { link } = call
-    const forgotten = await link.awaitCheck(this.#events.judge(hello))
+    const lostData = await link.awaitCheck(this.#events.judge(hello))
     if (link.ended) return
     const own = this.#events.hello(hello.id, hello.channel, link.socket)
     // The caller may have been removed from the cluster while its greeting was checked.
-    const refusal = forgotten === null ? this.#judge(call, hello) : refuseAmnesia(forgotten, own.standing)
+    const refusal = lostData === null ? this.#judge(call, hello) : refuseLostData(lostData, own.standing)
     if (refusal !== null) {
       this.#refuse(call, hello.id, refusal)
       return
@@ -184,7 +184,7 @@ export class Acceptor {
     const sentence = `${id} connected, then refused this node (${end.code}), it says: ${end.sentence}`
     this.#settings.journal.warn(`answer to ${id}`, `${end.code}`, { peer: id, remote }, sentence)
     this.#events.refused(id, sentence)
-    if (end.standing !== undefined) this.#events.disowned(id, end.standing, end.sentence)
+    if (end.standing !== undefined) this.#events.accusedOfLostData(id, end.standing, end.sentence)
   }
 }
 

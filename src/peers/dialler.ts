@@ -17,7 +17,7 @@ import {
   type Hello,
   judgeAnswer,
   type Refusal,
-  refuseAmnesia,
+  refuseLostData,
   refuseVersion,
   waiting,
 } from './handshake.ts'
@@ -30,7 +30,7 @@ import { SocketWriter } from './socket-writer.ts'
 export interface DiallerEvents {
   /** The greeting that this node sends now over this socket. */
   hello(socket: Socket): Hello
-  /** Resolves to a sentence when the peer has forgotten something, otherwise to null. */
+  /** Resolves to a sentence when the peer has lost data, otherwise to null. */
   judge(hello: Hello): Promise<string | null>
   /** Asked before each retry. When false, only `dial` starts another attempt. */
   isWanted(): boolean
@@ -40,8 +40,8 @@ export interface DiallerEvents {
   down(): void
   /** This node refused the peer, or the peer refused this node. */
   refused(sentence: string): void
-  /** The peer says that this node has forgotten something. `standing` is that of the peer. */
-  disowned(standing: Standing, sentence: string): void
+  /** The peer says that this node has lost data. `standing` is that of the peer. */
+  accusedOfLostData(standing: Standing, sentence: string): void
   /** The newest committed configuration of the peer has this index, and does not hold this node. */
   notAMember(committedIndex: number): void
 }
@@ -223,7 +223,7 @@ export class Dialler {
   #greeted(link: Link, address: string, greeting: Greeting): void {
     const refusal = this.#judge(greeting)
     if (refusal !== null) link.refuse(refusal)
-    else if (greeting.type === 'hello') void this.#checkAmnesia(link, address, greeting.hello)
+    else if (greeting.type === 'hello') void this.#checkLostData(link, address, greeting.hello)
     else if (greeting.type === 'refused') link.end({ cause: 'refusedByPeer', ...greeting.refusal })
     else throw new ProtocolError('it did not answer the greeting')
   }
@@ -234,10 +234,10 @@ export class Dialler {
     return null
   }
 
-  async #checkAmnesia(link: Link, address: string, hello: Hello): Promise<void> {
-    const forgotten = await link.awaitCheck(this.#events.judge(hello))
+  async #checkLostData(link: Link, address: string, hello: Hello): Promise<void> {
+    const lostData = await link.awaitCheck(this.#events.judge(hello))
     if (link.ended) return
-    if (forgotten !== null) link.refuse(refuseAmnesia(forgotten, this.#events.hello(link.socket).standing))
+    if (lostData !== null) link.refuse(refuseLostData(lostData, this.#events.hello(link.socket).standing))
     else this.#established(link, address, hello)
   }
 
@@ -302,7 +302,7 @@ export class Dialler {
     else this.#lost(link, address, end)
     if (link.wasEstablished || end.code === 'ECONNREFUSED') this.#events.down()
     if (end.cause !== 'refusedByPeer') return
-    if (end.standing !== undefined) this.#events.disowned(end.standing, end.sentence)
+    if (end.standing !== undefined) this.#events.accusedOfLostData(end.standing, end.sentence)
     if (end.committedIndex !== undefined) this.#events.notAMember(end.committedIndex)
   }
 

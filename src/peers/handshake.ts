@@ -11,7 +11,8 @@ import { describeVersions, spokenVersions, type VersionRange, versionFields } fr
 
 export const maxHandshakeBytes = 16 * 1024
 
-const amnesia = 'amnesia'
+/** Code of the refusal of a node that has lost data. Released versions know it by this name. */
+const lostData = 'amnesia'
 const notAMember = 'not-a-member'
 const separator = ' '
 export const maxNameLength = 256
@@ -65,7 +66,7 @@ export interface Refusal {
   /** A peer with a later version may send a code that is not in the list. */
   readonly code: RefusalCode | (string & {})
   readonly sentence: string
-  /** Only with `amnesia`: standing of the node that refuses. The refused node uses it to judge whether to believe the claim. */
+  /** Only for lost data: standing of the node that refuses. The refused node uses it to judge whether to believe the claim. */
   readonly standing?: Standing
   /** Only with `not-a-member`: index of the newest committed configuration. A node that an earlier configuration holds was removed. */
   readonly committedIndex?: number
@@ -93,7 +94,7 @@ function standingFields({ incarnation, run, currentTerm, lastIndex }: Standing) 
 
 export function decodeRefusal(fields: Fields): Refusal {
   const refusal = { code: fields.text('code', maxNameLength), sentence: fields.text('sentence', maxSentenceLength) }
-  if (refusal.code === amnesia) return { ...refusal, standing: decodeStanding(fields) }
+  if (refusal.code === lostData) return { ...refusal, standing: decodeStanding(fields) }
   if (refusal.code !== notAMember || !fields.hasMore) return refusal
   return { ...refusal, committedIndex: fields.integer('committedIndex') }
 }
@@ -169,8 +170,8 @@ export function refuseName(id: NodeId): Refusal {
   }
 }
 
-export function refuseAmnesia(sentence: string, accuser: Standing): Refusal {
-  return { code: amnesia, sentence, standing: accuser }
+export function refuseLostData(sentence: string, accuser: Standing): Refusal {
+  return { code: lostData, sentence, standing: accuser }
 }
 
 export function refuseVersion(versions: VersionRange): Refusal {

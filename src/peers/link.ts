@@ -96,7 +96,7 @@ export class Link {
     this.#deadline = setTimeout(() => this.end({ cause: 'late', code: null, sentence }), timeoutMs).unref()
   }
 
-  /** Waits for the check of the peer, and resolves to what it has forgotten, or to null. Ends the link when the check fails or takes too long. */
+  /** Waits for the check of the peer, and resolves to the data that it has lost, or to null. Ends the link when the check fails or takes too long. */
   async awaitCheck(verdict: Promise<string | null>): Promise<string | null> {
     this.expectWithin(this.#settings.rpcTimeoutMs, 'this node could not check what it remembers of the peer')
     try {

@@ -9,7 +9,6 @@ import type { Peer, Transport, TransportEvents, Visited } from '../node/ports.ts
 import type { Member } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import { Acceptor } from './acceptor.ts'
-import { AmnesiaCheck } from './amnesia-check.ts'
 import { type Channel, channelOf } from './channel.ts'
 import { type Conversation, decodeMessage } from './codec.ts'
 import { Dialler, type DiallerEvents } from './dialler.ts'
@@ -18,6 +17,7 @@ import { type Hello, undisclosed } from './handshake.ts'
 import type { Fields } from './header.ts'
 import { introduce } from './introducing.ts'
 import type { Link } from './link.ts'
+import { LostDataCheck } from './lost-data-check.ts'
 import type { Credentials } from './security.ts'
 import { ownAddress, type Settings, settings, type TransportOptions } from './settings.ts'
 
@@ -26,7 +26,7 @@ interface Links extends Conversation {
   readonly diallers: Readonly<Record<Channel, Dialler>>
   /** Links with their greetings, oldest first. Only the peer knows which one it uses, so each stays until the peer closes it or falls silent. */
   readonly accepted: Map<Link, Hello>
-  readonly amnesiaCheck: AmnesiaCheck
+  readonly lostDataCheck: LostDataCheck
   /** Last greeting of the member. Null before the first one. */
   hello: Hello | null
   /** Where the member was reached last. */
@@ -58,7 +58,7 @@ export class TcpTransport implements Transport {
       isMember: (id) => this.#links.has(id),
       configurations: () => this.#started().configurations(),
       hello: (to, channel, socket) => this.#hello(to, channel, socket),
-      judge: (hello) => this.#linksOf(hello).amnesiaCheck.judge(hello),
+      judge: (hello) => this.#linksOf(hello).lostDataCheck.judge(hello),
       accepted: (hello, link) => this.#accepted(hello, link),
       pinged: (hello, link) => this.#pinged(hello, link),
       frame: (hello, fields, body) => this.#frame(hello, fields, body),
@@ -68,10 +68,10 @@ export class TcpTransport implements Transport {
         const links = this.#links.get(id)
         if (links !== undefined) links.refusal = sentence
       },
-      disowned: (by, standing, sentence) => {
-        // A member that accepts connections from this node has not disowned it. In that case, another process has used the name of the member.
+      accusedOfLostData: (by, standing, sentence) => {
+        // A member that accepts connections from this node does not accuse it. In that case, another process has used the name of the member.
         const isAccepted = this.#links.get(by)?.diallers.consensus.isConnected
-        if (isAccepted === false) this.#events?.disowned(by, standing, sentence)
+        if (isAccepted === false) this.#events?.accusedOfLostData(by, standing, sentence)
       },
     })
   }
@@ -188,7 +188,7 @@ export class TcpTransport implements Transport {
   #add(id: NodeId, peerAddress: string): Links {
     const events = (channel: Channel): DiallerEvents => ({
       hello: (socket) => this.#hello(id, channel, socket),
-      judge: (hello) => links.amnesiaCheck.judge(hello),
+      judge: (hello) => links.lostDataCheck.judge(hello),
       // The bulk link is dialled once the consensus link is up. So an unreachable peer is dialled and logged only once.
       isWanted: () => channel === 'consensus' || links.diallers.consensus.isConnected,
       up: (hello, address, version) => {
@@ -207,7 +207,7 @@ export class TcpTransport implements Transport {
         // A reason that this node found itself says more than a refusal without a reason.
         if (links.refusal === null || !sentence.endsWith(undisclosed.sentence)) links.refusal = sentence
       },
-      disowned: (standing, sentence) => this.#events?.disowned(id, standing, sentence),
+      accusedOfLostData: (standing, sentence) => this.#events?.accusedOfLostData(id, standing, sentence),
       notAMember: (committedIndex) => {
         if (this.#events !== null && committedIndex > this.#events.configurations().ownIndex) this.#events.removed(id)
       },
@@ -220,7 +220,7 @@ export class TcpTransport implements Transport {
       decodeRecords,
       diallers: { consensus: dialler('consensus'), bulk: dialler('bulk') },
       accepted: new Map(),
-      amnesiaCheck: new AmnesiaCheck((peer, standing) => this.#started().greeted(peer, standing)),
+      lostDataCheck: new LostDataCheck((peer, standing) => this.#started().greeted(peer, standing)),
       hello: null,
       address: null,
       version: null,

@@ -170,7 +170,7 @@ describe('a member that lost data', () => {
     const aside = join(cluster.directory, 'aside')
     await rename(own, aside)
     await rename(older, own)
-    await disowned(forgetful, /reports run \d+ of (its|a copied) data directory/)
+    await accusedOfLostData(forgetful, /reports run \d+ of (its|a copied) data directory/)
     const { acknowledged } = await writes(50, 'after-older')
     assert.deepEqual(await missingOn(cluster, (await cluster.leader()).id, acknowledged, 'linearizable'), [])
     await rm(own, { recursive: true })
@@ -181,7 +181,7 @@ describe('a member that lost data', () => {
 })
 
 /** Starts the member until both other nodes have refused it. At each start it must exit, and log the reason and the fix. */
-async function disowned(forgetful: SidecarProcess, reason: RegExp): Promise<void> {
+async function accusedOfLostData(forgetful: SidecarProcess, reason: RegExp): Promise<void> {
   const others = cluster.sidecars.filter(({ id }) => id !== forgetful.id)
   for (let starts = 1; ; starts++) {
     forgetful.log = []

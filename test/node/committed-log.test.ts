@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CompactedError } from '../../src/errors.ts'
-import { readCommitted } from '../../src/node/committed-log.ts'
+import type { Core } from '../../src/node/core.ts'
+import { readCommitted } from '../../src/node/reads.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import { command, entryOf, leader, momentMs, started, timeoutMs } from './node-kit.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 import { watch } from './watched.ts'
 
 const defaults = { beginning: { index: 0, isEmpty: true }, firstIndex: 1, committed: undefined as number | undefined }
@@ -15,22 +16,22 @@ const defaults = { beginning: { index: 0, isEmpty: true }, firstIndex: 1, commit
 function logOver(entries: readonly Entry[], options: Partial<typeof defaults> = {}) {
   const { beginning, firstIndex, committed = entries.length } = { ...defaults, ...options }
   const state = { firstIndex, reads: 0 }
-  const parts = partsOf({
-    source: {
-      beginning,
-      read: async (from, through, maxBytes) => {
-        state.reads++
-        const wanted = entries.filter(({ index }) => index >= Math.max(from, state.firstIndex) && index <= through)
-        return wanted.slice(0, Math.max(1, Math.floor(maxBytes / 10)))
-      },
-      get firstIndex() {
-        return state.firstIndex
-      },
-      isSkipped: (index) => index === 2,
+  const core = some<Core>({
+    beginning,
+    readLog: async (from, through, maxBytes) => {
+      state.reads++
+      const wanted = entries.filter(({ index }) => index >= Math.max(from, state.firstIndex) && index <= through)
+      return wanted.slice(0, Math.max(1, Math.floor(maxBytes / 10)))
     },
-    store: { appliedIndex: committed },
+    get firstIndex() {
+      return state.firstIndex
+    },
+    store: {
+      appliedIndex: committed,
+      skips: { skipOf: (index) => (index === 2 ? { index, reason: 'rejected' } : null) },
+    },
   })
-  const read = (after: number, limit: number, maxBytes: number) => readCommitted(parts, after, limit, maxBytes)
+  const read = (after: number, limit: number, maxBytes: number) => readCommitted(core, after, limit, maxBytes)
   return { log: { read }, state }
 }
 

@@ -5,6 +5,8 @@ import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { MembershipError } from '../../src/errors.ts'
 import type { ChangedMembership, MemberReport, MembershipChange } from '../../src/node/contract.ts'
+import type { Core } from '../../src/node/core.ts'
+import { MemberChanges } from '../../src/node/member-changes.ts'
 import { Membership } from '../../src/node/membership.ts'
 import type { MembersRequest, PeerMessage } from '../../src/node/peer-messages.ts'
 import type { Peer, Visited } from '../../src/node/ports.ts'
@@ -19,7 +21,7 @@ import {
 import type { Raft } from '../../src/raft/raft.ts'
 import { ManualClock } from './fakes.ts'
 import { memberReport } from './node-kit.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 import { type Watched, watch } from './watched.ts'
 
 const timeoutMs = 5_000
@@ -39,7 +41,7 @@ class Bench {
   /** All orders that one node has sent to another. */
   readonly orders: MembersRequest[] = []
   readonly unreachable = new Set<NodeId>()
-  readonly nodes: ReadonlyMap<NodeId, Membership>
+  readonly nodes: ReadonlyMap<NodeId, Membership & { readonly changes: MemberChanges }>
   configuration: Configuration = { members: ['n1', 'n2', 'n3~1a2b3c4d'].map(voter) }
   index = 0
   commitIndex = 0
@@ -75,11 +77,11 @@ class Bench {
     return this.configuration.members.map(({ id, role }) => `${id} ${role}`)
   }
 
-  #node(id: NodeId): Membership {
+  #node(id: NodeId) {
     return this.nodes.get(id) ?? assert.fail(`There is no node ${id}`)
   }
 
-  #newNode(id: NodeId): Membership {
+  #newNode(id: NodeId) {
     const bench = this
     const raft = {
       get role() {
@@ -102,7 +104,7 @@ class Bench {
       },
       changeMembers: (_nowMs: number, request: MembershipRequest) => bench.#decide(id, request),
     }
-    const parts = partsOf({
+    const core = some<Core>({
       options: {
         id,
         transport: {
@@ -119,19 +121,20 @@ class Bench {
         return bench.configuration.members
       },
       unixMs: () => 0,
-      reports: {
+      get state() {
+        return bench.isStopped ? 'stopped' : 'running'
+      },
+      schedule: () => {},
+    })
+    const changes = new MemberChanges(
+      core,
+      some({
         get current() {
           return bench.reports
         },
-      },
-      loop: {
-        get state() {
-          return bench.isStopped ? 'stopped' : 'running'
-        },
-        schedule: () => {},
-      },
-    })
-    return new Membership(parts, 0)
+      }),
+    )
+    return Object.assign(new Membership(core, changes, 0), { changes })
   }
 
   get #peers(): readonly Peer[] {

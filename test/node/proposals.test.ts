@@ -7,7 +7,7 @@ import { Proposals } from '../../src/node/proposals.ts'
 import { Store } from '../../src/store/store.ts'
 import { FakeDelivery } from './fakes.ts'
 import { command, digest, entryOf } from './node-kit.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 import { type Watched, watch } from './watched.ts'
 
 const origin = 7
@@ -33,7 +33,7 @@ class Bench {
       delivery: this.delivery,
       raft: { electionTimeoutMaxMs: leaderPatienceMs },
     }
-    this.proposals = new Proposals(partsOf({ origin, options, store: this.store }))
+    this.proposals = new Proposals(some({ origin, options, store: this.store }))
   }
 
   add(options: AddOptions = {}) {
@@ -53,11 +53,11 @@ class Bench {
 
   /** Commits entries, each given as [term, index, sequence, origin]. */
   commit(...entries: readonly (readonly [number, number, number, number?])[]) {
-    return this.proposals.committed(entries.map(toEntry), 100)
+    return this.proposals.markCommitted(entries.map(toEntry), 100)
   }
 
   apply(...entries: readonly (readonly [number, number, number, number?])[]): void {
-    this.proposals.applied(
+    this.proposals.giveResults(
       entries.map(toEntry),
       entries.map(([, index]) => `result ${index}`),
       100,
@@ -105,10 +105,10 @@ test('a command without a result keeps waiting until the application returns one
   const waiting = bench.add()
   bench.take(1)
   bench.commit([1, 1, 1])
-  bench.proposals.applied([entryOf(1, 1, origin, 1)], [undefined], 100)
+  bench.proposals.giveResults([entryOf(1, 1, origin, 1)], [undefined], 100)
   await settled()
   assert.equal(waiting.state, 'pending')
-  bench.proposals.applied([entryOf(1, 1, origin, 1)], [null], 100)
+  bench.proposals.giveResults([entryOf(1, 1, origin, 1)], [null], 100)
   await settled()
   assert.deepEqual(waiting.value, { index: 1, term: 1, timestampMs: 1001, duplicate: false, result: null })
 })
@@ -140,7 +140,7 @@ test('a command that is delivered again to the application does not answer its r
   bench.take(1)
   bench.commit([1, 1, 1], [1, 2, 2])
   bench.apply([1, 1, 1])
-  bench.proposals.applied([entryOf(1, 1, origin, 1), entryOf(1, 2, origin, 2)], ['again', 'once'], 100)
+  bench.proposals.giveResults([entryOf(1, 1, origin, 1), entryOf(1, 2, origin, 2)], ['again', 'once'], 100)
   await settled()
   assert.deepEqual(
     [first?.value, second?.value],

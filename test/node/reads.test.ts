@@ -2,9 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Core } from '../../src/node/core.ts'
 import { Reads } from '../../src/node/reads.ts'
 import { ManualClock } from './fakes.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 import { type Watched, watch } from './watched.ts'
 
 const firstReadId = 1000
@@ -21,7 +22,7 @@ class Bench {
   requestedTurns = 0
 
   constructor(maxWaiting: number) {
-    const parts = partsOf({
+    const core = some<Core>({
       options: {
         limits: { maxPendingProposals: maxWaiting },
         raft: { heartbeatIntervalMs: repeatAfterMs },
@@ -32,13 +33,11 @@ class Bench {
       raft: this.#raft,
       appliedIndex: () => this.#appliedIndex,
       leaseReadIndex: () => this.leaseReadIndex,
-      loop: {
-        schedule: () => {
-          this.requestedTurns++
-        },
+      schedule: () => {
+        this.requestedTurns++
       },
     })
-    this.#reads = new Reads(parts, firstReadId)
+    this.#reads = new Reads(core, firstReadId)
   }
 
   leaseReadIndex: number | null = null
@@ -67,7 +66,7 @@ class Bench {
 
   applied(index: number): void {
     this.#appliedIndex = index
-    this.#reads.applied('application')
+    this.#reads.release('application')
   }
 
   repeat(): void {

@@ -6,6 +6,7 @@ import { RepeatedKeys } from '../../src/node/repeated-keys.ts'
 import type { Proposal } from '../../src/raft/entry.ts'
 import { Store } from '../../src/store/store.ts'
 import { digest, entryOf, otherOrigin } from './node-kit.ts'
+import { some } from './some.ts'
 
 function proposal(key: string, sequence = 1): Proposal {
   return { kind: 'json', origin: 7, sequence, key, traceparent: null, payload: Buffer.from('[1]') }
@@ -13,7 +14,7 @@ function proposal(key: string, sequence = 1): Proposal {
 
 function keysOfNothing(): RepeatedKeys {
   const store = new Store(digest, null)
-  return new RepeatedKeys(() => store)
+  return new RepeatedKeys(some({ store }))
 }
 
 test('a key of an earlier term can be appended again, because its entry may be lost', () => {
@@ -32,6 +33,6 @@ test('a key is forgotten when the store has applied its entry', () => {
   const keys = keysOfNothing()
   keys.separate(1, [])
   keys.appended([proposal('a')], { term: 1, index: 5 })
-  keys.applied([{ ...entryOf(1, 5, otherOrigin, 1), key: 'a' }])
+  keys.forget([{ ...entryOf(1, 5, otherOrigin, 1), key: 'a' }])
   assert.equal(keys.separate(1, [proposal('a')]).fresh.length, 1)
 })

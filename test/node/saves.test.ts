@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
+import type { Core } from '../../src/node/core.ts'
 import { Saves } from '../../src/node/saves.ts'
 import type { Message } from '../../src/raft/messages.ts'
 import type { Save } from '../../src/raft/work.ts'
 import { accepted } from '../raft/entries.ts'
 import { FakeStorage, ManualClock } from './fakes.ts'
 import { recoveredOf } from './node-kit.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 import { settle } from './transfer-kit.ts'
 
 class Bench {
@@ -17,29 +18,26 @@ class Bench {
   readonly storage = new FakeStorage([], recoveredOf({}), [])
   readonly journal: string[] = []
   readonly failures: unknown[] = []
-  readonly loop: { state: 'running' | 'stopped' } = { state: 'running' }
-  readonly saves = new Saves(
-    partsOf({
-      options: {
-        storage: this.storage,
-        transport: { send: (message) => this.journal.push(`send ${message.term}`) },
-        clock: this.clock,
-        observer: { event: (event) => event.type === 'saved' && this.journal.push(`took ${event.durationMs} ms`) },
-      },
-      diskWatch: { saved: () => this.journal.push(`saved ${++this.#reported}`) },
-      loop: Object.assign(this.loop, {
-        schedule: () => {},
-        guard: (run: () => void) => {
-          try {
-            run()
-          } catch (error) {
-            this.failures.push(error)
-          }
-        },
-        fail: (error: unknown) => this.failures.push(error),
-      }),
-    }),
-  )
+  readonly core = some<Core & { state: 'running' | 'stopped' }>({
+    state: 'running',
+    options: {
+      storage: this.storage,
+      transport: { send: (message) => this.journal.push(`send ${message.term}`) },
+      clock: this.clock,
+      observer: { event: (event) => event.type === 'saved' && this.journal.push(`took ${event.durationMs} ms`) },
+    },
+
+    schedule: () => {},
+    guard: (run: () => void) => {
+      try {
+        run()
+      } catch (error) {
+        this.failures.push(error)
+      }
+    },
+    fail: (error: unknown) => this.failures.push(error),
+  })
+  readonly saves = new Saves(this.core, some({ saved: () => this.journal.push(`saved ${++this.#reported}`) }), some({}))
   #reported = 0
 
   constructor() {
@@ -143,7 +141,7 @@ test('saves that become durable after a stop send and report nothing', async () 
   b.begin(1)
   b.saves.promise(1, [promise(1)])
   await settle()
-  b.loop.state = 'stopped'
+  b.core.state = 'stopped'
   await b.durable()
   assert.deepEqual([b.journal, b.saves.takeSaved(), b.failures], [[], null, []])
 })

@@ -14,7 +14,7 @@ import { appendEntries, encodeEntry } from '../raft/entries.ts'
 import { commandOf } from '../store/store-kit.ts'
 import { FakeDelivery, ManualClock } from './fakes.ts'
 import { command, digest, entryOf, follower, otherOrigin, passedOn, timeoutMs } from './node-kit.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 import { type Watched, watch } from './watched.ts'
 
 const ids: readonly NodeId[] = ['n1', 'n2', 'n3']
@@ -82,18 +82,15 @@ class Bench {
     }
     const transport = { send: (message: PeerMessage) => this.#send(message) }
     const skipping = new Skipping(
-      partsOf({
+      some({
         options: { id, delivery, storage, transport, clock: this.clock, raft: { heartbeatIntervalMs: 100 } },
         raft: { currentTerm: 1 },
         store,
-        source: {
-          isSkipped: (index) => store.skips.skipOf(index) !== null,
-          read: async (index) => this.log.slice(index - 1, index),
-        },
+        readLog: async (index) => this.log.slice(index - 1, index),
         members: ids.map((each) => ({ id: each })),
-        routing: { propose },
-        snapshotTaker: { finished: async () => {} },
       }),
+      some({ propose }),
+      some({ finished: async () => {} }),
     )
     return { store, delivery, storage, skipping, isReachable: true, lags: false }
   }

@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError, SnapshotError, StorageFullError } from '../../src/errors.ts'
+import type { Core } from '../../src/node/core.ts'
 import type { NodeEvent } from '../../src/node/ports.ts'
 import { SnapshotTaker } from '../../src/node/snapshot-taker.ts'
-import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
 import { encodeSet } from '../../src/store/command.ts'
 import { Store } from '../../src/store/store.ts'
 import { encodeEntry } from '../raft/entries.ts'
 import { FakeDelivery, FakeStorage, ManualClock } from './fakes.ts'
 import { digest, entryOf, recoveredOf } from './node-kit.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 import { metadataAt, settle } from './transfer-kit.ts'
 import { watch } from './watched.ts'
 
@@ -26,25 +26,32 @@ class Bench {
   readonly events: NodeEvent[] = []
   readonly taken: number[] = []
   readonly failures: unknown[] = []
-  describe: (index: number) => SnapshotMetadata = (index) => metadataAt(index)
-  readonly loop: { state: 'running' | 'stopped' } = { state: 'running' }
-  readonly log = { lastIndex: 0 }
+  readonly log = {
+    lastIndex: 0,
+    durableIndex: Number.POSITIVE_INFINITY,
+    termAt: (): number | null => 1,
+    lastTimes: { timestampMs: threshold, clusterTimeMs: threshold },
+    configurationAt: (index: number) => metadataAt(index).configuration,
+  }
+  readonly core = some<Core & { state: 'running' | 'stopped' }>({
+    state: 'running',
+    options: {
+      storage: this.storage,
+      delivery: this.delivery,
+      clock: this.clock,
+      observer: { event: (event) => this.events.push(event) },
+      snapshots: { threshold },
+      transport: { peers: () => [] },
+    },
+    raft: { log: this.log, durableTerm: 1, currentTerm: 1 },
+    store: this.store,
+    nextTurn: async () => {},
+    enqueue: () => {},
+    fail: (error: unknown) => this.failures.push(error),
+  })
   readonly taker = new SnapshotTaker(
-    partsOf({
-      options: {
-        storage: this.storage,
-        delivery: this.delivery,
-        clock: this.clock,
-        observer: { event: (event) => this.events.push(event) },
-        snapshots: { threshold },
-      },
-      raft: { log: this.log },
-      store: this.store,
-      storeApplier: { nextTurn: async () => {} },
-      compaction: { describe: (index) => this.describe(index) },
-      events: { publish: (change) => change.type === 'snapshot' && this.taken.push(change.snapshot.index) },
-      loop: Object.assign(this.loop, { enqueue: () => {}, fail: (error: unknown) => this.failures.push(error) }),
-    }),
+    this.core,
+    some({ publish: (change) => change.type === 'snapshot' && this.taken.push(change.snapshot.index) }),
   )
 
   /** Each entry sets the key `last` to its index. */
@@ -53,7 +60,7 @@ class Bench {
       const payload = encodeSet('last', Buffer.from(String(at)), null)
       const entry = encodeEntry({ ...entryOf(1, at, 1, at), kind: 'store', payload })
       this.store.apply(entry)
-      this.taker.applied([entry])
+      this.taker.countBytes([entry])
     }
   }
 
@@ -126,7 +133,7 @@ test('a large snapshot is taken again only when the log has grown by about as mu
   await b.tick(threshold)
   await b.tick(3 * threshold)
   assert.deepEqual(b.taken, [threshold])
-  b.taker.applied([{ ...entryOf(1, 1, 1, 1), record: Buffer.alloc(sizeBytes) }])
+  b.taker.countBytes([{ ...entryOf(1, 1, 1, 1), record: Buffer.alloc(sizeBytes) }])
   await b.tick()
   assert.deepEqual(b.taken, [threshold, 3 * threshold])
 })
@@ -186,11 +193,9 @@ for (const { name, fail, reason } of [
   {
     name: 'the log does not confirm the entry',
     fail: (b: Bench) => {
-      b.describe = (index) => {
-        throw new SnapshotError('snapshot-failed', `Cannot use a snapshot through ${index}`)
-      }
+      b.log.termAt = () => null
     },
-    reason: 'Cannot use a snapshot through 100',
+    reason: 'Cannot take a snapshot through 100: a snapshot from the leader has replaced this entry',
   },
 ]) {
   test(`when ${name}, the reason is reported, the state is closed, and a later tick tries again`, async () => {
@@ -200,7 +205,7 @@ for (const { name, fail, reason } of [
     assert.deepEqual([b.skipped, b.taken, b.failures], [[reason], [], []])
     assert.equal(b.delivery.openStates, 0)
     b.delivery.state = async () => b.delivery.stateOf(['state'])
-    b.describe = (index) => metadataAt(index)
+    b.log.termAt = () => 1
     const { asked } = b
     await b.tick(109)
     b.clock.nowMs += 60_000
@@ -391,7 +396,7 @@ for (const { name, prepare } of [
     b.applyThrough(105)
     const second = watch(b.taker.take())
     await settle()
-    b.loop.state = 'stopped'
+    b.core.state = 'stopped'
     goOn()
     await settle()
     assert.deepEqual([first.state, second.state], ['shutting-down', 'shutting-down'])

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import type { Core } from '../../src/node/core.ts'
 import type { StoredSnapshot } from '../../src/node/ports.ts'
 import { StoreApplier } from '../../src/node/store-applier.ts'
 import type { Entry } from '../../src/raft/entry.ts'
@@ -10,7 +11,7 @@ import { encodeStore } from '../../src/store/snapshot.ts'
 import { Store } from '../../src/store/store.ts'
 import { encodeEntry, snapshotOf } from '../raft/entries.ts'
 import { digest, entryOf, otherOrigin } from './node-kit.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 
 function keyed(index: number): Entry {
   return encodeEntry({ ...entryOf(1, index, otherOrigin, index), key: `key-${index}` })
@@ -50,39 +51,36 @@ class Bench {
   readonly failures: unknown[] = []
   /** The index of every entry that was applied, in order. */
   readonly applied: number[] = []
-  readonly loop: { state: 'running' | 'stopped' } = { state: 'running' }
+  readonly core = some<Core & { state: 'running' | 'stopped' }>({
+    state: 'running',
+    options: {
+      version: 0,
+      storage: { openSnapshot: async () => this.newest },
+      digest,
+    },
+    store: new Store(digest, null),
+    nextTurn: () => {
+      this.turns++
+      return new Promise((resolve) => setImmediate(resolve))
+    },
+    readLog: async (from, through) => {
+      const wanted = this.log.filter(({ index }) => index >= from && index <= through)
+      return wanted.slice(0, this.readSize)
+    },
+
+    guard: (run: () => void) => run(),
+    fail: (error: unknown) => this.core.state === 'running' && this.failures.push(error),
+  })
   readonly applier = new StoreApplier(
-    partsOf({
-      options: {
-        version: 0,
-        storage: { openSnapshot: async () => this.newest },
-        clock: {
-          defer: (run) => {
-            this.turns++
-            setImmediate(run)
-          },
-        },
-        digest,
-      },
-      source: {
-        read: async (from, through) => {
-          const wanted = this.log.filter(({ index }) => index >= from && index <= through)
-          return wanted.slice(0, this.readSize)
-        },
-      },
-      readers: {
-        storeApplied: (entries) => this.applied.push(...entries.map(({ index }) => index)),
-        storeInstalled: () => this.installed++,
-      },
-      loop: Object.assign(this.loop, {
-        guard: (run: () => void) => run(),
-        fail: (error: unknown) => this.loop.state === 'running' && this.failures.push(error),
-      }),
+    this.core,
+    some({
+      storeApplied: (entries) => this.applied.push(...entries.map(({ index }) => index)),
+      storeInstalled: () => this.installed++,
     }),
   )
 
   get appliedIndex(): number {
-    return this.applier.store.appliedIndex
+    return this.core.store.appliedIndex
   }
 
   async settle(): Promise<void> {
@@ -92,7 +90,7 @@ class Bench {
 
 test('the next committed entries are applied synchronously', () => {
   const bench = new Bench()
-  bench.applier.committed(3, keyedLog(3))
+  bench.applier.applyThrough(3, keyedLog(3))
   assert.deepEqual(bench.applied, [1, 2, 3])
 })
 
@@ -100,10 +98,10 @@ test('after a start, the store applies every entry of the log once and in order,
   const bench = new Bench()
   bench.log = keyedLog(9)
   bench.readSize = 2
-  bench.applier.committed(6, [keyed(6)])
-  bench.applier.committed(7, [keyed(7)])
+  bench.applier.applyThrough(6, [keyed(6)])
+  bench.applier.applyThrough(7, [keyed(7)])
   await turn()
-  bench.applier.committed(9, [keyed(8), keyed(9)])
+  bench.applier.applyThrough(9, [keyed(8), keyed(9)])
   await bench.settle()
   assert.deepEqual([bench.applied, bench.failures], [[1, 2, 3, 4, 5, 6, 7, 8, 9], []])
 })
@@ -111,7 +109,7 @@ test('after a start, the store applies every entry of the log once and in order,
 test('many entries that are committed together do not block the event loop', async () => {
   const bench = new Bench()
   bench.log = keyedLog(5000)
-  bench.applier.committed(5000, bench.log)
+  bench.applier.applyThrough(5000, bench.log)
   await bench.settle()
   assert.equal(bench.appliedIndex, 5000)
   assert(bench.turns >= 4, `${bench.turns} turns`)
@@ -133,8 +131,8 @@ test('a second snapshot that is installed while the store of the first is being 
   letFirstGo()
   await bench.settle()
   assert.deepEqual([bench.appliedIndex, bench.installed], [20, 1])
-  bench.applier.committed(21, [keyed(21)])
-  assert.deepEqual([bench.applier.store.idempotencyKeys.size, bench.applied, bench.failures], [21, [21], []])
+  bench.applier.applyThrough(21, [keyed(21)])
+  assert.deepEqual([bench.core.store.idempotencyKeys.size, bench.applied, bench.failures], [21, [21], []])
 })
 
 test('entries after a snapshot are applied only when the store of the snapshot is loaded', async () => {
@@ -146,7 +144,7 @@ test('entries after a snapshot are applied only when the store of the snapshot i
   })
   bench.applier.install(10, durable)
   bench.log = [keyed(11), keyed(12)]
-  bench.applier.committed(12, bench.log)
+  bench.applier.applyThrough(12, bench.log)
   await bench.settle()
   assert.equal(bench.appliedIndex, 0)
   confirm()
@@ -158,7 +156,7 @@ test('a large store in a snapshot does not block the event loop while it is load
   const bench = new Bench()
   bench.newest = await snapshotAt(10_000)
   await bench.applier.load()
-  assert.equal(bench.applier.store.idempotencyKeys.size, 10_000)
+  assert.equal(bench.core.store.idempotencyKeys.size, 10_000)
   assert(bench.turns >= 5, `${bench.turns} turns`)
 })
 
@@ -175,9 +173,9 @@ test('a node that stops while its store replays the log applies nothing more', a
   const bench = new Bench()
   bench.log = keyedLog(9)
   bench.readSize = 1
-  bench.applier.committed(9, [keyed(9)])
+  bench.applier.applyThrough(9, [keyed(9)])
   await turn()
-  bench.loop.state = 'stopped'
+  bench.core.state = 'stopped'
   const { appliedIndex } = bench
   await bench.settle()
   assert.deepEqual([bench.appliedIndex, bench.failures], [appliedIndex, []])

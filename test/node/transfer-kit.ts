@@ -11,7 +11,7 @@ import type { Input } from '../../src/raft/work.ts'
 import { founding } from '../raft/entries.ts'
 import { FakeShelf } from './fake-shelf.ts'
 import { ManualClock } from './fakes.ts'
-import { partsOf } from './parts-of.ts'
+import { some } from './some.ts'
 
 export const repeatAfterMs = 1000
 export const patienceMs = 20_000
@@ -124,8 +124,9 @@ export class ReceiverBench {
   }
 
   #newInstallation(): Installation {
+    const { loop } = this
     return new Installation(
-      partsOf({
+      some({
         options: {
           id: 'n1',
           storage: this.shelf,
@@ -133,14 +134,16 @@ export class ReceiverBench {
           observer: { event: (event) => event.type === 'snapshotSkipped' && this.setbacks.push(event.reason) },
         },
         raft: this.#raft,
-        storeApplier: { nextTurn: async () => {} },
-        loop: Object.assign(this.loop, {
-          enqueue: (input: Input) => {
-            if (input.type === 'receive') this.received.push(input.message as InstallSnapshot)
-          },
-          fail: (error: unknown) => this.failures.push(error),
-        }),
+        nextTurn: async () => {},
+        get state() {
+          return loop.state
+        },
+        enqueue: (input: Input) => {
+          if (input.type === 'receive') this.received.push(input.message as InstallSnapshot)
+        },
+        fail: (error: unknown) => this.failures.push(error),
       }),
+      some({}),
     )
   }
 

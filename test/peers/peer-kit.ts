@@ -23,7 +23,7 @@ export class Recorder implements TransportEvents {
   readonly downs: string[] = []
   /** Standings that peers have shown, in order. */
   readonly greetings: { readonly id: string; readonly standing: Standing }[] = []
-  /** Refusals of this node for amnesia, with the standing of the refusing peer. */
+  /** Refusals of this node for lost data, with the standing of the refusing peer. */
   readonly accusations: { readonly by: string; readonly standing: Standing; readonly sentence: string }[] = []
   /** Addresses of nodes that are not members and have called. */
   readonly callers: string[] = []
@@ -60,7 +60,7 @@ export class Recorder implements TransportEvents {
     return this.judge(id, standing)
   }
 
-  disowned(by: string, standing: Standing, sentence: string): void {
+  accusedOfLostData(by: string, standing: Standing, sentence: string): void {
     this.accusations.push({ by, standing, sentence })
   }
 

@@ -22,7 +22,7 @@ await transport.start({
   configurations: () => ({ committedIndex: 0, ownIndex: 0 }),
   removed: () => {},
   greeted: async () => null,
-  disowned: () => {},
+  accusedOfLostData: () => {},
   received: () => {},
   peerUp: () => {
     transport.send(numbered(1, 'b', 'a'))

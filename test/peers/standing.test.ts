@@ -1,4 +1,4 @@
-// Every greeting has the standing of its node. A node that has lost data since an earlier greeting is refused for amnesia.
+// Every greeting has the standing of its node. A node that has lost data since an earlier greeting is refused for lost data.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -163,7 +163,7 @@ describe('refused answers', () => {
       assert.deepEqual(a.events.accusations, [said, said, said])
     }))
 
-  test('a refusal by a caller does not disown a node while the member accepts the calls of that node', () =>
+  test('a refusal by a caller does not accuse a node while the member accepts the calls of that node', () =>
     withBench(async (bench) => {
       const [a] = await bench.pair()
       const peer = new HandPeer(await bench.dial(a.address))
@@ -174,7 +174,7 @@ describe('refused answers', () => {
       assert.deepEqual([a.events.accusations, connected(a, 'b')], [[], true])
     }))
 
-  test('a refusal for another reason than amnesia does not disown a node', () =>
+  test('a refusal for another reason than lost data does not accuse a node', () =>
     withBench(async (bench) => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
@@ -185,7 +185,7 @@ describe('refused answers', () => {
       assert.deepEqual([a.events.accusations, typeof a.transport.peers()[0]?.refusal], [[], 'string'])
     }))
 
-  test('a refusal for amnesia without a standing does not disown a node', () =>
+  test('a refusal for lost data without a standing does not accuse a node', () =>
     withBench(async (bench) => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
@@ -198,7 +198,7 @@ describe('refused answers', () => {
 })
 
 describe('refused calls', () => {
-  test('a node whose calls are refused for amnesia is disowned at each call, until its transport closes', () =>
+  test('a node whose calls are refused for lost data is accused at each call, until its transport closes', () =>
     withBench(async (bench) => {
       const sockets: HandPeer[] = []
       const address = await bench.server((socket) => {
@@ -259,7 +259,7 @@ describe('greetings', () => {
       const [a, b] = await bench.pair()
       await chunksArrive(a, b.events)
       assert.deepEqual([a.events.greetings.length, b.events.greetings.length], [1, 1])
-      // A process may acknowledge more entries after its first greeting, so a later greeting with an older standing is not amnesia.
+      // A process may acknowledge more entries after its first greeting, so a later greeting with an older standing does not show lost data.
       const called = await listener(bench)
       for (const id of ['first', 'first', 'second', 'second', 'second']) {
         const peer = new HandPeer(await bench.dial(called.address))

@@ -146,7 +146,7 @@ export function transportContract(name: string, createNetwork: () => TransportNe
         assert.deepEqual([numbers(a.events.messages), numbers(b.events.messages)], [[2], [2]])
       }))
 
-    test('the transport delivers no message of a peer that is refused for amnesia, and both sides know the reason', () =>
+    test('the transport delivers no message of a peer that is refused for lost data, and both sides know the reason', () =>
       withNetwork(async (start) => {
         const [a, b] = [await start('a'), await start('b')]
         let judgement: string | null = 'b has forgotten its vote'

@@ -411,8 +411,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'proposal that may still commit queued again',
       'node/proposals.ts',
-      "progress.state === 'repeating') && progress.term < term",
-      "progress.state === 'repeating') && progress.term <= term",
+      "stage.state === 'repeating') && stage.term < term",
+      "stage.state === 'repeating') && stage.term <= term",
     ),
     directed:
       'test/node/proposals.test.ts: a command that was sent to the leader of the committed term is not proposed again, because it may follow',
@@ -421,8 +421,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'refusal of an earlier term accepted',
       'node/proposals.ts',
-      "pending?.progress.state === 'sent' && pending.progress.term === term ?",
-      "pending?.progress.state === 'sent' ?",
+      "pending?.stage.state === 'sent' && pending.stage.term === term ?",
+      "pending?.stage.state === 'sent' ?",
     ),
     directed: 'test/node/proposals.test.ts: a refusal',
   },
@@ -552,7 +552,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'keyed command answered by its last entry instead of the first',
       'node/proposals.ts',
-      "if (pending === undefined || pending.progress.state === 'committed') continue",
+      "if (pending === undefined || pending.stage.state === 'committed') continue",
       'if (pending === undefined) continue',
     ),
     directed:
@@ -561,7 +561,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'lost answer taken for the answer null',
-      'delivery/progress.ts',
+      'delivery/position.ts',
       'this.#events.applied(position, unacknowledged, null)',
       'this.#events.applied(position, unacknowledged, unacknowledged.map(() => null))',
     ),
@@ -677,7 +677,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'commands delivered before it is known what is skipped',
       'node/readers.ts',
-      'if (catchUp.isDone) this.#deliverThrough(store.appliedIndex)',
+      'if (this.isCaughtUp) this.#deliverThrough(store.appliedIndex)',
       'this.#deliverThrough(store.appliedIndex)',
     ),
     directed: 'test/whole-node/catch-up.test.ts: a node does not deliver a command that was skipped while',
@@ -697,7 +697,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'acquired before the application has caught up',
       'node/events.ts',
-      "this.#acquiredTerm === null && this.#parts.appliedIndex('application') >= role.noopIndex",
+      "this.#acquiredTerm === null && this.#core.appliedIndex('application') >= role.noopIndex",
       'this.#acquiredTerm === null',
     ),
     directed:
@@ -961,8 +961,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'store captured after the application has answered',
       'node/snapshot-taker.ts',
-      'const copy = encodeStore(store.copy(), storeApplier.nextTurn)',
-      'await application\n    const copy = encodeStore(store.copy(), storeApplier.nextTurn)',
+      'const copy = encodeStore(store.copy(), this.#core.nextTurn)',
+      'await application\n    const copy = encodeStore(store.copy(), this.#core.nextTurn)',
     ),
     directed: 'test/whole-node/take-snapshot.test.ts: a snapshot contains the store as it was at the beginning',
   },
@@ -970,8 +970,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'snapshot named for an earlier entry',
       'node/snapshot-taker.ts',
-      'const metadata = compaction.describe(appliedIndex)',
-      'const metadata = compaction.describe(Math.max(appliedIndex - 1, 1))',
+      'const metadata = this.#describe(appliedIndex)',
+      'const metadata = this.#describe(Math.max(appliedIndex - 1, 1))',
     ),
     directed: 'test/node/snapshot-taker.test.ts: a snapshot is taken at every threshold of applied entries',
   },
@@ -1127,7 +1127,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands lost after a restore',
-      'delivery/progress.ts',
+      'delivery/position.ts',
       'this.#move(appliedIndex, position)',
       'this.#move(appliedIndex + 1, position)',
     ),
@@ -1137,7 +1137,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands repeated after a restore',
-      'delivery/progress.ts',
+      'delivery/position.ts',
       'this.#move(appliedIndex, position)',
       'this.#move(position - 1, position)',
     ),
@@ -1157,8 +1157,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'application restored from a snapshot that is not installed yet',
-      'node/parts.ts',
-      'await this.storeApplier.loaded()\n',
+      'node/loop.ts',
+      'await storeApplier.loaded()\n',
       'await null\n',
     ),
     directed:
@@ -1188,7 +1188,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'results invented for commands in a snapshot',
       'node/proposals.ts',
       'if (key === null) this.#outcomes.resultUnknown(pending, why)',
-      'if (key === null) this.#outcomes.applied(pending, progress.command, { ok: true, why })',
+      'if (key === null) this.#outcomes.answerResult(pending, stage.command, { ok: true, why })',
     ),
     directed:
       'test/whole-node/install-snapshot.test.ts: the result of a command is unknown when the application was restored from a snapshot that covers it',
@@ -1312,7 +1312,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'cluster version raised while a member of the previous release is away',
-      'node/parts.ts',
+      'node/core.ts',
       'return peer?.connected ? peer.version : null',
       'return peer?.connected ? peer.version : version',
     ),
@@ -1326,7 +1326,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'application receives entries beyond the commit index',
       'node/readers.ts',
       'delivery?.commit(index)',
-      'delivery?.commit(this.#parts.raft.log.lastIndex)',
+      'delivery?.commit(this.#core.raft.log.lastIndex)',
     ),
     directed:
       'test/whole-node/install-snapshot.test.ts: a snapshot of entries that the log holds commits these entries and replaces nothing',
@@ -1340,7 +1340,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'lost acknowledgement never corrected',
-      'delivery/progress.ts',
+      'delivery/position.ts',
       'if (position <= this.#appliedIndex) return false',
       'return false',
     ),
@@ -1349,7 +1349,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'cursor ahead of the application',
-      'delivery/progress.ts',
+      'delivery/position.ts',
       'this.#cursor.note(position)',
       'this.#cursor.note(position + 1)',
     ),

@@ -4,17 +4,17 @@
 import { messageOf } from '../../../src/errors.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { Peer, Transport, TransportEvents, Visited } from '../../../src/node/ports.ts'
-import { AmnesiaCheck } from '../../../src/peers/amnesia-check.ts'
 import {
   type Hello,
   type Identity,
   judgeAnswer,
   judgeCaller,
   type Refusal,
-  refuseAmnesia,
+  refuseLostData,
   refuseWaiting,
 } from '../../../src/peers/handshake.ts'
 import type { Answer, Introduction } from '../../../src/peers/introduction.ts'
+import { LostDataCheck } from '../../../src/peers/lost-data-check.ts'
 import type { Member } from '../../../src/raft/configuration.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
 import type { Random } from '../world/random.ts'
@@ -72,7 +72,7 @@ interface Known {
   attemptUntilMs: number
   dialled: Link | null
   accepted: Link | null
-  readonly amnesiaCheck: AmnesiaCheck
+  readonly lostDataCheck: LostDataCheck
   hello: Hello | null
   /** Where the peer was reached last. */
   reached: string | null
@@ -207,7 +207,7 @@ export class Links implements Transport {
   #add(id: NodeId, address: string): Known {
     const known: Known = {
       ...{ id, address, announced: null, isAnnouncedNext: false, attempt: 0, attemptUntilMs: 0 },
-      amnesiaCheck: new AmnesiaCheck((peer, standing) => this.#started().greeted(peer, standing)),
+      lostDataCheck: new LostDataCheck((peer, standing) => this.#started().greeted(peer, standing)),
       ...{ dialled: null, accepted: null, hello: null, reached: null, refusal: null },
     }
     this.#known.set(id, known)
@@ -304,11 +304,11 @@ export class Links implements Transport {
     }
     if (!isMember(hello.id)) this.#events.called(hello.peerAddress)
     const forgotten = await this.#linksOf(hello)
-      .amnesiaCheck.judge(hello)
+      .lostDataCheck.judge(hello)
       .catch((error: unknown) => messageOf(error))
     if (this.#events === null) return
     const own = this.#hello(hello.id)
-    const late = forgotten === null ? judge() : refuseAmnesia(forgotten, own.standing)
+    const late = forgotten === null ? judge() : refuseLostData(forgotten, own.standing)
     if (late !== null) {
       answered(late, null)
       return
@@ -330,7 +330,7 @@ export class Links implements Transport {
   async #judgeAnswer(known: Known, address: string, hello: Hello, link: Link): Promise<void> {
     const refusal = judgeAnswer(this.#options.identity, hello, known.id, 'consensus')
     const forgotten =
-      refusal === null ? await known.amnesiaCheck.judge(hello).catch((error: unknown) => messageOf(error)) : null
+      refusal === null ? await known.lostDataCheck.judge(hello).catch((error: unknown) => messageOf(error)) : null
     if (this.#events === null || this.#known.get(known.id) !== known || !link.isOpen) {
       link.close()
       return
@@ -341,7 +341,8 @@ export class Links implements Transport {
       const { standing } = this.#hello(known.id)
       const { owner } = link.to.#options
       const own = this.#options.identity.id
-      if (forgotten !== null) this.#options.world.soon(owner, () => link.to.#events?.disowned(own, standing, forgotten))
+      if (forgotten !== null)
+        this.#options.world.soon(owner, () => link.to.#events?.accusedOfLostData(own, standing, forgotten))
       this.#dial(known, retryMs.refused)
       return
     }
@@ -359,7 +360,7 @@ export class Links implements Transport {
     known.refusal = sentence
     this.#options.world.tell(this.machine, `net   ${known.id} refuses it (${code}): ${sentence}`)
     this.#dial(known, code === 'waiting' ? retryMs.unreachable : retryMs.refused)
-    if (standing !== undefined) events.disowned(known.id, standing, sentence)
+    if (standing !== undefined) events.accusedOfLostData(known.id, standing, sentence)
     if (committedIndex !== undefined && committedIndex > events.configurations().ownIndex) events.removed(known.id)
   }
 }

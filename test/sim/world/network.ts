@@ -276,7 +276,7 @@ export class Network {
         shown.refusals.set(by.id, refusal)
         // The refusal holds the standing of the node that refuses.
         const standing = by.events.standing()
-        this.#world.after(shown.owner, this.#flightMs(), () => shown.events.disowned(by.id, standing, refusal))
+        this.#world.after(shown.owner, this.#flightMs(), () => shown.events.accusedOfLostData(by.id, standing, refusal))
         this.#connect(key, connection, this.#random.between(20, 60))
         return
       }

@@ -5,7 +5,7 @@ import type { DeliveryEvents } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { CursorSaver } from './cursor.ts'
 
-export class Progress {
+export class ApplicationPosition {
   readonly #cursor: CursorSaver
   readonly #events: DeliveryEvents
   #appliedIndex = 0

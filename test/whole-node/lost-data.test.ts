@@ -16,13 +16,13 @@ function standing(kit: NodeKit): Standing {
   return kit.transport.events.standing()
 }
 
-test('a node that a peer disowns halts once, names the peer and the remedy, and sends nothing more', async () => {
+test('a node that a peer accuses of lost data halts once, names the peer and the remedy, and sends nothing more', async () => {
   const kit = await leader()
   const waiting = watch(kit.node.propose(command(), timeoutMs))
   await kit.settle()
   kit.forget()
-  kit.transport.events?.disowned('n2', n2, sentence)
-  kit.transport.events?.disowned('n3', n2, sentence)
+  kit.transport.events?.accusedOfLostData('n2', n2, sentence)
+  kit.transport.events?.accusedOfLostData('n3', n2, sentence)
   await kit.advance(60_000)
   assert.deepEqual(
     kit.fatal.map(({ exitCode, message }) => [exitCode, message]),
@@ -36,9 +36,9 @@ test('a node that a peer disowns halts once, names the peer and the remedy, and 
   assert.deepEqual([kit.journal, waiting.state, kit.clock.timers], [[], 'leadership-lost/unknown', 0])
 })
 
-test('a node that is disowned while it starts never begins to run', async () => {
+test('a node that is accused of lost data while it starts never begins to run', async () => {
   const kit = new NodeKit()
-  kit.transport.start = async (events) => events.disowned('n2', n2, sentence)
+  kit.transport.start = async (events) => events.accusedOfLostData('n2', n2, sentence)
   await kit.node.start()
   await kit.advance(60_000)
   assert.deepEqual([kit.fatal.length, kit.transport.sent, kit.clock.timers], [1, [], 0])
@@ -52,12 +52,12 @@ test('a member that has lost data itself cannot stop this node, even after a res
     { ...n2, run: { number: 2, id: 'r2', former: [] } },
     { ...n2, run: { number: 4, id: 'copy 4', former: ['copy 3', 'r2'] } },
   ]) {
-    kit.transport.events?.disowned('n2', forgetful, sentence)
+    kit.transport.events?.accusedOfLostData('n2', forgetful, sentence)
     const later = await started({ knownPeers: new Map([['n2', { ...n2, lastIndex: 0 }]]) })
-    later.transport.events?.disowned('n2', forgetful, sentence)
+    later.transport.events?.accusedOfLostData('n2', forgetful, sentence)
     assert.deepEqual([kit.fatal, later.fatal], [[], []])
   }
-  kit.transport.events?.disowned('n2', { ...n2, currentTerm: 9 }, sentence)
+  kit.transport.events?.accusedOfLostData('n2', { ...n2, currentTerm: 9 }, sentence)
   assert.equal(kit.fatal.length, 1)
 })
 
