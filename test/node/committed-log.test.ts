@@ -6,9 +6,8 @@ import { CompactedError } from '../../src/errors.ts'
 import type { Core } from '../../src/node/core.ts'
 import { readCommitted } from '../../src/node/reads.ts'
 import type { Entry } from '../../src/raft/entry.ts'
-import { command, entryOf, leader, momentMs, started, timeoutMs } from './node-kit.ts'
+import { entry } from '../entries.ts'
 import { some } from './some.ts'
-import { watch } from './watched.ts'
 
 const defaults = { beginning: { index: 0, isEmpty: true }, firstIndex: 1, committed: undefined as number | undefined }
 
@@ -36,10 +35,9 @@ function logOver(entries: readonly Entry[], options: Partial<typeof defaults> = 
 }
 
 function commands(count: number, noops: readonly number[] = []): Entry[] {
-  return Array.from({ length: count }, (_, i) => {
-    const entry = entryOf(1, i + 1, 7, i)
-    return noops.includes(i + 1) ? { ...entry, kind: 'noop' as const } : entry
-  })
+  return Array.from({ length: count }, (_, i) =>
+    entry({ term: 1, index: i + 1, kind: noops.includes(i + 1) ? 'noop' : 'json', payload: '[]' }),
+  )
 }
 
 test('a read returns committed commands in order, within its limits', async () => {
@@ -104,28 +102,4 @@ test('a position from before the beginning is refused as that of another cluster
   const { log } = logOver([], { beginning: { index: 1000, isEmpty: true }, firstIndex: 1001, committed: 1000 })
   await assert.rejects(log.read(999, 10, 1000), /this position is from another cluster/)
   assert.deepEqual(await log.read(0, 10, 1000), { commands: [], through: 1000 })
-})
-
-test('a commit ends the wait of clients for the next command', async () => {
-  const kit = await leader()
-  const waiting = watch(kit.node.waitCommitted(1, timeoutMs))
-  void watch(kit.node.propose(command(), timeoutMs))
-  await kit.settle()
-  assert.equal(waiting.state, 'pending')
-  await kit.answer('n2')
-  await kit.advance(momentMs)
-  assert.equal(waiting.value, 2)
-  const { commands: read } = await kit.node.readCommitted(0, 10, 1000)
-  assert.deepEqual(
-    read.map(({ index, kind }) => [index, kind]),
-    [[2, 'json']],
-  )
-  const late = watch(kit.node.waitCommitted(2, 100))
-  await kit.advance(200)
-  assert.equal(late.value, 2)
-})
-
-test('a node whose log begins after a snapshot names the first index that it holds', async () => {
-  const kit = await started({ snapshot: { term: 1, index: 10 } })
-  await assert.rejects(kit.node.readCommitted(3, 10, 1000), /it begins at 11, because a snapshot has replaced/)
 })

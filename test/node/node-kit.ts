@@ -290,28 +290,6 @@ export function memberReport(from: NodeId, change: Partial<MemberReport> = {}): 
   return { type: 'MemberReport', from, to: 'n1', term: 1, unixMs: 1_000_000, report: reported, progress: [] }
 }
 
-/** A command as the leader of the term would append it. */
-export function entryOf(
-  term: number,
-  index: number,
-  origin: number,
-  sequence: number,
-  { key = null, payload = bytes(2) }: { readonly key?: string | null; readonly payload?: Uint8Array } = {},
-): Entry {
-  return encodeEntry({
-    term,
-    index,
-    kind: 'json',
-    timestampMs: 1000 + index,
-    clusterTimeMs: index,
-    origin,
-    sequence,
-    key,
-    traceparent: null,
-    payload,
-  })
-}
-
 export function bytes(length: number): Uint8Array {
   return new Uint8Array(length).fill(0x20)
 }

@@ -5,8 +5,9 @@ import { test } from 'node:test'
 import { ProposalError } from '../../src/errors.ts'
 import { Proposals } from '../../src/node/proposals.ts'
 import { Store } from '../../src/store/store.ts'
+import { entry } from '../entries.ts'
 import { FakeDelivery } from './fakes.ts'
-import { command, digest, entryOf } from './node-kit.ts'
+import { command, digest } from './node-kit.ts'
 import { some } from './some.ts'
 import { type Watched, watch } from './watched.ts'
 
@@ -66,7 +67,7 @@ class Bench {
 }
 
 function toEntry([term, index, sequence, from = origin]: readonly [number, number, number, number?]) {
-  return entryOf(term, index, from, sequence)
+  return entry({ term, index, origin: from, sequence })
 }
 
 function states(watched: readonly Watched<unknown>[]): string[] {
@@ -105,10 +106,10 @@ test('a command without a result keeps waiting until the application returns one
   const waiting = bench.add()
   bench.take(1)
   bench.commit([1, 1, 1])
-  bench.proposals.giveResults([entryOf(1, 1, origin, 1)], [undefined], 100)
+  bench.proposals.giveResults([entry({ term: 1, index: 1, origin, sequence: 1 })], [undefined], 100)
   await settled()
   assert.equal(waiting.state, 'pending')
-  bench.proposals.giveResults([entryOf(1, 1, origin, 1)], [null], 100)
+  bench.proposals.giveResults([entry({ term: 1, index: 1, origin, sequence: 1 })], [null], 100)
   await settled()
   assert.deepEqual(waiting.value, { index: 1, term: 1, timestampMs: 1001, duplicate: false, result: null })
 })
@@ -140,7 +141,11 @@ test('a command that is delivered again to the application does not answer its r
   bench.take(1)
   bench.commit([1, 1, 1], [1, 2, 2])
   bench.apply([1, 1, 1])
-  bench.proposals.giveResults([entryOf(1, 1, origin, 1), entryOf(1, 2, origin, 2)], ['again', 'once'], 100)
+  bench.proposals.giveResults(
+    [entry({ term: 1, index: 1, origin, sequence: 1 }), entry({ term: 1, index: 2, origin, sequence: 2 })],
+    ['again', 'once'],
+    100,
+  )
   await settled()
   assert.deepEqual(
     [first?.value, second?.value],

@@ -5,7 +5,8 @@ import { test } from 'node:test'
 import { RepeatedKeys } from '../../src/node/repeated-keys.ts'
 import type { Proposal } from '../../src/raft/entry.ts'
 import { Store } from '../../src/store/store.ts'
-import { digest, entryOf, otherOrigin } from './node-kit.ts'
+import { entry } from '../entries.ts'
+import { digest, otherOrigin } from './node-kit.ts'
 import { some } from './some.ts'
 
 function proposal(key: string, sequence = 1): Proposal {
@@ -33,6 +34,6 @@ test('a key is forgotten when the store has applied its entry', () => {
   const keys = keysOfNothing()
   keys.separate(1, [])
   keys.appended([proposal('a')], { term: 1, index: 5 })
-  keys.forget([{ ...entryOf(1, 5, otherOrigin, 1), key: 'a' }])
+  keys.forget([entry({ term: 1, index: 5, origin: otherOrigin, sequence: 1, key: 'a' })])
   assert.equal(keys.separate(1, [proposal('a')]).fresh.length, 1)
 })

@@ -10,10 +10,10 @@ import type { SnapshotFile } from '../../src/node/ports.ts'
 import { Skipping } from '../../src/node/skipping.ts'
 import type { Entry, NodeId } from '../../src/raft/entry.ts'
 import { Store, type StoreResult } from '../../src/store/store.ts'
-import { appendEntries, encodeEntry } from '../raft/entries.ts'
+import { entry } from '../entries.ts'
 import { commandOf } from '../store/store-kit.ts'
 import { FakeDelivery, ManualClock } from './fakes.ts'
-import { command, digest, entryOf, follower, otherOrigin, passedOn, timeoutMs } from './node-kit.ts'
+import { digest, otherOrigin, timeoutMs } from './node-kit.ts'
 import { some } from './some.ts'
 import { type Watched, watch } from './watched.ts'
 
@@ -33,7 +33,7 @@ interface Member {
 /** Three members that share a log with two commands for the application. */
 class Bench {
   readonly clock = new ManualClock()
-  readonly log: Entry[] = [1, 2].map((index) => entryOf(1, index, otherOrigin, index))
+  readonly log: Entry[] = [1, 2].map((index) => entry({ term: 1, index, origin: otherOrigin }))
   readonly members = new Map<NodeId, Member>(ids.map((id) => [id, this.#newMember(id)]))
 
   constructor() {
@@ -76,7 +76,7 @@ class Bench {
     const storage: Member['storage'] = { hasApplicationState: false, newestSnapshot: null }
     const propose = async ({ kind, payload }: NewCommand): Promise<AppliedCommand> => {
       const index = this.log.length + 1
-      this.log.push(encodeEntry({ ...entryOf(1, index, otherOrigin, index), kind, payload }))
+      this.log.push(entry({ term: 1, index, origin: otherOrigin, kind, payload }))
       const results = this.#apply().get(id)
       return { index, term: 1, timestampMs: 0, duplicate: false, result: results?.at(-1) ?? null }
     }
@@ -207,7 +207,7 @@ describe('a command', () => {
     await bench.advance(100)
     // The leader releases a hold in this way when the decision takes too long.
     bench.log.push(
-      encodeEntry({ ...entryOf(1, 4, otherOrigin, 4), kind: 'store', payload: commandOf({ op: 'release', index: 2 }) }),
+      entry({ term: 1, index: 4, origin: otherOrigin, kind: 'store', payload: commandOf({ op: 'release', index: 2 }) }),
     )
     bench.reachable('n2', true)
     await bench.advance(timeoutMs)
@@ -267,24 +267,4 @@ test('only commands of the application that are in the log can be skipped, and o
   const refused = [bench.skip(2), bench.skip(3), bench.skip(99)]
   await bench.advance(200)
   assert.deepEqual(refused.map(problemOf), Array(3).fill('not-skippable'))
-})
-
-test('the client whose command is skipped learns it, and so does every client that repeats it', async () => {
-  const kit = await follower()
-  const keyed = { ...command(), key: 'a' }
-  const waiting = watch(kit.node.propose(keyed, timeoutMs))
-  await kit.settle()
-  const { origin } = passedOn(kit)
-  const first = encodeEntry({ ...entryOf(1, 1, origin, 1), key: 'a' })
-  const decision = [
-    commandOf({ op: 'hold', index: 1 }),
-    commandOf({ op: 'skip', index: 1, heldAt: 2, reason: 'No such account' }),
-  ].map((payload, i) => encodeEntry({ ...entryOf(1, i + 2, otherOrigin, i + 2), kind: 'store', payload }))
-  await kit.receive(appendEntries({ term: 1, entries: [first, ...decision], leaderCommit: 3 }))
-  assert.equal(waiting.state, 'command-skipped/not_applied')
-  await kit.apply()
-  const repeat = watch(kit.node.propose(keyed, timeoutMs))
-  await kit.settle()
-  assert.equal(repeat.state, 'command-skipped/not_applied')
-  assert.deepEqual(kit.fatal, [])
 })

@@ -8,9 +8,9 @@ import type { NodeEvent } from '../../src/node/ports.ts'
 import { SnapshotTaker } from '../../src/node/snapshot-taker.ts'
 import { encodeSet } from '../../src/store/command.ts'
 import { Store } from '../../src/store/store.ts'
-import { encodeEntry } from '../raft/entries.ts'
+import { entry, entryFields } from '../entries.ts'
 import { FakeDelivery, FakeStorage, ManualClock } from './fakes.ts'
-import { digest, entryOf, recoveredOf } from './node-kit.ts'
+import { digest, recoveredOf } from './node-kit.ts'
 import { some } from './some.ts'
 import { metadataAt, settle } from './transfer-kit.ts'
 import { watch } from './watched.ts'
@@ -58,9 +58,9 @@ class Bench {
   applyThrough(index: number): void {
     for (let at = this.store.appliedIndex + 1; at <= index; at++) {
       const payload = encodeSet('last', Buffer.from(String(at)), null)
-      const entry = encodeEntry({ ...entryOf(1, at, 1, at), kind: 'store', payload })
-      this.store.apply(entry)
-      this.taker.countBytes([entry])
+      const next = entry({ term: 1, index: at, clusterTimeMs: at, kind: 'store', payload })
+      this.store.apply(next)
+      this.taker.countBytes([next])
     }
   }
 
@@ -133,7 +133,7 @@ test('a large snapshot is taken again only when the log has grown by about as mu
   await b.tick(threshold)
   await b.tick(3 * threshold)
   assert.deepEqual(b.taken, [threshold])
-  b.taker.countBytes([{ ...entryOf(1, 1, 1, 1), record: Buffer.alloc(sizeBytes) }])
+  b.taker.countBytes([{ ...entryFields({ term: 1, index: 1 }), record: Buffer.alloc(sizeBytes) }])
   await b.tick()
   assert.deepEqual(b.taken, [threshold, 3 * threshold])
 })

@@ -9,12 +9,13 @@ import { StoreApplier } from '../../src/node/store-applier.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import { encodeStore } from '../../src/store/snapshot.ts'
 import { Store } from '../../src/store/store.ts'
-import { encodeEntry, snapshotOf } from '../raft/entries.ts'
-import { digest, entryOf, otherOrigin } from './node-kit.ts'
+import { entry } from '../entries.ts'
+import { snapshotOf } from '../raft/entries.ts'
+import { digest, otherOrigin } from './node-kit.ts'
 import { some } from './some.ts'
 
 function keyed(index: number): Entry {
-  return encodeEntry({ ...entryOf(1, index, otherOrigin, index), key: `key-${index}` })
+  return entry({ term: 1, index, clusterTimeMs: index, origin: otherOrigin, key: `key-${index}` })
 }
 
 /** Entries from 1 on, each under a key. */
