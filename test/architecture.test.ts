@@ -1,6 +1,10 @@
 // Small examples that break each of the import rules. `npm run check` applies the rules to the source tree.
 
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { checkFile } from '../scripts/check-imports/rules.ts'
 import { readImports } from '../scripts/check-imports/source.ts'
@@ -143,6 +147,27 @@ describe('the check accepts', () => {
   for (const [file, source] of cases) {
     it(`${source} in ${file}`, () => assert.deepEqual(checkFile(file, source), []))
   }
+})
+
+it('the linter refuses a circle of type imports in src/, and names its files', (t) => {
+  const project = join(import.meta.dirname, '..')
+  const cwd = mkdtempSync(join(tmpdir(), 'raft-sidecar-circle-'))
+  t.after(() => rmSync(cwd, { recursive: true }))
+  copyFileSync(join(project, 'biome.json'), join(cwd, 'biome.json'))
+  mkdirSync(join(cwd, 'src/node'), { recursive: true })
+  const write = (name: string, source: string) => writeFileSync(join(cwd, 'src/node', name), source)
+  const lint = () =>
+    spawnSync(join(project, 'node_modules/.bin/biome'), ['lint', '--colors=off'], { cwd, encoding: 'utf8' })
+
+  write('a.ts', "import type { C } from './b.ts'\nexport type A = C[]")
+  write('b.ts', "export type { C } from './c.ts'")
+  write('c.ts', 'export type C = string')
+  assert.equal(lint().status, 0)
+
+  write('c.ts', "import type { A } from './a.ts'\nexport type C = A[]")
+  const { status, stderr } = lint()
+  assert.equal(status, 1)
+  assert.match(stderr, /src\/node\/b\.ts\n.*imports src\/node\/c\.ts\n.*imports src\/node\/a\.ts/)
 })
 
 describe('readImports returns the imports of', () => {
