@@ -7,7 +7,6 @@
 export type Outcome = 'not_applied' | 'unknown' | 'committed'
 
 export type ProposalErrorCode =
-  | 'command-too-large'
   | 'too-many-proposals'
   /** The idempotency table is full, and all its keys are too recent to be dropped. */
   | 'too-many-keys'
@@ -119,12 +118,10 @@ export class MembershipError extends CodedError<MembershipErrorCode> {
 }
 
 /**
- * A snapshot that could not be taken. Source: the node. `snapshot-unsupported`: the application offers no snapshots. `snapshot-failed`: no snapshot
+ * A snapshot that could not be taken. Source: the node. `snapshot-failed`: no snapshot
  * could be taken now, but a retry may succeed.
  */
-export class SnapshotError extends CodedError<
-  'snapshot-unsupported' | 'snapshot-failed' | 'storage-full' | 'shutting-down'
-> {
+export class SnapshotError extends CodedError<'snapshot-failed' | 'storage-full' | 'shutting-down'> {
   override readonly name = 'SnapshotError'
 }
 

@@ -56,7 +56,6 @@ export const codes = {
   'result-unknown': [504, 'The command was applied, but no node keeps its result'],
   'shutting-down': [503, 'The node is shutting down', 5],
   'snapshot-failed': [503, 'No snapshot could be taken now', 5],
-  'snapshot-unsupported': [501, 'The application offers no snapshots'],
   'still-reachable': [409, 'The leader still hears the member that the new node would replace'],
   'storage-full': [507, 'The disk is full'],
   'too-many-keys': [429, 'Too many idempotency keys are in use', 1],

@@ -27,7 +27,7 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
     tag: 'cluster',
     query: WaitQuery,
     headers: ['raft-min-index'],
-    problems: ['snapshot-unsupported', 'snapshot-failed', 'storage-full'],
+    problems: ['snapshot-failed', 'storage-full'],
   } as const
 
   route(

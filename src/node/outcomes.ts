@@ -10,7 +10,6 @@ export class Outcomes {
   #appliedCount = 0
   #committedCount = 0
   readonly #failed: Record<ProposalErrorCode, number> = {
-    'command-too-large': 0,
     'too-many-proposals': 0,
     'too-many-keys': 0,
     'no-leader': 0,

@@ -279,5 +279,11 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
 
 function totals(counters: ProposalCounters | null): readonly (readonly [outcome: string, total: number])[] {
   if (counters === null) return []
-  return [['applied', counters.applied], ['committed', counters.committed], ...Object.entries(counters.failed)]
+  return [
+    ['applied', counters.applied],
+    ['committed', counters.committed],
+    // The API refuses these before the node counts them. The series stays for queries that name it.
+    ['command-too-large', 0],
+    ...Object.entries(counters.failed),
+  ]
 }

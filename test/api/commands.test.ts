@@ -184,7 +184,6 @@ const rows: readonly [
   status: number,
   retryAfter: string | undefined,
 ][] = [
-  ['command-too-large', 'not_applied', 413, undefined],
   ['idempotency-key-reused', 'not_applied', 422, undefined],
   ['command-skipped', 'committed', 422, undefined],
   ['command-skipped', 'unknown', 422, undefined],

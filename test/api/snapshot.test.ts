@@ -156,7 +156,6 @@ test('HEAD is refused, because it would take a snapshot without sending it', asy
 })
 
 const failures: readonly [code: SnapshotError['code'], status: number, retryAfter: string | undefined][] = [
-  ['snapshot-unsupported', 501, undefined],
   ['snapshot-failed', 503, '5'],
   ['storage-full', 507, undefined],
   ['shutting-down', 503, '5'],

@@ -169,7 +169,7 @@ test('a file that cannot be written gives exit code 74', async (t) => {
 
 test('a refusal of the node is printed, and no file is created', async (t) => {
   const { run, node, directory, file } = await start(t)
-  const refuse = () => Promise.reject(new SnapshotError('snapshot-unsupported', 'The application offers none.'))
+  const refuse = () => Promise.reject(new SnapshotError('snapshot-failed', 'The application offers none.'))
   node.onSnapshot = refuse
   node.onBackup = refuse
   for (const args of [[], [file]]) {

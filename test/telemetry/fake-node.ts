@@ -22,7 +22,6 @@ export const counters: ProposalCounters = {
   applied: 7,
   committed: 2,
   failed: {
-    'command-too-large': 0,
     'too-many-proposals': 3,
     'too-many-keys': 0,
     'no-leader': 1,
