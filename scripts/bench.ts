@@ -1,4 +1,5 @@
-// `npm run bench`: measures this checkout beside other systems in one run, because the figures of two runs on a shared machine cannot be compared.
+// `npm run bench`: measures this checkout beside other systems in one run, because the figures of two runs on a shared
+// machine cannot be compared.
 
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
-// `node --import tsx scripts/check-imports.ts`: checks imports, and the use of clocks and other globals in pure folders. Prints each violation as
-// file:line and the rule, and exits with 1 if there is one.
+// `node --import tsx scripts/check-imports.ts`: checks imports, and the use of clocks and other globals in pure
+// folders. Prints each violation as file:line and the rule, and exits with 1 if there is one.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { checkFile } from './check-imports/rules.ts'

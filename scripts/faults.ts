@@ -1,4 +1,5 @@
-// npm run test:faults [-- --kills 200 --seed N --clients 8]: exactly once under SIGKILL, with real processes. See test/cluster/exactly-once/.
+// npm run test:faults [-- --kills 200 --seed N --clients 8]: exactly once under SIGKILL, with real processes. See
+// test/cluster/exactly-once/.
 
 import { parseArgs } from 'node:util'
 import { describeReport } from '../test/cluster/exactly-once/report.ts'

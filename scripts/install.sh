@@ -179,7 +179,8 @@ install_instance() { # NAME [SETTING=VALUE ...]
   write_drop_in
   systemctl enable --quiet "raft-sidecar@$name" "raft-sidecar-backup@$name.timer"
   systemctl start "raft-sidecar-backup@$name.timer"
-  # A node that runs must be ready again before the next machine changes. A new one may have to wait for the other machines.
+  # A node that runs must be ready again before the next machine changes. A new one may have to wait for the other
+  # machines.
   if ! systemctl is-active --quiet "raft-sidecar@$name"; then
     start "$name"
   elif is_outdated; then
@@ -202,8 +203,9 @@ start() { # NAME
   fail "raft-sidecar@$1 did not start. To see more: systemctl status raft-sidecar@$1"
 }
 
-# Prints `yes` when the other nodes have a majority without this one, `idle` when there is no majority to lose, `unknown` when the node does not answer,
-# and otherwise why not. A node does not answer when it runs with another API_LISTEN or API_TOKEN than its settings have now.
+# Prints `yes` when the other nodes have a majority without this one, `idle` when there is no majority to lose,
+# `unknown` when the node does not answer, and otherwise why not. A node does not answer when it runs with another
+# API_LISTEN or API_TOKEN than its settings have now.
 can_stop() { # NAME
   # shellcheck disable=SC2016 # These are expressions of JavaScript.
   timeout 10 "$node" "$program" status --instance "$1" --json 2>&1 | "$node" -e '
@@ -220,7 +222,8 @@ can_stop() { # NAME
   '
 }
 
-# Restarts a running node once the other nodes can do without it. Then it waits until this node can replace the next one.
+# Restarts a running node once the other nodes can do without it. Then it waits until this node can replace the next
+# one.
 restart() { # NAME
   for _ in 1 2 3 4 5 6 7 8 9 10; do
     answer=$(can_stop "$1")

@@ -1,4 +1,5 @@
-// `node --import tsx scripts/run.ts PROGRAM ...`: compiles the project, then runs one of its programs with the arguments that follow.
+// `node --import tsx scripts/run.ts PROGRAM ...`: compiles the project, then runs one of its programs with the
+// arguments that follow.
 
 import { pathToFileURL } from 'node:url'
 import { buildAll } from './build/all.ts'

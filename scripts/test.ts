@@ -1,5 +1,5 @@
-// `npm test [-- PART ...]`: runs all tests, or the test files whose path contains one of the given parts. Compiles once, then runs the files of a
-// folder in one process. Fails when no test ran.
+// `npm test [-- PART ...]`: runs all tests, or the test files whose path contains one of the given parts. Compiles
+// once, then runs the files of a folder in one process. Fails when no test ran.
 
 import { readdirSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -32,7 +32,8 @@ const names = [...groups.keys()].sort((a, b) => rank(a) - rank(b))
 await buildAll()
 const compiled = await compileTexts(new Map(names.map((name) => [`tests/${name}`, suiteOf(groups.get(name) ?? [])])))
 
-// The runner starts its processes with these arguments. They run compiled code, so they must not load the compiler of this one.
+// The runner starts its processes with these arguments. They run compiled code, so they must not load the compiler of
+// this one.
 process.execArgv = ['--enable-source-maps']
 // Node reads these certificates at every start, which takes longer than the rest of its start. No test needs them.
 delete process.env.NODE_EXTRA_CA_CERTS

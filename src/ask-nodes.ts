@@ -1,4 +1,5 @@
-// Asks nodes what they are, for `restore` and `recover`. Uses the credentials of `run`, and takes a few seconds at most, whatever the nodes do.
+// Asks nodes what they are, for `restore` and `recover`. Uses the credentials of `run`, and takes a few seconds at
+// most, whatever the nodes do.
 
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
@@ -55,7 +56,10 @@ function isListening({ host, port }: Address): Promise<boolean> {
   })
 }
 
-/** A node that accepts the connection but does not answer may be alive, and so may one whose name cannot be resolved in time. */
+/**
+ * A node that accepts the connection but does not answer may be alive, and so may one whose name cannot be resolved in
+ * time.
+ */
 async function atMost(ms: number, asked: Promise<Asked>): Promise<Asked> {
   let timer: NodeJS.Timeout | undefined
   const late = new Promise<Asked>((resolve) => {

@@ -1,8 +1,9 @@
-// The conditions that a caller may want to catch, each with its code. Broken invariants are not here: they stop the process.
+// The conditions that a caller may want to catch, each with its code. Broken invariants are not here: they stop the
+// process.
 
 /**
- * What became of a command. `not_applied`: the command never entered the log, so it is safe to retry. `unknown`: the command may still be committed.
- * `committed`: the command is in the log.
+ * What became of a command. `not_applied`: the command never entered the log, so it is safe to retry. `unknown`: the
+ * command may still be committed. `committed`: the command is in the log.
  */
 export type Outcome = 'not_applied' | 'unknown' | 'committed'
 
@@ -71,26 +72,26 @@ export class CompactedError extends Error {
 }
 
 /**
- * A command could not be skipped. Source: the node. `already-applied`: an application has applied the command. `member-unreachable`: a member did not
- * report whether its application has applied the command. Both can be forced. `not-skippable`: the entry is not a command of the application, or it is
- * skipped already.
+ * A command could not be skipped. Source: the node. `already-applied`: an application has applied the command.
+ * `member-unreachable`: a member did not report whether its application has applied the command. Both can be forced.
+ * `not-skippable`: the entry is not a command of the application, or it is skipped already.
  */
 export class SkipError extends CodedError<'already-applied' | 'member-unreachable' | 'not-skippable'> {
   override readonly name = 'SkipError'
 }
 
 /**
- * Leadership was not transferred. Source: the node. `unknown-member`: the target is not a voter. `transfer-failed`: the target did not take over in
- * time.
+ * Leadership was not transferred. Source: the node. `unknown-member`: the target is not a voter. `transfer-failed`: the
+ * target did not take over in time.
  */
 export class TransferError extends CodedError<'not-leader' | 'unknown-member' | 'transfer-failed' | 'shutting-down'> {
   override readonly name = 'TransferError'
 }
 
 /**
- * `no-quorum`: the leader does not hear a majority of the voters that would remain. `still-reachable`: the leader hears the member that would be
- * replaced. `cannot-join`: the new node does not answer, or does not fit. `not-caught-up`: the learner lacks too much of the log. `commit-timeout`: the
- * members may still be changed.
+ * `no-quorum`: the leader does not hear a majority of the voters that would remain. `still-reachable`: the leader hears
+ * the member that would be replaced. `cannot-join`: the new node does not answer, or does not fit. `not-caught-up`: the
+ * learner lacks too much of the log. `commit-timeout`: the members may still be changed.
  */
 export const membershipErrorCodes = [
   'change-in-progress',

@@ -1,4 +1,5 @@
-// The first start of a node: it finds its cluster, or founds it, before its data directory gets a log. Meanwhile, its API says what it waits for.
+// The first start of a node: it finds its cluster, or founds it, before its data directory gets a log. Meanwhile, its
+// API says what it waits for.
 
 import { randomBytes } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
@@ -45,7 +46,10 @@ export function knownIdentity({ cluster, nodeId }: Config): WantedIdentity {
 export interface FirstStart {
   /** For the new data directory. */
   readonly identity: WantedIdentity
-  /** Call it when the directory exists. Nodes that wait for the founding then take part in it, while this node prepares its start. */
+  /**
+   * Call it when the directory exists. Nodes that wait for the founding then take part in it, while this node prepares
+   * its start.
+   */
   announce(identity: Identity): void
   /** Frees the addresses on which the node is going to listen. */
   close(): Promise<void>
@@ -133,7 +137,10 @@ function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
 
-/** A name may have the addresses of several nodes. A name that cannot be resolved stays, so that the attempt to dial it gives the reason. */
+/**
+ * A name may have the addresses of several nodes. A name that cannot be resolved stays, so that the attempt to dial it
+ * gives the reason.
+ */
 async function resolveAll(addresses: readonly Address[]): Promise<readonly Address[]> {
   const resolved = addresses.map(async ({ host, port }) => {
     const found = await lookup(host, { all: true }).catch(() => [{ address: host }])

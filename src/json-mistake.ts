@@ -1,4 +1,5 @@
-// Says where text stops being JSON, and why. The messages of JSON.parse differ between versions of Node, and many name no place.
+// Says where text stops being JSON, and why. The messages of JSON.parse differ between versions of Node, and many name
+// no place.
 
 /** What may come next. */
 type Expected = 'a value' | 'a name in double quotes' | 'a colon' | 'a comma or the end of the list' | 'nothing more'

@@ -1,11 +1,12 @@
-// Checks JSON from outside, which also has a limit on nesting: commands, answers of the application, results of other nodes, files.
-// Printing a value that nests too deep overflows the stack. A parser in another language may refuse it, and would block delivery permanently.
+// Checks JSON from outside, which also has a limit on nesting: commands, answers of the application, results of other
+// nodes, files. Printing a value that nests too deep overflows the stack. A parser in another language may refuse it,
+// and would block delivery permanently.
 
 import { jsonMistake } from './json-mistake.ts'
 
 /**
- * Levels of arrays and objects that a command or a value may have. The parser of PHP stops at 512 by default and that of Python near 1,000, and a
- * delivery wraps each command in 3 levels.
+ * Levels of arrays and objects that a command or a value may have. The parser of PHP stops at 512 by default and that
+ * of Python near 1,000, and a delivery wraps each command in 3 levels.
  */
 export const maxJsonDepth = 500
 
@@ -19,10 +20,16 @@ const closeBracket = 0x5d
 const openBrace = 0x7b
 const closeBrace = 0x7d
 
-/** Largest text in which a mistake is searched. In a text of 16 MiB, the search takes seconds, and a leader would lose its followers meanwhile. */
+/**
+ * Largest text in which a mistake is searched. In a text of 16 MiB, the search takes seconds, and a leader would lose
+ * its followers meanwhile.
+ */
 const maxSearchedBytes = 1024 * 1024
 
-/** Says what is wrong with this text, and where unless it is very long, as the end of a sentence. Null: the text is valid. */
+/**
+ * Says what is wrong with this text, and where unless it is very long, as the end of a sentence. Null: the text is
+ * valid.
+ */
 export function jsonProblem(text: Uint8Array, maxDepth = maxJsonDepth): string | null {
   const json = Buffer.from(text.buffer, text.byteOffset, text.length).toString()
   try {

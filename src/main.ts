@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// Entry point. `raft-sidecar run` starts a node, and every other command goes to the command line. Each part is loaded only when it is needed, so
-// that a command answers quickly, and an old Node can still say that it is too old.
+// Entry point. `raft-sidecar run` starts a node, and every other command goes to the command line. Each part is loaded
+// only when it is needed, so that a command answers quickly, and an old Node can still say that it is too old.
 
 import { inspect } from 'node:util'
 import { goesToJournal } from './config/service-manager.ts'

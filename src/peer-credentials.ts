@@ -1,4 +1,5 @@
-// Reads the credentials that prove this node's membership. It reads them again while the node runs, so that new files need no restart.
+// Reads the credentials that prove this node's membership. It reads them again while the node runs, so that new files
+// need no restart.
 
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -61,7 +62,10 @@ export class CredentialFiles {
     return () => clearInterval(timer)
   }
 
-  /** Passes the credentials to `use` if they have changed. Credentials that cannot be used are logged once, and change nothing. */
+  /**
+   * Passes the credentials to `use` if they have changed. Credentials that cannot be used are logged once, and change
+   * nothing.
+   */
   async renew(use: (credentials: Credentials) => void): Promise<void> {
     // Otherwise, reads would accumulate on a file system that does not answer.
     if (this.#isReading) return

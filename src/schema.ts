@@ -1,4 +1,5 @@
-// Validates values by a schema. This is not in json.ts, because the package of the schemas has hundreds of files, and most users of JSON need none of them.
+// Validates values by a schema. This is not in json.ts, because the package of the schemas has hundreds of files, and
+// most users of JSON need none of them.
 
 import type { TProperties, TSchema } from 'typebox'
 import { Compile, type Validator } from 'typebox/compile'

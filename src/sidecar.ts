@@ -1,5 +1,5 @@
-// Puts one sidecar together and keeps it running: config → lock → storage → transport, delivery, node → API. It stops in the opposite order, and
-// exits immediately after a fatal error.
+// Puts one sidecar together and keeps it running: config → lock → storage → transport, delivery, node → API. It stops
+// in the opposite order, and exits immediately after a fatal error.
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -38,10 +38,15 @@ import { version } from './version.ts'
 
 const mebibyte = 1024 * 1024
 
-/** Limits on the messages and the memory of the Raft core. They are not settings, because no user needs other values. */
+/**
+ * Limits on the messages and the memory of the Raft core. They are not settings, because no user needs other values.
+ */
 const bounds = { maxMessageBytes: mebibyte, maxUncommittedBytes: 64 * mebibyte, maxCachedBytes: mebibyte / 4 }
 
-/** How long this node still serves requests after another node has become leader, so that load balancers notice the change. See systemd/haproxy.cfg. */
+/**
+ * How long this node still serves requests after another node has become leader, so that load balancers notice the
+ * change. See systemd/haproxy.cfg.
+ */
 const drainMs = 1000
 
 /** Shorter than the time that a node waits for the answer to its introduction. */
@@ -58,7 +63,10 @@ interface Sidecar {
   readonly sample: () => string
 }
 
-/** Resolves when the sidecar serves requests. Rejects with FatalError when it cannot start. A later fatal error ends the process. */
+/**
+ * Resolves when the sidecar serves requests. Rejects with FatalError when it cannot start. A later fatal error ends the
+ * process.
+ */
 export async function runSidecar(): Promise<void> {
   const config = await withReachableListeners(loadConfig())
   const { cluster, nodeId: node, logLevel: level, serviceManager } = config

@@ -1,6 +1,6 @@
-# Alert rules for Prometheus. Scrape /metrics on STATUS_LISTEN of every node with the job name raft-sidecar. Each problem that `raft-sidecar status`
-# shows is one alert: the label `name` says which one, and `raft-sidecar why` on that node says what to do. If you scrape several clusters, give the
-# targets of each the label `cluster`.
+# Alert rules for Prometheus. Scrape /metrics on STATUS_LISTEN of every node with the job name raft-sidecar. Each
+# problem that `raft-sidecar status` shows is one alert: the label `name` says which one, and `raft-sidecar why` on that
+# node says what to do. If you scrape several clusters, give the targets of each the label `cluster`.
 groups:
   - name: raft-sidecar
     rules:

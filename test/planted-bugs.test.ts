@@ -1,4 +1,5 @@
-// `npm run sim:bugs` hunts the planted bugs, which takes minutes. This file only checks that each bug can still be planted.
+// `npm run sim:bugs` hunts the planted bugs, which takes minutes. This file only checks that each bug can still be
+// planted.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

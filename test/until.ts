@@ -4,7 +4,9 @@
 const firstPauseMs = 5
 const longestPauseMs = 100
 
-/** Time-out of a condition on an idle machine. It is far longer than any condition needs, and only ends tests that hang. */
+/**
+ * Time-out of a condition on an idle machine. It is far longer than any condition needs, and only ends tests that hang.
+ */
 const patienceMs = 60_000
 
 type Probe<T> = () => T | null | undefined | false | Promise<T | null | undefined | false>

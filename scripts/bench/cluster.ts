@@ -32,7 +32,10 @@ export class Cluster {
     process.once('exit', this.#close)
   }
 
-  /** Prepares the nodes without starting them. Every system gets the same additional settings, and ignores those that it does not know. */
+  /**
+   * Prepares the nodes without starting them. Every system gets the same additional settings, and ignores those that it
+   * does not know.
+   */
   static async prepare(system: System, env: Readonly<Record<string, string>> = {}): Promise<Cluster> {
     return new Cluster(system, await freePorts(6), env)
   }

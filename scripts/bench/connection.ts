@@ -1,4 +1,5 @@
-// A small HTTP client for one request at a time. A complete client would use more CPU time, and slow down the systems that are measured.
+// A small HTTP client for one request at a time. A complete client would use more CPU time, and slow down the systems
+// that are measured.
 
 import { connect, type Socket } from 'node:net'
 
@@ -83,7 +84,10 @@ export class Connection {
   }
 }
 
-/** Whether the text holds a whole response. Only etcd's long answers and errors come without a length. Errors end with trailers. */
+/**
+ * Whether the text holds a whole response. Only etcd's long answers and errors come without a length. Errors end with
+ * trailers.
+ */
 export function isComplete(response: string): boolean {
   const bodyAt = response.indexOf('\r\n\r\n') + 4
   if (bodyAt < 4) return false

@@ -1,4 +1,5 @@
-// How long clients wait for a write after the leader was killed, after it was stopped for a restart, and after all nodes were started.
+// How long clients wait for a write after the leader was killed, after it was stopped for a restart, and after all
+// nodes were started.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../test/until.ts'
@@ -45,7 +46,10 @@ async function killLeader(cluster: Cluster): Promise<Figures> {
   return { 'first write ms': gapMs }
 }
 
-/** Clients of the other nodes write all the time. The next start is not measured, because it takes processor time from the other nodes here. */
+/**
+ * Clients of the other nodes write all the time. The next start is not measured, because it takes processor time from
+ * the other nodes here.
+ */
 async function stopLeader(cluster: Cluster): Promise<Figures> {
   const { leader, others } = await rolesOf(cluster)
   const stop = { isOver: false }

@@ -1,5 +1,6 @@
-// The least work that replicated writes take in Node: POST → a synced write on three disks → answer, with no Raft, no routing and no store.
-// Each disk has one process and one write in progress. Requests that arrive meanwhile go into the next write.
+// The least work that replicated writes take in Node: POST → a synced write on three disks → answer, with no Raft, no
+// routing and no store. Each disk has one process and one write in progress. Requests that arrive meanwhile go into the
+// next write.
 // Run as: floor.ts leader API_PORT FOLLOWER_PORT... | floor.ts follower PORT, with the file to write to in FLOOR_FILE.
 
 import { once } from 'node:events'

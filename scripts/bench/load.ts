@@ -18,7 +18,9 @@ export class Load {
   #isStopping = false
   readonly #clients: Promise<unknown>
 
-  /** `request` returns the text of request number N, counted from 0. The load ends after `count` requests, or by `stop`. */
+  /**
+   * `request` returns the text of request number N, counted from 0. The load ends after `count` requests, or by `stop`.
+   */
   constructor(port: number, clients: number, request: (number: number) => string, count = Number.POSITIVE_INFINITY) {
     const run = async () => {
       const connection = new Connection(port)

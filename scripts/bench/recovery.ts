@@ -1,4 +1,5 @@
-// How long an empty node takes to join after many writes, and then to restart. It recovers from a long log, or from a snapshot of a large store.
+// How long an empty node takes to join after many writes, and then to restart. It recovers from a long log, or from a
+// snapshot of a large store.
 
 import { Cluster } from './cluster.ts'
 import { ask } from './connection.ts'
@@ -10,7 +11,9 @@ import { perRequest, type System } from './systems.ts'
 const never = '100000000'
 const snapshotTimeoutMs = 600_000
 
-/** What the nodes have before the measurement: `log` keeps every entry, and `snapshots` replaces the log by a snapshot. */
+/**
+ * What the nodes have before the measurement: `log` keeps every entry, and `snapshots` replaces the log by a snapshot.
+ */
 const histories = {
   log: {
     kind: 'batches',

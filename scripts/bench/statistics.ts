@@ -1,6 +1,9 @@
 // Statistics of repeated measurements on a machine that other work disturbs.
 
-/** A median, and the range that holds the true median in 95 of 100 runs. With fewer than six values, both ends of the range are NaN. */
+/**
+ * A median, and the range that holds the true median in 95 of 100 runs. With fewer than six values, both ends of the
+ * range are NaN.
+ */
 export interface Estimate {
   readonly median: number
   readonly low: number

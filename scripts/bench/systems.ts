@@ -1,4 +1,5 @@
-// The systems that the bench compares: how a node of each starts, and how it accepts the same requests. All of them use HTTP.
+// The systems that the bench compares: how a node of each starts, and how it accepts the same requests. All of them use
+// HTTP.
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
@@ -13,12 +14,14 @@ export interface Node {
 }
 
 /**
- * Kinds of requests. `commands` go to the application (0.3 writes a key for each), `reads` are linearizable, and a request of `batches` holds a
- * hundred commands. A system that lacks a kind is left out when this kind is measured.
+ * Kinds of requests. `commands` go to the application (0.3 writes a key for each), `reads` are linearizable, and a
+ * request of `batches` holds a hundred commands. A system that lacks a kind is left out when this kind is measured.
  */
 export type Kind = 'commands' | 'keys' | 'reads' | 'batches' | 'snapshot'
 
-/** Returns the text of a request that writes or reads the key of this number. `bytes` is the size of what is written. */
+/**
+ * Returns the text of a request that writes or reads the key of this number. `bytes` is the size of what is written.
+ */
 export type Request = (key: number, bytes: number) => string
 
 export interface System {
@@ -92,7 +95,10 @@ export const floor: System = {
   },
 }
 
-/** Null when etcd is not installed. Its JSON gateway accepts the same load as the others. With gRPC, etcd would need less CPU time. */
+/**
+ * Null when etcd is not installed. Its JSON gateway accepts the same load as the others. With gRPC, etcd would need
+ * less CPU time.
+ */
 export function installedEtcd(): System | null {
   if (spawnSync('etcd', ['--version']).error !== undefined) return null
   const item: Request = (key, bytes) => `{"key":"${base64(key)}","value":"${'eHh4'.repeat(bytes / 3)}"}`

@@ -1,4 +1,5 @@
-// Throughput, latency and CPU time per command under a closed-loop load. All systems run at the same time, and the load goes to one after another.
+// Throughput, latency and CPU time per command under a closed-loop load. All systems run at the same time, and the load
+// goes to one after another.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../test/until.ts'

@@ -1,5 +1,5 @@
-// Compiles programs of this project to plain JavaScript, so that many processes start quickly from one compilation. Code that asks for its own
-// path (import.meta) gets the path of the source file, and finds the files beside it.
+// Compiles programs of this project to plain JavaScript, so that many processes start quickly from one compilation.
+// Code that asks for its own path (import.meta) gets the path of the source file, and finds the files beside it.
 
 import { readFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
@@ -11,7 +11,10 @@ export const project = resolve(import.meta.dirname, '../..')
 /** The sidecar as users install it. `npm run build` writes it. */
 export const sidecarProgram = join(project, 'dist/main.js')
 
-/** node_modules/ is ignored by git, and programs in it find their packages. They end in .mjs because no package.json there names the module type. */
+/**
+ * node_modules/ is ignored by git, and programs in it find their packages. They end in .mjs because no package.json
+ * there names the module type.
+ */
 export const compiledDirectory = join(project, 'node_modules/.cache/raft-sidecar')
 
 /** Every program that npm scripts and tests start as a separate process. */

@@ -1,5 +1,5 @@
-// Collects the licences of the packages whose code is in a bundle. The build fails when a package has no licence text, or a licence that requires
-// more than passing on its text.
+// Collects the licences of the packages whose code is in a bundle. The build fails when a package has no licence text,
+// or a licence that requires more than passing on its text.
 
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'

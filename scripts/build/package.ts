@@ -1,5 +1,5 @@
-// Bundles what users install: the sidecar with its command line, the client, and the hooks. The bundles contain all packages, so that an installation
-// runs exactly the versions that were tested.
+// Bundles what users install: the sidecar with its command line, the client, and the hooks. The bundles contain all
+// packages, so that an installation runs exactly the versions that were tested.
 
 import { chmod, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -50,13 +50,15 @@ export async function buildPackage(): Promise<void> {
       external: neverLoaded,
       plugins: [quickSettings],
     }),
-    // One CommonJS file each serves `import` and `require`, so that an application that uses both has one class SidecarError.
+    // One CommonJS file each serves `import` and `require`, so that an application that uses both has one class
+    // SidecarError.
     build({
       ...common,
       entryPoints: ['src/client/client.ts', 'src/client/hooks.ts'],
       format: 'cjs',
       outExtension: { '.js': '.cjs' },
-      // Halves the size of the files. Errors and stack traces keep their names, and an uncaught error prints one short line of code instead of the whole file.
+      // Halves the size of the files. Errors and stack traces keep their names, and an uncaught error prints one short
+      // line of code instead of the whole file.
       minify: true,
       keepNames: true,
       lineLimit: 150,

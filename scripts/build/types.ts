@@ -1,5 +1,5 @@
-// Writes the types of `raft-sidecar/client` and `raft-sidecar/hooks` to dist/types/. An application has none of the packages of this project, so
-// the schemas of the API become plain types.
+// Writes the types of `raft-sidecar/client` and `raft-sidecar/hooks` to dist/types/. An application has none of the
+// packages of this project, so the schemas of the API become plain types.
 
 import { execFile } from 'node:child_process'
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'

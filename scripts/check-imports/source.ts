@@ -1,4 +1,5 @@
-// Finds the imports of a source file, and its code without comments and strings. It has its own scanner, because the compiler offers no stable one.
+// Finds the imports of a source file, and its code without comments and strings. It has its own scanner, because the
+// compiler offers no stable one.
 
 export interface Import {
   readonly line: number
@@ -9,7 +10,10 @@ export interface Import {
   readonly names: readonly string[] | null
 }
 
-/** The source with spaces instead of comments and, in `bare`, also instead of the content of strings. Length and lines stay the same. */
+/**
+ * The source with spaces instead of comments and, in `bare`, also instead of the content of strings. Length and lines
+ * stay the same.
+ */
 interface Blanked {
   readonly code: string
   readonly bare: string

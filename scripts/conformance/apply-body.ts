@@ -1,4 +1,5 @@
-// The body of POST {APP_URL}/apply. It follows the contract and does not use the sidecar's code, so that a bug there does not hide here.
+// The body of POST {APP_URL}/apply. It follows the contract and does not use the sidecar's code, so that a bug there
+// does not hide here.
 
 import type { Entry } from '../../src/raft/entry.ts'
 

@@ -1,4 +1,5 @@
-// A check tests one claim about an application. The checks run one after the other. Before each, the application gets all commands that it lacks.
+// A check tests one claim about an application. The checks run one after the other. Before each, the application gets
+// all commands that it lacks.
 
 import { Failure, Skip } from './finding.ts'
 import type { Subject } from './subject.ts'

@@ -1,5 +1,5 @@
-// One HTTP request and its answer in parts, so that a check can send a body slowly, interrupt it, or leave an answer unread. A
-// missing or incomplete answer is a Failure.
+// One HTTP request and its answer in parts, so that a check can send a body slowly, interrupt it, or leave an answer
+// unread. A missing or incomplete answer is a Failure.
 
 import { type Agent, type ClientRequest, type IncomingMessage, request as requestByHttp } from 'node:http'
 import { request as requestByHttps } from 'node:https'
@@ -40,12 +40,16 @@ export class Exchange {
       request.once('response', resolve)
       request.on('error', (error) => reject(this.#noAnswer(error)))
     })
-    // A check that interrupts the exchange does not read the answer. Without this handler, the rejection would end the process.
+    // A check that interrupts the exchange does not read the answer. Without this handler, the rejection would end the
+    // process.
     this.#response.catch(() => {})
     if (method !== 'GET') request.flushHeaders()
   }
 
-  /** Resolves when the part was sent or could not be sent. An application may answer before it has read everything, so `head` reports the error. */
+  /**
+   * Resolves when the part was sent or could not be sent. An application may answer before it has read everything, so
+   * `head` reports the error.
+   */
   async write(part: Uint8Array): Promise<void> {
     if (part.length === 0) return
     await new Promise<void>((resolve) => this.#request.write(part, () => resolve()))

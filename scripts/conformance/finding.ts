@@ -1,4 +1,5 @@
-// Errors that end a check early. The message is a sentence for the developer of the application: what it did, and what it should do instead.
+// Errors that end a check early. The message is a sentence for the developer of the application: what it did, and what
+// it should do instead.
 
 /** The application breaks the contract. */
 export class Failure extends Error {

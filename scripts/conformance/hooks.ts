@@ -1,5 +1,5 @@
-// Calls the hooks of an application as a sidecar does, and judges the answers with the sidecar's own rules. A missing answer, or one that breaks the
-// contract, is a Failure.
+// Calls the hooks of an application as a sidecar does, and judges the answers with the sidecar's own rules. A missing
+// answer, or one that breaks the contract, is a Failure.
 
 import { Agent as HttpAgent, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
@@ -123,7 +123,10 @@ export class Hooks {
     return judgeRestoreAnswer(await answerOf(exchange), true, Date.now())
   }
 
-  /** Sends the body in chunks and signs only the position, as a sidecar does, because it does not know the whole state in advance. */
+  /**
+   * Sends the body in chunks and signs only the position, as a sidecar does, because it does not know the whole state
+   * in advance.
+   */
   beginRestore(position: number): Exchange {
     const headers = {
       ...this.signed(this.#id(`restore-${position}`), Buffer.from(String(position))),

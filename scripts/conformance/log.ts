@@ -1,4 +1,5 @@
-// The log whose commands the application gets. The command at an index never changes, even if it is sent again or in another batch.
+// The log whose commands the application gets. The command at an index never changes, even if it is sent again or in
+// another batch.
 
 import type { CommandKind, Entry } from '../../src/raft/entry.ts'
 import { encodeEntry } from '../../src/storage/record.ts'

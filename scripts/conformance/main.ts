@@ -1,4 +1,5 @@
-// The command line of the conformance suite. Before the checks, it reads the position of the application, and refuses to overwrite existing data.
+// The command line of the conformance suite. Before the checks, it reads the position of the application, and refuses
+// to overwrite existing data.
 
 import { type Finding, type Peer, runChecks } from './check.ts'
 import { allChecks } from './checks.ts'
@@ -51,7 +52,10 @@ async function examine(options: Options, say: (line: string) => void): Promise<n
   }
 }
 
-/** Null, with a finding, when the application does not answer correctly. Throws UsageError when its state must not be overwritten. */
+/**
+ * Null, with a finding, when the application does not answer correctly. Throws UsageError when its state must not be
+ * overwritten.
+ */
 async function start(hooks: Hooks, options: Options, found: (finding: Finding) => void): Promise<Subject | null> {
   let position: number | null
   try {

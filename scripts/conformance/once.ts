@@ -1,5 +1,6 @@
-// Checks that commands were applied once: compares the state after a disturbance with the state that the same commands give without it. This needs an
-// application that restores snapshots correctly, and whose snapshots of the same state are equal.
+// Checks that commands were applied once: compares the state after a disturbance with the state that the same commands
+// give without it. This needs an application that restores snapshots correctly, and whose snapshots of the same state
+// are equal.
 
 import { Failure } from './finding.ts'
 import type { TakenSnapshot } from './hooks.ts'

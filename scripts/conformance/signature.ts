@@ -1,4 +1,5 @@
-// Standard Webhooks (https://www.standardwebhooks.com): HMAC-SHA256 over id, time and body. The secret is `whsec_` and the key in base64.
+// Standard Webhooks (https://www.standardwebhooks.com): HMAC-SHA256 over id, time and body. The secret is `whsec_` and
+// the key in base64.
 
 import { createHmac } from 'node:crypto'
 

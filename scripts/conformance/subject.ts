@@ -137,7 +137,10 @@ export class Subject {
     )
   }
 
-  /** The first of these results that differs from what this instance returned for the command the first time. Null: there is none. */
+  /**
+   * The first of these results that differs from what this instance returned for the command the first time. Null:
+   * there is none.
+   */
   differentResult(commands: readonly Entry[], results: readonly unknown[]) {
     const at = commands.findIndex(({ index }, at) => !isDeepStrictEqual(results[at], this.results.get(index)))
     const index = commands[at]?.index

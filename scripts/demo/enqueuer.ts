@@ -1,5 +1,6 @@
-// Sends tasks at a steady rate to the applications in turn. A task that is not acknowledged goes to the next application, until one
-// acknowledges it. The id of a task is the idempotency key of its command, so no task is enqueued twice.
+// Sends tasks at a steady rate to the applications in turn. A task that is not acknowledged goes to the next
+// application, until one acknowledges it. The id of a task is the idempotency key of its command, so no task is
+// enqueued twice.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Machine } from './cluster.ts'
@@ -46,7 +47,10 @@ export class Enqueuer {
     )
   }
 
-  /** Milliseconds from a moment to the first acknowledgement of a request that was sent after it. Null while there is none. */
+  /**
+   * Milliseconds from a moment to the first acknowledgement of a request that was sent after it. Null while there is
+   * none.
+   */
   firstAcknowledgedAfter(momentMs: number): number | null {
     let first = Number.POSITIVE_INFINITY
     for (const { sentMs, answeredMs } of this.acknowledged.values()) {

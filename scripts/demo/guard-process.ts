@@ -1,5 +1,6 @@
-// Cleans up after the demo. The demo says on stdin what it has started. When stdin ends, for any reason (a normal end, Ctrl-C, SIGKILL), this process
-// kills what is left and removes the directories. It has its own session, so that Ctrl-C does not reach it.
+// Cleans up after the demo. The demo says on stdin what it has started. When stdin ends, for any reason (a normal end,
+// Ctrl-C, SIGKILL), this process kills what is left and removes the directories. It has its own session, so that Ctrl-C
+// does not reach it.
 
 import { rmSync } from 'node:fs'
 import { createInterface } from 'node:readline'

@@ -1,5 +1,5 @@
-// Finds free loopback ports below the range that the system uses for outgoing connections. In that range, another connection could take the port of a
-// killed process before the process is started again.
+// Finds free loopback ports below the range that the system uses for outgoing connections. In that range, another
+// connection could take the port of a killed process before the process is started again.
 
 import { once } from 'node:events'
 import { createServer } from 'node:net'

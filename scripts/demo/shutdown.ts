@@ -1,4 +1,5 @@
-// Stops the demo. However it ends, the guard process notices the end of its stdin, kills the children and removes their directories.
+// Stops the demo. However it ends, the guard process notices the end of its stdin, kills the children and removes their
+// directories.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'

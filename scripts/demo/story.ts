@@ -24,7 +24,10 @@ interface Removal {
 
 const startTimeoutMs = 30_000
 const workTimeoutMs = 60_000
-/** The other tasks arrive only after the kill, so that there is something left to acknowledge, however fast the first tasks were. */
+/**
+ * The other tasks arrive only after the kill, so that there is something left to acknowledge, however fast the first
+ * tasks were.
+ */
 const partBeforeKill = 0.6
 const deadForMs = 2500
 

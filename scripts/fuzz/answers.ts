@@ -1,5 +1,5 @@
-// Sends a real node the answers of an application that breaks the contract in every way. The node must continue. After the application answers
-// correctly again, it must have every committed command, in order and once.
+// Sends a real node the answers of an application that breaks the contract in every way. The node must continue. After
+// the application answers correctly again, it must have every committed command, in order and once.
 
 import { setImmediate as turnOfEventLoop } from 'node:timers/promises'
 import { connectApplication } from '../../src/delivery/application.ts'

@@ -1,5 +1,5 @@
-// The production node with its storage, on a disk in memory and with a clock that the fuzzer advances. The messages that the node sends are
-// collected.
+// The production node with its storage, on a disk in memory and with a clock that the fuzzer advances. The messages
+// that the node sends are collected.
 
 import { setImmediate as macrotask } from 'node:timers/promises'
 import type { FatalError } from '../../src/errors.ts'

@@ -1,5 +1,5 @@
-// The command line of the fuzzer. Each target runs in its own process. A target that exits, hangs or uses too much memory is reported with the
-// command that replays it.
+// The command line of the fuzzer. Each target runs in its own process. A target that exits, hangs or uses too much
+// memory is reported with the command that replays it.
 
 import { fork } from 'node:child_process'
 import { parseArgs } from 'node:util'

@@ -1,4 +1,5 @@
-// Damaged files of a data directory, and damaged backups. `log verify` and the start must agree on them, and a node either refuses to start or works.
+// Damaged files of a data directory, and damaged backups. `log verify` and the start must agree on them, and a node
+// either refuses to start or works.
 
 import { basename } from 'node:path'
 import { checkContents } from '../../src/cli/check-contents.ts'
@@ -140,7 +141,10 @@ async function mustWork(lone: TimelessNode): Promise<void> {
   if (problem !== null) throw new Error(`The node does not work: ${problem}`)
 }
 
-/** Starts the node and writes a key. Null: both worked. Otherwise the message in which the node says why it cannot use its data. */
+/**
+ * Starts the node and writes a key. Null: both worked. Otherwise the message in which the node says why it cannot use
+ * its data.
+ */
 async function problemOf(lone: TimelessNode): Promise<string | null> {
   const { node, failures } = lone
   const command = { kind: 'store', payload: encodeSet('a', Buffer.from('1'), null) } as const

@@ -1,4 +1,5 @@
-// Sends hostile bytes to the peer port, with and without TLS. The node must continue, accept no message, and still let members connect.
+// Sends hostile bytes to the peer port, with and without TLS. The node must continue, accept no message, and still let
+// members connect.
 
 import { once } from 'node:events'
 import { connect } from 'node:net'

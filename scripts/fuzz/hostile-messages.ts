@@ -1,4 +1,5 @@
-// Generates broken and hostile messages of a member. Each message is close to what the attacked node expects, but some of its fields are wrong.
+// Generates broken and hostile messages of a member. Each message is close to what the attacked node expects, but some
+// of its fields are wrong.
 
 import type { ForwardedProposal, PeerMessage } from '../../src/node/peer-messages.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'

@@ -1,5 +1,5 @@
-// Sends requests with unusual values and damaged bytes to the API of a real node. No request may be answered with 500, and the node must continue to
-// store keys.
+// Sends requests with unusual values and damaged bytes to the API of a real node. No request may be answered with 500,
+// and the node must continue to store keys.
 
 import { rmSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
@@ -18,7 +18,10 @@ export const name = 'http'
 
 const requestsPerConnection = 10
 const connectionsAtOnce = 50
-/** After this many polls without an answer, the fuzzer closes the connections, because some requests may never be answered. */
+/**
+ * After this many polls without an answer, the fuzzer closes the connections, because some requests may never be
+ * answered.
+ */
 const silentPolls = 10
 const pollMs = 20
 

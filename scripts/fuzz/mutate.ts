@@ -1,4 +1,5 @@
-// Damages bytes as accidents and attackers do: flipped bits, values at the limits, parts that are missing, doubled or moved.
+// Damages bytes as accidents and attackers do: flipped bits, values at the limits, parts that are missing, doubled or
+// moved.
 
 import type { Random } from '../../test/raft/random.ts'
 

@@ -1,4 +1,5 @@
-// Sends a node broken and hostile messages of members. The node must continue, and must be able to restart from its disk.
+// Sends a node broken and hostile messages of members. The node must continue, and must be able to restart from its
+// disk.
 
 import { decodeMessage, encodeMessage } from '../../src/peers/codec.ts'
 import { ProtocolError } from '../../src/peers/frames.ts'

@@ -1,4 +1,5 @@
-// A part of the sidecar that takes input from outside, and how it gets generated input. Each target is a module in this folder.
+// A part of the sidecar that takes input from outside, and how it gets generated input. Each target is a module in this
+// folder.
 
 export interface FuzzOptions {
   /** How many inputs to generate. */

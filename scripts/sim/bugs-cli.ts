@@ -1,5 +1,5 @@
-// Measures how well the simulator finds bugs: plants each bug, and checks that a seed or the bug's directed test catches it. The seed that last
-// caught a bug runs first, so that all bugs together take only minutes.
+// Measures how well the simulator finds bugs: plants each bug, and checks that a seed or the bug's directed test
+// catches it. The seed that last caught a bug runs first, so that all bugs together take only minutes.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -30,7 +30,10 @@ interface Verdict {
 
 const seedsPath = join(project, 'test/sim/bugs/seeds.json')
 
-/** The seed that last caught each bug. After a change of the code, the search continues from this seed if it no longer catches the bug. */
+/**
+ * The seed that last caught each bug. After a change of the code, the search continues from this seed if it no longer
+ * catches the bug.
+ */
 export function knownSeeds(): Record<string, number> {
   return JSON.parse(readFileSync(seedsPath, 'utf8')) as Record<string, number>
 }

@@ -16,7 +16,10 @@ export interface PoolOptions {
   readonly onReport: (report: Report) => boolean
 }
 
-/** Seeds that a worker gets at a time. More would waste work when the run stops early. With fewer, workers would often wait for the next seeds. */
+/**
+ * Seeds that a worker gets at a time. More would waste work when the run stops early. With fewer, workers would often
+ * wait for the next seeds.
+ */
 const seedsPerOrder = 4
 
 export function seedsFrom(from: number, count: number): number[] {

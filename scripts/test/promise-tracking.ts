@@ -1,5 +1,6 @@
-// node:test follows every promise that a test makes, to name the test that an uncaught error came from. That slows down tests
-// with many promises. It needs its hook only while suites are declared; afterwards an uncaught error still fails the file.
+// node:test follows every promise that a test makes, to name the test that an uncaught error came from. That slows down
+// tests with many promises. It needs its hook only while suites are declared; afterwards an uncaught error still fails
+// the file.
 
 import { type AsyncHook, createHook } from 'node:async_hooks'
 

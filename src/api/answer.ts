@@ -1,5 +1,5 @@
-// Writes answers. Each has the header `raft-index`. Answers to writes are the hot path, so they bypass Fastify's reply and set all headers in one
-// call.
+// Writes answers. Each has the header `raft-index`. Answers to writes are the hot path, so they bypass Fastify's reply
+// and set all headers in one call.
 
 import type { FastifyReply } from 'fastify'
 import type { AppliedCommand, CommittedCommand } from '../node/contract.ts'

@@ -1,5 +1,5 @@
-// POST /v1/commands/batch: many commands, one per line, proposed together after all of them were checked. The check and the answer yield to the event
-// loop, because a large batch would otherwise delay heartbeats.
+// POST /v1/commands/batch: many commands, one per line, proposed together after all of them were checked. The check and
+// the answer yield to the event loop, because a large batch would otherwise delay heartbeats.
 
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../errors.ts'

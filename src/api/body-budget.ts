@@ -1,9 +1,12 @@
-// Bounds the memory of requests that are not proposed yet, over all connections: bodies that are arriving, and commands that wait for
-// `raft-min-index`. Without it, many slow uploads could fill the memory.
+// Bounds the memory of requests that are not proposed yet, over all connections: bodies that are arriving, and commands
+// that wait for `raft-min-index`. Without it, many slow uploads could fill the memory.
 
 import { Refusal } from './problem.ts'
 
-/** Memory that each chunk takes in addition to its bytes. Without it, a body that arrives byte by byte would exceed the limit. */
+/**
+ * Memory that each chunk takes in addition to its bytes. Without it, a body that arrives byte by byte would exceed the
+ * limit.
+ */
 const chunkOverheadBytes = 256
 
 /** The share of one request. It must be closed. */

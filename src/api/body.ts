@@ -1,4 +1,5 @@
-// Reads the body of a request, byte for byte and bounded. It reads the stream directly, because Fastify's body parsing is slower.
+// Reads the body of a request, byte for byte and bounded. It reads the stream directly, because Fastify's body parsing
+// is slower.
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
@@ -35,7 +36,8 @@ export function readProposal(
       else reject(refusal)
     }
     if (announcedBytes > limitBytes) throw tooLarge()
-    // If there is room in this turn, reading begins synchronously. Node would otherwise buffer the body first, which is slower.
+    // If there is room in this turn, reading begins synchronously. Node would otherwise buffer the body first, which is
+    // slower.
     const isTaken = pace.take(announcedBytes, () => {
       const refusal = node.admit(announcedBytes)
       if (refusal === null) readBody(raw, limitBytes, tooLarge, bodies, take, reject)
@@ -47,7 +49,10 @@ export function readProposal(
 
 const maxSmallBodyBytes = 4_096
 
-/** Resolves with the parameters in a small body. A missing body is an empty object. `form` is an example for the error message. */
+/**
+ * Resolves with the parameters in a small body. A missing body is an empty object. `form` is an example for the error
+ * message.
+ */
 export async function readParameters<Schema extends TObject>(
   { raw }: FastifyRequest,
   { bodies }: ApiContext,
@@ -74,8 +79,9 @@ export function refuseBody(headers: IncomingHttpHeaders): void {
 }
 
 /**
- * Calls `resolve` with the body, or `reject` with a Refusal. A refused body is read to its end and dropped, because the client reads the answer only
- * after it has sent everything. When the request breaks off, neither is called, because no client is left to answer.
+ * Calls `resolve` with the body, or `reject` with a Refusal. A refused body is read to its end and dropped, because the
+ * client reads the answer only after it has sent everything. When the request breaks off, neither is called, because no
+ * client is left to answer.
  */
 function readBody(
   request: IncomingMessage,

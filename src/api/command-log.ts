@@ -130,12 +130,18 @@ function afterOf({ after }: ReadQuery): number {
   return after === undefined ? 0 : indexOf('after', after)
 }
 
-/** Whether this node does not have the last command of the client. Either this node lags, or that command is from another cluster. */
+/**
+ * Whether this node does not have the last command of the client. Either this node lags, or that command is from
+ * another cluster.
+ */
 function isAhead(node: Node, after: number): boolean {
   return after > node.appliedIndex('store')
 }
 
-/** Throws CompactedError when the position is from another cluster. Call it when the store has everything that is committed. */
+/**
+ * Throws CompactedError when the position is from another cluster. Call it when the store has everything that is
+ * committed.
+ */
 function refuseUnknown(node: Node, after: number): void {
   if (!isAhead(node, after)) return
   const sentence =
@@ -197,8 +203,8 @@ function commandsAfter(node: Node, start: number, first: CommittedRead | null): 
     const { commands, through } = next
     next = null
     after = Math.max(after, through)
-    // An id without data is not an event, but the client resumes after it. Otherwise it would resume from an older index, which may be compacted by
-    // then.
+    // An id without data is not an event, but the client resumes after it. Otherwise it would resume from an older
+    // index, which may be compacted by then.
     return commands.length === 0 ? Buffer.from(`:\nid: ${after}\n\n`) : Buffer.concat(commands.flatMap(eventOf))
   }
 }

@@ -1,5 +1,5 @@
-// Bounds the connections of a listener, so that the log always finds a file descriptor for its next segment. When a listener is full, an idle
-// connection is closed for a new one, so silent connections never keep out a client.
+// Bounds the connections of a listener, so that the log always finds a file descriptor for its next segment. When a
+// listener is full, an idle connection is closed for a new one, so silent connections never keep out a client.
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -44,8 +44,9 @@ export function boundConnections(
 }
 
 /**
- * Chooses the idle connection to close. Connections that never got an answer go first when they fill half of the listener. Otherwise a flood of them
- * would close the connections that clients keep, perhaps while a command is on its way. Null: every connection has a request.
+ * Chooses the idle connection to close. Connections that never got an answer go first when they fill half of the
+ * listener. Otherwise a flood of them would close the connections that clients keep, perhaps while a command is on its
+ * way. Null: every connection has a request.
  */
 function leastUseful(sockets: ReadonlySet<Socket>, max: number): Socket | null {
   const idle = [...sockets].filter((socket) => responseOf(socket) === null)

@@ -1,5 +1,5 @@
-// Logs the errors that the API answers with 5xx. During an outage, every request fails in the same way. So each code gets one line per 10 s, with the
-// number of answers.
+// Logs the errors that the API answers with 5xx. During an outage, every request fails in the same way. So each code
+// gets one line per 10 s, with the number of answers.
 
 import { inspect } from 'node:util'
 import type { FastifyRequest } from 'fastify'

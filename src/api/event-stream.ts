@@ -1,5 +1,5 @@
-// Server-sent events: the text of one event, and an answer that is a stream of events. The stream ends when the API closes, or when the client reads
-// nothing for too long.
+// Server-sent events: the text of one event, and an answer that is a stream of events. The stream ends when the API
+// closes, or when the client reads nothing for too long.
 
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
@@ -14,7 +14,10 @@ import { compactedProblem, internalProblem, problemText } from './problem.ts'
 /** Proxies close connections that stay silent for longer. */
 export const heartbeatMs = 15_000
 export const heartbeat = ':\n\n'
-/** Begins each stream. It makes the headers leave immediately, and tells the client how long to wait before it reconnects. */
+/**
+ * Begins each stream. It makes the headers leave immediately, and tells the client how long to wait before it
+ * reconnects.
+ */
 export const opening = 'retry: 1000\n\n'
 /** Bound on what a stream reads ahead of its client, unless one event is larger. */
 export const portionBytes = 64 * 1024
@@ -29,10 +32,16 @@ export function wantsEvents({ accept }: IncomingHttpHeaders): boolean {
   return accept?.toLowerCase().includes('text/event-stream') ?? false
 }
 
-/** Resolves with the next portion of events, which is never empty. `signal` is aborted when the client leaves: then nothing should wait any more. */
+/**
+ * Resolves with the next portion of events, which is never empty. `signal` is aborted when the client leaves: then
+ * nothing should wait any more.
+ */
 export type NextEvents = (signal: AbortSignal) => Promise<Buffer | string>
 
-/** Asks for the next portion only when the connection accepts more. So a slow client costs only the memory of one portion. */
+/**
+ * Asks for the next portion only when the connection accepts more. So a slow client costs only the memory of one
+ * portion.
+ */
 export function streamOf(next: NextEvents, logger: Logger): Readable {
   const left = new AbortController()
   const stream = new Readable({
@@ -63,8 +72,8 @@ export function streamOf(next: NextEvents, logger: Logger): Readable {
 const askAgainMs = 1_000
 
 /**
- * Calls `open` after a quorum has confirmed that this node has all earlier writes. The stream is open and silent until then, because an EventSource
- * gives up permanently when it gets an error instead of a stream.
+ * Calls `open` after a quorum has confirmed that this node has all earlier writes. The stream is open and silent until
+ * then, because an EventSource gives up permanently when it gets an error instead of a stream.
  */
 export function whenConfirmed(node: Node, open: () => NextEvents): NextEvents {
   let next: NextEvents | null = null

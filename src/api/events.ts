@@ -1,6 +1,6 @@
-// GET /v1/events: leader, membership, snapshot and health of this node, as server-sent events. The clients share one subscription and one timer for
-// the health checks. Both exist only while there are clients. A client that does not read is disconnected. When it reconnects, it gets the current
-// state first.
+// GET /v1/events: leader, membership, snapshot and health of this node, as server-sent events. The clients share one
+// subscription and one timer for the health checks. Both exist only while there are clients. A client that does not
+// read is disconnected. When it reconnects, it gets the current state first.
 
 import { Readable } from 'node:stream'
 import { type Static, Type } from 'typebox'
@@ -72,7 +72,10 @@ export class NodeEvents {
     this.#parts = parts
   }
 
-  /** A stream that begins with the current state. It misses no change, because it subscribes in the same turn in which it reads the state. */
+  /**
+   * A stream that begins with the current state. It misses no change, because it subscribes in the same turn in which
+   * it reads the state.
+   */
   open(): Readable {
     const stream = new Readable({
       highWaterMark: maxQueuedBytes,

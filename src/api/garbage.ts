@@ -23,7 +23,10 @@ export function refuseGarbage(error: NodeJS.ErrnoException, socket: Socket, raft
   socket.end(`${head.join('\r\n')}\r\n\r\n${text}`, () => socket.destroy())
 }
 
-/** False while an earlier request on this connection waits for its answer. Otherwise the client would take this error for that answer. */
+/**
+ * False while an earlier request on this connection waits for its answer. Otherwise the client would take this error
+ * for that answer.
+ */
 function mayAnswer(socket: Socket): boolean {
   const response = responseOf(socket)
   return response === null || (!response.req.complete && !response.headersSent)

@@ -1,5 +1,5 @@
-// Access to a listener. Requests from web pages of other sites are refused, also when DNS rebinding hides them. With API_TOKEN, every request needs
-// the token.
+// Access to a listener. Requests from web pages of other sites are refused, also when DNS rebinding hides them. With
+// API_TOKEN, every request needs the token.
 
 import { timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'

@@ -1,4 +1,5 @@
-// Health checks: by role for load balancers, /livez for supervisors, and /readyz for people. /readyz says what is wrong, in the format of etcd.
+// Health checks: by role for load balancers, /livez for supervisors, and /readyz for people. /readyz says what is
+// wrong, in the format of etcd.
 
 import type { FastifyReply } from 'fastify'
 import { type Static, Type } from 'typebox'

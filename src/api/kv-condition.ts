@@ -1,4 +1,5 @@
-// HTTP's conditions for compare-and-set (RFC 9110, section 13): the ETag of a key is the index of its last modification.
+// HTTP's conditions for compare-and-set (RFC 9110, section 13): the ETag of a key is the index of its last
+// modification.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { Refusal } from './problem.ts'

@@ -1,8 +1,8 @@
 // Keys as server-sent events: the current items first, then every change.
 //
-// The store can change while the current items are sent in portions. Each portion begins with the changes of keys that were sent before. The other
-// keys are read only when their portion is sent, so they include their changes. A client therefore never gets an older version of a key after a newer
-// one.
+// The store can change while the current items are sent in portions. Each portion begins with the changes of keys that
+// were sent before. The other keys are read only when their portion is sent, so they include their changes. A client
+// therefore never gets an older version of a key after a newer one.
 
 import { type Static, Type } from 'typebox'
 import type { Node } from '../node/contract.ts'
@@ -34,7 +34,10 @@ export const KvEvents = Type.Object({
 })
 export type KvEvents = Static<typeof KvEvents>
 
-/** Returns a function that gives the next portion of events. `lastId`: the client has all changes through this index; null: it has nothing. */
+/**
+ * Returns a function that gives the next portion of events. `lastId`: the client has all changes through this index;
+ * null: it has nothing.
+ */
 export function openKeys(node: Node, prefix: string, lastId: number | null): (signal?: AbortSignal) => Promise<string> {
   /** Index through which the client has all changes of the keys that were sent. */
   let through = lastId ?? node.store.appliedIndex
@@ -59,7 +62,8 @@ export function openKeys(node: Node, prefix: string, lastId: number | null): (si
     for (const [at, { index, key, item }] of wanted.entries()) {
       if (length >= portionBytes && index > through) return events.join('')
       through = index
-      // A client resumes after the last id. So only the last change of an entry has an id, and no change has one before all items were sent.
+      // A client resumes after the last id. So only the last change of an entry has an id, and no change has one before
+      // all items were sent.
       const id = sentKey === null && wanted[at + 1]?.index !== index ? index : null
       if (item === null) add('deleted', `{"key":${JSON.stringify(key)},"modifiedIndex":${index}}`, id)
       else add('set', lineOf(item), id)

@@ -1,4 +1,5 @@
-// Keys of the built-in store. A write goes through the log. A read is linearizable, unless the client asks for the state of this node.
+// Keys of the built-in store. A write goes through the log. A read is linearizable, unless the client asks for the
+// state of this node.
 
 import { isUtf8 } from 'node:buffer'
 import type { FastifyReply, FastifyRequest } from 'fastify'

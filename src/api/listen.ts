@@ -1,4 +1,5 @@
-// Binds an address. If that fails, the error says what to do. The socket file of a dead process is removed, but only when nothing answers on it.
+// Binds an address. If that fails, the error says what to do. The socket file of a dead process is removed, but only
+// when nothing answers on it.
 
 import { lstat, unlink } from 'node:fs/promises'
 import type { Server } from 'node:http'
@@ -11,7 +12,10 @@ export interface Listening {
   readonly status: ListenTarget | null
 }
 
-/** Binds the listener for the application, and that for other machines if there is one. Throws FatalError when an address cannot be bound. */
+/**
+ * Binds the listener for the application, and that for other machines if there is one. Throws FatalError when an
+ * address cannot be bound.
+ */
 export async function listenOnAll(
   api: Server,
   status: Server | null,

@@ -16,7 +16,10 @@ export interface ApiOptions {
   readonly cluster: string
   readonly version: string
   readonly maxCommandBytes: number
-  /** Bound on request bodies that are not proposed yet, over all connections. The node bounds its pending proposals separately. */
+  /**
+   * Bound on request bodies that are not proposed yet, over all connections. The node bounds its pending proposals
+   * separately.
+   */
   readonly maxPendingBytes: number
   /** Whether the API offers `mode=lease`. */
   readonly leaseReads: boolean

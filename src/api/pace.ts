@@ -1,5 +1,5 @@
-// Bounds the requests that begin in one turn of the event loop. Otherwise a flood of commands would delay heartbeats, and the leader would lose its
-// leadership.
+// Bounds the requests that begin in one turn of the event loop. Otherwise a flood of commands would delay heartbeats,
+// and the leader would lose its leadership.
 
 /** About 10 ms of reading and checking. */
 const bytesPerTurn = 2 * 1024 * 1024
@@ -18,7 +18,10 @@ export class Pace {
   #isScheduled = false
   readonly #waiting: Waiting[] = []
 
-  /** Calls `begin`, which must not throw, now or in one of the next turns, in order. False: too many wait already, so it is never called. */
+  /**
+   * Calls `begin`, which must not throw, now or in one of the next turns, in order. False: too many wait already, so it
+   * is never called.
+   */
   take(bodyBytes: number, begin: () => void): boolean {
     const bytes = requestBytes + bodyBytes
     if (this.#waiting.length === 0 && this.#spentBytes < bytesPerTurn) {

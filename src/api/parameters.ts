@@ -1,4 +1,5 @@
-// Parameters that several routes share. A header or value that has no meaning for a route is refused, because the client may rely on it.
+// Parameters that several routes share. A header or value that has no meaning for a route is refused, because the
+// client may rely on it.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { Refusal } from './problem.ts'
@@ -35,8 +36,8 @@ export function indexOf(name: string, value: string, minimum = 0): number {
 }
 
 /**
- * Index after which a client resumes a stream. It overrides the other parameters, which a browser repeats unchanged. An EventSource that cannot set
- * headers sends it in the query. Null without both.
+ * Index after which a client resumes a stream. It overrides the other parameters, which a browser repeats unchanged. An
+ * EventSource that cannot set headers sends it in the query. Null without both.
  */
 export function lastEventIdOf(
   { 'last-event-id': header }: IncomingHttpHeaders,

@@ -1,5 +1,5 @@
-// Errors as a client sees them (RFC 9457): the table of all codes, and the mapping from each error to its code and outcome. The message and the stack
-// of an unexpected error never leave the process.
+// Errors as a client sees them (RFC 9457): the table of all codes, and the mapping from each error to its code and
+// outcome. The message and the stack of an unexpected error never leave the process.
 
 import { STATUS_CODES } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
@@ -100,7 +100,10 @@ export const ProblemResponse = Type.Object(
 )
 export type ProblemResponse = Static<typeof ProblemResponse>
 
-/** What an answer says about a problem, in addition to what follows from its code. `outcome` is missing for a request that proposes nothing. */
+/**
+ * What an answer says about a problem, in addition to what follows from its code. `outcome` is missing for a request
+ * that proposes nothing.
+ */
 export interface Problem extends Omit<ProblemResponse, 'type' | 'title' | 'status'> {
   readonly code: Code
 }

@@ -18,7 +18,10 @@ export function proposalHeadersOf(headers: IncomingHttpHeaders, maxKeyLength = 2
   }
 }
 
-/** The key has 1 to 255 visible ASCII characters. They may be a quoted string, as in the draft of the IETF. Both forms name the same key. */
+/**
+ * The key has 1 to 255 visible ASCII characters. They may be a quoted string, as in the draft of the IETF. Both forms
+ * name the same key.
+ */
 function parseKey(text: string, maxLength: number): string {
   const key = text.startsWith('"') ? unquote(text) : text
   if (key !== null && key.length <= maxLength && /^[\x21-\x7e]+$/.test(key)) return key
@@ -28,7 +31,10 @@ function parseKey(text: string, maxLength: number): string {
   )
 }
 
-/** RFC 9651, section 3.3.3: within quotes, a backslash can escape only a quote or a backslash. Null: not a quoted string. */
+/**
+ * RFC 9651, section 3.3.3: within quotes, a backslash can escape only a quote or a backslash. Null: not a quoted
+ * string.
+ */
 function unquote(value: string): string | null {
   const inner = /^"((?:[^"\\]|\\["\\])*)"$/.exec(value)?.[1]
   return inner === undefined ? null : inner.replace(/\\(.)/g, '$1')
@@ -38,8 +44,8 @@ const form = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/
 const sampledFlag = 1
 
 /**
- * The trace context of a request (W3C Trace Context, section 3.2), in the form of version 00. If the header has a later version, only its first four
- * fields are used. Null when the header is missing or invalid, so a new trace begins.
+ * The trace context of a request (W3C Trace Context, section 3.2), in the form of version 00. If the header has a later
+ * version, only its first four fields are used. Null when the header is missing or invalid, so a new trace begins.
  */
 export function traceparentOf(headers: IncomingHttpHeaders): string | null {
   const value = headers.traceparent

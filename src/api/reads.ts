@@ -1,4 +1,5 @@
-// Linearizable reads. After the barrier, an application may read its own memory. With `raft-min-index`, a client reads its own writes on any node.
+// Linearizable reads. After the barrier, an application may read its own memory. With `raft-min-index`, a client reads
+// its own writes on any node.
 
 import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
@@ -52,7 +53,10 @@ export function addBarrier(route: AddRoute, { node, leaseReads }: ApiContext): v
   )
 }
 
-/** Waits until this node has applied `raft-min-index`. Returns the time that is left. `hold` reserves memory for as long as the wait lasts. */
+/**
+ * Waits until this node has applied `raft-min-index`. Returns the time that is left. `hold` reserves memory for as long
+ * as the wait lasts.
+ */
 export function waitForMinIndex(node: Node, request: FastifyRequest, hold?: () => BodyLease): number | Promise<number> {
   const timeoutMs = timeoutMsOf((request.query as { readonly timeout?: string }).timeout)
   const minIndex = minIndexOf(request.headers)
@@ -67,7 +71,10 @@ export function waitForMinIndex(node: Node, request: FastifyRequest, hold?: () =
     .finally(() => lease?.close())
 }
 
-/** Begins every request that does not propose a command: checks the headers, and waits for `raft-min-index`. Resolves with the time that is left. */
+/**
+ * Begins every request that does not propose a command: checks the headers, and waits for `raft-min-index`. Resolves
+ * with the time that is left.
+ */
 export async function beginCall(node: Node, request: FastifyRequest): Promise<number> {
   refuseKey(request.headers)
   refuseConditions(request.headers)

@@ -1,5 +1,5 @@
-// Adds a route together with its schema and its description. The types of its handler, the validation of its query and the OpenAPI document all come
-// from there.
+// Adds a route together with its schema and its description. The types of its handler, the validation of its query and
+// the OpenAPI document all come from there.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteHandlerMethod } from 'fastify'
 import { type Static, type TObject, type TSchema, Type } from 'typebox'

@@ -1,5 +1,5 @@
-// The local API: one listener for the application, and an optional read-only one for other machines. `close` refuses new requests, and waits a
-// limited time for the answers to earlier ones.
+// The local API: one listener for the application, and an optional read-only one for other machines. `close` refuses
+// new requests, and waits a limited time for the answers to earlier ones.
 
 import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
@@ -86,7 +86,8 @@ export function createApi(options: ApiOptions): Api {
   }
   const main = createListener(context, listen, apiConnections, 'There is nothing at this path.', (app) => {
     const added: AddedRoute[] = []
-    // Health checks, the status page and the OpenAPI document hold no secrets, so they need no token. The status page asks the user for the token.
+    // Health checks, the status page and the OpenAPI document hold no secrets, so they need no token. The status page
+    // asks the user for the token.
     const open = routesOf(app, false, added)
     addHealth(open, context)
     addStatusPage(open)

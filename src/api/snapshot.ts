@@ -1,5 +1,5 @@
-// POST /v1/snapshot takes a snapshot on this node, GET /v1/snapshot streams one as a backup. The file is open only during the download, and is read
-// only as fast as the client takes it.
+// POST /v1/snapshot takes a snapshot on this node, GET /v1/snapshot streams one as a backup. The file is open only
+// during the download, and is read only as fast as the client takes it.
 
 import { Readable } from 'node:stream'
 import { type Static, Type } from 'typebox'

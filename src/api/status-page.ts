@@ -1,5 +1,5 @@
-// GET / serves the status page for operators. Every second, the page fetches /v1/status and /v1/activity, and shows them. Its security policy allows
-// no other scripts.
+// GET / serves the status page for operators. Every second, the page fetches /v1/status and /v1/activity, and shows
+// them. Its security policy allows no other scripts.
 
 import { createHash } from 'node:crypto'
 import { type AddRoute, text } from './route.ts'

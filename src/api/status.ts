@@ -1,4 +1,5 @@
-// GET /v1/status: the status of this node and its members. GET /v1/activity: its last minutes. GET /metrics: metrics for Prometheus.
+// GET /v1/status: the status of this node and its members. GET /v1/activity: its last minutes. GET /metrics: metrics
+// for Prometheus.
 
 import { type Static, Type } from 'typebox'
 import type { NodeStatus } from '../node/contract.ts'

@@ -1,4 +1,5 @@
-// Reads the store of a backup as the restored node will read it, so that `restore` refuses a backup that would stop the node later.
+// Reads the store of a backup as the restored node will read it, so that `restore` refuses a backup that would stop the
+// node later.
 
 import { InvalidSnapshotError } from '../errors.ts'
 import type { ReadOnlyDisk } from '../storage/disk.ts'
@@ -7,7 +8,10 @@ import { chunkHeadBytes } from '../storage/snapshot-file.ts'
 import { OpenSnapshot } from '../storage/stored-snapshot.ts'
 import { decodeStore } from '../store/snapshot.ts'
 
-/** Rejects with InvalidSnapshotError. Does not check the application's part, because only the application knows its format. */
+/**
+ * Rejects with InvalidSnapshotError. Does not check the application's part, because only the application knows its
+ * format.
+ */
 export async function checkContents(disk: ReadOnlyDisk, { path, verified }: CheckedBackup): Promise<void> {
   const source = await OpenSnapshot.open(disk, path, verified)
   /** End offset of each chunk's content within the store. */

@@ -50,8 +50,8 @@ export function changeMember(change: keyof typeof results) {
 }
 
 /**
- * Returns whether there is such a member. A member that was removed before is gone, so removing it again succeeds. But a name that differs from that of a
- * member only in case or separators is a mistake, and the member would stay.
+ * Returns whether there is such a member. A member that was removed before is gone, so removing it again succeeds. But
+ * a name that differs from that of a member only in case or separators is a mistake, and the member would stay.
  */
 async function refuseMisspelt(client: Client, id: string): Promise<boolean> {
   if (!/^[\w.-]+$/.test(id))

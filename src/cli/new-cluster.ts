@@ -1,4 +1,5 @@
-// Begins a new cluster with earlier data, for `restore` and `recover`. Its only member is this node: the others join it with empty directories.
+// Begins a new cluster with earlier data, for `restore` and `recover`. Its only member is this node: the others join it
+// with empty directories.
 
 import { randomBytes } from 'node:crypto'
 import type { FatalError } from '../errors.ts'

@@ -1,4 +1,5 @@
-// The command line: parses argv, runs one command, and returns its exit code. Commands load large modules only when they need them.
+// The command line: parses argv, runs one command, and returns its exit code. Commands load large modules only when
+// they need them.
 
 import { Command, CommanderError, Option } from 'commander'
 import type { Client } from '../client/client.ts'

@@ -1,4 +1,5 @@
-// `recover`: one member of a cluster whose majority is lost becomes the only member of a new cluster. Reads its data directory, and writes another one.
+// `recover`: one member of a cluster whose majority is lost becomes the only member of a new cluster. Reads its data
+// directory, and writes another one.
 
 import { resolve } from 'node:path'
 import { type DirectoryConfig, formatAddress } from '../config/config.ts'
@@ -23,7 +24,10 @@ export interface RecoverOptions {
   /** Whether a new cluster begins even if other members have one. */
   readonly force?: boolean
   readonly askNodes: AskNodes
-  /** Settings of `run`, with the credentials for questions to the other members. May throw, because this command needs no settings. */
+  /**
+   * Settings of `run`, with the credentials for questions to the other members. May throw, because this command needs
+   * no settings.
+   */
   readonly settings: () => DirectoryConfig
 }
 

@@ -12,14 +12,19 @@ export interface SnapshotOptions {
 }
 
 export type Snapshot = SnapshotResponse & {
-  /** What the snapshot lacks, such as the state of an application without a snapshot hook. Null when it lacks nothing. */
+  /**
+   * What the snapshot lacks, such as the state of an application without a snapshot hook. Null when it lacks nothing.
+   */
   readonly warning: string | null
 }
 
 export interface Backup extends Snapshot {
   /** Suggested name for the file, with cluster and index. */
   readonly filename: string
-  /** Read it to its end, or leave the loop with `break`. Reading fails when the connection ends early, or when no data arrives for a minute. */
+  /**
+   * Read it to its end, or leave the loop with `break`. Reading fails when the connection ends early, or when no data
+   * arrives for a minute.
+   */
   readonly body: AsyncIterable<Uint8Array>
 }
 

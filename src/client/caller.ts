@@ -1,5 +1,5 @@
-// The common part of all calls: the token, one deadline for all attempts, and the outcome that the final error reports. A call is repeated only when
-// that is safe: it proposes nothing, or it carries its idempotency key.
+// The common part of all calls: the token, one deadline for all attempts, and the outcome that the final error reports.
+// A call is repeated only when that is safe: it proposes nothing, or it carries its idempotency key.
 
 import { setMaxListeners } from 'node:events'
 import type { Outcome } from '../errors.ts'
@@ -16,25 +16,35 @@ export interface ClientOptions {
   /** The sidecar's API_TOKEN. */
   readonly token?: string
   /**
-   * Replaces the client's own connections. It cannot reach unix sockets. Node's own fetch waits at most 300 s for the beginning of an answer. A large
-   * snapshot may take longer: then give the requests a `dispatcher` of the package undici, with `headersTimeout: 0`.
+   * Replaces the client's own connections. It cannot reach unix sockets. Node's own fetch waits at most 300 s for the
+   * beginning of an answer. A large snapshot may take longer: then give the requests a `dispatcher` of the package
+   * undici, with `headersTimeout: 0`.
    */
   readonly fetch?: Fetch
-  /** Whether to wait for a sidecar that cannot be reached at the first attempt. Default: true, because it may be restarting. */
+  /**
+   * Whether to wait for a sidecar that cannot be reached at the first attempt. Default: true, because it may be
+   * restarting.
+   */
   readonly retryUnreachable?: boolean
   /**
-   * Reads and writes the JSON of commands, results and values. By default, an integer beyond 2^53 is a bigint, because a number would round it. Give
-   * `JSON` to get rounded numbers instead.
+   * Reads and writes the JSON of commands, results and values. By default, an integer beyond 2^53 is a bigint, because
+   * a number would round it. Give `JSON` to get rounded numbers instead.
    */
   readonly json?: Json
 }
 
 export interface CallOptions {
-  /** Limits the call with all its attempts, plus two seconds for a sidecar that does not answer in time. Default: 30,000. */
+  /**
+   * Limits the call with all its attempts, plus two seconds for a sidecar that does not answer in time. Default:
+   * 30,000.
+   */
   readonly timeoutMs?: number
   /** Ends the call with the signal's reason. The outcome of a command that was already sent is then unknown. */
   readonly signal?: AbortSignal
-  /** An index from an earlier answer of any node. This node waits until it has reached the index before it serves the call. */
+  /**
+   * An index from an earlier answer of any node. This node waits until it has reached the index before it serves the
+   * call.
+   */
   readonly minIndex?: number
 }
 
@@ -115,7 +125,10 @@ export class Caller {
     return isTransient(error) && (error.code !== 'unreachable' || !isFirst || this.#retryUnreachable)
   }
 
-  /** Makes one attempt of a call that may be repeated, and asks the sidecar to answer within `attemptMs`. Every method but GET may propose something. */
+  /**
+   * Makes one attempt of a call that may be repeated, and asks the sidecar to answer within `attemptMs`. Every method
+   * but GET may propose something.
+   */
   async attempt({ query, ...request }: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
     const timed = { ...request, query: { ...query, timeout: `${attemptMs}ms` } }
     return await this.#ask(this.json, timed, attemptMs, signal, request.method !== 'GET')
@@ -130,7 +143,8 @@ export class Caller {
     ...body: Body
   ): Promise<Answer> {
     const request = requestOf(name, target, options, once, ...body)
-    // The answer has numbers of the sidecar only, which are always of the type `number`, even the size of a huge file system.
+    // The answer has numbers of the sidecar only, which are always of the type `number`, even the size of a huge file
+    // system.
     return (await this.#ask(JSON, request, options?.timeoutMs ?? timeoutMs, options?.signal, false)) as Answer
   }
 
@@ -161,8 +175,8 @@ export class Caller {
   }
 
   /**
-   * Yields the body of an answer in parts. The first part is empty. It comes after `opened`, which may refuse the answer. To close the connection,
-   * leave the loop. Rejects with SidecarError.
+   * Yields the body of an answer in parts. The first part is empty. It comes after `opened`, which may refuse the
+   * answer. To close the connection, leave the loop. Rejects with SidecarError.
    */
   async *stream(
     request: ApiRequest,
@@ -211,7 +225,8 @@ export class Caller {
     if (this.#closing.signal.aborted) return failed('client-closed', 'The client is closed')
     signal?.throwIfAborted()
     const code = codeOf(cause)
-    // The request is invalid, such as a header with a control character. The global fetch gives its other errors a cause.
+    // The request is invalid, such as a header with a control character. The global fetch gives its other errors a
+    // cause.
     if (code === 'UND_ERR_INVALID_ARG' || (cause instanceof TypeError && cause.cause === undefined)) throw cause
     if (neverConnected.has(code)) return failed('unreachable', 'Cannot connect to the sidecar', 'not_applied')
     return failed('no-answer', 'The connection ended before an answer arrived')

@@ -45,7 +45,10 @@ export type NowOptions = OnceOptions
 export type TransferOptions = OnceOptions
 
 export interface SkipOptions extends CallOptions {
-  /** Skips the command even if an application has applied it, or if a member does not report whether its application has. */
+  /**
+   * Skips the command even if an application has applied it, or if a member does not report whether its application
+   * has.
+   */
   readonly force?: boolean
 }
 
@@ -60,12 +63,14 @@ export interface AddMemberOptions extends MembershipOptions {
 }
 
 /**
- * Calls are repeated until their deadline if the failure may be transient. Calls for the current state (`leader`, `status`, …) are sent only once.
+ * Calls are repeated until their deadline if the failure may be transient. Calls for the current state (`leader`,
+ * `status`, …) are sent only once.
  */
 export interface Client {
   /**
-   * Proposes a Uint8Array as opaque bytes, anything else as JSON. It takes effect exactly once, however often it is sent. Rejects with SidecarError.
-   * The answer may be late: if the result is a lease, it may already have ended. Count its time from before the call.
+   * Proposes a Uint8Array as opaque bytes, anything else as JSON. It takes effect exactly once, however often it is
+   * sent. Rejects with SidecarError. The answer may be late: if the result is a lease, it may already have ended. Count
+   * its time from before the call.
    */
   propose<Result = unknown>(
     command: unknown,
@@ -73,8 +78,9 @@ export interface Client {
   ): Promise<Applied<Result>>
   propose(command: unknown, options: ProposeOptions & { readonly wait: 'committed' }): Promise<Committed>
   /**
-   * Proposes up to 10,000 JSON commands in one request. Resolves with one result per command, in order. A command that failed has a SidecarError.
-   * This is not a transaction. Command i, counted from 1, has the idempotency key `<key>/<i>`. Rejects when no command got an answer.
+   * Proposes up to 10,000 JSON commands in one request. Resolves with one result per command, in order. A command that
+   * failed has a SidecarError. This is not a transaction. Command i, counted from 1, has the idempotency key
+   * `<key>/<i>`. Rejects when no command got an answer.
    */
   proposeBatch<Result = unknown>(
     commands: readonly unknown[],
@@ -85,21 +91,31 @@ export interface Client {
     options: ProposeOptions & { readonly wait: 'committed' },
   ): Promise<readonly (Committed | SidecarError)[]>
   readonly kv: KeyValue
-  /** After this, reads from this node's application are linearizable. The mode `lease` needs no round trip, if the node allows it. */
+  /**
+   * After this, reads from this node's application are linearizable. The mode `lease` needs no round trip, if the node
+   * allows it.
+   */
   barrier(options?: CallOptions & { readonly mode?: 'read-index' | 'lease' }): Promise<BarrierResponse>
   /** Null when this node knows no leader, or when it led and a quorum no longer confirms it. */
   leader(options?: NowOptions): Promise<LeaderResponse | null>
   /** Whether this node leads and a quorum has recently confirmed it. */
   isLeader(options?: NowOptions): Promise<boolean>
   /**
-   * Committed commands in log order, each once, also after interruptions. Rejects with CompactedError when the log no longer holds the next command.
+   * Committed commands in log order, each once, also after interruptions. Rejects with CompactedError when the log no
+   * longer holds the next command.
    */
   watch(options?: WatchOptions): AsyncIterable<LoggedCommand>
-  /** Events of the cluster, as this node sees them. Starts with the current state, also after an interruption, and continues with every change. */
+  /**
+   * Events of the cluster, as this node sees them. Starts with the current state, also after an interruption, and
+   * continues with every change.
+   */
   events(options?: EventsOptions): AsyncIterable<ClusterEvent>
   status(options?: NowOptions): Promise<Status>
   members(options?: NowOptions): Promise<readonly Member[]>
-  /** Adds the node that waits at this address (`host:port`). Its role is `joining` until it has caught up and becomes a voter. */
+  /**
+   * Adds the node that waits at this address (`host:port`). Its role is `joining` until it has caught up and becomes a
+   * voter.
+   */
   addMember(peerAddress: string, options?: AddMemberOptions): Promise<MembershipResponse>
   /** Resolves when the cluster has no member with this id, even if it had none before. */
   removeMember(id: string, options?: MembershipOptions): Promise<MembershipResponse>

@@ -15,8 +15,8 @@ interface Details {
 
 export class SidecarError extends Error {
   /**
-   * The sidecar's stable code (`no-leader`, `commit-timeout`, …), or the client's own: `unreachable`, `no-answer`, `malformed-answer`,
-   * `client-closed`.
+   * The sidecar's stable code (`no-leader`, `commit-timeout`, …), or the client's own: `unreachable`, `no-answer`,
+   * `malformed-answer`, `client-closed`.
    */
   readonly code: string
   /** What became of the command, over all attempts. Null when nothing was proposed. */
@@ -39,8 +39,8 @@ export class SidecarError extends Error {
 }
 
 /**
- * The log does not hold the requested entries any more, or the position is from another cluster. Discard what you have, and begin again after
- * `firstIndex - 1`, with a snapshot or without the earlier entries.
+ * The log does not hold the requested entries any more, or the position is from another cluster. Discard what you have,
+ * and begin again after `firstIndex - 1`, with a snapshot or without the earlier entries.
  */
 export class CompactedError extends SidecarError {
   /** The first entry that this node still holds. */
@@ -65,7 +65,10 @@ export class ConditionFailedError extends SidecarError {
   }
 }
 
-/** The error for a problem that the sidecar describes. `proposes`: the request proposed something, so its outcome may be unknown. */
+/**
+ * The error for a problem that the sidecar describes. `proposes`: the request proposed something, so its outcome may be
+ * unknown.
+ */
 export function errorOf(
   problem: Partial<ProblemResponse>,
   httpStatus: number,
@@ -95,7 +98,10 @@ export function parse(json: Pick<Json, 'parse'>, text: string, status = 200, pro
   }
 }
 
-/** Combines the errors of two attempts. If the later attempt was refused, that says nothing about what the earlier one did. */
+/**
+ * Combines the errors of two attempts. If the later attempt was refused, that says nothing about what the earlier one
+ * did.
+ */
 export function afterEarlier(earlier: SidecarError | null, later: SidecarError): SidecarError {
   // The sidecar found the command by its key, so this answer is about the command itself.
   if (later.outcome === 'committed' || later.code === 'command-skipped' || later instanceof ConditionFailedError)

@@ -1,5 +1,6 @@
-// Streams of server-sent events (text/event-stream in the HTML standard) that survive interruptions: they connect again and continue after the last
-// complete event. They read only what their consumer asks for, so a slow consumer slows down the sender.
+// Streams of server-sent events (text/event-stream in the HTML standard) that survive interruptions: they connect again
+// and continue after the last complete event. They read only what their consumer asks for, so a slow consumer slows
+// down the sender.
 
 import type { Caller } from './caller.ts'
 import { errorOf, malformed, parse, SidecarError } from './error.ts'
@@ -10,7 +11,10 @@ const openTimeoutMs = 15_000
 /** Larger than any command, including its base64 encoding and the other fields. */
 const maxEventChars = 32 * 1024 * 1024
 
-/** Yields the parsed data of each event. Ends with `break`. Rejects with the signal's reason, or with an error that is not transient. */
+/**
+ * Yields the parsed data of each event. Ends with `break`. Rejects with the signal's reason, or with an error that is
+ * not transient.
+ */
 export async function* subscribe(
   caller: Caller,
   { headers, ...request }: ApiRequest,

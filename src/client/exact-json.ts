@@ -1,4 +1,5 @@
-// JSON in which numbers keep their digits. JSON.parse rounds integers beyond 2^53, so several ids could become the same.
+// JSON in which numbers keep their digits. JSON.parse rounds integers beyond 2^53, so several ids could become the
+// same.
 
 import { randomUUID } from 'node:crypto'
 
@@ -15,8 +16,8 @@ const number = /^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$/
 const marked = new RegExp(`"${mark}([^"]+)"`, 'g')
 
 /**
- * `fromDigits` gets the digits of each number, and returns the value for it, or undefined for an ordinary number. `toDigits` returns the digits of such
- * a value, and undefined for all others.
+ * `fromDigits` gets the digits of each number, and returns the value for it, or undefined for an ordinary number.
+ * `toDigits` returns the digits of such a value, and undefined for all others.
  */
 export function createJson(
   fromDigits: (digits: string) => unknown,

@@ -1,5 +1,6 @@
-// What a TypeScript application imports as `raft-sidecar/hooks`: a request handler for the hooks that its sidecar calls. It keeps the contract:
-// commands in order and once each, results, rejected commands, signatures, and no snapshot in the middle of a batch.
+// What a TypeScript application imports as `raft-sidecar/hooks`: a request handler for the hooks that its sidecar
+// calls. It keeps the contract: commands in order and once each, results, rejected commands, signatures, and no
+// snapshot in the middle of a batch.
 
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
@@ -27,49 +28,61 @@ export type HooksOptions = (
   | { readonly apply: Apply; readonly applyBatch?: undefined }
   | { readonly applyBatch: ApplyBatch; readonly apply?: undefined }
 ) & {
-  /** Index of the last command in the state, stored in the same transaction as the state. Without it, the state is in memory and starts empty. */
+  /**
+   * Index of the last command in the state, stored in the same transaction as the state. Without it, the state is in
+   * memory and starts empty.
+   */
   readonly position?: () => number | Promise<number>
   /**
-   * Returns the whole state at the time of the call: a Uint8Array, or an iterable of parts (a stream or a generator). Any other value is sent as
-   * JSON. Commands are applied while parts are still being read, and must not change them. Needs `restore`.
+   * Returns the whole state at the time of the call: a Uint8Array, or an iterable of parts (a stream or a generator).
+   * Any other value is sent as JSON. Commands are applied while parts are still being read, and must not change them.
+   * Needs `restore`.
    */
   readonly snapshot?: () => unknown
   /**
-   * Replaces the current state by this one, at this position. Read it to its end before you change anything, because it may break off: then the
-   * current state must stay.
+   * Replaces the current state by this one, at this position. Read it to its end before you change anything, because it
+   * may break off: then the current state must stay.
    */
   readonly restore?: (state: RestoredState, position: number) => unknown
   /** Receives changes of leadership in order, independently of the commands. */
   readonly leadership?: (change: LeadershipChange) => unknown
   /**
-   * APP_SECRET of the sidecar, or the old and the new one while it is replaced. Without it, signatures are not checked: every program on this machine
-   * can then apply commands, and replace the whole state with `PUT …/snapshot`.
+   * APP_SECRET of the sidecar, or the old and the new one while it is replaced. Without it, signatures are not checked:
+   * every program on this machine can then apply commands, and replace the whole state with `PUT …/snapshot`.
    */
   readonly secret?: string | readonly string[]
   /**
-   * Reads commands and writes results. By default, integers beyond 2^53 are rounded in commands, and a bigint in a result keeps its digits. Give
-   * `exactJson` to get such integers as bigints. All instances need the same, because their states must stay equal.
+   * Reads commands and writes results. By default, integers beyond 2^53 are rounded in commands, and a bigint in a
+   * result keeps its digits. Give `exactJson` to get such integers as bigints. All instances need the same, because
+   * their states must stay equal.
    */
   readonly json?: Json
   /** Default: 32 MiB. No batch of a sidecar is larger. */
   readonly maxBodyBytes?: number
-  /** Receives what the application's functions threw, and why a request could not be served. Prints errors by default. */
+  /**
+   * Receives what the application's functions threw, and why a request could not be served. Prints errors by default.
+   */
   readonly onError?: (error: unknown) => void
 }
 
 /**
- * Handles requests to `…/apply`, `…/position`, `…/snapshot` and `…/leadership` under any path. The easiest way is `listen`.
+ * Handles requests to `…/apply`, `…/position`, `…/snapshot` and `…/leadership` under any path. The easiest way is
+ * `listen`.
  *
- * To use a server of the application instead, pass the hooks to node:http as a listener. In Express, use `app.use('/raft', hooks)` before any body
- * parser. In Fastify, use `app.register(hooks.fastify, { prefix: '/raft' })`. Fastify refuses all requests while it closes, so calls of `propose` in
- * progress would get no result: prefer `listen`. The handler resolves when it has answered, and never rejects.
+ * To use a server of the application instead, pass the hooks to node:http as a listener. In Express, use
+ * `app.use('/raft', hooks)` before any body parser. In Fastify, use `app.register(hooks.fastify, { prefix: '/raft' })`.
+ * Fastify refuses all requests while it closes, so calls of `propose` in progress would get no result: prefer `listen`.
+ * The handler resolves when it has answered, and never rejects.
  */
 export interface Hooks {
   (request: IncomingMessage, response: ServerResponse, next?: (error?: unknown) => void): Promise<void>
   readonly fastify: FastifyPlugin
   /** Serves the hooks on a port of their own, which only this machine can reach by default. Resolves with the port. */
   listen(port: number, host?: string): Promise<number>
-  /** Stops what `listen` started. Close the application's own server first, because its requests in progress wait for results of `apply`. */
+  /**
+   * Stops what `listen` started. Close the application's own server first, because its requests in progress wait for
+   * results of `apply`.
+   */
   close(): Promise<void>
 }
 
@@ -122,7 +135,10 @@ export function createHooks(options: HooksOptions): Hooks {
     }
   }
 
-  /** Waits for the turn of this request. Does nothing if the sender has given up by then, because it will send the request again. */
+  /**
+   * Waits for the turn of this request. Does nothing if the sender has given up by then, because it will send the
+   * request again.
+   */
   async function inTurn(
     queue: SerialQueue,
     response: ServerResponse,

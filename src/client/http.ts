@@ -1,4 +1,5 @@
-// Sends the client's requests over TCP or a unix socket, in the form of `fetch`. Node's own `fetch` cannot reach unix sockets.
+// Sends the client's requests over TCP or a unix socket, in the form of `fetch`. Node's own `fetch` cannot reach unix
+// sockets.
 
 import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http'
 import { text } from 'node:stream/consumers'
@@ -30,7 +31,8 @@ export type Send = (path: string, init: Parameters<Fetch>[1], isStream: boolean)
 /** `closing` closes all connections. */
 export function sendOver(url: string, closing: AbortSignal): Send {
   const target = targetOf(url)
-  // The sidecar closes an idle connection after 75 s. The client closes it earlier, so that it never sends a request on a closed connection.
+  // The sidecar closes an idle connection after 75 s. The client closes it earlier, so that it never sends a request on
+  // a closed connection.
   const agent = new Agent({ keepAlive: true, timeout: 60_000, maxSockets: 64 })
   closing.addEventListener('abort', () => agent.destroy())
   return async (path, { signal, body, ...init }, isStream) => {

@@ -39,13 +39,17 @@ export interface KeyValue {
   set(key: string, value: unknown, options?: WriteOptions): Promise<KvSetResponse>
   /** Rejects like `set`. */
   delete(key: string, options?: Omit<WriteOptions, 'ifNoneMatch'>): Promise<KvDeleteResponse>
-  /** Deletes all keys that begin with the prefix together. Rejects with `too-many-matches`, and deletes none, if there are more than 10,000. */
+  /**
+   * Deletes all keys that begin with the prefix together. Rejects with `too-many-matches`, and deletes none, if there
+   * are more than 10,000.
+   */
   deletePrefix(prefix: string, options?: Omit<WriteOptions, 'ifMatch' | 'ifNoneMatch'>): Promise<KvDeletePrefixResponse>
   /** In the order of the keys. Each page is a separate read, and `timeoutMs` limits each of them. */
   list<Value = unknown>(options?: ListOptions): AsyncIterable<KvItem & { readonly value: Value }>
   /**
-   * The current items of the keys that begin with the prefix, then `synced`, then every change. Continues after any interruption. After a long one,
-   * `reset` may come: forget the items that you have, because all current items follow, and deleted ones are not reported.
+   * The current items of the keys that begin with the prefix, then `synced`, then every change. Continues after any
+   * interruption. After a long one, `reset` may come: forget the items that you have, because all current items follow,
+   * and deleted ones are not reported.
    */
   watch(prefix: string, options?: EventsOptions): AsyncIterable<KeyEvent>
 }

@@ -1,7 +1,10 @@
-// An abort signal that follows several others, and a time-out. `release` detaches it from all of them. AbortSignal.any would not: it would leave
-// listeners on a signal that lives as long as the application.
+// An abort signal that follows several others, and a time-out. `release` detaches it from all of them. AbortSignal.any
+// would not: it would leave listeners on a signal that lives as long as the application.
 
-/** Node's timers fire immediately for any longer time. This one is 24 days, so nothing is lost if a longer one never fires. */
+/**
+ * Node's timers fire immediately for any longer time. This one is 24 days, so nothing is lost if a longer one never
+ * fires.
+ */
 export const longestTimerMs = 2 ** 31 - 1
 
 export class LimitedSignal {

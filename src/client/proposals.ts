@@ -11,7 +11,10 @@ import { isTransient } from './retries.ts'
 const maxKeyLength = 255
 
 export interface ProposeOptions extends CallOptions {
-  /** Idempotency key, 1 to 255 visible ASCII characters. Only one of all proposals with the same key takes effect. Default: a new key. */
+  /**
+   * Idempotency key, 1 to 255 visible ASCII characters. Only one of all proposals with the same key takes effect.
+   * Default: a new key.
+   */
   readonly key?: string
   /** When to answer. Default: `applied`. */
   readonly wait?: 'applied' | 'committed'
@@ -32,7 +35,10 @@ export async function propose(caller: Caller, command: unknown, options?: Propos
 
 type Result = Applied | Committed | SidecarError
 
-/** Resolves with one result per command, in order, or a SidecarError for a command that got none. Rejects when no command got an answer. */
+/**
+ * Resolves with one result per command, in order, or a SidecarError for a command that got none. Rejects when no
+ * command got an answer.
+ */
 export async function proposeBatch(
   caller: Caller,
   commands: readonly unknown[],

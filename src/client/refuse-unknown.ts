@@ -1,6 +1,9 @@
 // Refuses options that a function does not take. A misspelt `timeoutMs` would otherwise be noticed only in an outage.
 
-/** Returns the options, or an empty object. `known` is a record instead of a list, so that the compiler finds a missing option. */
+/**
+ * Returns the options, or an empty object. `known` is a record instead of a list, so that the compiler finds a missing
+ * option.
+ */
 export function refuseUnknown<Options extends object>(
   name: string,
   options: Options | undefined,

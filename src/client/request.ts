@@ -1,4 +1,5 @@
-// The request for a call of the client. Each call declares where the API takes each of its options, and refuses all others.
+// The request for a call of the client. Each call declares where the API takes each of its options, and refuses all
+// others.
 
 import type { Json } from './exact-json.ts'
 import type { Bytes } from './http.ts'

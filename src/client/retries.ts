@@ -1,5 +1,5 @@
-// Decides how long a call is repeated, and how long it waits between attempts. The wait grows exponentially, with full jitter, so that clients that
-// failed together do not retry together.
+// Decides how long a call is repeated, and how long it waits between attempts. The wait grows exponentially, with full
+// jitter, so that clients that failed together do not retry together.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SidecarError } from './error.ts'
@@ -7,7 +7,10 @@ import { longestTimerMs } from './limited-signal.ts'
 
 const baseMs = 50
 const capMs = 2_000
-/** The sidecar itself waits until most transient failures have passed. For the others, a new attempt after this time is needed. */
+/**
+ * The sidecar itself waits until most transient failures have passed. For the others, a new attempt after this time is
+ * needed.
+ */
 const longestAttemptMs = 10_000
 /** Shortest time-out that the sidecar accepts. */
 const shortestAttemptMs = 100
@@ -28,7 +31,10 @@ export class Retries {
     return Math.min(Math.max(leftMs, shortestAttemptMs), longestAttemptMs)
   }
 
-  /** Waits after a failure. True when it is time for another attempt, false when there will be none. Rejects with the signal's reason. */
+  /**
+   * Waits after a failure. True when it is time for another attempt, false when there will be none. Rejects with the
+   * signal's reason.
+   */
   async again(retryAfterMs: number | null): Promise<boolean> {
     const waitMs = backoffMs(this.#failures++, retryAfterMs, Math.random())
     if (performance.now() + waitMs >= this.#deadlineMs) return false
@@ -43,7 +49,10 @@ export class Retries {
   }
 }
 
-/** Waits as long as Retry-After says, plus the jitter. `failures` does not include the current one. `random` is uniform in [0, 1). */
+/**
+ * Waits as long as Retry-After says, plus the jitter. `failures` does not include the current one. `random` is uniform
+ * in [0, 1).
+ */
 export function backoffMs(failures: number, retryAfterMs: number | null, random: number): number {
   return (retryAfterMs ?? 0) + random * Math.min(capMs, baseMs * 2 ** failures)
 }

@@ -15,8 +15,8 @@ export interface ClientConfig {
   readonly api: string
   readonly apiToken: string | null
   /**
-   * The only node that may answer, for a service: when it did not start, another one may listen at its address. Undefined
-   * where the file of the service does not say it, because a drop-in may.
+   * The only node that may answer, for a service: when it did not start, another one may listen at its address.
+   * Undefined where the file of the service does not say it, because a drop-in may.
    */
   readonly node?: { readonly cluster: string | undefined; readonly id: string | undefined }
 }

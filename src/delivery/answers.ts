@@ -1,5 +1,5 @@
-// Interprets the answers of the application, as the table of the hooks in README.md defines them. Pure. Only an answer that fits the contract in every
-// part counts as success.
+// Interprets the answers of the application, as the table of the hooks in README.md defines them. Pure. Only an answer
+// that fits the contract in every part counts as success.
 
 import { hasCode, messageOf } from '../errors.ts'
 import { depthProblem, fieldsOf, isIndex, maxAnswerDepth, parseJson } from '../json.ts'
@@ -15,7 +15,9 @@ export interface HookAnswer {
   readonly body: string | null
 }
 
-/** Upper limit for `Retry-After`. With it, an application that works again gets requests after an hour at the latest. */
+/**
+ * Upper limit for `Retry-After`. With it, an application that works again gets requests after an hour at the latest.
+ */
 export const maxRetryAfterMs = 60 * 60 * 1000
 
 export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[], unixMs: number): ApplyOutcome {
@@ -29,7 +31,9 @@ export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[],
   return isAboutHook(status) ? misconfigured(sentence) : malformed(sentence)
 }
 
-/** Pause after a refused connection. The application is probably starting, and its first clients should not wait long. */
+/**
+ * Pause after a refused connection. The application is probably starting, and its first clients should not wait long.
+ */
 const refusedRetryMs = 1000
 
 /** The application did not answer, for this reason. */
@@ -39,7 +43,10 @@ export function unanswered(error: unknown, prefix = ''): Failure {
   return { type: 'failed', kind: 'unavailable', reason: `${prefix}${messageOf(error)}`, retryAfterMs }
 }
 
-/** Position in the answer to GET {APP_URL}/position. Null when the application does not have this hook. Throws when the answer has no position. */
+/**
+ * Position in the answer to GET {APP_URL}/position. Null when the application does not have this hook. Throws when the
+ * answer has no position.
+ */
 export function judgePositionAnswer(answer: HookAnswer): number | null {
   const { status } = answer
   if (isNotOffered(status)) return null
@@ -52,8 +59,8 @@ export function judgePositionAnswer(answer: HookAnswer): number | null {
 }
 
 /**
- * Position of the state in the answer to POST {APP_URL}/snapshot. Null when the application does not have this hook. Throws when the answer has no
- * state. `isBounded`: whether the node would notice a truncated body.
+ * Position of the state in the answer to POST {APP_URL}/snapshot. Null when the application does not have this hook.
+ * Throws when the answer has no state. `isBounded`: whether the node would notice a truncated body.
  */
 export function judgeSnapshotAnswer(
   answer: HookAnswer,
@@ -79,7 +86,9 @@ export function judgeSnapshotAnswer(
   throw new Error(`${describe(answer)} ${problem} when asked for a snapshot: ${wantedLength}`)
 }
 
-/** Judges the answer to PUT {APP_URL}/snapshot. `isWhole`: whether the whole state had been sent when the answer came. */
+/**
+ * Judges the answer to PUT {APP_URL}/snapshot. `isWhole`: whether the whole state had been sent when the answer came.
+ */
 export function judgeRestoreAnswer(answer: HookAnswer, isWhole: boolean, unixMs: number): RestoreOutcome {
   const { status } = answer
   if (isNotOffered(status)) return { type: 'not-offered' }
@@ -88,7 +97,8 @@ export function judgeRestoreAnswer(answer: HookAnswer, isWhole: boolean, unixMs:
     return malformed(`${describe(answer)} to a snapshot before all of it was sent`)
   }
   if (isTransient(status)) return unavailable(answer, unixMs, ' to a snapshot')
-  // 202 only promises to restore the state later. 409 and 422 depend on the content of the snapshot, so the next snapshot may succeed.
+  // 202 only promises to restore the state later. 409 and 422 depend on the content of the snapshot, so the next
+  // snapshot may succeed.
   if ((status >= 200 && status < 300) || status === 409 || status === 422) {
     return malformed(`${describe(answer)} to a snapshot: answer 204 after the state is restored`)
   }
@@ -106,7 +116,10 @@ export function judgeEventAnswer(answer: HookAnswer, unixMs: number): EventOutco
   return misconfigured(`${describe(answer)}, ${remedy(status, 'a leadership hook')}`)
 }
 
-/** Delay in milliseconds that a `Retry-After` header asks for, in seconds or as an HTTP date. Null when there is no valid value. */
+/**
+ * Delay in milliseconds that a `Retry-After` header asks for, in seconds or as an HTTP date. Null when there is no
+ * valid value.
+ */
 export function parseRetryAfter(value: string | null, unixMs: number): number | null {
   if (value === null) return null
   const text = value.trim()

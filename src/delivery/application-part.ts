@@ -24,7 +24,9 @@ const resultsInChunk = 100
 const maxLineBytes = 1024 * 1024
 const newline = 0x0a
 
-/** Callers must read the bytes to their end or call `return` of the iterator. Until then the state keeps its connection. */
+/**
+ * Callers must read the bytes to their end or call `return` of the iterator. Until then the state keeps its connection.
+ */
 export function encodePart({ state, results }: ApplicationPart): AsyncIterableIterator<Uint8Array> {
   const head = encodeHead(state.position, results)
   const body = state.body[Symbol.asyncIterator]()
@@ -55,7 +57,10 @@ function* encodeHead(position: number, results: readonly KeptResult[]): Generato
   yield Buffer.from('\n')
 }
 
-/** Reads the part up to the state, which the caller reads. Null when the snapshot has no application part. Throws InvalidSnapshotError. */
+/**
+ * Reads the part up to the state, which the caller reads. Null when the snapshot has no application part. Throws
+ * InvalidSnapshotError.
+ */
 export async function decodePart(bytes: AsyncIterable<Uint8Array>): Promise<ApplicationPart | null> {
   const chunks = bytes[Symbol.asyncIterator]()
   const results: KeptResult[] = []

@@ -1,14 +1,20 @@
-// The body of POST {APP_URL}/apply, assembled from the bytes in the log. A JSON command arrives byte for byte as it was proposed, because a parser
-// could change it (large numbers, repeated keys). Opaque bytes arrive as base64.
+// The body of POST {APP_URL}/apply, assembled from the bytes in the log. A JSON command arrives byte for byte as it was
+// proposed, because a parser could change it (large numbers, repeated keys). Opaque bytes arrive as base64.
 
 import type { Entry } from '../raft/entry.ts'
 
-/** No request is larger, unless one command is. The helpers for applications refuse larger ones: see `maxBodyBytes` in client/hooks.ts. */
+/**
+ * No request is larger, unless one command is. The helpers for applications refuse larger ones: see `maxBodyBytes` in
+ * client/hooks.ts.
+ */
 export const maxRequestBytes = 32 * 1024 * 1024
 
 /** Upper bound for the JSON around a payload: numbers, timestamp and field names. */
 const frameBytes = 160
-/** Upper bound for the JSON around a key or a trace context. Their characters count twice, because each may need a backslash. */
+/**
+ * Upper bound for the JSON around a key or a trace context. Their characters count twice, because each may need a
+ * backslash.
+ */
 const attributeBytes = 20
 
 export class ApplyBodyEncoder {

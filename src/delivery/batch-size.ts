@@ -1,5 +1,5 @@
-// How many commands the application can take at once. It must answer within limits for time and size. Only its answers show how long its work takes
-// and how long its results are.
+// How many commands the application can take at once. It must answer within limits for time and size. Only its answers
+// show how long its work takes and how long its results are.
 
 /** Part of a limit that a batch may use, as far as the last answers show. */
 const wantedLoad = 0.5

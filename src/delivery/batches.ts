@@ -1,6 +1,6 @@
-// Cuts batches from the entries that were read but not acknowledged. After a failure, the same batch is delivered again. A batch that keeps failing,
-// for whatever reason, is delivered one command at a time: then only the command that fails waits, and its index is known. A batch ends before a
-// command that the application rejects.
+// Cuts batches from the entries that were read but not acknowledged. After a failure, the same batch is delivered
+// again. A batch that keeps failing, for whatever reason, is delivered one command at a time: then only the command
+// that fails waits, and its index is known. A batch ends before a command that the application rejects.
 
 import type { DeliverySource } from '../node/ports.ts'
 import { type Entry, isCommand } from '../raft/entry.ts'
@@ -13,7 +13,9 @@ export interface Batch {
   readonly type: 'batch'
   /** Commands to deliver, without those that the cluster skips. */
   readonly commands: readonly Entry[]
-  /** Index of the last entry that is delivered after this batch. It may be higher than the index of the last command. */
+  /**
+   * Index of the last entry that is delivered after this batch. It may be higher than the index of the last command.
+   */
   readonly lastIndex: number
 }
 
@@ -45,8 +47,8 @@ export class Batches {
   /** Entries after the applied index, without gaps. */
   #entries: readonly Entry[] = []
   /**
-   * Kept until the last of them is delivered, also while the application is at another position. Otherwise a command that makes the application restart
-   * without its state would never be found.
+   * Kept until the last of them is delivered, also while the application is at another position. Otherwise a command
+   * that makes the application restart without its state would never be found.
    */
   #suspects: Suspects | null = null
   readonly #size = new BatchSize()
@@ -69,7 +71,10 @@ export class Batches {
     this.#entries = entries
   }
 
-  /** Returns the next batch, with entries through at most `through`, or why delivery stops. The first entry must not be after `through`. */
+  /**
+   * Returns the next batch, with entries through at most `through`, or why delivery stops. The first entry must not be
+   * after `through`.
+   */
   next(through: number, source: Pick<DeliverySource, 'isSkipped' | 'isHeld'>, nowMs: number): Batch | Stop {
     const rejection = this.#rejection
     const { maxCommands } = this.#size

@@ -1,8 +1,11 @@
-// Requests that wait until the application has reported its position. Only a report that was requested later counts, because the application may have
-// lost its state since an earlier one.
+// Requests that wait until the application has reported its position. Only a report that was requested later counts,
+// because the application may have lost its state since an earlier one.
 
 interface Confirmation {
-  /** An urgent request fails when the application does not answer. Any other request waits until the application answers. */
+  /**
+   * An urgent request fails when the application does not answer. Any other request waits until the application
+   * answers.
+   */
   readonly isUrgent: boolean
   resolve(): void
   reject(error: Error): void
@@ -19,7 +22,10 @@ export class Confirmations {
     return new Promise((resolve, reject) => this.#waiting.add({ isUrgent, resolve, reject }))
   }
 
-  /** Call `asked` before the node asks the application for its position, and call the returned function after the answer. */
+  /**
+   * Call `asked` before the node asks the application for its position, and call the returned function after the
+   * answer.
+   */
   asked(): () => void {
     const asked = [...this.#waiting]
     return () => {

@@ -1,5 +1,5 @@
-// Saves the position of an application that does not report its own. Invariant: the saved position is never ahead of what the application
-// acknowledged. So commands may be delivered again after a crash, but none is left out.
+// Saves the position of an application that does not report its own. Invariant: the saved position is never ahead of
+// what the application acknowledged. So commands may be delivered again after a crash, but none is left out.
 
 import { messageOf } from '../errors.ts'
 import type { Clock } from '../node/ports.ts'
@@ -13,7 +13,10 @@ export interface CursorStore {
   save(position: number): Promise<void>
 }
 
-/** Pause between two saves. A shorter pause would keep the disk busy. With a longer one, more commands would be repeated after a crash. */
+/**
+ * Pause between two saves. A shorter pause would keep the disk busy. With a longer one, more commands would be repeated
+ * after a crash.
+ */
 const restMs = 1000
 
 export class CursorSaver {
@@ -39,7 +42,8 @@ export class CursorSaver {
 
   note(position: number): void {
     this.#position = position
-    // After a crash, a saved position that is too high would leave out commands. So a lower position is saved immediately.
+    // After a crash, a saved position that is too high would leave out commands. So a lower position is saved
+    // immediately.
     if (position < this.#saved) this.#sleeper.wake()
     if (position !== this.#saved) this.#saving ??= this.#save()
   }

@@ -1,5 +1,5 @@
-// Implements the interface through which the node uses the application. DeliveryLoop delivers the commands. This class keeps the results and the
-// requests that wait for the application.
+// Implements the interface through which the node uses the application. DeliveryLoop delivers the commands. This class
+// keeps the results and the requests that wait for the application.
 
 import { FatalError, messageOf } from '../errors.ts'
 import type { Answer, Delivery, DeliveryEvents, DeliverySource, KeptResult } from '../node/ports.ts'
@@ -114,7 +114,10 @@ export class ApplicationDelivery implements Delivery {
     this.#started.loop.resume()
   }
 
-  /** Call it when the application may have been restarted. `onRefilled` follows when the application has all committed commands again. */
+  /**
+   * Call it when the application may have been restarted. `onRefilled` follows when the application has all committed
+   * commands again.
+   */
   doubt(): void {
     this.#started?.loop.doubt()
   }

@@ -1,5 +1,5 @@
-// Requests the health check of the application at the start, after every failure, and about every second, on its own connection. Delivery uses the
-// last answer. After a failure, it waits for a new one.
+// Requests the health check of the application at the start, after every failure, and about every second, on its own
+// connection. Delivery uses the last answer. After a failure, it waits for a new one.
 
 import { messageOf } from '../errors.ts'
 import type { Clock } from '../node/ports.ts'

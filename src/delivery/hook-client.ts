@@ -1,5 +1,5 @@
-// One connection to the application, kept alive, one request at a time. Requests are signed when there is a secret. Answers are bounded in time and
-// size.
+// One connection to the application, kept alive, one request at a time. Requests are signed when there is a secret.
+// Answers are bounded in time and size.
 
 import { Client, errors } from 'undici'
 import { messageOf } from '../errors.ts'
@@ -28,7 +28,8 @@ export interface HookRequest {
   readonly traceparent?: string | null
 }
 
-// A Node server closes an idle connection after 5 s. Closing it earlier avoids a request on a connection that the server has just closed.
+// A Node server closes an idle connection after 5 s. Closing it earlier avoids a request on a connection that the
+// server has just closed.
 const keepAliveMs = 3500
 
 const json = { accept: 'application/json' }

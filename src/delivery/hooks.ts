@@ -1,9 +1,13 @@
-// The application's hooks, as delivery calls them. Each request has one outcome, and delivery decides what follows from it.
+// The application's hooks, as delivery calls them. Each request has one outcome, and delivery decides what follows from
+// it.
 
 import type { Entry } from '../raft/entry.ts'
 import type { FailedAttempt } from './obstacle.ts'
 
-/** `malformed`: the answer does not fit the contract. `misconfigured`: an operator must change a setting or the application. */
+/**
+ * `malformed`: the answer does not fit the contract. `misconfigured`: an operator must change a setting or the
+ * application.
+ */
 export interface Failure extends FailedAttempt {
   readonly kind: 'unavailable' | 'malformed' | 'misconfigured'
 }
@@ -19,7 +23,10 @@ export type ApplyOutcome =
   | Failure
 
 export type ApplyAnswer = ApplyOutcome & {
-  /** Part of the limits for time and size that the request has used. 1: it has failed because of a limit. Missing: unknown. */
+  /**
+   * Part of the limits for time and size that the request has used. 1: it has failed because of a limit. Missing:
+   * unknown.
+   */
   readonly load?: number
 }
 
@@ -35,11 +42,14 @@ export interface ApplicationState {
 
 /** One call at a time, except that `apply` may be called while the body of a state is being read. */
 export interface ApplicationHooks {
-  /** Index of the last command that the application has applied. Null when it does not have this hook. Throws when there is no usable answer. */
+  /**
+   * Index of the last command that the application has applied. Null when it does not have this hook. Throws when there
+   * is no usable answer.
+   */
   position(): Promise<number | null>
   /**
-   * `commands` are in log order, without gaps except for entries that the application must not get. `after` is the index of the last command before
-   * them.
+   * `commands` are in log order, without gaps except for entries that the application must not get. `after` is the
+   * index of the last command before them.
    */
   apply(after: number, commands: readonly Entry[]): Promise<ApplyAnswer>
   /** Null when the application does not have this hook. Throws when there is no usable answer. */

@@ -1,7 +1,8 @@
-// Tells the application which node leads, without delaying its commands. It sends one event at a time and repeats it until the application
-// acknowledges it. A newer event replaces an older one. Invariants: An application that may have received `acquired` receives `lost`, also from the next
-// process if this one is killed. And `acquired` is sent only right after delivery found that the application has all committed commands. Otherwise an
-// application that was restarted could lead with an old state.
+// Tells the application which node leads, without delaying its commands. It sends one event at a time and repeats it
+// until the application acknowledges it. A newer event replaces an older one. Invariants: An application that may have
+// received `acquired` receives `lost`, also from the next process if this one is killed. And `acquired` is sent only
+// right after delivery found that the application has all committed commands. Otherwise an application that was
+// restarted could lead with an old state.
 
 import { messageOf } from '../errors.ts'
 import type { Clock } from '../node/ports.ts'
@@ -14,14 +15,19 @@ import type { Logger } from './logger.ts'
 import { Obstacle } from './obstacle.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
 
-/** `acquired`: this node leads. `lost`: this node no longer leads. `changed`: another node leads, or no leader is known. */
+/**
+ * `acquired`: this node leads. `lost`: this node no longer leads. `changed`: another node leads, or no leader is known.
+ */
 export interface LeadershipEvent {
   readonly event: 'acquired' | 'lost' | 'changed'
   readonly leader: { readonly id: NodeId } | null
   readonly term: number
 }
 
-/** Keeps the term of the last `acquired` that has no acknowledged `lost`, across restarts of this process. 0: there is none. */
+/**
+ * Keeps the term of the last `acquired` that has no acknowledged `lost`, across restarts of this process. 0: there is
+ * none.
+ */
 export interface AcquiredStore {
   load(): number
   /** Resolves when the term is durable. */
@@ -52,7 +58,9 @@ interface Message {
 }
 
 const maxResponseBytes = 64 * 1024
-/** Pause after the application answered that it does not have the hook. A newer version of the application may have it. */
+/**
+ * Pause after the application answered that it does not have the hook. A newer version of the application may have it.
+ */
 const notOfferedRetryMs = 10 * 60 * 1000
 /** Limit for sending the last events at a stop. */
 const closeTimeoutMs = 1000
@@ -66,13 +74,19 @@ export class LeadershipHook {
   #current: Message | null = null
   /** What the application knows. Null when this is unknown. */
   #known: Message | null = null
-  /** Term of the last `acquired`, if the application may have received it and has not acknowledged a later `lost`. Otherwise 0. */
+  /**
+   * Term of the last `acquired`, if the application may have received it and has not acknowledged a later `lost`.
+   * Otherwise 0.
+   */
   #acquiredTerm: number
   /** A `lost` that must be sent before `#current`. */
   #lost: Message | null = null
   /** Number of calls of `repeat`. */
   #refills = 0
-  /** `refilled`: `repeat` was just called, so `acquired` may be sent. `paused`: nothing is sent until a timer ends the pause. */
+  /**
+   * `refilled`: `repeat` was just called, so `acquired` may be sent. `paused`: nothing is sent until a timer ends the
+   * pause.
+   */
   #state: 'open' | 'refilled' | 'paused' | 'closing' = 'open'
   readonly #sleeper: Sleeper
   readonly #running: Promise<void>
@@ -86,7 +100,8 @@ export class LeadershipHook {
     this.#obstacle = new Obstacle({ ...options, activity: 'leadership' })
     this.#sleeper = new Sleeper(clock)
     this.#acquiredTerm = options.acquired.load()
-    // The last process was killed while its node led. The application may have heard of later terms since, and the fencing token must not decrease.
+    // The last process was killed while its node led. The application may have heard of later terms since, and the
+    // fencing token must not decrease.
     const term = Math.max(this.#acquiredTerm, options.startTerm)
     if (this.#acquiredTerm > 0) this.#lost = this.#message({ event: 'lost', leader: null, term })
     this.#running = this.#run()
@@ -99,7 +114,10 @@ export class LeadershipHook {
     this.#sleeper.wake()
   }
 
-  /** Call it when the application has all committed commands. Sends the current event again, because the application may have been restarted. */
+  /**
+   * Call it when the application has all committed commands. Sends the current event again, because the application may
+   * have been restarted.
+   */
   repeat(): void {
     if (this.#state === 'closing') return
     this.#refills++

@@ -1,5 +1,6 @@
-// Delivers commands to the application in order, one request at a time. Invariant: delivery moves forward only after an acknowledgement, a position
-// that the application reports, or a snapshot that it restored. Only commands that the cluster skips are left out.
+// Delivers commands to the application in order, one request at a time. Invariant: delivery moves forward only after an
+// acknowledgement, a position that the application reports, or a snapshot that it restored. Only commands that the
+// cluster skips are left out.
 
 import { FatalError, messageOf } from '../errors.ts'
 import type { Clock, Delivery, DeliveryEvents, DeliverySource } from '../node/ports.ts'
@@ -44,7 +45,9 @@ export interface LoopOptions {
 type DeliveryState =
   /** The application must report its position before anything else. */
   | { readonly type: 'unlocated'; readonly mayBeRestarted: boolean }
-  /** The application gets no requests until a timer ends the pause, or until the index `untilCommitted` is committed. */
+  /**
+   * The application gets no requests until a timer ends the pause, or until the index `untilCommitted` is committed.
+   */
   | { readonly type: 'paused'; readonly mayBeRestarted: boolean; readonly untilCommitted: number }
   /** The application has no commands. The newest snapshot restores it faster than the log. */
   | { readonly type: 'empty'; readonly mayBeRestarted: boolean }
@@ -52,7 +55,9 @@ type DeliveryState =
   | { readonly type: 'refilling'; readonly through: number }
   | { readonly type: 'current' }
 
-/** After this time without an answer, an idle application is asked for its position, because it may have been restarted. */
+/**
+ * After this time without an answer, an idle application is asked for its position, because it may have been restarted.
+ */
 const pollMs = 1000
 const stopTimeoutMs = 2000
 /** Servers allow a request at least this long. */
@@ -67,11 +72,17 @@ export class DeliveryLoop {
   readonly #batches = new Batches()
   #state: DeliveryState = { type: 'unlocated', mayBeRestarted: false }
   #commitIndex = 0
-  /** Why the application was not restored, as a sentence. The next attempt may take long, and the status shows this meanwhile. */
+  /**
+   * Why the application was not restored, as a sentence. The next attempt may take long, and the status shows this
+   * meanwhile.
+   */
   #restoreFailure: string | null = null
   /** A majority is being asked whether this position is committed. */
   #checked: number | null = null
-  /** This position is from another cluster. It still is when this cluster has passed it: the application lacks the commands before it. */
+  /**
+   * This position is from another cluster. It still is when this cluster has passed it: the application lacks the
+   * commands before it.
+   */
   #foreignPosition: number | null = null
   /** Number of batches in a row that the application answered with another position. */
   #moves = 0
@@ -139,7 +150,10 @@ export class DeliveryLoop {
     this.#sleeper.wake()
   }
 
-  /** Call it when the application may have been restarted. `onRefilled` follows when the application has all committed commands. */
+  /**
+   * Call it when the application may have been restarted. `onRefilled` follows when the application has all committed
+   * commands.
+   */
   doubt(): void {
     const state = this.#state
     this.#state = { ...(state.type === 'paused' ? state : { type: 'unlocated' }), mayBeRestarted: true }
@@ -208,8 +222,8 @@ export class DeliveryLoop {
   }
 
   /**
-   * Continues after the `position` that the application reported. `before` is the state when it was asked. False when the position is not known to
-   * be committed.
+   * Continues after the `position` that the application reported. `before` is the state when it was asked. False when
+   * the position is not known to be committed.
    */
   #continueAfter(position: number, before: DeliveryState): boolean {
     this.#answeredMs = this.#options.clock.monotonicMs()
@@ -238,8 +252,8 @@ export class DeliveryLoop {
   }
 
   /**
-   * The application reported a position that this node does not know to be committed. A majority knows. Until it has answered, delivery waits, because
-   * the log could pass the position of another cluster in the meantime.
+   * The application reported a position that this node does not know to be committed. A majority knows. Until it has
+   * answered, delivery waits, because the log could pass the position of another cluster in the meantime.
    */
   async #check(position: number): Promise<void> {
     this.#checked = position
@@ -307,7 +321,8 @@ export class DeliveryLoop {
     } else if (next.commands.length === 0) {
       this.#batches.advance(next.lastIndex)
       this.#at.skipTo(next.lastIndex)
-      // The log may hold many entries that are not for the application. This pause keeps them from blocking the event loop.
+      // The log may hold many entries that are not for the application. This pause keeps them from blocking the event
+      // loop.
       await new Promise<void>((resolve) => clock.defer(resolve))
     } else {
       const before = this.#state

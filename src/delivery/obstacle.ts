@@ -4,8 +4,8 @@ import type { Clock } from '../node/ports.ts'
 import type { Logger } from './logger.ts'
 
 /**
- * `ahead`: the application is past the known commit index. This is normal for a moment after a start. `foreign`: it was past everything that a
- * majority had committed.
+ * `ahead`: the application is past the known commit index. This is normal for a moment after a start. `foreign`: it was
+ * past everything that a majority had committed.
  */
 export type ObstacleKind =
   | 'unavailable'

@@ -1,5 +1,5 @@
-// How far the application is. `position` is the last command that it has. `appliedIndex` is the last entry of any kind up to which nothing is left to
-// deliver. A position that the application reports takes precedence over both.
+// How far the application is. `position` is the last command that it has. `appliedIndex` is the last entry of any kind
+// up to which nothing is left to deliver. A position that the application reports takes precedence over both.
 
 import type { DeliveryEvents } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -27,12 +27,18 @@ export class ApplicationPosition {
     return this.#appliedIndex
   }
 
-  /** Index of the last command that the application has. No entry after it, up to `appliedIndex`, is for the application. */
+  /**
+   * Index of the last command that the application has. No entry after it, up to `appliedIndex`, is for the
+   * application.
+   */
   get position(): number {
     return this.#position
   }
 
-  /** With null, the application does not report its position. Then the saved cursor counts at the start, and later the last acknowledgement. */
+  /**
+   * With null, the application does not report its position. Then the saved cursor counts at the start, and later the
+   * last acknowledgement.
+   */
   locate(position: number | null): number {
     this.#usesCursor = position === null
     if (position !== null) return position
@@ -40,8 +46,9 @@ export class ApplicationPosition {
   }
 
   /**
-   * Moves to a committed position that the application reported. It is lower when the application lost commands. It is higher when acknowledgements
-   * were lost. Then `unacknowledged` has those commands, and their results are unknown. False when nothing changes.
+   * Moves to a committed position that the application reported. It is lower when the application lost commands. It is
+   * higher when acknowledgements were lost. Then `unacknowledged` has those commands, and their results are unknown.
+   * False when nothing changes.
    */
   adopt(position: number, unacknowledged: readonly Entry[]): boolean {
     this.#isLocated = true

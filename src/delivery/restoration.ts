@@ -1,5 +1,5 @@
-// Restores the application from the newest snapshot, in one attempt. After a failure, the application may have its old or its new state. So the
-// caller must ask for its position.
+// Restores the application from the newest snapshot, in one attempt. After a failure, the application may have its old
+// or its new state. So the caller must ask for its position.
 
 import { FatalError, messageOf } from '../errors.ts'
 import type { DeliverySource, StoredSnapshot } from '../node/ports.ts'
@@ -33,7 +33,8 @@ export type Restoration =
 export async function restoreNewest(options: RestorationOptions): Promise<Restoration> {
   const { beginning } = options.source
   const { position } = options.at
-  // This cluster did not begin with the data of that application, which may be the last copy. So a snapshot must not replace it.
+  // This cluster did not begin with the data of that application, which may be the last copy. So a snapshot must not
+  // replace it.
   if (beginning.isEmpty && position > 0 && position <= beginning.index) return foreign(position, true)
   try {
     const stored = await openNewest(options.source)
@@ -51,8 +52,8 @@ export async function restoreNewest(options: RestorationOptions): Promise<Restor
 }
 
 /**
- * A newer snapshot may replace the log while an older one is being opened. Then entries between the older snapshot and the log are missing, so the
- * newer one is opened.
+ * A newer snapshot may replace the log while an older one is being opened. Then entries between the older snapshot and
+ * the log are missing, so the newer one is opened.
  */
 async function openNewest(source: DeliverySource): Promise<StoredSnapshot | null> {
   while (true) {
@@ -75,8 +76,8 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   if (part === null) return withoutSnapshot(options, `the snapshot at ${appliedIndex} has no state of an application`)
   const { position } = part.state
   if (at.position === position) return { type: 'not-behind', appliedIndex }
-  // There is no command between `position` and the end of the snapshot. An application that is there has the state of another cluster, or of this one
-  // before it was restored. It must not continue with that state.
+  // There is no command between `position` and the end of the snapshot. An application that is there has the state of
+  // another cluster, or of this one before it was restored. It must not continue with that state.
   if (position === 0) return foreign(at.position, false)
   begun(appliedIndex)
   const outcome = await hooks.restore({ position, body: untilClosing(part.state.body, isClosing) })
@@ -93,7 +94,10 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   }
 }
 
-/** Checks the position after a restore. Otherwise a server that answers 200 to every request would get commands without having the state. */
+/**
+ * Checks the position after a restore. Otherwise a server that answers 200 to every request would get commands without
+ * having the state.
+ */
 async function verify(hooks: ApplicationHooks, appliedIndex: number, position: number): Promise<Restoration> {
   let told: number | null
   try {

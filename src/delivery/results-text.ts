@@ -1,5 +1,5 @@
-// Cuts the answer of the application into the JSON text of each result. A parsed number may lose digits (1234567890123456789, 1.10, 1e400), so clients
-// get the text that the application sent.
+// Cuts the answer of the application into the JSON text of each result. A parsed number may lose digits
+// (1234567890123456789, 1.10, 1e400), so clients get the text that the application sent.
 
 const quote = 0x22
 const comma = 0x2c
@@ -10,7 +10,10 @@ const closeBracket = 0x5d
 const openBrace = 0x7b
 const closeBrace = 0x7d
 
-/** Texts of the elements of the array `results` in a JSON object. The text must be valid JSON. If the name is repeated, its last value counts. */
+/**
+ * Texts of the elements of the array `results` in a JSON object. The text must be valid JSON. If the name is repeated,
+ * its last value counts.
+ */
 export function textsOfResults(json: string): readonly string[] {
   let texts: string[] = []
   let depth = 0

@@ -1,5 +1,5 @@
-// Results of commands with an idempotency key, so that a repeated request gets the first result. Every snapshot also has the results. An orderly stop
-// saves those that no snapshot has yet.
+// Results of commands with an idempotency key, so that a repeated request gets the first result. Every snapshot also
+// has the results. An orderly stop saves those that no snapshot has yet.
 
 import type { Answer, DeliverySource, KeptResult } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -22,7 +22,10 @@ const overheadBytes = 64
 
 export class KeptResults {
   readonly #store: ResultStore
-  /** Result of each command as JSON, or null when it was too long. The map is nearly in log order, so trimming drops the oldest results first. */
+  /**
+   * Result of each command as JSON, or null when it was too long. The map is nearly in log order, so trimming drops the
+   * oldest results first.
+   */
   readonly #results = new Map<number, string | null>()
   #totalBytes = 0
 

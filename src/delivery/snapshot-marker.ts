@@ -1,5 +1,5 @@
-// The index at which a snapshot is taken. A batch ends there, and the application is then asked for its state. If the application loses commands
-// before that, it reaches the marker again.
+// The index at which a snapshot is taken. A batch ends there, and the application is then asked for its state. If the
+// application loses commands before that, it reaches the marker again.
 
 import { messageOf } from '../errors.ts'
 import { encodePart } from './application-part.ts'
@@ -36,8 +36,8 @@ export class SnapshotMarker {
   }
 
   /**
-   * Asks the application for its state. Call it when the application has reached the marker, with `position` as its last command. False when the
-   * state has another position.
+   * Asks the application for its state. Call it when the application has reached the marker, with `position` as its
+   * last command. False when the state has another position.
    */
   async capture(hooks: ApplicationHooks, position: number, results: KeptResults): Promise<boolean> {
     const request = this.#request as Request

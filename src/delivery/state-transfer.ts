@@ -1,5 +1,6 @@
-// Transfers the state of the application through its snapshot hooks. Each transfer has its own connection, so that it never delays a batch. The
-// time-out applies to the beginning of the answer and to each part of the state, because a large state may take long.
+// Transfers the state of the application through its snapshot hooks. Each transfer has its own connection, so that it
+// never delays a batch. The time-out applies to the beginning of the answer and to each part of the state, because a
+// large state may take long.
 
 import type { Readable } from 'node:stream'
 import { Client, type Dispatcher } from 'undici'
@@ -192,7 +193,10 @@ class Transfer {
   }
 }
 
-/** State that the application sends. This is not a generator, because `return` must close the connection even when nothing was read. */
+/**
+ * State that the application sends. This is not a generator, because `return` must close the connection even when
+ * nothing was read.
+ */
 function download(transfer: Transfer, body: AsyncIterable<Uint8Array>): AsyncIterableIterator<Uint8Array> {
   const chunks = body[Symbol.asyncIterator]()
   const end = async (): Promise<IteratorReturnResult<undefined>> => {

@@ -1,5 +1,6 @@
-// Signs requests to the application by Standard Webhooks: HMAC-SHA256 over `<webhook-id>.<webhook-timestamp>.<content>`. Each secret gives one
-// signature, so that a secret can be changed without a gap. A message that is sent again keeps its id.
+// Signs requests to the application by Standard Webhooks: HMAC-SHA256 over
+// `<webhook-id>.<webhook-timestamp>.<content>`. Each secret gives one signature, so that a secret can be changed
+// without a gap. A message that is sent again keeps its id.
 
 import { createHmac, createSecretKey, type KeyObject } from 'node:crypto'
 import type { Clock } from '../node/ports.ts'
@@ -28,7 +29,9 @@ export class WebhookSigner {
     this.#clock = clock
   }
 
-  /** `name` must be unique among the messages of this node. `content` is the body, or the text that is signed instead. */
+  /**
+   * `name` must be unique among the messages of this node. `content` is the body, or the text that is signed instead.
+   */
   sign(name: string, content: Uint8Array | string): SignatureHeaders {
     const id = `${this.#sender}-${name}`
     const timestamp = String(Math.floor(this.#clock.unixMs() / 1000))

@@ -1,5 +1,5 @@
-// The application's hooks over HTTP. Batches and position requests share one connection that is kept alive. Each transfer of the application's state
-// has its own connection.
+// The application's hooks over HTTP. Batches and position requests share one connection that is kept alive. Each
+// transfer of the application's state has its own connection.
 
 import type { Clock } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -31,7 +31,10 @@ export class Webhook implements ApplicationHooks {
   readonly #timeoutMs: number
   readonly #maxResponseBytes: number
   readonly #basePath: string
-  /** Size of the smallest request that the application has refused as too large. Infinity when it has since taken one of that size. */
+  /**
+   * Size of the smallest request that the application has refused as too large. Infinity when it has since taken one of
+   * that size.
+   */
   #refusedBytes = Number.POSITIVE_INFINITY
 
   constructor({

@@ -1,5 +1,6 @@
-// Where the log of a new cluster begins: after every index and term that an earlier cluster can have used. A position of an application, a watch or a
-// follower of the log is only a number. Because no number repeats, a position never counts in another cluster.
+// Where the log of a new cluster begins: after every index and term that an earlier cluster can have used. A position
+// of an application, a watch or a follower of the log is only a number. Because no number repeats, a position never
+// counts in another cluster.
 
 import type { EntryId } from '../raft/entry.ts'
 
@@ -8,17 +9,21 @@ const releaseMs = Date.UTC(2026, 11, 23)
 /** Ten times what the fastest cluster appends today. */
 const entriesPerMs = 150
 /**
- * 0.4 began restored clusters after 10 × Unix time in ms, and accepts indexes up to 2^47. From its release on, the beginning moves by 150 per ms:
- * 10 × 1.798e12 + 150 × (t − 1.798e12) reaches 2^47 at the end of 2052. A clock that shows a later time than this one is wrong, too.
+ * 0.4 began restored clusters after 10 × Unix time in ms, and accepts indexes up to 2^47. From its release on, the
+ * beginning moves by 150 per ms: 10 × 1.798e12 + 150 × (t − 1.798e12) reaches 2^47 at the end of 2052. A clock that
+ * shows a later time than this one is wrong, too.
  */
 const latestMs = Date.UTC(2052, 0)
-/** Used when the earlier cluster is ahead of the clock, because one of them was wrong. At 150 entries per ms, the step lasts for a week. */
+/**
+ * Used when the earlier cluster is ahead of the clock, because one of them was wrong. At 150 entries per ms, the step
+ * lasts for a week.
+ */
 const step: EntryId = { index: 100_000_000_000, term: 1_000_000 }
 
 /**
- * The new log begins after this entry, and its first leader has a later term. `last` is the last entry that is known of earlier clusters, or {0, 0}.
- * How far they really came is unknown, and a backup may be restored twice. So index and term follow the clock, faster than any cluster. Terms allow
- * for one election per second.
+ * The new log begins after this entry, and its first leader has a later term. `last` is the last entry that is known of
+ * earlier clusters, or {0, 0}. How far they really came is unknown, and a backup may be restored twice. So index and
+ * term follow the clock, faster than any cluster. Terms allow for one election per second.
  */
 export function beginningAfter(last: EntryId, unixMs: number): EntryId {
   const ms = isPossible(unixMs) ? unixMs : releaseMs
@@ -41,8 +46,8 @@ export function latestOf(a: EntryId, b: EntryId): EntryId {
 }
 
 /**
- * The time that a majority of these clocks confirms, so that one wrong clock of three moves nothing. Impossible times do not count. Of two clocks, the
- * later one counts, because a machine that lost its time begins in the past.
+ * The time that a majority of these clocks confirms, so that one wrong clock of three moves nothing. Impossible times
+ * do not count. Of two clocks, the later one counts, because a machine that lost its time begins in the past.
  */
 export function agreedUnixMs(clocks: readonly number[]): number {
   const possible = clocks.filter(isPossible).sort((a, b) => a - b)

@@ -1,4 +1,5 @@
-// Decides what a node with an empty data directory does, from what the other nodes have answered. README.md says why this never founds a second cluster.
+// Decides what a node with an empty data directory does, from what the other nodes have answered. README.md says why
+// this never founds a second cluster.
 
 import type { Answer, Founding } from '../peers/introduction.ts'
 import type { EntryId } from '../raft/entry.ts'

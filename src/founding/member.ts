@@ -6,7 +6,10 @@ import type { ClusterState } from '../node/ports.ts'
 import type { Answer, Introduction } from '../peers/introduction.ts'
 import type { Identity } from '../storage/metafile.ts'
 
-/** `cluster` returns null before the node has started. `join` adds a node to the cluster. It rejects with an Error whose message says why this is not possible now. */
+/**
+ * `cluster` returns null before the node has started. `join` adds a node to the cluster. It rejects with an Error whose
+ * message says why this is not possible now.
+ */
 export function answerAsMember(
   identity: Identity,
   cluster: () => ClusterState | null,

@@ -1,4 +1,5 @@
-// What other nodes say before `restore` or `recover` begins a new cluster. A function of their answers, so that it can be simulated.
+// What other nodes say before `restore` or `recover` begins a new cluster. A function of their answers, so that it can
+// be simulated.
 
 import { nodeName } from '../raft/configuration.ts'
 import type { EntryId } from '../raft/entry.ts'

@@ -34,15 +34,15 @@ export function recoveryOf(survivor: Survivor, after: EntryId, nextTurn: NextTur
     identity: { cluster, name, peerAddress: own.peerAddress },
     state,
     entries: renumberedEntries(survivor, stateIndex, moved, digest),
-    // The new log has the same commands, so an application that cannot report its position continues after the last one that it has. If a crash has
-    // cut that one off the log, the application must not continue.
+    // The new log has the same commands, so an application that cannot report its position continues after the last one
+    // that it has. If a crash has cut that one off the log, the application must not continue.
     position: position > recovered.lastIndex ? position : moved(position),
   }
 }
 
 /**
- * The state that the new log begins with. Without the application's state in a snapshot, the log is the only copy of it. If the log is whole, the new
- * cluster then begins before its first entry.
+ * The state that the new log begins with. Without the application's state in a snapshot, the log is the only copy of
+ * it. If the log is whole, the new cluster then begins before its first entry.
  */
 function stateOf(survivor: Survivor, nextTurn: NextTurn): RestoreOptions['state'] {
   const { identity, recovered, snapshot, hasApplicationState } = survivor
@@ -54,7 +54,9 @@ function stateOf(survivor: Survivor, nextTurn: NextTurn): RestoreOptions['state'
   return { metadata, ...emptyState(nextTurn) }
 }
 
-/** Yields the entries after the state, as the new log holds them. Entries with members of the old cluster become empty. */
+/**
+ * Yields the entries after the state, as the new log holds them. Entries with members of the old cluster become empty.
+ */
 async function* renumberedEntries(
   { entriesAfter }: Survivor,
   stateIndex: number,

@@ -1,5 +1,5 @@
-// Finds the cluster of a node with an empty data directory, or founds it. The node asks all other nodes in rounds until judge.ts decides. An answer
-// counts only in its own round.
+// Finds the cluster of a node with an empty data directory, or founds it. The node asks all other nodes in rounds until
+// judge.ts decides. An answer counts only in its own round.
 
 import { isDeepStrictEqual } from 'node:util'
 import { type Address, formatAddress, parseAddress } from '../config/address.ts'
@@ -16,8 +16,8 @@ export interface SearchOptions {
   readonly name: string
   readonly incarnation: string
   /**
-   * Returns the incarnation that this directory shows to the founder with the incarnation `founder`. Only this founder has seen it. It is durable, and so
-   * is the fact that this founder may see it.
+   * Returns the incarnation that this directory shows to the founder with the incarnation `founder`. Only this founder
+   * has seen it. It is durable, and so is the fact that this founder may see it.
    */
   readonly showTo: (founder: string) => Promise<string>
   /** MEMBERS: the nodes that may found a cluster together, including this one. Null: this node only joins. */
@@ -27,7 +27,9 @@ export interface SearchOptions {
   /** Rejects with the reason when there is no answer. */
   readonly ask: (address: Address, wantsToJoin: boolean, incarnation: string) => Promise<Answer>
   readonly freeBytes: () => Promise<number>
-  /** Called after each round that decided nothing. `places` names what the node waits for, and `sentence` explains it. */
+  /**
+   * Called after each round that decided nothing. `places` names what the node waits for, and `sentence` explains it.
+   */
   readonly onWaiting: (places: string, sentence: string) => Promise<void>
   readonly unixMs: () => number
   readonly after: (delayMs: number, run: () => void) => () => void
@@ -45,7 +47,10 @@ export interface Membership {
 }
 
 const pauseMs = 1000
-/** A cluster dials a member that it misses at least twice in this time, also from nodes that joined later and that MEMBERS does not name. */
+/**
+ * A cluster dials a member that it misses at least twice in this time, also from nodes that joined later and that
+ * MEMBERS does not name.
+ */
 const listenMs = 1000
 const maxVisitors = 8
 
@@ -57,13 +62,13 @@ export class Search {
   /** The last answer from each place. */
   readonly #heard = new Map<string, Heard>()
   /**
-   * Addresses of nodes that have called this one, and whether they belong to another cluster. So a cluster whose nodes have all moved is found, too. As
-   * long as one of its members is only silent, this node founds no other cluster.
+   * Addresses of nodes that have called this one, and whether they belong to another cluster. So a cluster whose nodes
+   * have all moved is found, too. As long as one of its members is only silent, this node founds no other cluster.
    */
   readonly #visitors = new Map<string, boolean>()
   /**
-   * Places that have failed to add this node. The others are asked first: beside the restored cluster that this node should join, a member of the old
-   * one may still run.
+   * Places that have failed to add this node. The others are asked first: beside the restored cluster that this node
+   * should join, a member of the old one may still run.
    */
   readonly #refusing = new Set<string>()
   /** Name of the founder, when only it has to act. */
@@ -93,7 +98,8 @@ export class Search {
       const decision = await this.#round(places)
       if (decision.kind === 'found') {
         await listened
-        // Two equal rounds prove that there was a moment at which all nodes took part in this founding, and in no other one (README.md).
+        // Two equal rounds prove that there was a moment at which all nodes took part in this founding, and in no other
+        // one (README.md).
         const isFirst = counted === null
         const isConfirmed = isDeepStrictEqual(decision.founders, counted)
         counted = decision.founders
@@ -104,7 +110,8 @@ export class Search {
         }
       }
       const membership = await this.#follow(decision, places)
-      // Another founder may have asked in the meantime. This directory then has another incarnation, and takes no part in the earlier founding.
+      // Another founder may have asked in the meantime. This directory then has another incarnation, and takes no part
+      // in the earlier founding.
       if (membership !== null && membership.incarnation === this.#own.incarnation) {
         this.#isDecided = true
         return membership
@@ -121,7 +128,10 @@ export class Search {
     for (const address of (await this.#places()).values()) void this.#ask(address, false)
   }
 
-  /** A member has tried to connect. This node asks it, too, even if it must forget a waiting node or an earlier address for that. */
+  /**
+   * A member has tried to connect. This node asks it, too, even if it must forget a waiting node or an earlier address
+   * for that.
+   */
   visited(peerAddress: string): void {
     if (!this.#visitors.has(peerAddress) && this.#visitors.size >= maxVisitors) {
       const callers = [...this.#visitors]
@@ -139,7 +149,8 @@ export class Search {
     const isFirst = !this.#visitors.has(peerAddress) && this.#visitors.size < maxVisitors
     // The caller may be a member that is about to add this node.
     if (isFirst) this.#visitors.set(peerAddress, false)
-    // Other nodes than those in MEMBERS may call again and again from an address that does not answer. That must not delay the founding.
+    // Other nodes than those in MEMBERS may call again and again from an address that does not answer. That must not
+    // delay the founding.
     const isNamed = this.#options.members?.members.some(({ id }) => id === name) ?? false
     if ((isFirst || isNamed) && (name === this.#awaitedFounder || this.#isNew(name, incarnation))) this.#hurry()
     const isFounder = name === this.#founder && name !== this.#own.name && !this.#hasCluster
@@ -153,7 +164,10 @@ export class Search {
     return { type: 'waiting', ...own, unixMs, freeBytes, beginsLater: true }
   }
 
-  /** Takes part in the founding by the node with this incarnation, unless another one with the same name has asked a moment ago. */
+  /**
+   * Takes part in the founding by the node with this incarnation, unless another one with the same name has asked a
+   * moment ago.
+   */
   async #showTo(name: string, founder: string): Promise<string> {
     if (this.#founding !== null && this.#founding.by !== founder)
       throw new Error(`it founds the cluster with another machine whose NODE_ID is ${name}: stop one of the two`)
@@ -192,8 +206,8 @@ export class Search {
   }
 
   /**
-   * Asks all nodes at the same time. Resolves as soon as the answers decide, or when all nodes have answered or failed. The last answer may still show
-   * that there is a cluster, so a founding waits for all of them.
+   * Asks all nodes at the same time. Resolves as soon as the answers decide, or when all nodes have answered or failed.
+   * The last answer may still show that there is a cluster, so a founding waits for all of them.
    */
   #round(places: ReadonlyMap<string, string>): Promise<Decision> {
     const answers = new Map<string, Heard>()
@@ -222,12 +236,18 @@ export class Search {
     })
   }
 
-  /** A name in JOIN may have the address of this node. In MEMBERS, that is a mistake, and the node at that place is still missing. */
+  /**
+   * A name in JOIN may have the address of this node. In MEMBERS, that is a mistake, and the node at that place is
+   * still missing.
+   */
   #isItself(answer: Heard): boolean {
     return this.#options.members === null && answer.type === 'waiting' && answer.incarnation === this.#own.incarnation
   }
 
-  /** A visitor can only offer to join. A second machine with the founder's NODE_ID must not win founding members (README.md). */
+  /**
+   * A visitor can only offer to join. A second machine with the founder's NODE_ID must not win founding members
+   * (README.md).
+   */
   #isOtherCluster(answer: Heard): boolean {
     const { name, incarnation } = this.#own
     return answer.type === 'member' && answer.founding.founders[name] !== incarnation
@@ -262,7 +282,10 @@ export class Search {
     }
   }
 
-  /** Asks one member after the other to add this node, until one of them has done it. Each passes the request on to its leader. */
+  /**
+   * Asks one member after the other to add this node, until one of them has done it. Each passes the request on to its
+   * leader.
+   */
   async #join(through: readonly string[], places: ReadonlyMap<string, string>): Promise<Membership | null> {
     const refusals = new Set<string>()
     const isRefusing = (place: string) => Number(this.#refusing.has(place))

@@ -1,4 +1,5 @@
-// The wall clock of the quorum: the median of the voters' last reports, so that one wrong clock cannot move the timestamps of entries.
+// The wall clock of the quorum: the median of the voters' last reports, so that one wrong clock cannot move the
+// timestamps of entries.
 
 import type { NodeId } from '../raft/entry.ts'
 import type { Clock } from './ports.ts'
@@ -22,8 +23,8 @@ export class Clocks {
   }
 
   /**
-   * The median of the voters' clocks. With an even number, this is the lower one of the two middle values. The higher one could do
-   * more harm, because timestamps never go back.
+   * The median of the voters' clocks. With an even number, this is the lower one of the two middle values. The higher
+   * one could do more harm, because timestamps never go back.
    */
   unixMs(voters: readonly NodeId[]): number {
     const offsets = voters.flatMap((id) => this.#offsetOf(id) ?? []).sort((a, b) => a - b)

@@ -1,4 +1,5 @@
-// The public interface of a node, which `api/` uses. Here, `id` is the name that users give a node (NODE_ID), and not its unique id in the log.
+// The public interface of a node, which `api/` uses. Here, `id` is the name that users give a node (NODE_ID), and not
+// its unique id in the log.
 
 import type { ProposalError, ProposalErrorCode } from '../errors.ts'
 import type { Configuration, Member } from '../raft/configuration.ts'
@@ -10,10 +11,15 @@ import type { StoreResult, StoreView } from '../store/store.ts'
 export type ProposalKind = CommandKind | 'store'
 
 export interface NewCommand {
-  /** `json` (any JSON text, kept byte for byte) and `bytes` (opaque) are commands of the application. `store` changes the store (store/command.ts). */
+  /**
+   * `json` (any JSON text, kept byte for byte) and `bytes` (opaque) are commands of the application. `store` changes
+   * the store (store/command.ts).
+   */
   readonly kind: ProposalKind
   readonly payload: Uint8Array
-  /** Idempotency key, 1 to 255 visible ASCII characters. Of all proposals with the same key, only one enters the log. */
+  /**
+   * Idempotency key, 1 to 255 visible ASCII characters. Of all proposals with the same key, only one enters the log.
+   */
   readonly key?: string | null
   /** Trace context of the proposer, as in the `traceparent` header of the W3C. */
   readonly traceparent?: string | null
@@ -23,20 +29,26 @@ export interface CommittedCommand {
   readonly index: number
   readonly term: number
   readonly timestampMs: number
-  /** Whether an earlier proposal had the same key. The other fields and the result are then those of the earlier proposal. */
+  /**
+   * Whether an earlier proposal had the same key. The other fields and the result are then those of the earlier
+   * proposal.
+   */
   readonly duplicate: boolean
 }
 
 export type CommandResult = StoreResult | string | null
 
 export interface AppliedCommand extends CommittedCommand {
-  /** From the reader of the entry: a StoreResult, or the JSON text that the application sent. Null without an application. */
+  /**
+   * From the reader of the entry: a StoreResult, or the JSON text that the application sent. Null without an
+   * application.
+   */
   readonly result: CommandResult
 }
 
 /**
- * A reader of the log. The store applies every entry at commit. The application applies its commands at its own pace. Without an application,
- * `application` has the same position as the store.
+ * A reader of the log. The store applies every entry at commit. The application applies its commands at its own pace.
+ * Without an application, `application` has the same position as the store.
  */
 export type Reader = 'store' | 'application'
 
@@ -79,8 +91,8 @@ export type NodeChange =
   | { readonly type: 'leadership'; readonly leadership: Leadership }
 
 /**
- * `acquired`: this node leads, and its application has applied everything that was committed before the election. `lost`: this node no longer leads,
- * after `acquired`. `changed`: the known leader is another node, or unknown.
+ * `acquired`: this node leads, and its application has applied everything that was committed before the election.
+ * `lost`: this node no longer leads, after `acquired`. `changed`: the known leader is another node, or unknown.
  */
 export interface Leadership {
   readonly event: 'acquired' | 'lost' | 'changed'
@@ -95,7 +107,9 @@ export interface LeaderView {
   readonly appUrl: string | null
 }
 
-/** How much of the leader's log a member has. Only the leader knows this, so everything is null until it has reported. */
+/**
+ * How much of the leader's log a member has. Only the leader knows this, so everything is null until it has reported.
+ */
 export interface MemberProgress {
   /** Index through which the member's log is known to match the leader's. */
   readonly matchIndex: number | null
@@ -134,7 +148,9 @@ export interface UnreachedMember {
   readonly refusal: string | null
 }
 
-/** A cluster with the same name as this one, or an older or newer state of this one, as one of its nodes describes it. */
+/**
+ * A cluster with the same name as this one, or an older or newer state of this one, as one of its nodes describes it.
+ */
 export interface FoundCluster {
   /** The node that answered, and where. */
   readonly id: string
@@ -182,7 +198,10 @@ export interface MemberStatus extends MemberProgress {
   readonly appUrl: string | null
   /** How far the member's wall clock is ahead of the quorum's. Null until the member has reported its clock. */
   readonly clockAheadMs: number | null
-  /** Why the member and this node refuse each other's connections, as a sentence. Null when they do not, even if the member cannot be reached. */
+  /**
+   * Why the member and this node refuse each other's connections, as a sentence. Null when they do not, even if the
+   * member cannot be reached.
+   */
   readonly refusal: string | null
   /** Null while the member is not reachable, and until it has reported. */
   readonly report: MemberReport | null
@@ -191,8 +210,8 @@ export interface MemberStatus extends MemberProgress {
 /** The wanted state of a member. A repeated change is harmless, because it finds nothing to do. */
 export type MembershipChange =
   /**
-   * The node that waits at this address joins, and becomes a voter when it has caught up. It replaces a member of the same name. Unless `isForced`,
-   * this is refused while the leader still hears that member.
+   * The node that waits at this address joins, and becomes a voter when it has caught up. It replaces a member of the
+   * same name. Unless `isForced`, this is refused while the leader still hears that member.
    */
   | { readonly kind: 'add'; readonly peerAddress: string; readonly isForced: boolean }
   | { readonly kind: 'remove' | 'promote' | 'demote'; readonly name: string }
@@ -205,7 +224,9 @@ export interface ChangedMembership {
   readonly tolerance: Tolerance
 }
 
-/** How many more voters can fail while a majority remains. Voters that the leader does not reach have failed already. */
+/**
+ * How many more voters can fail while a majority remains. Voters that the leader does not reach have failed already.
+ */
 export interface Tolerance {
   readonly before: number
   /** The lowest number until the change is complete. A joining node completes it when it becomes a voter. */
@@ -216,7 +237,8 @@ export interface Tolerance {
 /** Another cluster that members have found, and which of the two may accept writes (rivals.ts). */
 export interface OtherCluster extends FoundCluster {
   /**
-   * `here`: this cluster continues. `there`: the other one continues, so this one has no leader. `neither`: none of them has a majority.
+   * `here`: this cluster continues. `there`: the other one continues, so this one has no leader. `neither`: none of
+   * them has a majority.
    */
   readonly continues: 'here' | 'there' | 'neither'
   /** The other one is this cluster, with newer members. So the data of this node is from an earlier time. */
@@ -236,8 +258,8 @@ export interface NodeStatus {
   /** The store has applied every entry through this index. */
   readonly storeIndex: number
   /**
-   * For how long the store has lacked an entry that is known to be committed. 0 when it lacks none. Null until the store has everything that was
-   * committed when this node found its leader.
+   * For how long the store has lacked an entry that is known to be committed. 0 when it lacks none. Null until the
+   * store has everything that was committed when this node found its leader.
    */
   readonly storeLagMs: number | null
   /** Null without an application. */
@@ -261,7 +283,10 @@ export interface NodeStatus {
 export interface ApplicationStatus {
   /** The application has applied every command through this index. */
   readonly appliedIndex: number
-  /** Age of the application's state, which may lack commands that were committed since. Null until the application has caught up once. */
+  /**
+   * Age of the application's state, which may lack commands that were committed since. Null until the application has
+   * caught up once.
+   */
   readonly lagMs: number | null
   /** The request that the application has not answered yet. Null when there is none. */
   readonly unanswered: UnansweredRequest | null
@@ -297,8 +322,8 @@ export interface TakenSnapshot extends SnapshotView {
 export interface Backup {
   readonly snapshot: TakenSnapshot
   /**
-   * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it smaller than `into`. Rejects
-   * with FatalError when the disk fails.
+   * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it
+   * smaller than `into`. Rejects with FatalError when the disk fails.
    */
   read(into: Uint8Array, position: number): Promise<number>
   close(): Promise<void>
@@ -314,19 +339,19 @@ export interface ProposalCounters {
 export interface Node {
   readonly id: string
   /**
-   * Returns null when there is room for a proposal of this size now. Otherwise counts and returns the refusal. Call this before reading a request,
-   * because an overloaded node has no time to parse what it must refuse.
+   * Returns null when there is room for a proposal of this size now. Otherwise counts and returns the refusal. Call
+   * this before reading a request, because an overloaded node has no time to parse what it must refuse.
    */
   admit(sizeBytes: number): ProposalError | null
   /**
-   * Commits a command through the leader, and resolves when its reader on this node has applied it. Rejects with ProposalError. After a change of
-   * leader, the command is proposed again if this cannot execute it twice.
+   * Commits a command through the leader, and resolves when its reader on this node has applied it. Rejects with
+   * ProposalError. After a change of leader, the command is proposed again if this cannot execute it twice.
    */
   propose(command: NewCommand, timeoutMs: number): Promise<AppliedCommand>
   /**
-   * Proposes all commands together, with one append and one round of replication. This is not a transaction: each command has its own outcome, in the
-   * order of the commands. Rejects with ProposalError, and proposes nothing, when there is no room for all of them. With `wait` set to `committed`,
-   * `result` is null.
+   * Proposes all commands together, with one append and one round of replication. This is not a transaction: each
+   * command has its own outcome, in the order of the commands. Rejects with ProposalError, and proposes nothing, when
+   * there is no room for all of them. With `wait` set to `committed`, `result` is null.
    */
   proposeBatch(
     commands: readonly NewCommand[],
@@ -336,50 +361,60 @@ export interface Node {
   /** Like `propose`, but resolves when the command is committed. */
   proposeCommitted(command: NewCommand, timeoutMs: number): Promise<CommittedCommand>
   /**
-   * Skips a command on every node, when no application can apply it any more. Rejects with ProposalError, or with SkipError when an application has
-   * applied the command or a member cannot be asked. `isForced` accepts both.
+   * Skips a command on every node, when no application can apply it any more. Rejects with ProposalError, or with
+   * SkipError when an application has applied the command or a member cannot be asked. `isForced` accepts both.
    */
   skip(index: number, isForced: boolean, timeoutMs: number): Promise<SkippedCommand>
   /**
-   * Returns committed commands after this index: at least one, if this node has one. Rejects with CompactedError when the log no longer holds them.
+   * Returns committed commands after this index: at least one, if this node has one. Rejects with CompactedError when
+   * the log no longer holds them.
    */
   readCommitted(after: number, limit: number, maxBytes: number): Promise<CommittedRead>
   /**
-   * Resolves with the index that the store has applied, when it is higher than `after`, the time is over, or `signal` is aborted. Rejects with
-   * ReadError.
+   * Resolves with the index that the store has applied, when it is higher than `after`, the time is over, or `signal`
+   * is aborted. Rejects with ReadError.
    */
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number>
   /**
-   * Transfers leadership to this voter. When `to` is null, it chooses a voter with a long log, if possible one whose application works. Resolves with the
-   * new leader. Rejects with TransferError.
+   * Transfers leadership to this voter. When `to` is null, it chooses a voter with a long log, if possible one whose
+   * application works. Resolves with the new leader. Rejects with TransferError.
    */
   transferLeadership(to: string | null, timeoutMs: number): Promise<LeaderView>
   /**
-   * Changes the members through the leader, and resolves when the change is committed. A dry run makes all checks and changes nothing. Rejects with
-   * MembershipError.
+   * Changes the members through the leader, and resolves when the change is committed. A dry run makes all checks and
+   * changes nothing. Rejects with MembershipError.
    */
   changeMembers(change: MembershipChange, timeoutMs: number, isDryRun: boolean): Promise<ChangedMembership>
   /**
-   * Calls `changed` at each change from now on, in order. The call is part of the node's loop, so it must return quickly and not throw. Returns a
-   * function that ends the subscription.
+   * Calls `changed` at each change from now on, in order. The call is part of the node's loop, so it must return
+   * quickly and not throw. Returns a function that ends the subscription.
    */
   subscribe(changed: (change: NodeChange) => void): () => void
   /**
-   * Resolves with an index when the reader on this node has applied everything that was committed in the cluster at the time of the call. Rejects
-   * with ReadError.
+   * Resolves with an index when the reader on this node has applied everything that was committed in the cluster at the
+   * time of the call. Rejects with ReadError.
    */
   readBarrier(reader: Reader, timeoutMs: number, mode?: ReadMode): Promise<number>
-  /** Resolves when the reader on this node has applied the index. Rejects with ReadError (`index-not-reached` after the time-out). */
+  /**
+   * Resolves when the reader on this node has applied the index. Rejects with ReadError (`index-not-reached` after the
+   * time-out).
+   */
   waitApplied(reader: Reader, index: number, timeoutMs: number): Promise<void>
   leader(): LeaderView | null
   /** True only while this node leads and a quorum has confirmed it within the last election timeout. */
   holdsQuorum(): boolean
-  /** The reader on this node has applied everything through this index. The call must be cheap, because every response carries the index. */
+  /**
+   * The reader on this node has applied everything through this index. The call must be cheap, because every response
+   * carries the index.
+   */
   appliedIndex(reader: Reader): number
   /** The current store. Do not keep a reference to it, because an installed snapshot replaces the store. */
   readonly store: StoreView
   readonly currentTerm: number
-  /** Takes a snapshot of the current state, or returns the newest snapshot if it already has this index. Rejects with SnapshotError. */
+  /**
+   * Takes a snapshot of the current state, or returns the newest snapshot if it already has this index. Rejects with
+   * SnapshotError.
+   */
   takeSnapshot(): Promise<TakenSnapshot>
   /** Takes a snapshot like `takeSnapshot`, and opens it. Rejects with SnapshotError. */
   openBackup(): Promise<Backup>

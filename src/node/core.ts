@@ -1,4 +1,5 @@
-// What every part of a node stands on: the options, the algorithm, the store, the inbox of the loop, and the way to fail. It knows no part.
+// What every part of a node stands on: the options, the algorithm, the store, the inbox of the loop, and the way to
+// fail. It knows no part.
 
 import { exitCodes, FatalError, messageOf } from '../errors.ts'
 import { isMember, type Member, nodeName, voterIds } from '../raft/configuration.ts'
@@ -169,7 +170,9 @@ export class Core {
     }
   }
 
-  /** Stops the node after a failed disk or a broken invariant, because nothing that it sends after that can be trusted. */
+  /**
+   * Stops the node after a failed disk or a broken invariant, because nothing that it sends after that can be trusted.
+   */
   fail(error: unknown): void {
     if (this.#state === 'stopped') return
     this.halt()
@@ -212,7 +215,10 @@ export class Core {
     return { committedIndex: index, ownIndex: this.#ownIndex }
   }
 
-  /** Members of the newest configuration and of the newest committed one. A member keeps its connections until its removal is committed. */
+  /**
+   * Members of the newest configuration and of the newest committed one. A member keeps its connections until its
+   * removal is committed.
+   */
   get connectedMembers(): readonly Member[] {
     const { members, raft } = this
     const committed = raft.log.configurationAt(raft.commitIndex).configuration.members

@@ -1,5 +1,5 @@
-// Everything that is wrong, as this node sees it. The status, the readiness check, the metrics, the command line and the status page all show these
-// problems, so they never contradict each other.
+// Everything that is wrong, as this node sees it. The status, the readiness check, the metrics, the command line and
+// the status page all show these problems, so they never contradict each other.
 
 import type { NodeStatus } from './contract.ts'
 import { applicationProblems } from './problems/application.ts'
@@ -36,7 +36,10 @@ export class Diagnosis {
     this.#unixMs = unixMs
   }
 
-  /** The problems that exist now, the worst first. Call this regularly, because many problems begin when they are first seen. */
+  /**
+   * The problems that exist now, the worst first. Call this regularly, because many problems begin when they are first
+   * seen.
+   */
   problems(): readonly KnownProblem[] {
     const nowMs = this.#unixMs()
     const found = findProblems(this.#status(), this.#settings).map(({ ageMs, ...problem }) => {

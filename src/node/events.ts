@@ -1,4 +1,5 @@
-// Derives events from the state of the algorithm and the application, for logs, metrics, subscribers and the application.
+// Derives events from the state of the algorithm and the application, for logs, metrics, subscribers and the
+// application.
 
 import type { NodeId } from '../raft/entry.ts'
 import type { Leadership, NodeChange } from './contract.ts'
@@ -57,8 +58,9 @@ export class Events {
   }
 
   /**
-   * Tells the application about changes of leadership. Call this when the leader or the application's position has changed. The position counts,
-   * because `acquired` waits until the application has applied everything that was committed before the election.
+   * Tells the application about changes of leadership. Call this when the leader or the application's position has
+   * changed. The position counts, because `acquired` waits until the application has applied everything that was
+   * committed before the election.
    */
   updateLeadership(): void {
     const { role, currentTerm: term } = this.#core.raft

@@ -7,7 +7,10 @@ interface Wait {
   readonly deadlineMs: number
   readonly resolve: (reached: number) => void
   readonly reject: (error: Error) => void
-  /** Creates the error for a request whose time is over. With null, the request resolves with the index that was reached. */
+  /**
+   * Creates the error for a request whose time is over. With null, the request resolves with the index that was
+   * reached.
+   */
   readonly late: ((reached: number) => Error) | null
 }
 
@@ -27,8 +30,8 @@ export class IndexWaits {
   }
 
   /**
-   * Resolves with the index that was reached. It is at least `index`, unless `signal` is aborted, or the time is over and `late` is null. Rejects with
-   * ReadError.
+   * Resolves with the index that was reached. It is at least `index`, unless `signal` is aborted, or the time is over
+   * and `late` is null. Rejects with ReadError.
    */
   async wait(
     index: number,

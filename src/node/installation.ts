@@ -1,5 +1,6 @@
-// A snapshot from the leader, from its first bytes until it is installed. After a lost connection, the transfer continues where it stopped. When the
-// snapshot is complete and verified, the algorithm decides whether to install it. The next snapshot can begin only after that.
+// A snapshot from the leader, from its first bytes until it is installed. After a lost connection, the transfer
+// continues where it stopped. When the snapshot is complete and verified, the algorithm decides whether to install it.
+// The next snapshot can begin only after that.
 
 import { isDeepStrictEqual } from 'node:util'
 import { InvalidSnapshotError, StorageFullError } from '../errors.ts'
@@ -28,7 +29,10 @@ interface Transfer {
   unwrittenBytes: number
 }
 
-/** More than a sender sends without an acknowledgement. Further bytes are dropped, so that a slow disk does not fill the memory. */
+/**
+ * More than a sender sends without an acknowledgement. Further bytes are dropped, so that a slow disk does not fill the
+ * memory.
+ */
 const maxUnwrittenBytes = 2 * windowBytes
 
 export class Installation {
@@ -75,8 +79,8 @@ export class Installation {
     const { raft, options } = this.#core
     const { file, from, term } = offer
     if (file.lastIncluded.index <= raft.commitIndex) {
-      // The log is already committed through the snapshot. Acknowledge the whole file. The leader learns from the next heartbeat how far the log
-      // reaches.
+      // The log is already committed through the snapshot. Acknowledge the whole file. The leader learns from the next
+      // heartbeat how far the log reaches.
       this.#acknowledge(offer, file.sizeBytes)
       return
     }
@@ -84,8 +88,8 @@ export class Installation {
     if (current !== null && current.state !== 'receiving') return
     if (current?.from === from && current.term === term) {
       if (isDeepStrictEqual(current.file, file)) {
-        // While storage opens or writes the file, do not answer the offer. The acknowledgement after that answers it. An immediate answer would make
-        // the leader send a second window of chunks.
+        // While storage opens or writes the file, do not answer the offer. The acknowledgement after that answers it.
+        // An immediate answer would make the leader send a second window of chunks.
         if (current.incoming !== null && current.unwrittenBytes === 0) this.#acknowledge(offer, current.receivedBytes)
         return
       }
@@ -110,7 +114,10 @@ export class Installation {
     })
   }
 
-  /** Drops a chunk that does not continue the received bytes. The sender learns the right position from the answer to its next offer. */
+  /**
+   * Drops a chunk that does not continue the received bytes. The sender learns the right position from the answer to
+   * its next offer.
+   */
   #chunk({ term, lastIncluded, offset, bytes }: SnapshotChunk): void {
     const transfer = this.#transfer
     if (transfer === null || transfer.incoming === null || transfer.term !== term) return
@@ -129,7 +136,8 @@ export class Installation {
   }
 
   #do(transfer: Transfer, work: () => Promise<IncomingSnapshot>): void {
-    // Another snapshot may replace this one at any time. Then this one must not be finished, because storage is about to discard it.
+    // Another snapshot may replace this one at any time. Then this one must not be finished, because storage is about
+    // to discard it.
     const isCurrent = () => this.#transfer === transfer && this.#core.state !== 'stopped'
     this.#work = this.#work
       .then(async () => {

@@ -1,24 +1,26 @@
-// Detects members that return with an empty or outdated data directory, before their messages count. Such a member has lost votes and
-// acknowledgements that other nodes rely on.
+// Detects members that return with an empty or outdated data directory, before their messages count. Such a member has
+// lost votes and acknowledgements that other nodes rely on.
 //
 // This node remembers only facts that a healthy member can never lose:
 // - The incarnation of its data directory.
-// - Its newest run. A run is durable on both sides before it counts, so every later run of the same directory lists it as a former run.
+// - Its newest run. A run is durable on both sides before it counts, so every later run of the same directory lists it
+//   as a former run.
 // - Terms that were durable before the member reported them.
-// - Entries that it acknowledged and that are committed. Other acknowledged entries count only in the term in which they were acknowledged, because
-//   only the leader of a later term truncates them.
+// - Entries that it acknowledged and that are committed. Other acknowledged entries count only in the term in which
+//   they were acknowledged, because only the leader of a later term truncates them.
 //
-// The last index that a member reports is not remembered, because uncommitted entries may be truncated. Remembered values only increase. So a node
-// with an outdated directory remembers less, but never refuses a healthy member.
+// The last index that a member reports is not remembered, because uncommitted entries may be truncated. Remembered
+// values only increase. So a node with an outdated directory remembers less, but never refuses a healthy member.
 //
 // Not detected:
 // - A member that this node has never met. The first node with an id is trusted.
 // - Runs that a member reported only to other nodes.
-// - A copy of the directory that was made during or after the newest run that this node met. Only terms and acknowledged entries can reveal it, and
-//   this node may have lost the last seconds of those in a crash.
+// - A copy of the directory that was made during or after the newest run that this node met. Only terms and
+//   acknowledged entries can reveal it, and this node may have lost the last seconds of those in a crash.
 // - An older copy that was restarted more often than the number of former run ids that are kept.
 // - A process that was reset together with its memory, such as a virtual machine.
-// - Any lost data, if every member that remembered it has lost its own data too. A majority that was emptied at the same time is a new cluster.
+// - Any lost data, if every member that remembered it has lost its own data too. A majority that was emptied at the
+//   same time is a new cluster.
 
 import { StorageFullError } from '../errors.ts'
 import type { NodeId } from '../raft/entry.ts'
@@ -33,10 +35,15 @@ export interface KnownPeersOptions {
   readonly onFailure: (error: unknown) => void
 }
 
-/** More than the members of any cluster. Beyond this number, the member that has not reported for the longest time is forgotten. */
+/**
+ * More than the members of any cluster. Beyond this number, the member that has not reported for the longest time is
+ * forgotten.
+ */
 export const maxKnownPeers = 64
 
-/** Terms and indexes change often, so they are saved at most this often. Incarnations and runs are saved immediately. */
+/**
+ * Terms and indexes change often, so they are saved at most this often. Incarnations and runs are saved immediately.
+ */
 const lazySaveMs = 5000
 /** Pause before the next attempt when the disk is full. */
 const retryMs = 500
@@ -46,15 +53,17 @@ interface Known {
   /** The newest run that the member has reported. */
   run: Run
   /**
-   * Whether this process has accepted the current run. Later reports of that run are not checked, because they may be older than its
-   * acknowledgements, and a running process does not lose data.
+   * Whether this process has accepted the current run. Later reports of that run are not checked, because they may be
+   * older than its acknowledgements, and a running process does not lose data.
    */
   isWhole: boolean
   /** The highest durable term that the member has reported. */
   currentTerm: number
   /** The highest committed entry that the member has acknowledged. */
   committedIndex: number
-  /** The last acknowledgement to this process, committed or not. It counts only while the member is in the same term. */
+  /**
+   * The last acknowledgement to this process, committed or not. It counts only while the member is in the same term.
+   */
   acknowledged: { term: number; index: number }
   /** Resolves when the incarnation and the run are durable on this node. They count only then. */
   durable: Promise<void>
@@ -66,7 +75,9 @@ export class KnownPeers {
   readonly #known = new Map<NodeId, Known>()
   /** The newest save. After a save has failed, all later saves fail. */
   #saved: Promise<void> = Promise.resolve()
-  /** The newest save while it waits for the previous one. It will include everything that is learned until it begins. */
+  /**
+   * The newest save while it waits for the previous one. It will include everything that is learned until it begins.
+   */
   #waiting: Promise<void> | null = null
   #cancelTimer: (() => void) | null = null
   readonly #sleeper: Sleeper
@@ -91,7 +102,10 @@ export class KnownPeers {
     return null
   }
 
-  /** Returns a sentence when the member has lost data, or null when nothing indicates that. Does not remember the report. */
+  /**
+   * Returns a sentence when the member has lost data, or null when nothing indicates that. Does not remember the
+   * report.
+   */
   judge(id: NodeId, shown: Standing): string | null {
     const known = this.#known.get(id)
     if (known === undefined) return null
@@ -100,9 +114,10 @@ export class KnownPeers {
   }
 
   /**
-   * Remembers what a message proves to be durable on its sender: the term, and the log through `index`. `index` must be 0 unless the message
-   * acknowledges entries to this node as the leader of that term. Otherwise the sender may hold a different entry there than the committed one. Call
-   * this when the message arrives, before any later handshake is checked.
+   * Remembers what a message proves to be durable on its sender: the term, and the log through `index`. `index` must be
+   * 0 unless the message acknowledges entries to this node as the leader of that term. Otherwise the sender may hold a
+   * different entry there than the committed one. Call this when the message arrives, before any later handshake is
+   * checked.
    */
   acknowledged(id: NodeId, term: number, index: number, commitIndex: number): void {
     const known = this.#known.get(id)
@@ -237,7 +252,10 @@ function sentence(id: NodeId, what: string): string {
   return `${id} ${what}. ${why} ${remedyFor(id)}`
 }
 
-/** What to do with an old copy of a data directory. It may be one of the last copies of the data, so the advice destroys nothing. */
+/**
+ * What to do with an old copy of a data directory. It may be one of the last copies of the data, so the advice destroys
+ * nothing.
+ */
 export function remedyFor(id: NodeId): string {
   return [
     `Restore the data directory that ${id} used last.`,

@@ -1,5 +1,5 @@
-// The result of a committed command as the store and delivery know it. A proposal with a repeated key gets its answer from here, and so does one whose
-// own answer was lost.
+// The result of a committed command as the store and delivery know it. A proposal with a repeated key gets its answer
+// from here, and so does one whose own answer was lost.
 
 import type { EntryId } from '../raft/entry.ts'
 import type { KeyedCommand } from '../store/idempotency-table.ts'
@@ -25,7 +25,8 @@ export function knownResult(
   delivery: Pick<Delivery, 'appliedIndex' | 'answerTo'> | null,
 ): KnownResult {
   const reader = kind === 'store' || delivery === null ? store : delivery
-  // Return early, because thousands of proposals may wait for one command, and this runs for each of them after every commit.
+  // Return early, because thousands of proposals may wait for one command, and this runs for each of them after every
+  // commit.
   if (id.index > reader.appliedIndex) return { type: 'unknown' }
   const skip = store.skips.skipOf(id.index)
   if (skip !== null) return { type: 'skipped', reason: skip.reason }
@@ -49,7 +50,11 @@ export function firstWithKey(key: string | null, id: EntryId, store: Store): Key
 /** Limit for one message. */
 const maxIndexes = 200
 
-/** Asks the other nodes for application results that this node does not know, when clients wait for them. The other applications may not have applied the command yet. So it repeats the request until the result is known or the client's time is over. */
+/**
+ * Asks the other nodes for application results that this node does not know, when clients wait for them. The other
+ * applications may not have applied the command yet. So it repeats the request until the result is known or the
+ * client's time is over.
+ */
 export class ResultsOfOthers {
   readonly #core: Core
   #askedMs = Number.NEGATIVE_INFINITY

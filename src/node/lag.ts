@@ -1,5 +1,5 @@
-// Measures how far a reader is behind the committed log, in time. The number of entries says little: one application applies 10,000 entries in a
-// moment, and another takes an hour.
+// Measures how far a reader is behind the committed log, in time. The number of entries says little: one application
+// applies 10,000 entries in a moment, and another takes an hour.
 
 interface Mark {
   /** Every entry through this index was committed at `atMs`, and later ones were not known to be. */
@@ -10,7 +10,8 @@ interface Mark {
 /** Time between the newest marks. */
 const finestMs = 100
 /**
- * The distance between two marks is at least this share of the age of the later one. So old marks are far apart, and a few hundred marks cover days.
+ * The distance between two marks is at least this share of the age of the later one. So old marks are far apart, and a
+ * few hundred marks cover days.
  */
 const precision = 0.05
 
@@ -41,8 +42,8 @@ export class Lags {
   }
 
   /**
-   * For how long the store has lacked an entry that is known to be committed. 0 when it lacks none, even if the last heartbeat was long ago. Null until
-   * the store has caught up once.
+   * For how long the store has lacked an entry that is known to be committed. 0 when it lacks none, even if the last
+   * heartbeat was long ago. Null until the store has caught up once.
    */
   ofStore(appliedIndex: number, nowMs: number): number | null {
     const last = this.#marks.at(-1)
@@ -51,7 +52,10 @@ export class Lags {
     return atMs === null ? null : nowMs - atMs
   }
 
-  /** Age of the application's state, which may lack entries that were committed since. Null until the application has caught up once. */
+  /**
+   * Age of the application's state, which may lack entries that were committed since. Null until the application has
+   * caught up once.
+   */
   ofApplication(appliedIndex: number, nowMs: number): number | null {
     const atMs = this.#reached(appliedIndex)
     return atMs === null || atMs < this.#rewoundMs ? null : nowMs - atMs

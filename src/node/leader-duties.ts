@@ -47,8 +47,8 @@ export class LeaderDuties {
   }
 
   /**
-   * Whether keys could expire if the store knew the current time. The store learns the time only from entries, and a store that is full of keys may
-   * not receive any.
+   * Whether keys could expire if the store knew the current time. The store learns the time only from entries, and a
+   * store that is full of keys may not receive any.
    */
   #isTimeUnknown(clusterTimeMs: number): boolean {
     const { isFullOfKeys, idempotencyKeys } = this.#core.store

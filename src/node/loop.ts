@@ -1,5 +1,6 @@
-// The loop of a node: inputs → algorithm → (send ∥ save) → the readers of the log. Each turn of the event loop first passes all inputs to the algorithm (`raft/`),
-// and then does the resulting work once. So requests that arrive together share one append, one save and one message.
+// The loop of a node: inputs → algorithm → (send ∥ save) → the readers of the log. Each turn of the event loop first
+// passes all inputs to the algorithm (`raft/`), and then does the resulting work once. So requests that arrive together
+// share one append, one save and one message.
 
 import { withNames } from '../raft/configuration.ts'
 import type { Work } from '../raft/work.ts'
@@ -143,7 +144,8 @@ export class Loop implements Turns {
   #scheduleTick(): void {
     this.#cancelTimer = this.#options.clock.after(this.#tickIntervalMs, () => {
       this.#isTickDue = true
-      // The tick is deferred like all input. So after a pause of this process, messages that arrived meanwhile are handled before the timeouts.
+      // The tick is deferred like all input. So after a pause of this process, messages that arrived meanwhile are
+      // handled before the timeouts.
       this.core.schedule()
       this.#scheduleTick()
     })
@@ -247,7 +249,10 @@ export class Loop implements Turns {
     await Promise.allSettled([storage.close()])
   }
 
-  /** Resolves when every client has its answer and another node leads, or none can lead without a quorum. Also resolves when the time is over. */
+  /**
+   * Resolves when every client has its answer and another node leads, or none can lead without a quorum. Also resolves
+   * when the time is over.
+   */
   async #settled(graceMs: number): Promise<void> {
     const { clock, id: own } = this.#options
     const { raft } = this.core

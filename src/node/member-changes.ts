@@ -1,4 +1,5 @@
-// The leader's part of a change of the members: it visits a new node, proposes the change to the algorithm, and waits for the commit.
+// The leader's part of a change of the members: it visits a new node, proposes the change to the algorithm, and waits
+// for the commit.
 
 import { MembershipError, type MembershipErrorCode } from '../errors.ts'
 import {
@@ -40,8 +41,8 @@ export class MemberChanges {
   }
 
   /**
-   * Resolves with null when this node does not lead, or no longer leads the same term, and when the change is not committed in time. A later leader may
-   * have answered the order.
+   * Resolves with null when this node does not lead, or no longer leads the same term, and when the change is not
+   * committed in time. A later leader may have answered the order.
    */
   async carryOut(order: MembersOrder, deadlineMs: number): Promise<MembersAnswer | null> {
     const { role, currentTerm } = this.#core.raft
@@ -70,7 +71,9 @@ export class MemberChanges {
     return addition(id, peerAddress, false)
   }
 
-  /** Dials the new node, so that the cluster adds no node that it cannot reach. Resolves with the node's id as a member. */
+  /**
+   * Dials the new node, so that the cluster adds no node that it cannot reach. Resolves with the node's id as a member.
+   */
   async #visit(peerAddress: string): Promise<NodeId> {
     const { transport, storage } = this.#core.options
     const visited = await transport.visit(peerAddress).catch((error: Error) => {
@@ -93,7 +96,10 @@ export class MemberChanges {
     return idOf(visited)
   }
 
-  /** Called by the leader at every tick. Records the new address of a member that was moved, after another member has reached it there. */
+  /**
+   * Called by the leader at every tick. Records the new address of a member that was moved, after another member has
+   * reached it there.
+   */
   followMoves(nowMs: number): void {
     const { members, raft, options } = this.#core
     for (const { id, peerAddress: known } of members) {
@@ -205,7 +211,10 @@ function unfit(peerAddress: string, why: string): MembershipError {
   return new MembershipError('cannot-join', `Cannot add the node at ${peerAddress}: ${why}`)
 }
 
-/** The leader repeats a refused change, because the reason may pass: not at all, for an election timeout, or until the time is over. */
+/**
+ * The leader repeats a refused change, because the reason may pass: not at all, for an election timeout, or until the
+ * time is over.
+ */
 type Patience = 'none' | 'brief' | 'long'
 
 /** Says why the leader refused a change of the members, what to do, and whether to repeat the change. */
@@ -248,7 +257,10 @@ function reasonOf(
   }
 }
 
-/** How many failures the cluster survives before, during and after a change. `after` is the configuration that the change appends. The leader promotes its joining members later. */
+/**
+ * How many failures the cluster survives before, during and after a change. `after` is the configuration that the
+ * change appends. The leader promotes its joining members later.
+ */
 function toleranceOf(before: Configuration, after: Configuration, isReachable: (id: NodeId) => boolean): Tolerance {
   const spare = (configuration: Configuration, willVote: readonly NodeId[] = []) => {
     const voters = [...voterIds(configuration), ...willVote]

@@ -36,14 +36,16 @@ export class MemberReports {
   }
 
   /**
-   * Whether the member can send to this node. Reports come over the member's own connection, so they show the direction that `Peer.connected` does not
-   * show.
+   * Whether the member can send to this node. Reports come over the member's own connection, so they show the direction
+   * that `Peer.connected` does not show.
    */
   heard(id: NodeId, nowMs: number): boolean {
     return nowMs - (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) < maxSilenceMs
   }
 
-  /** Reports of the members that this node reaches now, and that reach it. Otherwise the last report may be outdated. */
+  /**
+   * Reports of the members that this node reaches now, and that reach it. Otherwise the last report may be outdated.
+   */
   get current(): readonly MemberReport[] {
     const { members, options } = this.#core
     const nowMs = options.clock.monotonicMs()

@@ -1,7 +1,9 @@
-// Brings changes of the members to the leader. Any node accepts an order for a change, and repeats it until a leader answers.
+// Brings changes of the members to the leader. Any node accepts an order for a change, and repeats it until a leader
+// answers.
 //
-// An answered order never takes effect again, although copies of it may arrive late. Meanwhile, another order may have undone it. A copy counts only in
-// the term in which it was sent, and the leader of that term remembers what it has answered.
+// An answered order never takes effect again, although copies of it may arrive late. Meanwhile, another order may have
+// undone it. A copy counts only in the term in which it was sent, and the leader of that term remembers what it has
+// answered.
 
 import { MembershipError } from '../errors.ts'
 import { nodeName } from '../raft/configuration.ts'
@@ -33,7 +35,10 @@ export class Membership {
   readonly #core: Core
   readonly #memberChanges: MemberChanges
   readonly #asked = new Map<number, Asked>()
-  /** Answers of this node as a leader, by the sender and id of the request. Null while it handles the request. Oldest first. */
+  /**
+   * Answers of this node as a leader, by the sender and id of the request. Null while it handles the request. Oldest
+   * first.
+   */
   readonly #handled = new Map<string, MembersAnswer | null>()
   #lastRequestId: number
 

@@ -1,4 +1,5 @@
-// Gives each proposal exactly one answer, and counts the answers. An error says whether its command is not applied, may be committed, or is committed.
+// Gives each proposal exactly one answer, and counts the answers. An error says whether its command is not applied, may
+// be committed, or is committed.
 
 import { ProposalError, type ProposalErrorCode } from '../errors.ts'
 import type { EntryId } from '../raft/entry.ts'

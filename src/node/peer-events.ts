@@ -1,4 +1,5 @@
-// Passes each message of another node to the part that handles it. Refuses impossible terms, and members that have lost their data.
+// Passes each message of another node to the part that handles it. Refuses impossible terms, and members that have lost
+// their data.
 
 import { exitCodes, FatalError } from '../errors.ts'
 import { nodeName } from '../raft/configuration.ts'
@@ -150,8 +151,8 @@ export class PeerEvents implements TransportEvents {
   }
 
   /**
-   * Stops this node when a member says that this node has lost data. A member that has itself lost data is ignored, because its memory of the cluster
-   * cannot be trusted.
+   * Stops this node when a member says that this node has lost data. A member that has itself lost data is ignored,
+   * because its memory of the cluster cannot be trusted.
    */
   accusedOfLostData(by: NodeId, standing: Standing, sentence: string): void {
     const { options } = this.#core
@@ -161,8 +162,8 @@ export class PeerEvents implements TransportEvents {
   }
 
   /**
-   * Stops this node, because a newer committed configuration does not hold it. While this node has a leader, it was not removed: a member with an old
-   * image of its disk may have gone its own way.
+   * Stops this node, because a newer committed configuration does not hold it. While this node has a leader, it was not
+   * removed: a member with an old image of its disk may have gone its own way.
    */
   removed(by: NodeId): void {
     const { raft, options } = this.#core

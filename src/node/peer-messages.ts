@@ -1,4 +1,5 @@
-// The messages between nodes besides those of the algorithm (raft/messages.ts). They carry commands, results, snapshots, and changes of the members.
+// The messages between nodes besides those of the algorithm (raft/messages.ts). They carry commands, results,
+// snapshots, and changes of the members.
 
 import type { MembershipErrorCode } from '../errors.ts'
 import type { EntryId, NodeId } from '../raft/entry.ts'
@@ -30,8 +31,8 @@ export type PeerMessage =
   | SnapshotAck
 
 /**
- * A follower forwards the proposals of its clients to the leader. The entries contain `origin` and `sequence`, so that the follower can match them to
- * its proposals. Only the leader of the message's term may append them.
+ * A follower forwards the proposals of its clients to the leader. The entries contain `origin` and `sequence`, so that
+ * the follower can match them to its proposals. Only the leader of the message's term may append them.
  */
 export interface ForwardedProposals extends Envelope {
   readonly type: 'ForwardedProposals'
@@ -64,7 +65,9 @@ export interface ForwardRepeated extends Envelope {
 
 export interface Repeat {
   readonly sequence: number
-  /** The first entry with this key in the leader's log, committed or not. Null when that entry is a different command. */
+  /**
+   * The first entry with this key in the leader's log, committed or not. Null when that entry is a different command.
+   */
   readonly first: EntryId | null
 }
 
@@ -98,7 +101,10 @@ export interface CommandStateRequest extends Envelope {
 
 export interface CommandStateResponse extends Envelope {
   readonly type: 'CommandStateResponse'
-  /** As in the request. An answer for an earlier hold does not count, because the command may have been delivered after that hold. */
+  /**
+   * As in the request. An answer for an earlier hold does not count, because the command may have been delivered after
+   * that hold.
+   */
   readonly heldAt: number
   readonly state: CommandState
 }
@@ -131,7 +137,10 @@ export type MembersOrder =
   | {
       readonly kind: 'change'
       readonly change: MembershipChange
-      /** The member that had the name when the request began, so that a repeated order does not change its successor. Null: none is known. */
+      /**
+       * The member that had the name when the request began, so that a repeated order does not change its successor.
+       * Null: none is known.
+       */
       readonly id: NodeId | null
       readonly isDryRun: boolean
     }
@@ -185,8 +194,8 @@ export interface SnapshotChunk extends Envelope {
 }
 
 /**
- * The follower has received the first `offset` bytes, so the leader continues after them. If `offset` is the size of the file, the follower needs
- * nothing more.
+ * The follower has received the first `offset` bytes, so the leader continues after them. If `offset` is the size of
+ * the file, the follower needs nothing more.
  */
 export interface SnapshotAck extends Envelope {
   readonly type: 'SnapshotAck'

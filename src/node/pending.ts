@@ -1,5 +1,5 @@
-// Proposals of this node's clients that have no answer yet. `become` makes every change of state, so that the queue, the forwarding window and the
-// set of lookups always match the states.
+// Proposals of this node's clients that have no answer yet. `become` makes every change of state, so that the queue,
+// the forwarding window and the set of lookups always match the states.
 
 import type { EntryId } from '../raft/entry.ts'
 import type { AppliedCommand, CommittedCommand, NewCommand } from './contract.ts'
@@ -8,13 +8,16 @@ import type { ForwardedProposal } from './peer-messages.ts'
 export type Stage =
   | { readonly state: 'queued'; readonly sinceMs: number }
   /**
-   * The leader of this term has the proposal, so only an entry of this term can belong to it. `windowBytes`: the part of the forwarding window that
-   * it uses.
+   * The leader of this term has the proposal, so only an entry of this term can belong to it. `windowBytes`: the part
+   * of the forwarding window that it uses.
    */
   | { readonly state: 'sent'; readonly term: number; readonly windowBytes: number }
   /** The leader of this term has an entry with the same key, committed or not. */
   | { readonly state: 'repeating'; readonly term: number; readonly first: EntryId }
-  /** `isLookedUp`: the reader of the entry does not report the result, because the key is repeated or the answer was lost. */
+  /**
+   * `isLookedUp`: the reader of the entry does not report the result, because the key is repeated or the answer was
+   * lost.
+   */
   | { readonly state: 'committed'; readonly command: CommittedCommand; readonly isLookedUp: boolean }
 
 export interface Pending extends ForwardedProposal {
@@ -26,13 +29,16 @@ export interface Pending extends ForwardedProposal {
   readonly reject: (error: Error) => void
   stage: Stage
   /**
-   * Why the log may already contain the proposal although it is proposed again. A refusal then does not prove that it was not applied. Null when this
-   * is impossible.
+   * Why the log may already contain the proposal although it is proposed again. A refusal then does not prove that it
+   * was not applied. Null when this is impossible.
    */
   doubt: string | null
 }
 
-/** Approximate size of a command in a message without its payload and texts. Without it, many tiny commands could exceed the window. */
+/**
+ * Approximate size of a command in a message without its payload and texts. Without it, many tiny commands could exceed
+ * the window.
+ */
 const overheadBytes = 32
 
 export class PendingProposals {
@@ -123,8 +129,9 @@ export class PendingProposals {
   }
 
   /**
-   * Replaces the collections by copies. V8 links each outgrown table of a Map or Set to the next one. So once a table is in the old generation of the
-   * heap, all later ones stay in memory until the next full garbage collection, with every proposal that was in them.
+   * Replaces the collections by copies. V8 links each outgrown table of a Map or Set to the next one. So once a table
+   * is in the old generation of the heap, all later ones stay in memory until the next full garbage collection, with
+   * every proposal that was in them.
    */
   renewCollections(): void {
     this.#all = new Map(this.#all)
@@ -140,8 +147,8 @@ export class PendingProposals {
   }
 
   /**
-   * Takes the oldest queued proposals, to forward them to the leader of this term. The window limits the bytes that the leader has neither appended
-   * nor refused yet. A command that is larger than the window is forwarded alone.
+   * Takes the oldest queued proposals, to forward them to the leader of this term. The window limits the bytes that the
+   * leader has neither appended nor refused yet. A command that is larger than the window is forwarded alone.
    */
   takeForwarded(term: number, maxWindowBytes: number): readonly Pending[] {
     const taken: Pending[] = []

@@ -1,5 +1,5 @@
-// What the node needs from the clock, storage, transport and delivery. The simulator has its own Clock, Transport and disk. All other parts are the
-// same in the simulator as in production.
+// What the node needs from the clock, storage, transport and delivery. The simulator has its own Clock, Transport and
+// disk. All other parts are the same in the simulator as in production.
 
 import type { Configuration, Member } from '../raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../raft/entry.ts'
@@ -22,25 +22,30 @@ export interface Clock {
   after(delayMs: number, run: () => void): () => void
 }
 
-/** The durable log and hard state. A rejected promise means that the disk failed: the process must stop and never retry. */
+/**
+ * The durable log and hard state. A rejected promise means that the disk failed: the process must stop and never retry.
+ */
 export interface Storage {
   /** What the disk held when the node started. */
   readonly recovered: Recovered
   /**
-   * Resolves when the save is durable. Saves become durable in the order of the calls. Saves that arrive during a write go into the next write
-   * together.
+   * Resolves when the save is durable. Saves become durable in the order of the calls. Saves that arrive during a write
+   * go into the next write together.
    */
   save(save: Save): Promise<void>
   /**
-   * Returns durable entries in order, from index `from` through at most `through`. It stops early at `maxBytes` (after at least one entry), or where
-   * the log was truncated or compacted meanwhile.
+   * Returns durable entries in order, from index `from` through at most `through`. It stops early at `maxBytes` (after
+   * at least one entry), or where the log was truncated or compacted meanwhile.
    */
   read(from: number, through: number, maxBytes: number): Promise<readonly Entry[]>
-  /** The log no longer needs the entries through this one. Storage removes them soon, so they must not be read any more. */
+  /**
+   * The log no longer needs the entries through this one. Storage removes them soon, so they must not be read any more.
+   */
   compact(through: EntryId): void
   /**
-   * Makes a snapshot durable, completely or not at all, and keeps the previous one. One call at a time. Rejects with StorageFullError when there is
-   * too little space, or with the error of `store` or `application`. A failed call leaves no files. `store` is read before `application`.
+   * Makes a snapshot durable, completely or not at all, and keeps the previous one. One call at a time. Rejects with
+   * StorageFullError when there is too little space, or with the error of `store` or `application`. A failed call
+   * leaves no files. `store` is read before `application`.
    */
   takeSnapshot(
     metadata: SnapshotMetadata,
@@ -48,7 +53,8 @@ export interface Storage {
     application: AsyncIterable<Uint8Array>,
   ): Promise<SnapshotFile>
   /**
-   * Opens the newest snapshot. The caller must close it. It stays readable after a newer snapshot has replaced it. Null when there is no snapshot.
+   * Opens the newest snapshot. The caller must close it. It stays readable after a newer snapshot has replaced it. Null
+   * when there is no snapshot.
    */
   openSnapshot(): Promise<StoredSnapshot | null>
   /** The newest snapshot, or null when there is none. */
@@ -56,8 +62,8 @@ export interface Storage {
   /** Whether the newest snapshot holds an application's state. */
   readonly hasApplicationState: boolean
   /**
-   * Begins to receive a snapshot from a leader, or continues an interrupted transfer of the same file. Discards any other incomplete snapshot. The
-   * save that names the snapshot installs it.
+   * Begins to receive a snapshot from a leader, or continues an interrupted transfer of the same file. Discards any
+   * other incomplete snapshot. The save that names the snapshot installs it.
    */
   receiveSnapshot(file: SnapshotFile): Promise<IncomingSnapshot>
   /** Whether the disk space that is reserved for emergencies is in use or gone. A leader then refuses proposals. */
@@ -71,11 +77,14 @@ export interface StoredSnapshot {
   readonly file: SnapshotFile
   readonly metadata: SnapshotMetadata
   /**
-   * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it smaller than `into`. These
-   * bytes are not verified again.
+   * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it
+   * smaller than `into`. These bytes are not verified again.
    */
   read(into: Uint8Array, position: number): Promise<number>
-  /** Contents of the store. Each chunk is verified before it is returned. Throws FatalError (dataError) when the file is damaged. */
+  /**
+   * Contents of the store. Each chunk is verified before it is returned. Throws FatalError (dataError) when the file is
+   * damaged.
+   */
   store(): AsyncIterable<Uint8Array>
   /** The application's state, verified in the same way. Empty when the snapshot does not hold one. */
   application(): AsyncIterable<Uint8Array>
@@ -91,13 +100,15 @@ export interface IncomingSnapshot {
   /** Rejects with StorageFullError when the disk is full. */
   append(bytes: Uint8Array): Promise<void>
   /**
-   * Verifies the complete snapshot and makes it durable. Rejects with InvalidSnapshotError when the bytes do not match the announced file, or when
-   * `checkStore` rejects them. The transfer then begins again at 0.
+   * Verifies the complete snapshot and makes it durable. Rejects with InvalidSnapshotError when the bytes do not match
+   * the announced file, or when `checkStore` rejects them. The transfer then begins again at 0.
    */
   finish(checkStore: CheckStore): Promise<SnapshotMetadata>
 }
 
-/** How a cluster stands, as one of its members sees it. It decides which of two clusters with the same name continues. */
+/**
+ * How a cluster stands, as one of its members sees it. It decides which of two clusters with the same name continues.
+ */
 export interface ClusterState {
   readonly voters: number
   /** Index of the newest committed configuration. */
@@ -131,17 +142,25 @@ export type Visited =
 
 export interface Peer {
   readonly id: NodeId
-  /** Where the peer was reached last. A peer that was moved can be reached at the address that it announces. Null before the first connection. */
+  /**
+   * Where the peer was reached last. A peer that was moved can be reached at the address that it announces. Null before
+   * the first connection.
+   */
   readonly address: string | null
   /** Whether this node's connections to the peer are established and working. */
   readonly connected: boolean
   /** The newest version that both nodes support. Null before the first connection. */
   readonly version: number | null
-  /** URL of the peer's application, from the peer's handshake. Null before the handshake, or when the peer has no URL. */
+  /**
+   * URL of the peer's application, from the peer's handshake. Null before the handshake, or when the peer has no URL.
+   */
   readonly appUrl: string | null
   /** Whether the peer has an application. Null before the peer's handshake. */
   readonly hasApplication: boolean | null
-  /** Why the peer and this node refuse each other's connections, as a sentence. Null when they do not, even if the peer cannot be reached. */
+  /**
+   * Why the peer and this node refuse each other's connections, as a sentence. Null when they do not, even if the peer
+   * cannot be reached.
+   */
   readonly refusal: string | null
 }
 
@@ -166,11 +185,17 @@ export interface Standing {
   readonly lastIndex: number
 }
 
-/** Keeps what the other nodes have reported and acknowledged, across restarts of this node. Of each run, it keeps only the number and the id. */
+/**
+ * Keeps what the other nodes have reported and acknowledged, across restarts of this node. Of each run, it keeps only
+ * the number and the id.
+ */
 export interface KnownPeerStore {
   /** The standings that were saved last, or an empty map. */
   load(): ReadonlyMap<NodeId, Standing>
-  /** Resolves when the standings are durable. One call at a time. Rejects with StorageFullError when the disk is full: try again later. */
+  /**
+   * Resolves when the standings are durable. One call at a time. Rejects with StorageFullError when the disk is full:
+   * try again later.
+   */
   save(standings: ReadonlyMap<NodeId, Standing>): Promise<void>
 }
 
@@ -186,22 +211,23 @@ export interface TransportEvents {
   standing(): Standing
   configurations(): KnownConfigurations
   /**
-   * A member has identified itself in a handshake. Until the promise resolves, no messages are exchanged with the member. A sentence says which data
-   * the member has lost, and the transport refuses the member with it. Null accepts the member until its process restarts. Later handshakes of the
-   * same process are not checked, because they may be older than acknowledgements that arrived on another link.
+   * A member has identified itself in a handshake. Until the promise resolves, no messages are exchanged with the
+   * member. A sentence says which data the member has lost, and the transport refuses the member with it. Null accepts
+   * the member until its process restarts. Later handshakes of the same process are not checked, because they may be
+   * older than acknowledgements that arrived on another link.
    */
   greeted(id: NodeId, standing: Standing): Promise<string | null>
   /**
-   * A member refuses this node because this node seems to have lost data. `sentence` is the reason, and `standing` is what the member reports about
-   * itself. This may be called several times.
+   * A member refuses this node because this node seems to have lost data. `sentence` is the reason, and `standing` is
+   * what the member reports about itself. This may be called several times.
    */
   accusedOfLostData(by: NodeId, standing: Standing, sentence: string): void
   /** A member says that this node was removed: the newest committed configuration does not hold it any more. */
   removed(by: NodeId): void
   received(message: PeerMessage): void
   /**
-   * The connections for messages to this peer are established. Called again when one of them was replaced. Messages on the old connection may be
-   * lost, or arrive late.
+   * The connections for messages to this peer are established. Called again when one of them was replaced. Messages on
+   * the old connection may be lost, or arrive late.
    */
   peerUp(id: NodeId): void
   /** The connection for Raft's own messages was closed or refused. */
@@ -214,13 +240,14 @@ export interface Transport {
   /** Begins to listen, to connect to the members, and to report events. */
   start(events: TransportEvents): Promise<void>
   /**
-   * Delivers a message at most once, and in order while a connection lasts. Snapshot chunks and forwarded commands have their own connection, so that
-   * other messages do not wait for them. A message is dropped silently when the peer is not connected or its queue is full.
+   * Delivers a message at most once, and in order while a connection lasts. Snapshot chunks and forwarded commands have
+   * their own connection, so that other messages do not wait for them. A message is dropped silently when the peer is
+   * not connected or its queue is full.
    */
   send(message: PeerMessage): void
   /**
-   * Dials a node that need not be a member. Rejects when the node does not answer, or has another cluster, version or secret. The message of the
-   * Error begins with the address. With `isRoutine`, names are resolved one at a time.
+   * Dials a node that need not be a member. Rejects when the node does not answer, or has another cluster, version or
+   * secret. The message of the Error begins with the address. With `isRoutine`, names are resolved one at a time.
    */
   visit(peerAddress: string, isRoutine?: boolean): Promise<Visited>
   /** A visit has met this member at another address than the known one. The transport dials it there, too. */
@@ -235,7 +262,10 @@ export interface Transport {
 
 /** Where the log of the cluster begins. */
 export interface Beginning {
-  /** The first entry comes after this index. A lower position, except 0, is from another cluster. 0 when version 0.4 founded the cluster. */
+  /**
+   * The first entry comes after this index. A lower position, except 0, is from another cluster. 0 when version 0.4
+   * founded the cluster.
+   */
   readonly index: number
   /** Whether the cluster began without any data. Otherwise it was restored or recovered. */
   readonly isEmpty: boolean
@@ -244,31 +274,45 @@ export interface Beginning {
 /** What delivery reads from the log and the store. */
 export interface DeliverySource {
   readonly beginning: Beginning
-  /** Committed entries in order from `from`. At least one, unless the log now begins after `from`. Read from memory when possible. */
+  /**
+   * Committed entries in order from `from`. At least one, unless the log now begins after `from`. Read from memory when
+   * possible.
+   */
   read(from: number, through: number, maxBytes: number): Promise<readonly Entry[]> | readonly Entry[]
   /** Index of the first entry in the log. */
   readonly firstIndex: number
   /**
-   * Opens the newest snapshot, for an application that needs entries from before the log. The caller must close it. Null when there is no snapshot.
+   * Opens the newest snapshot, for an application that needs entries from before the log. The caller must close it.
+   * Null when there is no snapshot.
    */
   openSnapshot(): Promise<StoredSnapshot | null>
   /** Whether the cluster has agreed to skip this command. Delivery leaves out skipped commands. */
   isSkipped(index: number): boolean
   /** Whether the cluster is still deciding to skip this command. Delivery stops before it. */
   isHeld(index: number): boolean
-  /** Everything that was committed at the time of the call has at most this index. Resolves when a majority has confirmed it. */
+  /**
+   * Everything that was committed at the time of the call has at most this index. Resolves when a majority has
+   * confirmed it.
+   */
   confirmCommitted(): Promise<number>
-  /** Index of the oldest command whose idempotency key has not expired. Results of earlier commands are no longer needed. */
+  /**
+   * Index of the oldest command whose idempotency key has not expired. Results of earlier commands are no longer
+   * needed.
+   */
   readonly oldestKeyIndex: number
 }
 
 export interface DeliveryEvents {
   /**
-   * The application has applied every command through `appliedIndex`. `entries` are the commands of this step, in log order. `results` has the JSON
-   * text of the answer to each of them, or is null when the answers are unknown. After `rewound`, the same entries come again.
+   * The application has applied every command through `appliedIndex`. `entries` are the commands of this step, in log
+   * order. `results` has the JSON text of the answer to each of them, or is null when the answers are unknown. After
+   * `rewound`, the same entries come again.
    */
   applied(appliedIndex: number, entries: readonly Entry[], results: readonly string[] | null): void
-  /** The application has lost the commands after this index, because it was restarted or restored. They will be delivered again. */
+  /**
+   * The application has lost the commands after this index, because it was restarted or restored. They will be
+   * delivered again.
+   */
   rewound(appliedIndex: number): void
   /** A snapshot has restored the application to this index. The results of the commands up to there are unknown. */
   restored(appliedIndex: number): void
@@ -282,37 +326,50 @@ export interface DeliveryEvents {
 export type DeliveryOutcome = 'applied' | 'elsewhere' | 'rejected' | 'failed'
 
 /**
- * An application's result for a command. `too-long`: the result exceeds the limit for kept results. `unknown`: this node did not receive the result.
+ * An application's result for a command. `too-long`: the result exceeds the limit for kept results. `unknown`: this
+ * node did not receive the result.
  */
 export type Answer =
   | { readonly type: 'known'; readonly json: string }
   | { readonly type: 'too-long' }
   | { readonly type: 'unknown' }
 
-/** Delivers committed commands to the application, in order and at the application's pace. It never blocks the node's loop. */
+/**
+ * Delivers committed commands to the application, in order and at the application's pace. It never blocks the node's
+ * loop.
+ */
 export interface Delivery {
   start(source: DeliverySource, events: DeliveryEvents): void
-  /** The store has applied everything through this index, so commands up to there may be delivered. The index never decreases. */
+  /**
+   * The store has applied everything through this index, so commands up to there may be delivered. The index never
+   * decreases.
+   */
   commit(index: number): void
   /** The application has applied every command through this index. */
   readonly appliedIndex: number
   /** Why delivery does not continue, as a sentence. Null when it does. */
   readonly blocked: string | null
-  /** The request that the application has not answered yet: its first command, if it has any, and since which monotonic time. */
+  /**
+   * The request that the application has not answered yet: its first command, if it has any, and since which monotonic
+   * time.
+   */
   readonly unanswered: { readonly index: number | null; readonly sinceMs: number } | null
-  /** What the application lacks for safe operation, as a sentence. Null when it lacks nothing. Delivery continues in both cases. */
+  /**
+   * What the application lacks for safe operation, as a sentence. Null when it lacks nothing. Delivery continues in
+   * both cases.
+   */
   readonly warning: string | null
   /** The command that the application rejects, so that delivery stops before it. Null when there is none. */
   readonly rejected: { readonly index: number; readonly reason: string } | null
   /**
-   * Asks the application for its position, because it may have been restarted unnoticed. Resolves when the application has confirmed, since this
-   * call, that it has applied everything through `appliedIndex`. Rejects when delivery is closed. Returns null when the application cannot report its
-   * position.
+   * Asks the application for its position, because it may have been restarted unnoticed. Resolves when the application
+   * has confirmed, since this call, that it has applied everything through `appliedIndex`. Rejects when delivery is
+   * closed. Returns null when the application cannot report its position.
    */
   confirm(): Promise<void> | null
   /**
-   * What the application has done with a held command. Resolves when no request with the command is in flight, and after the application has reported
-   * its position, if it can. Rejects when the application does not answer.
+   * What the application has done with a held command. Resolves when no request with the command is in flight, and
+   * after the application has reported its position, if it can. Rejects when the application does not answer.
    */
   stateOfCommand(index: number): Promise<'applied' | 'rejected' | 'waiting'>
   /** The application's result for the command at this index, which has an idempotency key. */
@@ -320,11 +377,15 @@ export interface Delivery {
   /** Adds results that other nodes know. Returns whether any of them was new. */
   learn(results: readonly KeptResult[]): boolean
   /**
-   * The application's state at exactly this index, which must not be before `appliedIndex`. Resolves when delivery reaches the index, or with null
-   * when the application does not offer snapshots. Rejects when delivery is blocked before it. One call at a time.
+   * The application's state at exactly this index, which must not be before `appliedIndex`. Resolves when delivery
+   * reaches the index, or with null when the application does not offer snapshots. Rejects when delivery is blocked
+   * before it. One call at a time.
    */
   snapshotAt(index: number): Promise<AsyncIterable<Uint8Array> | null>
-  /** A snapshot from the leader has replaced the log. Delivery takes the results from it, and restores an application that lacks commands. */
+  /**
+   * A snapshot from the leader has replaced the log. Delivery takes the results from it, and restores an application
+   * that lacks commands.
+   */
   installed(): void
   close(): Promise<void>
 }
@@ -337,7 +398,10 @@ export type NodeEvent =
   | { readonly type: 'peer'; readonly id: NodeId; readonly connected: boolean }
   /** One durable write. */
   | { readonly type: 'saved'; readonly durationMs: number; readonly entries: number }
-  /** Proposals of this node's clients that were committed in one step. The latency is that of the oldest proposal, since its arrival. */
+  /**
+   * Proposals of this node's clients that were committed in one step. The latency is that of the oldest proposal, since
+   * its arrival.
+   */
   | { readonly type: 'committed'; readonly proposals: number; readonly latencyMs: number }
   | { readonly type: 'applied'; readonly commands: number }
   /** The application has answered a request with commands, or has failed to. */

@@ -1,5 +1,6 @@
-// What happens to the proposals of this node's clients, from their arrival to their answer. An entry belongs to the proposal with the same origin and
-// sequence. A proposal with a repeated key gets the answer of the first entry with that key.
+// What happens to the proposals of this node's clients, from their arrival to their answer. An entry belongs to the
+// proposal with the same origin and sequence. A proposal with a repeated key gets the answer of the first entry with
+// that key.
 
 import type { ProposalError, ProposalErrorCode } from '../errors.ts'
 import type { Entry, EntryId, Proposal } from '../raft/entry.ts'
@@ -103,14 +104,18 @@ export class Proposals {
     return this.#pending.takeForwarded(term, maxWindowBytes)
   }
 
-  /** This node leads, but its log accepts no more entries at the moment. So queued proposals do not time out for lack of a leader. */
+  /**
+   * This node leads, but its log accepts no more entries at the moment. So queued proposals do not time out for lack of
+   * a leader.
+   */
   leaderIsBusy(nowMs: number): void {
     this.#leaderSeenMs = nowMs
   }
 
   /**
-   * The connection to the leader of this term was replaced, and forwarded proposals may be lost. Proposals with a key are proposed again, because the
-   * leader recognises the key if the log already has it. A proposal without a key could be executed twice, so it waits for its entry.
+   * The connection to the leader of this term was replaced, and forwarded proposals may be lost. Proposals with a key
+   * are proposed again, because the leader recognises the key if the log already has it. A proposal without a key could
+   * be executed twice, so it waits for its entry.
    */
   reconnected(term: number, nowMs: number): void {
     for (const pending of this.#pending) {
@@ -138,8 +143,9 @@ export class Proposals {
   }
 
   /**
-   * The leader of this term already has an entry with the same key. `first` is that entry, or null when it is a different command. `isCurrent`: no
-   * later term is known, so the leader's log contains everything that is committed here.
+   * The leader of this term already has an entry with the same key. `first` is that entry, or null when it is a
+   * different command. `isCurrent`: no later term is known, so the leader's log contains everything that is committed
+   * here.
    */
   repeated(sequence: number, term: number, first: EntryId | null, isCurrent: boolean, nowMs: number): void {
     const pending = this.#sentIn(sequence, term)
@@ -161,7 +167,8 @@ export class Proposals {
   // The log and its readers
 
   /**
-   * The next entries of the log are committed. Returns how many of them were proposed on this node, and when the oldest of those proposals arrived.
+   * The next entries of the log are committed. Returns how many of them were proposed on this node, and when the oldest
+   * of those proposals arrived.
    */
   markCommitted(
     entries: readonly Entry[],
@@ -175,7 +182,8 @@ export class Proposals {
         this.#queueOlderThan(term, nowMs)
       }
       const pending = this.#pending.find(origin, sequence)
-      // A proposal in doubt was proposed again. If its key had expired by then, the log contains it twice, and the first entry gives the answer.
+      // A proposal in doubt was proposed again. If its key had expired by then, the log contains it twice, and the
+      // first entry gives the answer.
       if (pending === undefined || pending.stage.state === 'committed') continue
       count += 1
       oldestArrivalMs = Math.min(oldestArrivalMs, pending.arrivedMs)
@@ -223,8 +231,8 @@ export class Proposals {
   }
 
   /**
-   * A snapshot has replaced the next entries of the log, and its last entry has this term. This node does not know which of its proposals were
-   * committed among them.
+   * A snapshot has replaced the next entries of the log, and its last entry has this term. This node does not know
+   * which of its proposals were committed among them.
    */
   installed(term: number, nowMs: number): void {
     this.#committedTerm = Math.max(this.#committedTerm, term)
@@ -299,8 +307,8 @@ export class Proposals {
       if (nowMs >= deadlineMs || nowMs - Math.max(sinceMs, this.#leaderSeenMs) >= raft.electionTimeoutMaxMs) {
         this.#outcomes.late(pending, appliedIndex)
       } else if (this.#leaderSeenMs > sinceMs && nowMs - sinceMs >= (deadlineMs - sinceMs) / 2) {
-        // A proposal may wait in the queue for half of its time, so that the other half is left for the commit. A client that is refused now knows
-        // that its command was not applied.
+        // A proposal may wait in the queue for half of its time, so that the other half is left for the commit. A
+        // client that is refused now knows that its command was not applied.
         const sentence = 'Cannot propose: the leader is still busy with earlier commands. Try again later'
         this.#outcomes.refuse(pending, 'too-many-proposals', sentence)
       }
@@ -323,15 +331,18 @@ export class Proposals {
 
   // Changes of state
 
-  /** The proposal that was sent to the leader of this term. Null when its outcome is known, or when it was sent to another leader since. */
+  /**
+   * The proposal that was sent to the leader of this term. Null when its outcome is known, or when it was sent to
+   * another leader since.
+   */
   #sentIn(sequence: number, term: number): Pending | null {
     const pending = this.#pending.find(this.#core.origin, sequence)
     return pending?.stage.state === 'sent' && pending.stage.term === term ? pending : null
   }
 
   /**
-   * An entry of this term is committed, so no more entries of an older term can be committed. Uncommitted proposals of an older leader can be
-   * proposed again without the risk of executing them twice.
+   * An entry of this term is committed, so no more entries of an older term can be committed. Uncommitted proposals of
+   * an older leader can be proposed again without the risk of executing them twice.
    */
   #queueOlderThan(term: number, nowMs: number): void {
     for (const pending of this.#pending) {

@@ -1,4 +1,5 @@
-// Brings committed entries to the two readers of the log, the store and the application, and tells waiting requests how far each reader is.
+// Brings committed entries to the two readers of the log, the store and the application, and tells waiting requests how
+// far each reader is.
 
 import { assert } from '../raft/assert.ts'
 import { type Entry, isCommand, type NodeId } from '../raft/entry.ts'
@@ -49,14 +50,18 @@ export class Readers implements DeliveryEvents {
     this.#commitIndex = core.raft.commitIndex
   }
 
-  /** Everything through this index is committed. Returns the new entries that are in memory, or null when nothing is new. */
+  /**
+   * Everything through this index is committed. Returns the new entries that are in memory, or null when nothing is
+   * new.
+   */
   takeCommitted(commitIndex: number, nowMs: number): readonly Entry[] | null {
     if (commitIndex <= this.#commitIndex) return null
     const { raft, options } = this.#core
     const from = this.#commitIndex + 1
     this.#commitIndex = commitIndex
     if (this.#core.configurations.committedIndex >= from) this.#disconnectLater()
-    // Entries that arrived since the start are handled here before they can leave memory, so no pending proposal misses its commit.
+    // Entries that arrived since the start are handled here before they can leave memory, so no pending proposal misses
+    // its commit.
     const entries =
       raft.cachedEntries(from, commitIndex, Number.POSITIVE_INFINITY) ?? this.#cachedTail(from, commitIndex)
     const { count, oldestArrivalMs } = this.#proposals.markCommitted(entries, nowMs)
@@ -66,7 +71,10 @@ export class Readers implements DeliveryEvents {
     return entries
   }
 
-  /** The leader's snapshot replaces everything through its last entry, so this node does not see which of those entries were committed. */
+  /**
+   * The leader's snapshot replaces everything through its last entry, so this node does not see which of those entries
+   * were committed.
+   */
   jumpTo({ lastIncluded: { index, term } }: SnapshotMetadata, nowMs: number): void {
     this.#proposals.installed(term, nowMs)
     this.#commitIndex = index
@@ -85,8 +93,9 @@ export class Readers implements DeliveryEvents {
     for (const result of results) {
       if (result !== null && 'skippedIndex' in result) this.#proposals.skipped(result.skippedIndex)
     }
-    // Until this node has caught up, delivery waits, because the cluster may have skipped a command. Entries without commands need not wait. Otherwise a member
-    // without a majority could take no snapshot after an election, because a snapshot waits until delivery reaches its index.
+    // Until this node has caught up, delivery waits, because the cluster may have skipped a command. Entries without
+    // commands need not wait. Otherwise a member without a majority could take no snapshot after an election, because a
+    // snapshot waits until delivery reaches its index.
     if (entries[0]?.index === this.#deliverableIndex + 1 && !entries.some(isCommand))
       this.#deliverThrough(store.appliedIndex)
     this.#followStore()
@@ -119,7 +128,9 @@ export class Readers implements DeliveryEvents {
     this.#core.options.delivery?.commit(index)
   }
 
-  // Catching up. After a start, a lost connection or a change of leader, delivery waits until the store has applied everything that was committed by then. The cluster may have skipped a command in the meantime, and this node's application must not receive it.
+  // Catching up. After a start, a lost connection or a change of leader, delivery waits until the store has applied
+  // everything that was committed by then. The cluster may have skipped a command in the meantime, and this node's
+  // application must not receive it.
 
   get isCaughtUp(): boolean {
     return this.#catchUp === 'done'
@@ -197,7 +208,10 @@ export class Readers implements DeliveryEvents {
     this.#core.options.observer.event({ type: 'answered', outcome, durationMs })
   }
 
-  /** The part of these entries that is in memory. Only entries from before the start can be missing, and no pending proposal waits for those. */
+  /**
+   * The part of these entries that is in memory. Only entries from before the start can be missing, and no pending
+   * proposal waits for those.
+   */
   #cachedTail(from: number, commitIndex: number): readonly Entry[] {
     const { raft, options } = this.#core
     assert(

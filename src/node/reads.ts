@@ -1,5 +1,6 @@
-// Reads of the committed log, and linearizable reads. One question to the quorum (ReadIndex) is open at a time, and all reads that arrive meanwhile share the next one. Then each
-// read waits until its reader on this node has applied the index in the answer. A read under a lease needs no question.
+// Reads of the committed log, and linearizable reads. One question to the quorum (ReadIndex) is open at a time, and all
+// reads that arrive meanwhile share the next one. Then each read waits until its reader on this node has applied the
+// index in the answer. A read under a lease needs no question.
 
 import { CompactedError, ReadError } from '../errors.ts'
 import { isCommand } from '../raft/entry.ts'
@@ -8,8 +9,8 @@ import type { Core } from './core.ts'
 import { IndexWaits, stopping } from './index-waits.ts'
 
 /**
- * Number of questions that are remembered. Without a quorum, a read may wait for days, and its question is repeated at every heartbeat interval. An
- * answer that arrives after so many repetitions is ignored.
+ * Number of questions that are remembered. Without a quorum, a read may wait for days, and its question is repeated at
+ * every heartbeat interval. An answer that arrives after so many repetitions is ignored.
  */
 const maxQuestions = 1000
 
@@ -22,14 +23,17 @@ interface Question {
 
 export class Reads {
   readonly #core: Core
-  /** Reads that wait for the quorum. Reads are numbered in the order of their arrival, and each waits until its number is confirmed. */
+  /**
+   * Reads that wait for the quorum. Reads are numbered in the order of their arrival, and each waits until its number
+   * is confirmed.
+   */
   readonly #asking: IndexWaits
   readonly #waits: Readonly<Record<Reader, IndexWaits>>
   /** Clients that follow the log, and wait for the next commit. */
   readonly #followers: IndexWaits
   /**
-   * Questions that may still be answered, oldest first. A repeated question stays while reads wait for it. Otherwise no answer would count when every
-   * round trip takes longer than the interval of the repetitions.
+   * Questions that may still be answered, oldest first. A repeated question stays while reads wait for it. Otherwise no
+   * answer would count when every round trip takes longer than the interval of the repetitions.
    */
   #questions: Question[] = []
   /** Whether the next question must wait for the answer to the newest one. */
@@ -78,7 +82,10 @@ export class Reads {
     return this.#lastReadId
   }
 
-  /** `index` is null when no answer is possible now. The question is then repeated a little later, or when another leader is known. */
+  /**
+   * `index` is null when no answer is possible now. The question is then repeated a little later, or when another
+   * leader is known.
+   */
   answered(readId: number, index: number | null): void {
     const question = this.#questions.find((asked) => asked.readId === readId)
     if (question === undefined || index === null) return
@@ -133,7 +140,8 @@ export class Reads {
     // Delivery repeats a refused read in each turn. So a read must not request a turn that cannot ask a question.
     if (!this.#isPatient) this.#core.schedule()
     await confirmed
-    // The answer to a later question may have replaced the first one. Its index is valid too, because this read had arrived before that question.
+    // The answer to a later question may have replaced the first one. Its index is valid too, because this read had
+    // arrived before that question.
     return this.#confirmed.index
   }
 
@@ -156,8 +164,8 @@ export class Reads {
   }
 
   /**
-   * The application must confirm its position after the read has arrived. Otherwise the read could return old data from an application that was
-   * restarted unnoticed.
+   * The application must confirm its position after the read has arrived. Otherwise the read could return old data from
+   * an application that was restarted unnoticed.
    */
   async #confirmApplication(index: number, deadlineMs: number): Promise<void> {
     const { delivery, clock } = this.#core.options

@@ -1,6 +1,6 @@
-// Prevents a second entry with the same idempotency key in the leader's log. The store knows the keys of all applied entries, and this class knows
-// the keys that the leader has appended since. Together they cover the whole log, because a leader accepts proposals only after its store has applied
-// the first entry of its term.
+// Prevents a second entry with the same idempotency key in the leader's log. The store knows the keys of all applied
+// entries, and this class knows the keys that the leader has appended since. Together they cover the whole log, because
+// a leader accepts proposals only after its store has applied the first entry of its term.
 
 import type { Entry, EntryId, Proposal } from '../raft/entry.ts'
 import type { Core } from './core.ts'

@@ -1,20 +1,25 @@
-// Of two clusters that can see each other, one accepts writes. Two clusters with the same name arise when `recover` or `restore` runs on several
-// machines, or when a machine starts with an old image of its disk. This node visits the addresses in MEMBERS at which it has no connected member, and the
-// nodes that call it from elsewhere. When a stronger cluster answers, this node does not lead. So its cluster has no leader, and refuses writes.
+// Of two clusters that can see each other, one accepts writes. Two clusters with the same name arise when `recover` or
+// `restore` runs on several machines, or when a machine starts with an old image of its disk. This node visits the
+// addresses in MEMBERS at which it has no connected member, and the nodes that call it from elsewhere. When a stronger
+// cluster answers, this node does not lead. So its cluster has no leader, and refuses writes.
 //
-// The rule: of two clusters with a majority, the one with more voters continues. On a tie, it is the one that was founded or recovered later. Both sides
-// compare the same numbers, so exactly one of them continues. Both accept writes only until the next visit, about a second after the network between them
-// was repaired.
+// The rule: of two clusters with a majority, the one with more voters continues. On a tie, it is the one that was
+// founded or recovered later. Both sides compare the same numbers, so exactly one of them continues. Both accept writes
+// only until the next visit, about a second after the network between them was repaired.
 //
 // Why this does not stop a healthy majority:
-// - A cluster must show a majority of its own, and have at least as many voters. So one wrong machine can stop only a cluster of one voter.
-// - Silence, a refusal, or a name that cannot be resolved stops nothing. An outdated MEMBERS costs only a visit per second to each of its addresses.
-// - A cluster asks before its first leader only if the machines that it misses could form an equally large cluster. A cluster of three that has lost one
-//   member never waits. The wait ends after `firstRoundMs`, unless most voters of a stronger cluster answer and are about to elect a leader, too.
+// - A cluster must show a majority of its own, and have at least as many voters. So one wrong machine can stop only a
+//   cluster of one voter.
+// - Silence, a refusal, or a name that cannot be resolved stops nothing. An outdated MEMBERS costs only a visit per
+//   second to each of its addresses.
+// - A cluster asks before its first leader only if the machines that it misses could form an equally large cluster. A
+//   cluster of three that has lost one member never waits. The wait ends after `firstRoundMs`, unless most voters of a
+//   stronger cluster answer and are about to elect a leader, too.
 //
-// The same rule covers an old image of a disk: then the others answer with a newer committed configuration of the same cluster, and every leader must have
-// all committed entries (§5.4). If this node was the only voter at the time of the image, it stops. Only it could have changed that configuration, so its
-// disk was certainly reverted. It may have acknowledged writes alone, and must not follow the others as if nothing was lost.
+// The same rule covers an old image of a disk: then the others answer with a newer committed configuration of the same
+// cluster, and every leader must have all committed entries (§5.4). If this node was the only voter at the time of the
+// image, it stops. Only it could have changed that configuration, so its disk was certainly reverted. It may have
+// acknowledged writes alone, and must not follow the others as if nothing was lost.
 //
 // Members that were moved are found in the same way: the transport also dials them where a visit has met them.
 
@@ -51,7 +56,10 @@ export function isStronger(other: Strength, own: Strength): boolean {
   return other.digest > own.digest
 }
 
-/** Whether machines that are not connected members of this cluster could have a majority in another one that is at least as large. */
+/**
+ * Whether machines that are not connected members of this cluster could have a majority in another one that is at least
+ * as large.
+ */
 export function couldBeWeaker(voters: number, missing: number): boolean {
   return 2 * missing - 1 >= voters
 }
@@ -115,7 +123,10 @@ export class Rivals {
     this.#decide(nowMs)
   }
 
-  /** A node that is not a connected member has called from this address. Visits it soon, because MEMBERS may not name it. */
+  /**
+   * A node that is not a connected member has called from this address. Visits it soon, because MEMBERS may not name
+   * it.
+   */
   called(peerAddress: string): void {
     const known = this.#places.get(peerAddress)
     if (known !== undefined) {

@@ -1,5 +1,6 @@
-// Brings commands to the leader. A follower forwards the commands of its clients. The leader appends its own and the forwarded commands. The number
-// of uncommitted batches is limited, and commands that arrive meanwhile share the next batch.
+// Brings commands to the leader. A follower forwards the commands of its clients. The leader appends its own and the
+// forwarded commands. The number of uncommitted batches is limited, and commands that arrive meanwhile share the next
+// batch.
 
 import { isMember } from '../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../raft/entry.ts'
@@ -20,8 +21,8 @@ export class Routing {
   readonly #keys: RepeatedKeys
   readonly #gathering = new Gathering()
   /**
-   * Term of a leader that refused commands. No commands are forwarded to it until the next tick, because immediate retries would loop at network
-   * speed.
+   * Term of a leader that refused commands. No commands are forwarded to it until the next tick, because immediate
+   * retries would loop at network speed.
    */
   #refusedTerm = 0
   /** The leader that commands were last forwarded to, and its term. */
@@ -109,7 +110,8 @@ export class Routing {
       }
     }
     for (const message of this.#forwarding.takeReceived()) {
-      // Only the leader of this term may append the command. Otherwise the forwarding node could not tell when it can no longer be committed.
+      // Only the leader of this term may append the command. Otherwise the forwarding node could not tell when it can
+      // no longer be committed.
       if (role.name !== 'leader' || message.term !== raft.currentTerm)
         this.#forwarding.refuse(message, message.proposals, 'not-leader')
       else this.#propose(withOrigin(message), nowMs, message)
@@ -135,7 +137,10 @@ export class Routing {
     )
   }
 
-  /** The leader appends these proposals, or reports why not. `message` forwarded them, or is null for those of this node's own clients. */
+  /**
+   * The leader appends these proposals, or reports why not. `message` forwarded them, or is null for those of this
+   * node's own clients.
+   */
   #propose(proposals: readonly Proposal[], nowMs: number, message: ForwardedProposals | null): void {
     const { raft } = this.#core
     const { currentTerm: term, proposalRefusal } = raft
@@ -183,7 +188,10 @@ export class Routing {
   }
 }
 
-/** Deletes are possible on a full disk. Otherwise only a person could free space. The leader's own changes of the store are as small. */
+/**
+ * Deletes are possible on a full disk. Otherwise only a person could free space. The leader's own changes of the store
+ * are as small.
+ */
 function freesSpace({ kind, payload }: Proposal): boolean {
   return kind === 'store' && parseStoreCommand(payload)?.op !== 'set'
 }
@@ -197,7 +205,10 @@ const overheadBytes = 64
 
 type Sequenced = Pick<ForwardedProposal, 'sequence'>
 
-/** A follower forwards its clients' commands to the leader, and the leader reports the commands that it did not append. An appended command needs no answer, because the follower recognises its entry in the log by the origin. */
+/**
+ * A follower forwards its clients' commands to the leader, and the leader reports the commands that it did not append.
+ * An appended command needs no answer, because the follower recognises its entry in the log by the origin.
+ */
 class Forwarding {
   readonly #core: Core
   #received: ForwardedProposals[] = []
@@ -276,7 +287,10 @@ const minAnswers = 4
 const maxQuietTurns = 2
 const maxWaitMs = 3
 
-/** Lets the leader wait for a moment before it appends the next batch. Clients that were just answered usually propose again immediately. The wait puts their commands into one batch instead of two, which halves the cost for every node. */
+/**
+ * Lets the leader wait for a moment before it appends the next batch. Clients that were just answered usually propose
+ * again immediately. The wait puts their commands into one batch instead of two, which halves the cost for every node.
+ */
 export class Gathering {
   /** Whether enough commands were answered since the last batch to wait for new ones. */
   #isDue = false

@@ -1,4 +1,5 @@
-// Saves in progress, and the promises that depend on them: votes and acknowledgements leave only when what they promise is durable.
+// Saves in progress, and the promises that depend on them: votes and acknowledgements leave only when what they promise
+// is durable.
 
 import { exitCodes, FatalError } from '../errors.ts'
 import type { Message } from '../raft/messages.ts'
@@ -26,7 +27,8 @@ export class Saves {
   /** Resolves when the save is durable. */
   begin(save: Save, nowMs: number): Promise<void> {
     const { options } = this.#core
-    // Save in a microtask, after the messages of this turn were sent. So the peers write to their disks at the same time as this node.
+    // Save in a microtask, after the messages of this turn were sent. So the peers write to their disks at the same
+    // time as this node.
     const durable = Promise.resolve().then(() => options.storage.save(save))
     durable.then(
       () => {

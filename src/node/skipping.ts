@@ -1,5 +1,6 @@
-// Skips a command that applications reject. First the command is held, so that no more applications receive it. Then each member reports whether its
-// application has already applied it. Only then is the command skipped or released. So the applications on healthy nodes keep equal states.
+// Skips a command that applications reject. First the command is held, so that no more applications receive it. Then
+// each member reports whether its application has already applied it. Only then is the command skipped or released. So
+// the applications on healthy nodes keep equal states.
 
 import { SkipError } from '../errors.ts'
 import { nodeName } from '../raft/configuration.ts'
@@ -51,8 +52,8 @@ export class Skipping {
   }
 
   /**
-   * Another member asks what this node's application has done with the command. No answer is sent before this node's store has applied the hold. The
-   * other member then asks again.
+   * Another member asks what this node's application has done with the command. No answer is sent before this node's
+   * store has applied the hold. The other member then asks again.
    */
   requested({ from, index, heldAt }: CommandStateRequest): void {
     const { raft, store, options } = this.#core
@@ -81,7 +82,10 @@ export class Skipping {
     if (!isCommand(entry)) throw notSkippable(index, 'the entry at this index is not a command of the application')
   }
 
-  /** What each member's application has done with the command, by the member's name. `unknown` for members that do not answer in time. */
+  /**
+   * What each member's application has done with the command, by the member's name. `unknown` for members that do not
+   * answer in time.
+   */
   async #ask(index: number, heldAt: number, timeoutMs: number): Promise<ReadonlyMap<string, CommandState>> {
     const { raft, options } = this.#core
     const { id, transport, clock } = options

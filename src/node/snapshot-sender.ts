@@ -1,6 +1,6 @@
-// Sends one snapshot to one follower. It offers the snapshot until the follower answers, and then sends chunks after the acknowledged position, at a
-// limited rate. After lost messages, the next offer finds the position again. The sender runs until it is stopped, because only the algorithm knows
-// whether the follower has installed the snapshot.
+// Sends one snapshot to one follower. It offers the snapshot until the follower answers, and then sends chunks after
+// the acknowledged position, at a limited rate. After lost messages, the next offer finds the position again. The
+// sender runs until it is stopped, because only the algorithm knows whether the follower has installed the snapshot.
 
 import { exitCodes, FatalError } from '../errors.ts'
 import type { NodeId } from '../raft/entry.ts'
@@ -19,7 +19,10 @@ export interface SnapshotSenderOptions {
   readonly chunkBytes?: number
   /** The snapshot is offered again after this time without an acknowledgement, or later on a slow link. */
   readonly repeatAfterMs: number
-  /** This time until the first acknowledgement arrives. It is `repeatMs` of the last snapshot that was sent to this follower. */
+  /**
+   * This time until the first acknowledgement arrives. It is `repeatMs` of the last snapshot that was sent to this
+   * follower.
+   */
   readonly firstRepeatMs: number
   /** `onStuck` is called after this time without progress. The leader then no longer keeps the log for the follower. */
   readonly patienceMs: number
@@ -33,8 +36,8 @@ export interface SnapshotSenderOptions {
 export const chunkBytes = 256 * 1024
 const windowChunks = 8
 /**
- * Limit for bytes that were sent but not acknowledged, exceeded by less than one chunk. It is half of the transport's queue, so that the transport
- * never drops chunks.
+ * Limit for bytes that were sent but not acknowledged, exceeded by less than one chunk. It is half of the transport's
+ * queue, so that the transport never drops chunks.
  */
 export const windowBytes = windowChunks * chunkBytes
 
@@ -80,7 +83,10 @@ export class SnapshotSender {
     return this.#options.term
   }
 
-  /** Time until the next offer. It grows on slow links, because an offer during the transfer of a chunk makes the leader send that chunk twice. */
+  /**
+   * Time until the next offer. It grows on slow links, because an offer during the transfer of a chunk makes the leader
+   * send that chunk twice.
+   */
   get repeatMs(): number {
     return this.#repeatMs
   }
@@ -103,7 +109,8 @@ export class SnapshotSender {
       this.#isOffered = false
       this.#next = ack.offset
     } else if (ack.offset > this.#acknowledged) {
-      // The acknowledgement may be ahead of `#next`, if an older acknowledgement was taken for the answer to the last offer.
+      // The acknowledgement may be ahead of `#next`, if an older acknowledgement was taken for the answer to the last
+      // offer.
       this.#next = Math.max(this.#next, ack.offset)
     } else {
       return

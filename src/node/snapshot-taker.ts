@@ -1,5 +1,6 @@
-// Decides when this node takes snapshots: after a number of entries, on request, and immediately when the disk is full. It takes one snapshot at a
-// time, and pauses between snapshots, so that the disk has time for other work. It also decides which entries the log must keep.
+// Decides when this node takes snapshots: after a number of entries, on request, and immediately when the disk is full.
+// It takes one snapshot at a time, and pauses between snapshots, so that the disk has time for other work. It also
+// decides which entries the log must keep.
 
 import { FatalError, messageOf, SnapshotError, StorageFullError } from '../errors.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -10,19 +11,31 @@ import type { Events } from './events.ts'
 import type { SnapshotFile } from './ports.ts'
 import { viewOf } from './snapshots.ts'
 
-/** A snapshot above this size waits until the log has grown by its size. Otherwise a large store would be written again for a few entries. */
+/**
+ * A snapshot above this size waits until the log has grown by its size. Otherwise a large store would be written again
+ * for a few entries.
+ */
 const smallBytes = 64 * 1024
-/** The pause after a snapshot is this many times as long as the snapshot took. So snapshots take at most a fifth of the time. */
+/**
+ * The pause after a snapshot is this many times as long as the snapshot took. So snapshots take at most a fifth of the
+ * time.
+ */
 const restFactor = 4
-/** Limit for the pause, because a snapshot may take long only while the machine is suspended or the application does not answer. */
+/**
+ * Limit for the pause, because a snapshot may take long only while the machine is suspended or the application does not
+ * answer.
+ */
 const maxRestMs = 60 * 60 * 1000
 /**
- * After a failed snapshot, the next attempt waits for this share of the threshold in new entries. On a full disk, there may be no new entries, so it
- * waits only for `retryMs`.
+ * After a failed snapshot, the next attempt waits for this share of the threshold in new entries. On a full disk, there
+ * may be no new entries, so it waits only for `retryMs`.
  */
 const retryShare = 0.1
 const retryMs = 1000
-/** On a full disk, a snapshot waits only this long for the application's state, because the part that is already written takes up space. */
+/**
+ * On a full disk, a snapshot waits only this long for the application's state, because the part that is already written
+ * takes up space.
+ */
 const patienceOnFullDiskMs = 1000
 
 interface Wait {
@@ -49,7 +62,10 @@ export class SnapshotTaker {
     this.#events = events
   }
 
-  /** Why no snapshot is taken although one is due, as a sentence. Null when none is due, or when the last attempt did not fail. */
+  /**
+   * Why no snapshot is taken although one is due, as a sentence. Null when none is due, or when the last attempt did
+   * not fail.
+   */
   get problem(): string | null {
     const { store, options } = this.#core
     return store.appliedIndex < this.#newestIndex + options.snapshots.threshold ? null : this.#problem
@@ -78,7 +94,9 @@ export class SnapshotTaker {
     })
   }
 
-  /** The disk has just become full. The next tick takes a snapshot without a pause, so that the log can be compacted. */
+  /**
+   * The disk has just become full. The next tick takes a snapshot without a pause, so that the log can be compacted.
+   */
   hurry(): void {
     this.#restUntilMs = Number.NEGATIVE_INFINITY
   }
@@ -101,7 +119,10 @@ export class SnapshotTaker {
     await this.#taking?.catch(() => {})
   }
 
-  /** First entry that must stay in the log. Until a snapshot holds the application's state, the log is the only copy of it. */
+  /**
+   * First entry that must stay in the log. Until a snapshot holds the application's state, the log is the only copy of
+   * it.
+   */
   get neededFrom(): number {
     const { delivery, storage } = this.#core.options
     return delivery === null || storage.hasApplicationState ? Number.POSITIVE_INFINITY : 1
@@ -116,10 +137,12 @@ export class SnapshotTaker {
     const difference = this.#applicationDifference()
     if (difference !== null) throw refused(difference)
     if (term === null) throw refused('a snapshot from the leader has replaced this entry')
-    // The leader of the current term may have replaced entries that this node had acknowledged. After a crash, this node would report only the
-    // snapshot's index, with an older term. Other nodes would then take the missing entries for lost data.
+    // The leader of the current term may have replaced entries that this node had acknowledged. After a crash, this
+    // node would report only the snapshot's index, with an older term. Other nodes would then take the missing entries
+    // for lost data.
     if (durableTerm < currentTerm) throw refused(`term ${currentTerm} is not on disk yet. Try again`)
-    // A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the application's state.
+    // A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the
+    // application's state.
     if (log.durableIndex < index && this.neededFrom <= index) throw refused('this entry is not on disk yet. Try again')
     return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index) }
   }
@@ -137,8 +160,8 @@ export class SnapshotTaker {
   }
 
   /**
-   * Describes members with and without an application. No snapshot may be taken then, because the snapshot of a member without an application lacks
-   * the application's state.
+   * Describes members with and without an application. No snapshot may be taken then, because the snapshot of a member
+   * without an application lacks the application's state.
    */
   #applicationDifference(): string | null {
     const { id, delivery, transport } = this.#core.options
@@ -204,7 +227,10 @@ export class SnapshotTaker {
     return `${reason}. \`raft-sidecar status\` says what is wrong`
   }
 
-  /** The store's part is written immediately. The application's state follows when delivery has reached the same entry, which may take long. */
+  /**
+   * The store's part is written immediately. The application's state follows when delivery has reached the same entry,
+   * which may take long.
+   */
   async #write(metadata: SnapshotMetadata): Promise<SnapshotFile> {
     const { store, options } = this.#core
     const { storage, delivery } = options
@@ -231,8 +257,8 @@ export class SnapshotTaker {
     const part = await Promise.race([application, givenUp]).finally(() => {
       this.#wait = null
     })
-    // Keep the newest snapshot, because the log no longer holds the commands that led to the application's state. The answer may have come from a
-    // proxy or from another release of the application.
+    // Keep the newest snapshot, because the log no longer holds the commands that led to the application's state. The
+    // answer may have come from a proxy or from another release of the application.
     if (part === null && delivery !== null && storage.hasApplicationState) {
       const sentence = 'the application no longer offers its state, and the newest snapshot is the only copy of it'
       throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${sentence}`)
@@ -262,7 +288,10 @@ function asSnapshotError(error: unknown): SnapshotError {
   return new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${messageOf(error)}`, { cause: error })
 }
 
-/** What the snapshots of this node lack, as a sentence. Null when the newest snapshot holds everything, and before the first one. */
+/**
+ * What the snapshots of this node lack, as a sentence. Null when the newest snapshot holds everything, and before the
+ * first one.
+ */
 export function lackOfSnapshots({
   delivery,
   storage,

@@ -13,8 +13,8 @@ export class Snapshots {
   readonly #core: Core
   readonly #senders = new Map<NodeId, SnapshotSender>()
   /**
-   * `repeatMs` of the last sender for each follower. The next one begins with it. Otherwise, on a slow link, it would send the same chunks again and
-   * again while those of the last snapshot are still on their way.
+   * `repeatMs` of the last sender for each follower. The next one begins with it. Otherwise, on a slow link, it would
+   * send the same chunks again and again while those of the last snapshot are still on their way.
    */
   readonly #repeatMs = new Map<NodeId, number>()
   /** Followers whose snapshot is being opened. */

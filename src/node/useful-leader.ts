@@ -1,6 +1,6 @@
-// Gives leadership to a node whose application works when the application of the leader does not. Otherwise the clients of the leader would get no
-// results, although healthy nodes are there. A command that every application rejects moves nothing, because the next leader must have applied what this
-// one cannot.
+// Gives leadership to a node whose application works when the application of the leader does not. Otherwise the clients
+// of the leader would get no results, although healthy nodes are there. A command that every application rejects moves
+// nothing, because the next leader must have applied what this one cannot.
 
 import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
@@ -51,7 +51,10 @@ export class UsefulLeader {
     this.#core.enqueue({ type: 'transferLeadership', to, reason })
   }
 
-  /** The voter with the longest log whose application works and has applied everything through this index. Null when there is none. */
+  /**
+   * The voter with the longest log whose application works and has applied everything through this index. Null when
+   * there is none.
+   */
   successor(appliedIndex: number): NodeId | null {
     const { raft, voters, options } = this.#core
     const { role } = raft

@@ -82,7 +82,8 @@ export class Acceptor {
         if (caller === null) throw new Error('A frame came before the greeting was answered')
         this.#frame(caller, link, fields, body)
       },
-      // A ping can be stuck behind large frames. A pong for anything that arrives keeps a slow link from looking stalled.
+      // A ping can be stuck behind large frames. A pong for anything that arrives keeps a slow link from looking
+      // stalled.
       tick: (silentTicks) => {
         if (silentTicks === 0) sendPong(link)
       },
@@ -179,7 +180,10 @@ export class Acceptor {
     this.#settings.journal.warnHourly(remote, `${member} ${reason}`, { peer: member, remote }, sentence)
   }
 
-  /** The peer refused this node's greeting and will retry. This has its own subject in the journal, so that retries do not log it again. */
+  /**
+   * The peer refused this node's greeting and will retry. This has its own subject in the journal, so that retries do
+   * not log it again.
+   */
   #refusedByPeer(id: NodeId, remote: string, end: LinkEnd): void {
     const sentence = `${id} connected, then refused this node (${end.code}), it says: ${end.sentence}`
     this.#settings.journal.warn(`answer to ${id}`, `${end.code}`, { peer: id, remote }, sentence)

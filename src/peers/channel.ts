@@ -1,5 +1,6 @@
-// Two nodes keep two links in each direction. Nothing can overtake bytes that the kernel has accepted, so bulk traffic has its own link.
-// Heartbeats and answers never wait for snapshots or forwarded commands. A message on the wrong link ends that link.
+// Two nodes keep two links in each direction. Nothing can overtake bytes that the kernel has accepted, so bulk traffic
+// has its own link. Heartbeats and answers never wait for snapshots or forwarded commands. A message on the wrong link
+// ends that link.
 
 import type { PeerMessage } from '../node/peer-messages.ts'
 
@@ -7,7 +8,10 @@ export const channels = ['consensus', 'bulk'] as const
 
 export type Channel = (typeof channels)[number]
 
-/** AppendEntries can be large too, but followers need heartbeats and entries in order. Raft limits how many are in flight. */
+/**
+ * AppendEntries can be large too, but followers need heartbeats and entries in order. Raft limits how many are in
+ * flight.
+ */
 const bulkTypes: ReadonlySet<PeerMessage['type']> = new Set(['SnapshotChunk', 'ForwardedProposals', 'ResultsResponse'])
 
 export function channelOf(type: PeerMessage['type']): Channel {
@@ -18,6 +22,9 @@ export function channelOf(type: PeerMessage['type']): Channel {
 export interface ChannelLimits {
   readonly maxFrameBytes: number
   readonly maxQueueBytes: number
-  /** What a full queue drops. `oldest`: later messages replace them. `newest`: later messages are useless without the earlier ones. */
+  /**
+   * What a full queue drops. `oldest`: later messages replace them. `newest`: later messages are useless without the
+   * earlier ones.
+   */
   readonly dropsPastQueue: 'oldest' | 'newest'
 }

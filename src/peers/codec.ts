@@ -1,5 +1,5 @@
-// Encodes the messages between nodes as frames, and decodes them. `from` and `to` are not sent: both nodes know them from the handshake.
-// Records, payloads and snapshot bytes follow the header unchanged.
+// Encodes the messages between nodes as frames, and decodes them. `from` and `to` are not sent: both nodes know them
+// from the handshake. Records, payloads and snapshot bytes follow the header unchanged.
 
 import { messageOf } from '../errors.ts'
 import type { CommandState } from '../node/contract.ts'
@@ -278,7 +278,9 @@ function decodeRecords(body: Uint8Array, conversation: Conversation): readonly E
   }
 }
 
-/** A leader's entries follow `prev` without a gap. Terms never decrease along a log and never exceed the leader's term. */
+/**
+ * A leader's entries follow `prev` without a gap. Terms never decrease along a log and never exceed the leader's term.
+ */
 function checkSequence(prev: EntryId, entries: readonly Entry[], leaderTerm: number): void {
   let last = prev
   for (const entry of entries) {

@@ -45,7 +45,8 @@ export class DiallerJournal {
     const link = `${this.#bulk}connection`
     const failed = this.#channel === 'consensus' ? `Cannot reach ${this.#id}` : `Cannot open a ${link} to ${this.#id}`
     const what = wasEstablished ? `Lost the ${link} to ${this.#id}` : failed
-    // Parallel attempts fail in different ways. Only "refused" is distinguished, because it means that the machine runs but the process does not.
+    // Parallel attempts fail in different ways. Only "refused" is distinguished, because it means that the machine runs
+    // but the process does not.
     const state = wasEstablished || end.code === 'ECONNREFUSED' ? `${end.cause} ${end.code}` : 'unreachable'
     this.#warn(address, state, `${what} at ${address}: ${end.sentence}; retrying until it answers`)
   }

@@ -1,5 +1,6 @@
-// Keeps one connection of one channel to one member. This node sends messages over it and receives only pongs. While no connection works, new
-// attempts start all the time. TCP alone would wait longer after each lost packet, and reconnect seconds after the network has recovered.
+// Keeps one connection of one channel to one member. This node sends messages over it and receives only pongs. While no
+// connection works, new attempts start all the time. TCP alone would wait longer after each lost packet, and reconnect
+// seconds after the network has recovered.
 
 import type { Socket } from 'node:net'
 import { formatAddress, parseAddress } from '../config/address.ts'
@@ -34,7 +35,10 @@ export interface DiallerEvents {
   judge(hello: Hello): Promise<string | null>
   /** Asked before each retry. When false, only `dial` starts another attempt. */
   isWanted(): boolean
-  /** A connection is established. It may replace a stalled one, whose last messages may be lost. Both nodes support `version`. */
+  /**
+   * A connection is established. It may replace a stalled one, whose last messages may be lost. Both nodes support
+   * `version`.
+   */
   up(hello: Hello, address: string, version: number): void
   /** An established connection ended, or the peer's machine refused an attempt. */
   down(): void
@@ -51,7 +55,10 @@ const connectTimeoutMs = 1000
 const parallelAttemptMs = 400
 /** Limits the parallel attempts to a peer that is only slow to answer. */
 const maxAttempts = 4
-/** A connection that ends sooner counts as a failed attempt. Otherwise a peer that accepts and drops connections would be dialled without pause. */
+/**
+ * A connection that ends sooner counts as a failed attempt. Otherwise a peer that accepts and drops connections would
+ * be dialled without pause.
+ */
 const provenMs = 1000
 /** A peer answers at its next tick when anything has arrived, so two ticks and a round trip are enough. */
 const stalledTicks = 3
@@ -81,7 +88,10 @@ export class Dialler {
   #unansweredTicks = 0
   /** Connections that are not established yet. The first one to be established ends the others. */
   readonly #attempts = new Set<Link>()
-  /** Stalled connections that were replaced. They stay open, because a command without a key is sent only once and may still arrive. */
+  /**
+   * Stalled connections that were replaced. They stay open, because a command without a key is sent only once and may
+   * still arrive.
+   */
   readonly #replaced = new Set<Link>()
   #next: NodeJS.Timeout | null = null
   #failures = 0
@@ -116,7 +126,10 @@ export class Dialler {
     else this.#attemptAfter(parallelAttemptMs / 4)
   }
 
-  /** The peer has told its address. A working connection stays, because the known address may work better in this network. */
+  /**
+   * The peer has told its address. A working connection stays, because the known address may work better in this
+   * network.
+   */
   announced(address: string): void {
     this.#announced = address === this.#address ? null : address
   }
@@ -319,7 +332,8 @@ export class Dialler {
   }
 
   #lost(link: Link, address: string, end: LinkEnd): void {
-    // While a stalled connection exists, failed attempts are not logged, only its end. The consensus link logs a peer that is gone.
+    // While a stalled connection exists, failed attempts are not logged, only its end. The consensus link logs a peer
+    // that is gone.
     const isNews = link.wasEstablished || address === this.#address
     if (isNews && this.#link === null && this.#events.isWanted()) this.#journal.lost(address, link.wasEstablished, end)
     if (isCredentialError(end.code)) this.#events.refused(`${this.#id} at ${address} is not trusted: ${end.sentence}`)

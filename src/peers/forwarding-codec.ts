@@ -1,5 +1,5 @@
-// Commands that one node forwards to another, and the answers. Payloads follow the header unchanged. Keys and trace contexts come before them,
-// because they do not fit into the header.
+// Commands that one node forwards to another, and the answers. Payloads follow the header unchanged. Keys and trace
+// contexts come before them, because they do not fit into the header.
 
 import { jsonProblem, maxAnswerDepth } from '../json.ts'
 import type {
@@ -70,7 +70,8 @@ export function decodeForwardedProposals(fields: Fields, term: number, body: Uin
     const start = end
     end += sizes[i] ?? 0
     const payload = body.subarray(start, end)
-    // Invalid JSON would reach every application. Commands may nest less deeply than answers, so the limit of answers is enough.
+    // Invalid JSON would reach every application. Commands may nest less deeply than answers, so the limit of answers
+    // is enough.
     const problem = kind === 'json' ? jsonProblem(payload, maxAnswerDepth) : null
     if (problem !== null) throw new ProtocolError(`ForwardedProposals has a command that ${problem}`)
     return { sequence, kind, key, traceparent, payload }

@@ -1,5 +1,5 @@
-// The wire format between two nodes. Every length is checked before it is used. The bytes of a frame are copied at most once, however the
-// network has split them.
+// The wire format between two nodes. Every length is checked before it is used. The bytes of a frame are copied at most
+// once, however the network has split them.
 //
 //   u32 BE  length of all that follows
 //   u16 BE  length of the header
@@ -48,8 +48,8 @@ export function frameBytes(frame: Frame): Uint8Array {
 }
 
 /**
- * `header` is valid only during the call. `body` is a separate buffer of exactly its size, so that an entry that is kept does not keep the
- * much larger chunk in memory.
+ * `header` is valid only during the call. `body` is a separate buffer of exactly its size, so that an entry that is
+ * kept does not keep the much larger chunk in memory.
  */
 export type OnFrame = (header: Uint8Array, body: Uint8Array) => void
 

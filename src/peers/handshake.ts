@@ -1,5 +1,5 @@
-// How two members greet each other on a new connection. Each sends its identity and the end of its log. Either node may refuse, with a code and a
-// sentence.
+// How two members greet each other on a new connection. Each sends its identity and the end of its log. Either node may
+// refuse, with a code and a sentence.
 
 import { parseAddress } from '../config/address.ts'
 import type { KnownConfigurations, Run, Standing } from '../node/ports.ts'
@@ -18,11 +18,16 @@ const separator = ' '
 export const maxNameLength = 256
 /** A host name has at most 253 characters. */
 const maxAddressLength = 300
-/** Length limit for a random id. Current ids have 16 characters. The limit bounds what a node remembers of each member. */
+/**
+ * Length limit for a random id. Current ids have 16 characters. The limit bounds what a node remembers of each member.
+ */
 export const maxRandomIdLength = 64
 /** Upper limit for the former runs in a greeting. Every release keeps far fewer. */
 const maxFormerRuns = 127
-/** Every release keeps this many former runs. A greeting with fewer would make later runs of the real member look outdated. */
+/**
+ * Every release keeps this many former runs. A greeting with fewer would make later runs of the real member look
+ * outdated.
+ */
 const keptFormerRuns = 63
 const maxUrlLength = 2048
 export const maxSentenceLength = 1024
@@ -66,9 +71,15 @@ export interface Refusal {
   /** A peer with a later version may send a code that is not in the list. */
   readonly code: RefusalCode | (string & {})
   readonly sentence: string
-  /** Only for lost data: standing of the node that refuses. The refused node uses it to judge whether to believe the claim. */
+  /**
+   * Only for lost data: standing of the node that refuses. The refused node uses it to judge whether to believe the
+   * claim.
+   */
   readonly standing?: Standing
-  /** Only with `not-a-member`: index of the newest committed configuration. A node that an earlier configuration holds was removed. */
+  /**
+   * Only with `not-a-member`: index of the newest committed configuration. A node that an earlier configuration holds
+   * was removed.
+   */
   readonly committedIndex?: number
 }
 
@@ -180,8 +191,8 @@ export function refuseVersion(versions: VersionRange): Refusal {
 }
 
 /**
- * Why a caller must be refused, or null. A caller that is not among the known members may have joined after the last entry that this node knows.
- * It is accepted when it knows a newer configuration.
+ * Why a caller must be refused, or null. A caller that is not among the known members may have joined after the last
+ * entry that this node knows. It is accepted when it knows a newer configuration.
  */
 export function judgeCaller(
   own: Identity,

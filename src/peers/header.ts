@@ -1,5 +1,6 @@
-// The header of a frame: a msgpack array with a type number, then fields by position. Each field is read only as the kind of value that it must be.
-// General decoding is not used, because msgpack allows nested and repeated values that expand without limit.
+// The header of a frame: a msgpack array with a type number, then fields by position. Each field is read only as the
+// kind of value that it must be. General decoding is not used, because msgpack allows nested and repeated values that
+// expand without limit.
 
 // Unlike 'msgpackr', this import never loads the optional native module.
 import { Packr } from 'msgpackr/pack'

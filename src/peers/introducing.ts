@@ -51,7 +51,10 @@ async function answerIntroduction(settings: Settings, link: Link, introduction: 
   }
 }
 
-/** Asks the node at this address what it is. Rejects with an Error that says why there is no answer. `ownPort` is where this node listens. */
+/**
+ * Asks the node at this address what it is. Rejects with an Error that says why there is no answer. `ownPort` is where
+ * this node listens.
+ */
 export async function introduce(
   settings: Settings,
   address: Address,
@@ -99,7 +102,10 @@ function askOnce(
   })
 }
 
-/** Why a node that answered must be refused, or null. Throws an Error with the reason when the other node has refused this one. */
+/**
+ * Why a node that answered must be refused, or null. Throws an Error with the reason when the other node has refused
+ * this one.
+ */
 function judgeAnswer({ socket }: Link, greeting: Greeting): Refusal | null {
   switch (greeting.type) {
     case 'answer': {

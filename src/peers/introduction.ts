@@ -1,5 +1,6 @@
-// How a node with an empty data directory finds its cluster. It introduces itself to every address that it knows, and each node answers what it is: a
-// member, or a node that waits, too. One connection carries one introduction and its answer.
+// How a node with an empty data directory finds its cluster. It introduces itself to every address that it knows, and
+// each node answers what it is: a member, or a node that waits, too. One connection carries one introduction and its
+// answer.
 
 import type { ClusterState } from '../node/ports.ts'
 import { type Configuration, type Member, memberRoles } from '../raft/configuration.ts'
@@ -30,7 +31,10 @@ export interface Founding {
   readonly digest: string
   /** The configuration before the first entry of the log. */
   readonly configuration: Configuration
-  /** Incarnations of the founding members' data directories. Empty when the cluster began with earlier data, or was founded by an earlier version. */
+  /**
+   * Incarnations of the founding members' data directories. Empty when the cluster began with earlier data, or was
+   * founded by an earlier version.
+   */
   readonly founders: Readonly<Record<NodeId, string>>
   /** The log begins after this entry. Both numbers are 0 when the cluster was founded by an earlier version. */
   readonly after: EntryId

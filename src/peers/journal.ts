@@ -1,4 +1,5 @@
-// Limits repeated log lines. Retries can go on for days, so a state is logged once for each subject, and again only after it has changed.
+// Limits repeated log lines. Retries can go on for days, so a state is logged once for each subject, and again only
+// after it has changed.
 
 /** The part of pino that this folder uses. */
 export interface Logger {
@@ -33,7 +34,10 @@ export class Journal {
     if (this.#changed(subject, state)) this.#logger.warn(fields, sentence)
   }
 
-  /** For events that a remote address can cause at will. Each address gets one line for each reason, and only a few lines per hour. */
+  /**
+   * For events that a remote address can cause at will. Each address gets one line for each reason, and only a few
+   * lines per hour.
+   */
   warnHourly(remote: string, reason: string, fields: object, sentence: string): void {
     const nowMs = performance.now()
     if (nowMs - this.#hourBeganMs >= hourMs) {
@@ -54,7 +58,8 @@ export class Journal {
   #changed(subject: string, state: string): boolean {
     const before = this.#states.get(subject)
     if (before === state) return false
-    // Deleting the subject first moves it to the end of the map. So the first key is the one that has not changed for longest.
+    // Deleting the subject first moves it to the end of the map. So the first key is the one that has not changed for
+    // longest.
     this.#states.delete(subject)
     this.#states.set(subject, state)
     if (this.#states.size > maxSubjects) {

@@ -1,5 +1,6 @@
-// One connection, dialled or accepted. A greeting comes first, then the check of the peer, then frames. A link without traffic is closed. A link ends
-// exactly once, for one reason. It reports nothing after its end, even if a chunk has more frames.
+// One connection, dialled or accepted. A greeting comes first, then the check of the peer, then frames. A link without
+// traffic is closed. A link ends exactly once, for one reason. It reports nothing after its end, even if a chunk has
+// more frames.
 
 import type { Socket } from 'node:net'
 import { messageOf } from '../errors.ts'
@@ -26,7 +27,9 @@ export interface LinkHandlers {
   greeted(greeting: Greeting): void
   /** Called only after `establish`. The fields and the body are not validated yet. */
   frame(fields: Fields, body: Uint8Array): void
-  /** Called several times a second while established. `silentTicks` is 0 when something has arrived since the last tick. */
+  /**
+   * Called several times a second while established. `silentTicks` is 0 when something has arrived since the last tick.
+   */
   tick(silentTicks: number): void
   /** Called once, when the socket is closed. */
   closed(end: LinkEnd): void
@@ -58,7 +61,10 @@ export class Link {
   #watch: NodeJS.Timeout | null = null
   /** Whether anything has arrived since the last tick. */
   #hasHeard = false
-  /** Silence is counted in ticks, not in time. Otherwise a process that was paused would take its own pause for the peer's silence. */
+  /**
+   * Silence is counted in ticks, not in time. Otherwise a process that was paused would take its own pause for the
+   * peer's silence.
+   */
   #silentTicks = 0
 
   constructor(socket: Socket, settings: Settings, maxSilentMs: number, handlers: LinkHandlers) {
@@ -96,7 +102,10 @@ export class Link {
     this.#deadline = setTimeout(() => this.end({ cause: 'late', code: null, sentence }), timeoutMs).unref()
   }
 
-  /** Waits for the check of the peer, and resolves to the data that it has lost, or to null. Ends the link when the check fails or takes too long. */
+  /**
+   * Waits for the check of the peer, and resolves to the data that it has lost, or to null. Ends the link when the
+   * check fails or takes too long.
+   */
   async awaitCheck(verdict: Promise<string | null>): Promise<string | null> {
     this.expectWithin(this.#settings.rpcTimeoutMs, 'this node could not check what it remembers of the peer')
     try {

@@ -1,5 +1,5 @@
-// Listens for connections from other nodes, and limits them until their first frame. Only a few may wait, and only for a short time. With TLS, only
-// connections of members pass.
+// Listens for connections from other nodes, and limits them until their first frame. Only a few may wait, and only for
+// a short time. With TLS, only connections of members pass.
 
 import { createServer, type Server, type Socket } from 'node:net'
 import { formatAddress } from '../config/address.ts'
@@ -12,8 +12,8 @@ import type { Settings } from './settings.ts'
 type OnOpen = (socket: Socket, greeted: () => void) => void
 
 /**
- * Connections before TLS is established. Each holds a file descriptor and, during its handshake, up to 200 KiB. The API takes at most
- * five eighths of 1,024 descriptors, which leaves enough for the log.
+ * Connections before TLS is established. Each holds a file descriptor and, during its handshake, up to 200 KiB. The API
+ * takes at most five eighths of 1,024 descriptors, which leaves enough for the log.
  */
 const maxStrangers = 128
 /** Connections with TLS that have not sent a greeting. */

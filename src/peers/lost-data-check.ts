@@ -1,6 +1,7 @@
-// Checks each run of a peer's process once: has the peer lost data that this node remembers of it? Until the check has passed, messages from
-// that run do not count. A run that passed is not checked again. Its next greeting may be older than entries that the run has acknowledged over
-// another link. That is safe, because a process cannot forget while it runs. Only a start can come from an older data directory.
+// Checks each run of a peer's process once: has the peer lost data that this node remembers of it? Until the check has
+// passed, messages from that run do not count. A run that passed is not checked again. Its next greeting may be older
+// than entries that the run has acknowledged over another link. That is safe, because a process cannot forget while it
+// runs. Only a start can come from an older data directory.
 
 import type { TransportEvents } from '../node/ports.ts'
 import type { Hello } from './handshake.ts'

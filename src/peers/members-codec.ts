@@ -1,5 +1,6 @@
-// What members say about themselves, orders to the leader about the members, and its answers. They are rare and have many forms, so they are JSON after
-// the header. Fields that this release does not know are ignored, because a later release may add some.
+// What members say about themselves, orders to the leader about the members, and its answers. They are rare and have
+// many forms, so they are JSON after the header. Fields that this release does not know are ignored, because a later
+// release may add some.
 
 import { type TSchema, Type } from 'typebox'
 import { membershipErrorCodes } from '../errors.ts'
@@ -33,7 +34,10 @@ const maxSentenceLength = 1000
 const sentence = Type.String({ maxLength: maxSentenceLength })
 const sentenceOrNull = Type.Union([sentence, Type.Null()])
 
-/** Version 0.4 does not send these fields. Nodes of other clusters choose some of the texts, so all that can be decoded there are valid here. */
+/**
+ * Version 0.4 does not send these fields. Nodes of other clusters choose some of the texts, so all that can be decoded
+ * there are valid here.
+ */
 const laterFields = {
   leader: Type.Optional(sentenceOrNull),
   leaderAddress: Type.Optional(sentenceOrNull),

@@ -1,5 +1,5 @@
-// Connections that wait for something, limited in number. Beyond the limit, the address with the most connections loses its oldest one.
-// So one address cannot keep others out.
+// Connections that wait for something, limited in number. Beyond the limit, the address with the most connections loses
+// its oldest one. So one address cannot keep others out.
 
 export class PendingConnections {
   readonly #maxConnections: number

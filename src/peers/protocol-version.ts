@@ -1,5 +1,6 @@
-// The protocol versions that this release speaks, and how two nodes choose one. A greeting of any version begins with the mark and the versions of its
-// sender. Later versions only append fields to a greeting, and every version ignores the fields that it does not know.
+// The protocol versions that this release speaks, and how two nodes choose one. A greeting of any version begins with
+// the mark and the versions of its sender. Later versions only append fields to a greeting, and every version ignores
+// the fields that it does not know.
 
 import { ProtocolError } from './frames.ts'
 import type { Fields } from './header.ts'

@@ -1,4 +1,5 @@
-// The peer port of a node that has no cluster yet. It answers introductions and refuses members until the node has found its cluster.
+// The peer port of a node that has no cluster yet. It answers introductions and refuses members until the node has
+// found its cluster.
 
 import type { Socket } from 'node:net'
 import type { Address } from '../config/address.ts'
@@ -16,7 +17,10 @@ export class Reception {
   readonly #listener: Listener
   readonly #onMember: (peerAddress: string) => void
 
-  /** Calls `onMember` when a member tries to connect: the cluster has been founded, has added this node, or misses its former self. */
+  /**
+   * Calls `onMember` when a member tries to connect: the cluster has been founded, has added this node, or misses its
+   * former self.
+   */
   constructor(options: TransportOptions, onMember: (peerAddress: string) => void) {
     this.#settings = settings(options)
     this.#onMember = onMember

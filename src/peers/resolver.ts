@@ -1,5 +1,5 @@
-// Looks up an address once for all attempts that wait for it. A look-up occupies a thread, and without an answer from the name server it takes
-// longer than an attempt.
+// Looks up an address once for all attempts that wait for it. A look-up occupies a thread, and without an answer from
+// the name server it takes longer than an attempt.
 
 import type { LookupAddress, LookupOptions } from 'node:dns'
 import type { LookupFunction } from 'node:net'
@@ -24,7 +24,10 @@ export function sharedLookup(lookup: LookupFunction): LookupFunction {
   }
 }
 
-/** Looks up one name at a time. Otherwise names without an answer could occupy every thread, and the disk needs some of them. */
+/**
+ * Looks up one name at a time. Otherwise names without an answer could occupy every thread, and the disk needs some of
+ * them.
+ */
 export function lookupOneByOne(lookup: LookupFunction): LookupFunction {
   let last = Promise.resolve()
   return (name, options: LookupOptions, callback) => {

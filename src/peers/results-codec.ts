@@ -1,4 +1,5 @@
-// Results of commands. A node requests them from another node that may have them. They are JSON texts that follow the header.
+// Results of commands. A node requests them from another node that may have them. They are JSON texts that follow the
+// header.
 
 import { maxAnswerDepth, parseJson } from '../json.ts'
 import type { ResultsRequest, ResultsResponse } from '../node/peer-messages.ts'

@@ -1,5 +1,5 @@
-// TLS for the links between nodes, with the cluster's shared secret or with certificates. Both prove that the other end is a member before any
-// byte of a frame is interpreted. New credentials apply to new connections.
+// TLS for the links between nodes, with the cluster's shared secret or with certificates. Both prove that the other end
+// is a member before any byte of a frame is interpreted. New credentials apply to new connections.
 
 import { constants, type X509Certificate } from 'node:crypto'
 import { connect as connectPlain, type Socket, type TcpNetConnectOpts } from 'node:net'
@@ -72,7 +72,9 @@ export class Security {
     return this.#server === null || (this.#allowsPlain && firstByte !== tlsHandshake)
   }
 
-  /** Calls `onSecure` once, with the secured connection or an error. A connection that closes earlier reports nothing. */
+  /**
+   * Calls `onSecure` once, with the secured connection or an error. A connection that closes earlier reports nothing.
+   */
   secure(socket: Socket, onSecure: OnSecure): void {
     const remote = remoteOf(socket)
     this.#handshakes.set(remote, onSecure)
@@ -82,7 +84,10 @@ export class Security {
     this.#server?.emit('connection', socket)
   }
 
-  /** Opens the connections of one dialler. With null, the node at the other end is not known yet, and the caller must check its name. */
+  /**
+   * Opens the connections of one dialler. With null, the node at the other end is not known yet, and the caller must
+   * check its name.
+   */
   opener(peer: NodeId | null): Opener {
     return new Opener(peer, () => this.#client, this.#allowsPlain)
   }
@@ -134,7 +139,9 @@ export class Opener {
   }
 }
 
-/** Whether the other end may use this id. A certificate proves it. A shared secret cannot, so then every id is accepted. */
+/**
+ * Whether the other end may use this id. A certificate proves it. A shared secret cannot, so then every id is accepted.
+ */
 export function isNamed(socket: Socket, id: NodeId): boolean {
   const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined
   return certificate === undefined || isCertificateOf(certificate, id)
@@ -151,7 +158,10 @@ export function isProven(socket: Socket): boolean {
   return socket instanceof TLSSocket
 }
 
-/** Whether a connection failed because the two ends have different credentials. These errors name OpenSSL or a certificate, and others the system. */
+/**
+ * Whether a connection failed because the two ends have different credentials. These errors name OpenSSL or a
+ * certificate, and others the system.
+ */
 export function isCredentialError(code: string | null): boolean {
   return code !== null && /SSL|TLS|CERT|SIGNATURE/.test(code)
 }
@@ -181,7 +191,8 @@ function optionsFor(credentials: Credentials, cluster: string): { server: TlsOpt
     }
   }
   const secrets = new SharedSecrets(credentials.secrets, cluster)
-  // Node supports pre-shared keys only in TLS 1.2. No other suite has forward secrecy and authenticated encryption without Diffie-Hellman parameters.
+  // Node supports pre-shared keys only in TLS 1.2. No other suite has forward secrecy and authenticated encryption
+  // without Diffie-Hellman parameters.
   const version = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const
   // The default curve is secp384r1, with which a handshake takes much longer.
   const context = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', ecdhCurve: 'X25519', ...version, secureOptions }

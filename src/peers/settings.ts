@@ -13,7 +13,10 @@ import { lookupOneByOne, sharedLookup } from './resolver.ts'
 import { Security, type SecurityOptions } from './security.ts'
 
 export interface TransportOptions extends Identity {
-  /** host:port where other nodes can dial this one. Null: the address that its connections come from, with the port that it listens on. */
+  /**
+   * host:port where other nodes can dial this one. Null: the address that its connections come from, with the port that
+   * it listens on.
+   */
   readonly peerAddress: string | null
   /** Answers a node that looks for its cluster, or asks to join this one. */
   readonly answer: (introduction: Introduction) => Promise<Answer>
@@ -30,7 +33,9 @@ export interface TransportOptions extends Identity {
   readonly maxFrameBytes?: number
   /** Limit of what may wait for one peer. Beyond it, the oldest messages are dropped. Default: 64 MiB. */
   readonly maxQueueBytes?: number
-  /** The same limit for bulk messages, which have their own queue. Beyond it, the newest are dropped. Default: 4 MiB. */
+  /**
+   * The same limit for bulk messages, which have their own queue. Beyond it, the newest are dropped. Default: 4 MiB.
+   */
   readonly maxBulkQueueBytes?: number
   /** Resolves a host name at every attempt. Default: the system's resolver. */
   readonly lookup?: LookupFunction

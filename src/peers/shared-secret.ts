@@ -1,8 +1,9 @@
-// TLS keys that two nodes derive from the cluster's shared secret (RFC 4279). The secret proves membership, not identity: a member could use the
-// id of another one.
+// TLS keys that two nodes derive from the cluster's shared secret (RFC 4279). The secret proves membership, not
+// identity: a member could use the id of another one.
 //
-// While a secret is being replaced, some nodes have two. So the accepting node names its keys, and the caller uses the first one that it also has.
-// A name is a keyed hash of the accepting node's random number. It reveals neither the secret nor which nodes share it.
+// While a secret is being replaced, some nodes have two. So the accepting node names its keys, and the caller uses the
+// first one that it also has. A name is a keyed hash of the accepting node's random number. It reveals neither the
+// secret nor which nodes share it.
 
 import { createHmac, hkdfSync, randomBytes } from 'node:crypto'
 

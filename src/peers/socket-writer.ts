@@ -1,5 +1,5 @@
-// Sends frames over one socket, in order. Frames from one turn of the event loop leave in one write. What the socket does not accept waits in a
-// queue with a limit in bytes. A full queue drops its oldest or its newest frames.
+// Sends frames over one socket, in order. Frames from one turn of the event loop leave in one write. What the socket
+// does not accept waits in a queue with a limit in bytes. A full queue drops its oldest or its newest frames.
 
 import type { Socket } from 'node:net'
 import type { ChannelLimits } from './channel.ts'

@@ -1,6 +1,7 @@
-// Messages between nodes over TCP. Each node dials every other member. It sends over the links that it dialled, and receives over those that it
-// accepted. So two nodes that dial each other at once do not have to choose a link. Two invariants: a message counts only after the process of its
-// sender was checked. Nothing from an earlier process of a member counts after a later one was accepted.
+// Messages between nodes over TCP. Each node dials every other member. It sends over the links that it dialled, and
+// receives over those that it accepted. So two nodes that dial each other at once do not have to choose a link. Two
+// invariants: a message counts only after the process of its sender was checked. Nothing from an earlier process of a
+// member counts after a later one was accepted.
 
 import type { Socket } from 'node:net'
 import { parseAddress } from '../config/address.ts'
@@ -24,7 +25,10 @@ import { ownAddress, type Settings, settings, type TransportOptions } from './se
 /** All links of one member, and its last greeting. */
 interface Links extends Conversation {
   readonly diallers: Readonly<Record<Channel, Dialler>>
-  /** Links with their greetings, oldest first. Only the peer knows which one it uses, so each stays until the peer closes it or falls silent. */
+  /**
+   * Links with their greetings, oldest first. Only the peer knows which one it uses, so each stays until the peer
+   * closes it or falls silent.
+   */
   readonly accepted: Map<Link, Hello>
   readonly lostDataCheck: LostDataCheck
   /** Last greeting of the member. Null before the first one. */
@@ -69,7 +73,8 @@ export class TcpTransport implements Transport {
         if (links !== undefined) links.refusal = sentence
       },
       accusedOfLostData: (by, standing, sentence) => {
-        // A member that accepts connections from this node does not accuse it. In that case, another process has used the name of the member.
+        // A member that accepts connections from this node does not accuse it. In that case, another process has used
+        // the name of the member.
         const isAccepted = this.#links.get(by)?.diallers.consensus.isConnected
         if (isAccepted === false) this.#events?.accusedOfLostData(by, standing, sentence)
       },
@@ -164,18 +169,24 @@ export class TcpTransport implements Transport {
     this.#events = null
     this.#acceptor.listener.close()
     for (const [id, links] of this.#links) this.#remove(id, links)
-    // An outdated address may accept the connection and never answer. The node would stop only after the service manager has lost patience.
+    // An outdated address may accept the connection and never answer. The node would stop only after the service
+    // manager has lost patience.
     for (const socket of this.#visiting) socket.destroy()
     const { sockets } = this.#settings
     await Promise.all([...sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve))))
   }
 
-  /** Whether this node knows a newer configuration, which may hold it although the configuration of this node does not. */
+  /**
+   * Whether this node knows a newer configuration, which may hold it although the configuration of this node does not.
+   */
   #isAhead({ hello }: Links): boolean {
     return hello !== null && this.#events !== null && hello.ownIndex > this.#events.configurations().committedIndex
   }
 
-  /** For an accepted caller. If it joined after the last entry that this node knows (see judgeCaller), it is dialled from now on. It may be the leader. */
+  /**
+   * For an accepted caller. If it joined after the last entry that this node knows (see judgeCaller), it is dialled
+   * from now on. It may be the leader.
+   */
   #linksOf({ id, peerAddress }: Hello): Links {
     const known = this.#links.get(id)
     if (known !== undefined) return known
@@ -268,8 +279,9 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Closes older consensus links once the peer uses a newer one. Raft repeats what was lost, and a late heartbeat could revive a leader that has
-   * stepped down. Bulk links are read to their end, because a command without a key is sent only once.
+   * Closes older consensus links once the peer uses a newer one. Raft repeats what was lost, and a late heartbeat could
+   * revive a leader that has stepped down. Bulk links are read to their end, because a command without a key is sent
+   * only once.
    */
   #pinged({ id, channel }: Hello, link: Link): void {
     const links = this.#links.get(id)
@@ -280,7 +292,10 @@ export class TcpTransport implements Transport {
     }
   }
 
-  /** Closes the links of the member's earlier processes. Their unread messages were not known when the new process was checked. */
+  /**
+   * Closes the links of the member's earlier processes. Their unread messages were not known when the new process was
+   * checked.
+   */
   #dropFormer(links: Links, { standing: { run } }: Hello): void {
     for (const [link, { standing }] of links.accepted) if (standing.run.id !== run.id) link.closeGracefully()
   }

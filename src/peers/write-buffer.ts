@@ -1,4 +1,5 @@
-// Combines frames into few buffers for one writev. Small parts are copied together, large parts are passed on without a copy.
+// Combines frames into few buffers for one writev. Small parts are copied together, large parts are passed on without a
+// copy.
 
 import { type Frame, prefixBytes, writePrefix } from './frames.ts'
 

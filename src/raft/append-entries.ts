@@ -1,4 +1,5 @@
-// The follower's half of AppendEntries (§5.3): check the log, truncate conflicting entries, append, and follow the leader's commit index.
+// The follower's half of AppendEntries (§5.3): check the log, truncate conflicting entries, append, and follow the
+// leader's commit index.
 
 import { assert } from './assert.ts'
 import type { EntryId, NodeId } from './entry.ts'
@@ -10,8 +11,8 @@ import { becomeFollower, isHardStateDurable, type RaftState, randomElectionTimeo
 export function handleAppendEntries(s: RaftState, message: AppendEntries): void {
   followSender(s, message)
   const leaseMs = promiseLease(s)
-  // Committed entries are in every later leader's log (§5.4.3). So entries up to the commit index need no check. `validation.ts` has refused a message
-  // that would replace them.
+  // Committed entries are in every later leader's log (§5.4.3). So entries up to the commit index need no check.
+  // `validation.ts` has refused a message that would replace them.
   const { commitIndex } = s
   if (message.prev.index >= commitIndex && !s.log.matches(message.prev)) {
     refuse(s, message, conflictHint(s, message.prev), leaseMs)
@@ -45,14 +46,16 @@ function acknowledge(s: RaftState, message: AppendEntries, matchIndex: number, l
     s.outbox.promises.push(success(s, message.from, message.round, matchIndex, leaseMs))
     return
   }
-  // A heartbeat is answered without waiting for the entries to be durable. Otherwise this node would look dead while its disk is slow.
+  // A heartbeat is answered without waiting for the entries to be durable. Otherwise this node would look dead while
+  // its disk is slow.
   const durable = success(s, message.from, message.round, Math.min(matchIndex, s.log.durableIndex), leaseMs)
   if (isHardStateDurable(s)) s.outbox.send.push(durable)
   else s.outbox.promises.push(durable)
 }
 
 /**
- * Says that this log is durable and equal to the leader's through `matchIndex`. If this is true only after the pending saves, send it as a promise.
+ * Says that this log is durable and equal to the leader's through `matchIndex`. If this is true only after the pending
+ * saves, send it as a promise.
  */
 export function success(s: RaftState, to: NodeId, round: number, matchIndex: number, leaseMs: number) {
   return { ...answerTo(s, to, round, leaseMs), success: true, matchIndex } as const
@@ -82,7 +85,8 @@ function answerTo(s: RaftState, to: NodeId, round: number, leaseMs: number) {
 /** Last entry of this log that the leader's log can contain: not after its `prev`, and not of a later term. */
 function conflictHint(s: RaftState, prev: EntryId): EntryId {
   const hint = s.log.lastAtMost(prev.index, prev.term)
-  // The base of this log is committed. So the leader's log contains it, and `prev` is not older. A hint therefore always exists.
+  // The base of this log is committed. So the leader's log contains it, and `prev` is not older. A hint therefore
+  // always exists.
   assert(
     hint !== null,
     () => `Entry ${prev.term}/${prev.index} is refused, the log begins after ${s.log.base.term}/${s.log.base.index}`,
@@ -91,8 +95,9 @@ function conflictHint(s: RaftState, prev: EntryId): EntryId {
 }
 
 /**
- * Answers a leader of an older term with the current term, so that it steps down. Until then, the old leader ignores the vote requests of candidates.
- * The answer makes no promise and confirms no round, because the sender may already lead the current term, with its own round numbers.
+ * Answers a leader of an older term with the current term, so that it steps down. Until then, the old leader ignores
+ * the vote requests of candidates. The answer makes no promise and confirms no round, because the sender may already
+ * lead the current term, with its own round numbers.
  */
 export function refuseStaleLeader(s: RaftState, message: AppendEntries): void {
   const nowhere: EntryId = { term: 0, index: 0 }

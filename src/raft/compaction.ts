@@ -17,12 +17,16 @@ export function handleSnapshotTaken(s: RaftState, snapshot: SnapshotMetadata): v
   s.snapshot = snapshot
 }
 
-/** Entries from `neededFrom` on stay in the log. Called at every tick, because the reason to keep other entries may be gone. */
+/**
+ * Entries from `neededFrom` on stay in the log. Called at every tick, because the reason to keep other entries may be
+ * gone.
+ */
 export function compact(s: RaftState, neededFrom: number): void {
   if (s.snapshot === null) return
   const { maxLogEntries } = s.options
   const through = Math.min(
-    // Some entries before the snapshot stay for slow followers. On a full disk, such followers have to take the snapshot itself.
+    // Some entries before the snapshot stay for slow followers. On a full disk, such followers have to take the
+    // snapshot itself.
     s.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries),
     s.log.durableIndex,
     neededFrom - 1,
@@ -34,8 +38,8 @@ export function compact(s: RaftState, neededFrom: number): void {
 }
 
 /**
- * Last indexes of the snapshots that followers are receiving. These followers need the log after them. A follower with a full disk may never finish,
- * so it does not hold back compaction.
+ * Last indexes of the snapshots that followers are receiving. These followers need the log after them. A follower with
+ * a full disk may never finish, so it does not hold back compaction.
  */
 function snapshotsInTransfer(s: RaftState): number[] {
   if (s.role.name !== 'leader') return []

@@ -1,11 +1,11 @@
-// The members of the cluster. A configuration takes effect when its entry is appended, and rolls back when that entry is truncated.
-// It comes only from configuration entries and snapshots.
+// The members of the cluster. A configuration takes effect when its entry is appended, and rolls back when that entry
+// is truncated. It comes only from configuration entries and snapshots.
 
 import type { NodeId } from './entry.ts'
 
 /**
- * A learner receives the log but neither votes nor counts towards a majority. `joining` is a learner that the leader promotes automatically when it
- * has caught up.
+ * A learner receives the log but neither votes nor counts towards a majority. `joining` is a learner that the leader
+ * promotes automatically when it has caught up.
  */
 export const memberRoles = ['voter', 'learner', 'joining'] as const
 
@@ -20,19 +20,27 @@ export interface Configuration {
   readonly members: readonly Member[]
 }
 
-/** A configuration and the index of its entry. The index is 0 for the configuration that the cluster was founded with. */
+/**
+ * A configuration and the index of its entry. The index is 0 for the configuration that the cluster was founded with.
+ */
 export interface IndexedConfiguration {
   readonly index: number
   readonly configuration: Configuration
 }
 
-/** The name that users see: NODE_ID. A member that joined later has the id `name~…`, so that no two members of a cluster ever share an id. */
+/**
+ * The name that users see: NODE_ID. A member that joined later has the id `name~…`, so that no two members of a cluster
+ * ever share an id.
+ */
 export function nodeName(id: NodeId): string {
   const end = id.indexOf('~')
   return end < 0 ? id : id.slice(0, end)
 }
 
-/** Id of a member whose name may have belonged to another node. Ids are never used twice, because each data directory has its own incarnation. */
+/**
+ * Id of a member whose name may have belonged to another node. Ids are never used twice, because each data directory
+ * has its own incarnation.
+ */
 export function memberId(name: string, incarnation: string): NodeId {
   return `${name}~${incarnation.slice(0, 8)}`
 }

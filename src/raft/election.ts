@@ -1,4 +1,5 @@
-// Elections (§5.2, §5.4.1) with pre-vote (§9.6 of Ongaro's thesis): a node raises its term only after a majority has said that it would win.
+// Elections (§5.2, §5.4.1) with pre-vote (§9.6 of Ongaro's thesis): a node raises its term only after a majority has
+// said that it would win.
 
 import { assert } from './assert.ts'
 import { isVoter, quorum } from './configuration.ts'
@@ -54,7 +55,10 @@ function standForElection(s: RaftState, role: Follower | Precandidate | Candidat
   else startPreVote(s, reason)
 }
 
-/** The leader is silent, and may have given up. Otherwise this node would still tell clients and other clusters that there is a leader. */
+/**
+ * The leader is silent, and may have given up. Otherwise this node would still tell clients and other clusters that
+ * there is a leader.
+ */
 function forgetLeader(s: RaftState, role: Follower | Precandidate | Candidate): void {
   if (role.name !== 'follower' || role.leader === null) return
   loseLeader(s, 'silent')
@@ -62,8 +66,8 @@ function forgetLeader(s: RaftState, role: Follower | Precandidate | Candidate): 
 }
 
 /**
- * §4.2.2 of Ongaro's thesis: a voter that was removed or demoted campaigns until it knows that this change is committed. It may be the only node with
- * the entry, and then no other node can win. It does not count its own vote.
+ * §4.2.2 of Ongaro's thesis: a voter that was removed or demoted campaigns until it knows that this change is
+ * committed. It may be the only node with the entry, and then no other node can win. It does not count its own vote.
  */
 function mayCampaign(s: RaftState): boolean {
   const { index } = s.log.configuration
@@ -72,8 +76,8 @@ function mayCampaign(s: RaftState): boolean {
 }
 
 /**
- * A vote leaves this node only after its disk has completed the save. If the disk hangs, an election would only raise terms and disturb the other
- * nodes.
+ * A vote leaves this node only after its disk has completed the save. If the disk hangs, an election would only raise
+ * terms and disturb the other nodes.
  */
 function isDiskBusy(s: RaftState): boolean {
   return s.storage.waitingSinceMs !== null
@@ -104,8 +108,8 @@ function askPreVote(s: RaftState, to: NodeId): void {
 }
 
 /**
- * Repeats the pre-vote request to a peer that is connected again. Earlier requests may be lost, and the election should not wait for the next
- * timeout.
+ * Repeats the pre-vote request to a peer that is connected again. Earlier requests may be lost, and the election should
+ * not wait for the next timeout.
  */
 export function askPreVoteAgain(s: RaftState, role: Precandidate, id: NodeId): void {
   if (voters(s).includes(id) && !role.votes.has(id)) askPreVote(s, id)
@@ -118,8 +122,8 @@ function countPreVotes(s: RaftState, votes: ReadonlyMap<string, boolean>): void 
 }
 
 /**
- * Raises the term and votes for itself. With `leadershipTransfer`, the leader asked for the election, so voters vote even if they still hear that
- * leader.
+ * Raises the term and votes for itself. With `leadershipTransfer`, the leader asked for the election, so voters vote
+ * even if they still hear that leader.
  */
 function startElection(s: RaftState, leadershipTransfer: boolean, reason: string): void {
   assert(
@@ -149,7 +153,10 @@ function startElection(s: RaftState, leadershipTransfer: boolean, reason: string
   }
 }
 
-/** The term and vote are on disk after `tookMs`. Messages that depend on them leave only now, and a candidate's vote for itself counts only now. */
+/**
+ * The term and vote are on disk after `tookMs`. Messages that depend on them leave only now, and a candidate's vote for
+ * itself counts only now.
+ */
 export function handleHardStateSaved(s: RaftState, tookMs: number): void {
   const { role, options } = s
   if (role.name === 'leader' || leaderOf(s) !== null) return
@@ -184,20 +191,22 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
   }
   if (s.role.name === 'follower') {
     if (!isFree) s.role.refusedPreVotes.set(message.from, message)
-    // The other node requests votes only after its own vote is on disk. This node defers its own election meanwhile, to avoid a split vote. It defers
-    // only once. The other node may never reach a majority and ask again and again, and this node may be the only one that can win.
+    // The other node requests votes only after its own vote is on disk. This node defers its own election meanwhile, to
+    // avoid a split vote. It defers only once. The other node may never reach a majority and ask again and again, and
+    // this node may be the only one that can win.
     if (voteGranted && s.role.deferredFor === null) deferFor(s, s.role, message.from)
   }
   s.outbox.send.push({
     type: 'RequestPreVoteResponse',
     from: s.options.id,
     to: message.from,
-    // A grant repeats the term of the request. A refusal has this node's term, which may be newer than the other node knows.
+    // A grant repeats the term of the request. A refusal has this node's term, which may be newer than the other node
+    // knows.
     term: voteGranted ? message.term : s.currentTerm,
     voteGranted,
   })
-  // The other node has a shorter log, and it asks for pre-votes because it has lost the leader too. It may have refused this node's pre-vote while it
-  // still heard that leader, so ask again.
+  // The other node has a shorter log, and it asks for pre-votes because it has lost the leader too. It may have refused
+  // this node's pre-vote while it still heard that leader, so ask again.
   if (!voteGranted && message.term > s.currentTerm && s.role.name === 'precandidate') {
     s.role.votes.delete(message.from)
     askPreVote(s, message.from)
@@ -205,8 +214,9 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
 }
 
 /**
- * Followers that lose a leader ask each other for pre-votes at the same time. The one with the newest log wins, or the one with the lowest id among
- * equal logs. Its request arrives before its answer, so the other node gives way before it could win too, and the vote is not split.
+ * Followers that lose a leader ask each other for pre-votes at the same time. The one with the newest log wins, or the
+ * one with the lowest id among equal logs. Its request arrives before its answer, so the other node gives way before it
+ * could win too, and the vote is not split.
  */
 function isPreferred(s: RaftState, { from, lastEntry }: RequestPreVote): boolean {
   return from < s.options.id || !isUpToDate(s.log.lastEntry, lastEntry)
@@ -218,8 +228,8 @@ function deferFor(s: RaftState, role: Follower, other: NodeId): void {
 }
 
 /**
- * Answers refused pre-votes again when the leader is lost and the promise has ended. Otherwise those nodes would wait for their next election
- * timeout.
+ * Answers refused pre-votes again when the leader is lost and the promise has ended. Otherwise those nodes would wait
+ * for their next election timeout.
  */
 function answerAgain(s: RaftState, role: Follower): void {
   if (role.refusedPreVotes.size === 0 || isBound(s) || hearsLeader(s)) return
@@ -239,9 +249,11 @@ export function handleRequestPreVoteResponse(s: RaftState, message: RequestPreVo
 
 /** The message has the current term, or an older one, which is refused. */
 export function handleRequestVote(s: RaftState, message: RequestVote): void {
-  // This node votes even if it is a learner in its own configuration. The candidate's configuration may already contain its promotion to voter.
+  // This node votes even if it is a learner in its own configuration. The candidate's configuration may already contain
+  // its promotion to voter.
   const mayVote = s.votedFor === message.from || (s.votedFor === null && leaderOf(s) === null)
-  // Another message may already have brought the candidate's term to this node. A promise to the leader still holds then.
+  // Another message may already have brought the candidate's term to this node. A promise to the leader still holds
+  // then.
   const isFree = message.leadershipTransfer || !isBound(s)
   const isWanted = message.term === s.currentTerm && mayVote && isFree
   const voteGranted = isWanted && isUpToDate(message.lastEntry, s.log.lastEntry)
@@ -267,8 +279,8 @@ export function handleRequestVoteResponse(s: RaftState, message: RequestVoteResp
 }
 
 /**
- * Promises do not forbid this election. A promise to the current leader is void, because that leader has given up its lease. A promise to an earlier
- * leader is void, because the current leader has replaced it.
+ * Promises do not forbid this election. A promise to the current leader is void, because that leader has given up its
+ * lease. A promise to an earlier leader is void, because the current leader has replaced it.
  */
 export function handleTimeoutNow(s: RaftState, message: TimeoutNow): void {
   if (s.role.name !== 'follower' || !isSelfVoter(s) || isDiskBusy(s) || s.standsBack) return
@@ -283,8 +295,9 @@ export function hearsLeader(s: RaftState): boolean {
 }
 
 /**
- * A connection was closed or refused. This usually means that the other process has died, but does not prove it. So a node that has lost the leader
- * only asks for pre-votes, and voters grant them only if they have lost the leader too. Promises to the leader remain valid.
+ * A connection was closed or refused. This usually means that the other process has died, but does not prove it. So a
+ * node that has lost the leader only asks for pre-votes, and voters grant them only if they have lost the leader too.
+ * Promises to the leader remain valid.
  */
 export function handlePeerDown(s: RaftState, role: Follower, id: NodeId): void {
   if (role.leader !== id && role.deferredFor !== id) return
@@ -298,12 +311,18 @@ export function handlePeerDown(s: RaftState, role: Follower, id: NodeId): void {
   if (role.deferredFor === null) standForElection(s, role, `the connection to ${id} was lost`)
 }
 
-/** Without a leader to wait for, the first election begins as soon as another node is connected. A leader would refuse the pre-vote. */
+/**
+ * Without a leader to wait for, the first election begins as soon as another node is connected. A leader would refuse
+ * the pre-vote.
+ */
 export function handlePeerUp(s: RaftState, role: Follower): void {
   if (role.leader === null && role.deferredFor === null) standForElection(s, role, 'no leader is known')
 }
 
-/** Promises to the same leader end together. So the elections after that are spread over a tenth of the timeout, to avoid split votes. */
+/**
+ * Promises to the same leader end together. So the elections after that are spread over a tenth of the timeout, to
+ * avoid split votes.
+ */
 function spreadMs(s: RaftState): number {
   return s.options.electionTimeoutMinMs * (0.01 + 0.09 * s.options.random())
 }

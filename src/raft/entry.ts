@@ -1,8 +1,12 @@
-// The entries of the log. An entry is encoded once, on the leader. `record` holds the bytes that go over the wire and into every segment.
+// The entries of the log. An entry is encoded once, on the leader. `record` holds the bytes that go over the wire and
+// into every segment.
 
 export type NodeId = string
 
-/** A position in the log. Term and index travel as a pair, so that they cannot be swapped. Index 0 and term 0 mean "before the first entry". */
+/**
+ * A position in the log. Term and index travel as a pair, so that they cannot be swapped. Index 0 and term 0 mean
+ * "before the first entry".
+ */
 export interface EntryId {
   readonly term: number
   readonly index: number
@@ -18,7 +22,10 @@ export type EntryKind = 'noop' | 'configuration' | 'store' | CommandKind
 export interface EntryTimes {
   /** Wall clock of the quorum, in Unix ms. */
   readonly timestampMs: number
-  /** Cluster time: how long leaders have led so far, by their monotonic clocks. The cluster uses it for the durations that it promises. */
+  /**
+   * Cluster time: how long leaders have led so far, by their monotonic clocks. The cluster uses it for the durations
+   * that it promises.
+   */
   readonly clusterTimeMs: number
 }
 
@@ -27,7 +34,9 @@ export interface Proposal {
   readonly kind: EntryKind
   /** The process that proposed the entry: 48 random bits, drawn at its start. 0 for Raft's own entries. */
   readonly origin: number
-  /** Counts the proposals of that process. With `origin`, it identifies the request that waits for this entry. 48 bits. */
+  /**
+   * Counts the proposals of that process. With `origin`, it identifies the request that waits for this entry. 48 bits.
+   */
   readonly sequence: number
   /** Idempotency key: 1 to 255 visible ASCII characters. Null when the proposer gave none. */
   readonly key: string | null

@@ -1,4 +1,5 @@
-// The follower's half of InstallSnapshot (§7). The snapshot has arrived and was verified. This file decides whether it replaces the log.
+// The follower's half of InstallSnapshot (§7). The snapshot has arrived and was verified. This file decides whether it
+// replaces the log.
 
 import { followSender, success } from './append-entries.ts'
 import type { InstallSnapshot } from './messages.ts'
@@ -10,8 +11,8 @@ export function handleInstallSnapshot(s: RaftState, message: InstallSnapshot): v
   const { snapshot, from } = message
   const { lastIncluded } = snapshot
   if (lastIncluded.index > s.commitIndex) {
-    // A log that contains the snapshot's last entry also contains everything before it (§5.3), and may contain later entries that this node has
-    // acknowledged. So the log stays, and the snapshot is not installed.
+    // A log that contains the snapshot's last entry also contains everything before it (§5.3), and may contain later
+    // entries that this node has acknowledged. So the log stays, and the snapshot is not installed.
     if (!s.log.matches(lastIncluded)) {
       s.log.reset(snapshot, s.commitIndex)
       s.snapshot = snapshot
@@ -19,7 +20,7 @@ export function handleInstallSnapshot(s: RaftState, message: InstallSnapshot): v
     }
     s.commitIndex = lastIncluded.index
   }
-  // The answer is a promise: it depends on the save of the snapshot, or of the entries that made the snapshot unnecessary. It does not confirm a
-  // round.
+  // The answer is a promise: it depends on the save of the snapshot, or of the entries that made the snapshot
+  // unnecessary. It does not confirm a round.
   s.outbox.promises.push(success(s, from, 0, s.commitIndex, 0))
 }

@@ -77,8 +77,8 @@ export function tickLeader(s: RaftState, role: Leader): void {
 }
 
 /**
- * Check-quorum (§6.2 of Ongaro's thesis): a leader steps down when no majority has answered for the longest election timeout. With a shorter limit, lost
- * packets would depose a leader that its followers still hear.
+ * Check-quorum (§6.2 of Ongaro's thesis): a leader steps down when no majority has answered for the longest election
+ * timeout. With a shorter limit, lost packets would depose a leader that its followers still hear.
  */
 function heardQuorum(s: RaftState, role: Leader): boolean {
   const contacts = voters(s).map((id) =>

@@ -1,23 +1,28 @@
-// Reads without a round trip (§6.4.1 of Ongaro's thesis): the leader answers alone while no other node can have become leader.
+// Reads without a round trip (§6.4.1 of Ongaro's thesis): the leader answers alone while no other node can have become
+// leader.
 //
-// A voter *promises* in its answer to an AppendEntries that it does not help another node to become leader. The promise lasts for `leaseMs` from the
-// arrival of the request. The voter grants no pre-vote and no vote, and does not start an election itself, even if it loses the leader meanwhile.
-// The leader *counts* a promise from a moment before it sent the request. It holds a lease while the promises of a majority last, including its own.
+// A voter *promises* in its answer to an AppendEntries that it does not help another node to become leader. The promise
+// lasts for `leaseMs` from the arrival of the request. The voter grants no pre-vote and no vote, and does not start an
+// election itself, even if it loses the leader meanwhile. The leader *counts* a promise from a moment before it sent
+// the request. It holds a lease while the promises of a majority last, including its own.
 //
-// Why no other node can lead during a lease: the winner of a later term needs the vote of a voter whose promise counts. There are three cases.
+// Why no other node can lead during a lease: the winner of a later term needs the vote of a voter whose promise counts.
+// There are three cases.
 // 1. The voter keeps its promise, and does not vote.
 // 2. The voter is the leader itself. Then it no longer leads.
-// 3. The voter votes because a leader asked for the election (TimeoutNow). That leader led the term just before. If it held the lease, it gave up the
-//    lease before it asked. If it is a later leader, this proof applies to its own election.
+// 3. The voter votes because a leader asked for the election (TimeoutNow). That leader led the term just before. If it
+//    held the lease, it gave up the lease before it asked. If it is a later leader, this proof applies to its own
+//    election.
 //
-// Why such a voter exists while members change: the leader counts the promises of a majority of its latest configuration. The first winner of a later
-// term has every committed entry, so its latest configuration is the same one or the one before it. These two differ by at most one voter, so their
-// majorities share a voter (membership.ts).
+// Why such a voter exists while members change: the leader counts the promises of a majority of its latest
+// configuration. The first winner of a later term has every committed entry, so its latest configuration is the same
+// one or the one before it. These two differ by at most one voter, so their majorities share a voter (membership.ts).
 //
-// Why the leader counts a shorter time than `leaseMs`: no clock runs faster than 1 + d or slower than 1 - d of true time. So a promise of `leaseMs`
-// lasts for at least leaseMs / (1 + d) of true time. When the leader's clock shows e since it sent the request, at most e / (1 - d) of true time has
-// passed. The promise lasts while e < leaseMs (1 - d) / (1 + d), and 1 - 2d is less than that fraction. This does not hold for a machine whose clock
-// stops while it is suspended.
+// Why the leader counts a shorter time than `leaseMs`: no clock runs faster than 1 + d or slower than 1 - d of true
+// time. So a promise of `leaseMs` lasts for at least leaseMs / (1 + d) of true time. When the leader's clock shows e
+// since it sent the request, at most e / (1 - d) of true time has passed. The promise lasts while e < leaseMs (1 - d) /
+// (1 + d), and 1 - 2d is less than that fraction. This does not hold for a machine whose clock stops while it is
+// suspended.
 //
 // A lease also holds while the leader's own disk hangs, because the majority keeps its promises.
 
@@ -28,8 +33,9 @@ import type { Leader } from './role.ts'
 import { type RaftOptions, type RaftState, voters } from './state.ts'
 
 /**
- * Time until which a node must keep promises that it may have made before it started. The disk does not hold promises, but only how long the longest
- * one may have lasted, because ELECTION_TIMEOUT_MIN_MS may be lower now. After a leadership transfer (TimeoutNow), the node votes immediately. A node without a term has promised nothing.
+ * Time until which a node must keep promises that it may have made before it started. The disk does not hold promises,
+ * but only how long the longest one may have lasted, because ELECTION_TIMEOUT_MIN_MS may be lower now. After a
+ * leadership transfer (TimeoutNow), the node votes immediately. A node without a term has promised nothing.
  */
 export function boundFromStart(options: RaftOptions, configuration: IndexedConfiguration, nowMs: number): number {
   const { id, promisedMs, electionTimeoutMinMs, recovered } = options
@@ -62,7 +68,10 @@ export function countPromise(s: RaftState, role: Leader, progress: Progress, mes
   progress.promisedUntilMs = Math.max(progress.promisedUntilMs, sent.startedMs + leaseMs)
 }
 
-/** Index through which this node knows everything that was committed in the cluster by `nowMs`. Null when this node cannot prove that. */
+/**
+ * Index through which this node knows everything that was committed in the cluster by `nowMs`. Null when this node
+ * cannot prove that.
+ */
 export function leaseReadIndex(s: RaftState, nowMs: number): number | null {
   const { role, options } = s
   if (role.name !== 'leader' || !options.leaseReads || role.isLeaseGivenUp) return null

@@ -1,5 +1,5 @@
-// The Raft log as the algorithm sees it: the term of every entry, the newest entries themselves, and how much of the log is durable.
-// Only durable entries may leave memory.
+// The Raft log as the algorithm sees it: the term of every entry, the newest entries themselves, and how much of the
+// log is durable. Only durable entries may leave memory.
 
 import { assert } from './assert.ts'
 import { decodeConfiguration, type IndexedConfiguration } from './configuration.ts'
@@ -21,8 +21,8 @@ export class RaftLog {
   /** The first index that no save contains yet. */
   #unsavedFrom: number
   /**
-   * The durable index before entries were replaced, and the save that contains the replacement (null until there is one). Set until that save is
-   * durable.
+   * The durable index before entries were replaced, and the save that contains the replacement (null until there is
+   * one). Set until that save is durable.
    */
   #replaced: { readonly heldIndex: number; readonly saveId: number | null } | null = null
   /** Whether the log was reset, and no save contains the reset yet. */
@@ -59,7 +59,10 @@ export class RaftLog {
     return this.#durableIndex
   }
 
-  /** After a crash now, the log would reach at least this index. Replaced entries stay on disk until their replacement is durable. */
+  /**
+   * After a crash now, the log would reach at least this index. Replaced entries stay on disk until their replacement
+   * is durable.
+   */
   get heldIndex(): number {
     return Math.max(this.#durableIndex, this.#replaced?.heldIndex ?? 0)
   }
@@ -75,7 +78,10 @@ export class RaftLog {
     return last
   }
 
-  /** The configuration that was in force when this entry was the last one. For an entry before the base, the oldest known configuration. */
+  /**
+   * The configuration that was in force when this entry was the last one. For an entry before the base, the oldest
+   * known configuration.
+   */
   configurationAt(index: number): IndexedConfiguration {
     return (
       this.#configurations.findLast((one) => one.index <= index) ?? (this.#configurations[0] as IndexedConfiguration)
@@ -101,7 +107,10 @@ export class RaftLog {
     return this.#terms.lastAtMost(index, term)
   }
 
-  /** Appends contiguous entries with ascending terms. If they begin at or before the last index, they replace everything from there on. */
+  /**
+   * Appends contiguous entries with ascending terms. If they begin at or before the last index, they replace everything
+   * from there on.
+   */
   append(entries: readonly Entry[]): void {
     const first = entries[0]
     if (first === undefined) return
@@ -136,7 +145,8 @@ export class RaftLog {
     this.#terms.reset(lastIncluded)
     this.#cache = []
     this.#cachedBytes = 0
-    // Until the snapshot is on disk, a crash brings back the old log. Only the committed entries of the old log are also in the new one.
+    // Until the snapshot is on disk, a crash brings back the old log. Only the committed entries of the old log are
+    // also in the new one.
     this.#replaced = { heldIndex: this.heldIndex, saveId: null }
     this.#durableIndex = Math.min(this.#durableIndex, commitIndex)
     for (const save of this.#inFlight) save.through = Math.min(save.through, commitIndex)
@@ -146,7 +156,9 @@ export class RaftLog {
     this.#configurations = [configuration]
   }
 
-  /** The next entries that no save contains yet: at least one, up to `maxBytes`. They now belong to the save `saveId`. */
+  /**
+   * The next entries that no save contains yet: at least one, up to `maxBytes`. They now belong to the save `saveId`.
+   */
   takeUnsaved(saveId: number, maxBytes: number): readonly Entry[] {
     if (this.#unsavedFrom > this.lastIndex && !this.#isResetUnsaved) return []
     this.#isResetUnsaved = false
@@ -159,8 +171,8 @@ export class RaftLog {
   }
 
   /**
-   * This save and every earlier one are on disk. Uncommitted entries stay in memory, because their proposers wait for them. Entries after `sentIndex`
-   * also stay, unless there are too many, because a follower is about to get them.
+   * This save and every earlier one are on disk. Uncommitted entries stay in memory, because their proposers wait for
+   * them. Entries after `sentIndex` also stay, unless there are too many, because a follower is about to get them.
    */
   saved(saveId: number, commitIndex: number, sentIndex: number): void {
     let oldest = this.#inFlight[0]
@@ -175,7 +187,9 @@ export class RaftLog {
     this.#evict(Math.min(this.#durableIndex, commitIndex, isLarge ? commitIndex : sentIndex))
   }
 
-  /** Entries in order from `from` through `through`: at least one, up to `maxBytes`. Null when they have left memory. */
+  /**
+   * Entries in order from `from` through `through`: at least one, up to `maxBytes`. Null when they have left memory.
+   */
   slice(from: number, through: number, maxBytes: number): readonly Entry[] | null {
     const { cachedFrom } = this
     if (from < cachedFrom) return null
@@ -198,8 +212,9 @@ export class RaftLog {
     this.#replaced = { heldIndex: this.heldIndex, saveId: null }
     this.#durableIndex = Math.min(this.#durableIndex, index - 1)
     this.#unsavedFrom = Math.min(this.#unsavedFrom, index)
-    // A save in progress may contain the replaced entries, or older entries with the same index and term that a later save overwrites again. So that
-    // save makes only the entries before them durable, whatever the log holds when the save completes.
+    // A save in progress may contain the replaced entries, or older entries with the same index and term that a later
+    // save overwrites again. So that save makes only the entries before them durable, whatever the log holds when the
+    // save completes.
     for (const save of this.#inFlight) save.through = Math.min(save.through, index - 1)
     while (this.configuration.index >= index) this.#configurations.pop()
   }

@@ -1,5 +1,6 @@
-// Membership changes, one server at a time (chapter 4 of Ongaro's thesis). Joint consensus is not needed, because every change adds or removes at most
-// one voter. Then any majority of the old configuration and any majority of the new one share a voter.
+// Membership changes, one server at a time (chapter 4 of Ongaro's thesis). Joint consensus is not needed, because every
+// change adds or removes at most one voter. Then any majority of the old configuration and any majority of the new one
+// share a voter.
 
 import { type Configuration, encodeConfiguration, type Member, nodeName, quorum, voterIds } from './configuration.ts'
 import type { EntryId, NodeId } from './entry.ts'
@@ -10,7 +11,10 @@ import { isSelfVoter, type RaftState } from './state.ts'
 import { handleTransferLeadership } from './transfer.ts'
 
 export type MemberChange =
-  /** A member with the same name is removed in the same entry: the new member replaces it. The new member never starts as a voter. */
+  /**
+   * A member with the same name is removed in the same entry: the new member replaces it. The new member never starts
+   * as a voter.
+   */
   | { readonly kind: 'add'; readonly member: Member & { readonly role: 'learner' | 'joining' } }
   | { readonly kind: 'remove' | 'promote' | 'demote'; readonly id: NodeId }
   | { readonly kind: 'move'; readonly id: NodeId; readonly peerAddress: string }
@@ -105,8 +109,8 @@ export function trackMembers(s: RaftState, role: Leader): void {
 function whyRefused(s: RaftState, role: Leader, change: MemberChange, force: boolean): MembershipRefusal | null {
   const { log, commitIndex } = s
   if (role.transfer !== null) return 'transferring'
-  // Two leaders could otherwise append different changes to the same configuration, and these could have majorities that share no voter
-  // (https://groups.google.com/g/raft-dev/c/t4xj6dJTP6E).
+  // Two leaders could otherwise append different changes to the same configuration, and these could have majorities
+  // that share no voter (https://groups.google.com/g/raft-dev/c/t4xj6dJTP6E).
   if (commitIndex < role.noopIndex) return 'not-ready'
   if (commitIndex < log.configuration.index) return 'change-in-progress'
   const { configuration } = log.configuration
@@ -151,7 +155,10 @@ function isReady(s: RaftState, role: Leader, id: NodeId): boolean {
   return progress.hasCaughtUp && !progress.lost && s.nowMs - progress.lastContactMs <= s.options.electionTimeoutMinMs
 }
 
-/** §4.2.1: promotes a joining member that has caught up. A new voter that lags could stop commits. Called at every heartbeat. */
+/**
+ * §4.2.1: promotes a joining member that has caught up. A new voter that lags could stop commits. Called at every
+ * heartbeat.
+ */
 export function promoteJoining(s: RaftState, role: Leader): void {
   for (const progress of role.progress.values()) progress.hasCaughtUp = progress.matchIndex >= role.caughtUpIndex
   role.caughtUpIndex = Math.max(s.commitIndex, role.noopIndex)
@@ -163,7 +170,10 @@ export function promoteJoining(s: RaftState, role: Leader): void {
   }
 }
 
-/** §4.2.2: a leader that is no longer a voter leads until that change is committed, without counting itself. Then it transfers leadership. */
+/**
+ * §4.2.2: a leader that is no longer a voter leads until that change is committed, without counting itself. Then it
+ * transfers leadership.
+ */
 export function transferIfNotVoter(s: RaftState, role: Leader): void {
   if (isSelfVoter(s) || s.commitIndex < s.log.configuration.index) return
   handleTransferLeadership(s, role, null, 'it is no longer a voter')

@@ -6,7 +6,10 @@ import type { SnapshotMetadata } from './snapshot.ts'
 export interface Envelope {
   readonly from: NodeId
   readonly to: NodeId
-  /** The sender's currentTerm. In a pre-vote, and in an answer that grants it, this is the term that the election would have. */
+  /**
+   * The sender's currentTerm. In a pre-vote, and in an answer that grants it, this is the term that the election would
+   * have.
+   */
   readonly term: number
 }
 
@@ -46,8 +49,8 @@ export type AppendEntriesResponse = Envelope & {
   readonly type: 'AppendEntriesResponse'
   readonly round: number
   /**
-   * For this many milliseconds, the follower does not help another node to become leader. The time starts when the request arrives, by the follower's
-   * clock. 0 when the follower promises nothing. See lease.ts.
+   * For this many milliseconds, the follower does not help another node to become leader. The time starts when the
+   * request arrives, by the follower's clock. 0 when the follower promises nothing. See lease.ts.
    */
   readonly leaseMs: number
   /** The follower's disk is full, so it should not become leader. */
@@ -62,14 +65,17 @@ export type AppendEntriesResponse = Envelope & {
         readonly success: false
         /** `prev.index` of the refused request. */
         readonly rejectedIndex: number
-        /** An entry at which the follower's log may agree. With it, the search takes one round trip per term instead of one per entry. */
+        /**
+         * An entry at which the follower's log may agree. With it, the search takes one round trip per term instead of
+         * one per entry.
+         */
         readonly hint: EntryId
       }
   )
 
 /**
- * §7. The follower's node creates this message when the leader's whole snapshot has arrived and was verified. The algorithm never sees the chunks.
- * The answer is the same as for an AppendEntries through the snapshot's last entry.
+ * §7. The follower's node creates this message when the leader's whole snapshot has arrived and was verified. The
+ * algorithm never sees the chunks. The answer is the same as for an AppendEntries through the snapshot's last entry.
  */
 export interface InstallSnapshot extends Envelope {
   readonly type: 'InstallSnapshot'

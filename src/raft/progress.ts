@@ -1,5 +1,6 @@
-// What the leader knows about one follower, and how much it may send. `probe` searches for the point where the logs agree, one message at a time.
-// `replicate` sends entries within a window. `snapshot` waits for a snapshot to arrive, and sends only heartbeats.
+// What the leader knows about one follower, and how much it may send. `probe` searches for the point where the logs
+// agree, one message at a time. `replicate` sends entries within a window. `snapshot` waits for a snapshot to arrive,
+// and sends only heartbeats.
 
 import { assert } from './assert.ts'
 
@@ -17,7 +18,10 @@ export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   /** The latest round of the leader that the follower has answered. */
   answeredRound = 0
-  /** Until this time, the follower does not help another node to become leader. By the leader's clock, with the drift subtracted. */
+  /**
+   * Until this time, the follower does not help another node to become leader. By the leader's clock, with the drift
+   * subtracted.
+   */
   promisedUntilMs = Number.NEGATIVE_INFINITY
   /** Time of the follower's last answer, whatever it said. */
   lastContactMs: number
@@ -31,7 +35,10 @@ export class Progress {
   awaitsCommitOf = 0
   /** Whether the follower's disk has free space. False until its first answer. */
   hasRoom = false
-  /** Time from sending the newest acknowledged entries to their acknowledgement. Infinity until the first acknowledgement. */
+  /**
+   * Time from sending the newest acknowledged entries to their acknowledgement. Infinity until the first
+   * acknowledgement.
+   */
   appendMs = Number.POSITIVE_INFINITY
   /** Whether entries for the follower are being read from storage. */
   loading = false

@@ -1,5 +1,6 @@
-// The Raft algorithm as a function of its inputs. `step` takes one input, and `takeWork` returns the resulting work. It does no I/O, and has no clock
-// and no randomness of its own. Promises (votes, acknowledgements) are separate, because they may leave only after what they promise is on disk.
+// The Raft algorithm as a function of its inputs. `step` takes one input, and `takeWork` returns the resulting work. It
+// does no I/O, and has no clock and no randomness of its own. Promises (votes, acknowledgements) are separate, because
+// they may leave only after what they promise is on disk.
 
 import { handleAppendEntries, refuseStaleLeader } from './append-entries.ts'
 import { assert } from './assert.ts'
@@ -161,7 +162,9 @@ export class Raft {
     }
   }
 
-  /** Appends a configuration with this change, or refuses to. `takeWork` returns the resulting work, as after `step`. */
+  /**
+   * Appends a configuration with this change, or refuses to. `takeWork` returns the resulting work, as after `step`.
+   */
   changeMembers(nowMs: number, request: MembershipRequest): MembershipOutcome {
     this.#moveTo(nowMs)
     return handleChangeMembers(this.#s, request)
@@ -249,7 +252,8 @@ export class Raft {
     s.log.saved(id, s.commitIndex, s.role.name === 'leader' ? sentIndex(s.role) : s.commitIndex)
     if (s.durable !== durable && isHardStateDurable(s)) handleHardStateSaved(s, tookMs)
     if (s.role.name === 'leader') handleDurableEntries(s, s.role)
-    // An election may have waited for the disk. With a leader, wait for the next tick, because messages of the leader may be waiting too.
+    // An election may have waited for the disk. With a leader, wait for the next tick, because messages of the leader
+    // may be waiting too.
     else if (this.leader === null) tickElection(s, s.role)
   }
 
@@ -298,13 +302,17 @@ export class Raft {
     }
   }
 
-  /** The term rule of §5.1, which is the same for every message. Only pre-votes are an exception, because no node has their term yet. */
+  /**
+   * The term rule of §5.1, which is the same for every message. Only pre-votes are an exception, because no node has
+   * their term yet.
+   */
   #acceptsTerm(message: Received): boolean {
     const s = this.#s
     if (message.type === 'RequestPreVote') return true
     if (message.type === 'RequestPreVoteResponse' && message.voteGranted) return true
     if (message.term > s.currentTerm) {
-      // Leader stickiness: while this node hears the leader or is bound by a promise, a RequestVote does not even change the term.
+      // Leader stickiness: while this node hears the leader or is bound by a promise, a RequestVote does not even
+      // change the term.
       const isUnwanted = message.type === 'RequestVote' && !message.leadershipTransfer
       if (isUnwanted && (hearsLeader(s) || isBound(s))) return false
       const isOfLeader = message.type === 'AppendEntries' || message.type === 'InstallSnapshot'
@@ -335,9 +343,10 @@ export class Raft {
     if (s.role.name !== 'leader') return
     const progress = s.role.progress.get(id)
     if (progress === undefined) return
-    // Messages on the old connection may be lost, so probe now instead of at the next heartbeat. In state `probe`, repeat the probe at the same
-    // index. At a lower index, the logs may match too, and the leader would send entries that the follower holds. In state `replicate`, do not probe
-    // before the log begins. The follower may hold entries that it has not acknowledged yet, and then it does not need a snapshot.
+    // Messages on the old connection may be lost, so probe now instead of at the next heartbeat. In state `probe`,
+    // repeat the probe at the same index. At a lower index, the logs may match too, and the leader would send entries
+    // that the follower holds. In state `replicate`, do not probe before the log begins. The follower may hold entries
+    // that it has not acknowledged yet, and then it does not need a snapshot.
     if (progress.state === 'replicate') progress.becomeProbe(Math.max(progress.matchIndex, s.log.base.index) + 1)
     else if (progress.state === 'probe') progress.becomeProbe(progress.nextIndex)
     replicateTo(s, s.role, id, progress)
@@ -390,9 +399,9 @@ export class Raft {
   }
 
   /**
-   * Whether this node leads, and a quorum has answered messages that it sent less than an election timeout before `nowMs`. Use this for routing only,
-   * because another node may already lead. A voter may have voted for it after a restart, after a lost connection, or after a leadership transfer
-   * that this node gave up.
+   * Whether this node leads, and a quorum has answered messages that it sent less than an election timeout before
+   * `nowMs`. Use this for routing only, because another node may already lead. A voter may have voted for it after a
+   * restart, after a lost connection, or after a leadership transfer that this node gave up.
    */
   holdsQuorum(nowMs: number): boolean {
     const { role } = this.#s
@@ -401,7 +410,10 @@ export class Raft {
     return this.reachesQuorum(nowMs)
   }
 
-  /** Like `holdsQuorum`, but also true after this node has sent TimeoutNow. This node continues to lead until the other node is elected. */
+  /**
+   * Like `holdsQuorum`, but also true after this node has sent TimeoutNow. This node continues to lead until the other
+   * node is elected.
+   */
   reachesQuorum(nowMs: number): boolean {
     const { role, options } = this.#s
     if (role.name !== 'leader' || nowMs - role.quorumConfirmedMs >= options.electionTimeoutMinMs) return false
@@ -411,8 +423,9 @@ export class Raft {
   }
 
   /**
-   * Index at which a read that began by `nowMs` is linearizable without a round trip. Null when this node does not lead or holds no lease. Take
-   * `nowMs` from the clock after the read was requested: a lease at an earlier time proves nothing about the time of the read.
+   * Index at which a read that began by `nowMs` is linearizable without a round trip. Null when this node does not lead
+   * or holds no lease. Take `nowMs` from the clock after the read was requested: a lease at an earlier time proves
+   * nothing about the time of the read.
    */
   leaseReadIndex(nowMs: number): number | null {
     return leaseReadIndex(this.#s, nowMs)

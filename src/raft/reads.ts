@@ -1,5 +1,5 @@
-// Linearizable reads without a log entry (ReadIndex, §6.4 of Ongaro's thesis). The leader notes its commit index. It answers when a quorum has
-// confirmed that it still leads, in a round that began after the request.
+// Linearizable reads without a log entry (ReadIndex, §6.4 of Ongaro's thesis). The leader notes its commit index. It
+// answers when a quorum has confirmed that it still leads, in a round that began after the request.
 
 import { majorityReached } from './configuration.ts'
 import type { NodeId } from './entry.ts'
@@ -39,7 +39,10 @@ function askQuorum(s: RaftState, role: Leader, readId: number, from: NodeId): vo
   confirmRounds(s, role)
 }
 
-/** Number of rounds that are remembered. With a read in every turn of the event loop, an election timeout has many thousands of rounds. */
+/**
+ * Number of rounds that are remembered. With a read in every turn of the event loop, an election timeout has many
+ * thousands of rounds.
+ */
 const roundsRemembered = 100
 
 /** Starts a confirmation round: a heartbeat to every member with the number of the round. */

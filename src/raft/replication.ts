@@ -1,4 +1,5 @@
-// The leader's half of AppendEntries (§5.3): how entries are appended, what each follower is sent, and when an entry is committed.
+// The leader's half of AppendEntries (§5.3): how entries are appended, what each follower is sent, and when an entry is
+// committed.
 
 import { assert } from './assert.ts'
 import { majorityReached } from './configuration.ts'
@@ -86,13 +87,14 @@ export function handleLoaded(s: RaftState, role: Leader, to: NodeId, from: numbe
   progress.loading = false
   const last = entries.at(-1)
   if (last === undefined && progress.state === 'replicate' && !needsSnapshot(s, progress)) {
-    // Storage no longer holds the entries either. Another load now would start an endless loop, so wait for the answer to the next heartbeat.
+    // Storage no longer holds the entries either. Another load now would start an endless loop, so wait for the answer
+    // to the next heartbeat.
     progress.becomeProbe(progress.nextIndex)
     progress.probeSent()
     return
   }
-  // During the load, the follower may have returned to probing, the log may have been compacted, or another leader's term may have replaced the
-  // entries.
+  // During the load, the follower may have returned to probing, the log may have been compacted, or another leader's
+  // term may have replaced the entries.
   const isCurrent = progress.state === 'replicate' && progress.nextIndex === from && !needsSnapshot(s, progress)
   const stillWanted = isCurrent && last !== undefined && s.log.matches(last)
   if (stillWanted && !progress.paused) sendLogged(s, role, to, progress, entries)
@@ -107,7 +109,8 @@ function needsSnapshot(s: RaftState, progress: Progress): boolean {
 function sendSnapshot(s: RaftState, to: NodeId, progress: Progress): void {
   const { snapshot, log } = s
   if (isSilent(s, progress)) {
-    // A silent follower cannot receive the snapshot, and must not hold back compaction. Heartbeats find out whether the follower is back.
+    // A silent follower cannot receive the snapshot, and must not hold back compaction. Heartbeats find out whether the
+    // follower is back.
     progress.becomeProbe(log.base.index + 1)
     return
   }
@@ -119,15 +122,18 @@ function sendSnapshot(s: RaftState, to: NodeId, progress: Progress): void {
   s.outbox.snapshots.push({ to, lastIncluded: snapshot.lastIncluded })
 }
 
-/** Whether the follower has been silent for too long to keep the log for it. The limit is shorter for a follower without a connection. */
+/**
+ * Whether the follower has been silent for too long to keep the log for it. The limit is shorter for a follower without
+ * a connection.
+ */
 export function isSilent(s: RaftState, progress: Progress): boolean {
   const limitMs = (progress.lost ? 1 : 10) * s.options.electionTimeoutMaxMs
   return s.nowMs - progress.lastContactMs > limitMs
 }
 
 /**
- * Stops waiting for a snapshot that cannot be sent or whose follower is silent. It no longer holds back compaction, and the next heartbeat finds out
- * what the follower needs.
+ * Stops waiting for a snapshot that cannot be sent or whose follower is silent. It no longer holds back compaction, and
+ * the next heartbeat finds out what the follower needs.
  */
 export function giveUpSnapshot(progress: Progress): void {
   if (progress.state !== 'snapshot') return
@@ -184,8 +190,8 @@ function entryBefore(s: RaftState, index: number): EntryId {
 }
 
 /**
- * Sends an empty AppendEntries to all followers, even if other messages are in flight. It carries the round and the commit index, and detects lost
- * messages.
+ * Sends an empty AppendEntries to all followers, even if other messages are in flight. It carries the round and the
+ * commit index, and detects lost messages.
  */
 export function sendHeartbeats(s: RaftState, role: Leader): void {
   for (const [to, progress] of role.progress) {
@@ -207,23 +213,25 @@ export function recordAnswer(s: RaftState, progress: Progress, message: AppendEn
 
 function handleMatch(s: RaftState, progress: Progress, matchIndex: number): boolean {
   const isNew = progress.matched(matchIndex, s.nowMs)
-  // The follower answered a probe, or it received the snapshot or did not need it. Its durable log may still end before this log begins, because
-  // later entries are not on its disk yet. Then do not send a snapshot, but ask again at the next heartbeat.
+  // The follower answered a probe, or it received the snapshot or did not need it. Its durable log may still end before
+  // this log begins, because later entries are not on its disk yet. Then do not send a snapshot, but ask again at the
+  // next heartbeat.
   if (progress.state !== 'replicate' && progress.matchIndex >= s.log.base.index) progress.becomeReplicate()
   return isNew
 }
 
 function handleRejection(s: RaftState, progress: Progress, rejectedIndex: number, hint: EntryId): void {
   if (!progress.isCurrentRejection(rejectedIndex)) return
-  // The last entry of this log that can agree with the hint. This needs one round trip per term instead of one per entry.
+  // The last entry of this log that can agree with the hint. This needs one round trip per term instead of one per
+  // entry.
   const agreed = s.log.lastAtMost(Math.min(hint.index, rejectedIndex - 1), hint.term)
   // If the logs agree only before the base, `nextIndex` is not after the base. The next send then sends a snapshot.
   progress.becomeProbe(Math.max(progress.matchIndex, agreed?.index ?? 0) + 1)
 }
 
 /**
- * §5.3, §5.4: an entry of the current term that a majority has on disk is committed, with everything before it. Returns whether the commit index
- * moved.
+ * §5.3, §5.4: an entry of the current term that a majority has on disk is committed, with everything before it. Returns
+ * whether the commit index moved.
  */
 export function advanceCommit(s: RaftState, role: Leader): boolean {
   const matched = voters(s).map((id) =>
@@ -244,8 +252,9 @@ export function advanceCommit(s: RaftState, role: Leader): boolean {
 }
 
 /**
- * Tells followers with nothing in flight about a commit. Otherwise they would learn of it at the next heartbeat. Followers that wait for the commit
- * are told immediately, and the others, with `all`, at the next tick. Under load, the next entries have already told them by then.
+ * Tells followers with nothing in flight about a commit. Otherwise they would learn of it at the next heartbeat.
+ * Followers that wait for the commit are told immediately, and the others, with `all`, at the next tick. Under load,
+ * the next entries have already told them by then.
  */
 export function announceCommit(s: RaftState, role: Leader, followers: 'all' | 'waiting'): void {
   for (const [to, progress] of role.progress) {

@@ -12,7 +12,10 @@ export interface Follower {
   /** When the leader was last heard. -Infinity when its connection was closed, or when no leader was ever heard. */
   lastLeaderContactMs: number
   electionDeadlineMs: number
-  /** Pre-votes that were refused because of the leader or a promise. They are answered again when the leader is lost and the promise has ended. */
+  /**
+   * Pre-votes that were refused because of the leader or a promise. They are answered again when the leader is lost and
+   * the promise has ended.
+   */
   refusedPreVotes: Map<NodeId, RequestPreVote>
   /** The node for which this node has deferred its own election since it last heard the leader. */
   deferredFor: NodeId | null
@@ -34,7 +37,10 @@ export interface Leader {
   readonly name: 'leader'
   /** Progress of every other member of the latest configuration. */
   readonly progress: Map<NodeId, Progress>
-  /** The commit index at the last heartbeat, and at least the index of the no-op. A member that holds this entry at the next heartbeat has caught up. */
+  /**
+   * The commit index at the last heartbeat, and at least the index of the no-op. A member that holds this entry at the
+   * next heartbeat has caught up.
+   */
   caughtUpIndex: number
   /** Index of the no-op that began the term. Reads wait until it is committed (§6.4 of Ongaro's thesis). */
   readonly noopIndex: number
@@ -44,13 +50,16 @@ export interface Leader {
   /** The latest confirmation round that was sent. */
   round: number
   /**
-   * Rounds that began within the last election timeout, oldest first. Of rounds in quick succession, only the first is listed. Its time is a safe
-   * answer for the others, because they began later.
+   * Rounds that began within the last election timeout, oldest first. Of rounds in quick succession, only the first is
+   * listed. Its time is a safe answer for the others, because they began later.
    */
   readonly rounds: Round[]
   /** A quorum has answered a round that was sent at this time or later. */
   quorumConfirmedMs: number
-  /** True for the rest of the term after the leader has asked another node to take over. Votes for that node do not break a promise. */
+  /**
+   * True for the rest of the term after the leader has asked another node to take over. Votes for that node do not
+   * break a promise.
+   */
   isLeaseGivenUp: boolean
   reads: PendingRead[]
   transfer: Transfer | null
@@ -68,7 +77,10 @@ export interface Round {
 export interface PendingRead {
   readonly readId: number
   readonly from: NodeId
-  /** The index to read at, and the round that must be confirmed first. Null until the leader has committed an entry of its own term. */
+  /**
+   * The index to read at, and the round that must be confirmed first. Null until the leader has committed an entry of
+   * its own term.
+   */
   ready: { readonly index: number; readonly round: number } | null
 }
 

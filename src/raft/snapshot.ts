@@ -1,10 +1,13 @@
-// What the algorithm knows about a snapshot: its last entry, and the configuration and times that a compacted log no longer holds. Other parts of the
-// node handle the state itself.
+// What the algorithm knows about a snapshot: its last entry, and the configuration and times that a compacted log no
+// longer holds. Other parts of the node handle the state itself.
 
 import type { IndexedConfiguration } from './configuration.ts'
 import type { EntryId, EntryTimes } from './entry.ts'
 
-/** §7. The times are those of the last log entry when the snapshot was taken. So times never go back in a log that begins after the snapshot. */
+/**
+ * §7. The times are those of the last log entry when the snapshot was taken. So times never go back in a log that
+ * begins after the snapshot.
+ */
 export interface SnapshotMetadata extends EntryTimes {
   /** The last entry whose effect the state holds; the paper's lastIncludedIndex and lastIncludedTerm. */
   readonly lastIncluded: EntryId

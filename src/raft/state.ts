@@ -22,11 +22,14 @@ export interface RaftOptions {
   /** By how many millionths the clock of any node may run faster or slower than true time. */
   readonly maxClockDriftPpm: number
   /**
-   * The longest time for which an earlier process of this node may have promised not to vote, as far as it is known (lease.ts). Null: none promised
-   * anything.
+   * The longest time for which an earlier process of this node may have promised not to vote, as far as it is known
+   * (lease.ts). Null: none promised anything.
    */
   readonly promisedMs: number | null
-  /** A member can be replaced after the leader has not heard it for this long. So a cloned machine does not evict the original. */
+  /**
+   * A member can be replaced after the leader has not heard it for this long. So a cloned machine does not evict the
+   * original.
+   */
   readonly replaceAfterMs: number
   /** AppendEntries with entries that may be in flight to one follower. */
   readonly maxInFlightMessages: number
@@ -55,7 +58,10 @@ export interface RaftState {
   boundUntilMs: number
   /** The newest snapshot, taken or received. A received snapshot may not be durable yet. */
   snapshot: SnapshotMetadata | null
-  /** `waitingSinceMs`: when the disk last completed a save, or was given one after a pause. Null when no save is in progress. */
+  /**
+   * `waitingSinceMs`: when the disk last completed a save, or was given one after a pause. Null when no save is in
+   * progress.
+   */
   readonly storage: { waitingSinceMs: number | null; isFull: boolean }
   role: Role
   /** Why the node has its role, as a clause for the log and the status. */
@@ -135,7 +141,10 @@ export function randomElectionTimeoutMs(options: RaftOptions): number {
   return electionTimeoutMinMs + random() * (electionTimeoutMaxMs - electionTimeoutMinMs)
 }
 
-/** How long a node waits before it asks for pre-votes. Before the first election there is no leader to wait for, only peers that are still starting. */
+/**
+ * How long a node waits before it asks for pre-votes. Before the first election there is no leader to wait for, only
+ * peers that are still starting.
+ */
 export function preVoteDelayMs(options: RaftOptions, currentTerm: number): number {
   const { base, lastIndex } = options.recovered
   // A cluster may begin with a term above those of earlier clusters.

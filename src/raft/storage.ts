@@ -1,5 +1,6 @@
-// Decides when a leader gives up leadership because of its disk. A slow disk is not a failed disk: if all disks are slow, the cluster continues at
-// their speed. So leadership goes only to a voter with a faster disk, or to one with free space when this disk is full.
+// Decides when a leader gives up leadership because of its disk. A slow disk is not a failed disk: if all disks are
+// slow, the cluster continues at their speed. So leadership goes only to a voter with a faster disk, or to one with
+// free space when this disk is full.
 
 import type { NodeId } from './entry.ts'
 import type { Leader } from './role.ts'
@@ -7,7 +8,8 @@ import type { RaftState } from './state.ts'
 import { handleTransferLeadership, mostAdvanced } from './transfer.ts'
 
 /**
- * An election waits for this many writes in sequence: the candidate's vote, then whatever the voter's disk is busy with, then the voter's vote.
+ * An election waits for this many writes in sequence: the candidate's vote, then whatever the voter's disk is busy
+ * with, then the voter's vote.
  */
 export const writesOfElection = 3
 
@@ -23,8 +25,9 @@ export function transferIfDiskIsWorse(s: RaftState, role: Leader): void {
 }
 
 /**
- * A voter that has saved entries which this node was given at the same time, but has not saved yet. The entries must be committed: if no majority
- * held them, no other node could be elected. An election on the voter's disk must take less time than this disk has already taken.
+ * A voter that has saved entries which this node was given at the same time, but has not saved yet. The entries must be
+ * committed: if no majority held them, no other node could be elected. An election on the voter's disk must take less
+ * time than this disk has already taken.
  */
 function voterWithFasterDisk(s: RaftState, role: Leader): NodeId | null {
   const waitedMs = storageWaitMs(s, s.nowMs)

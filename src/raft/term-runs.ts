@@ -1,4 +1,5 @@
-// The term of every index, stored as runs. A log of millions of entries has only a few terms, so this stays small when the entries have left memory.
+// The term of every index, stored as runs. A log of millions of entries has only a few terms, so this stays small when
+// the entries have left memory.
 
 import { assert } from './assert.ts'
 import type { EntryId } from './entry.ts'
@@ -76,7 +77,10 @@ export class TermRuns {
     this.#lastIndex = base.index
   }
 
-  /** The last entry at or before `index` whose term is at most `term`. A diverging log may agree there. Null when that entry is before the base. */
+  /**
+   * The last entry at or before `index` whose term is at most `term`. A diverging log may agree there. Null when that
+   * entry is before the base.
+   */
   lastAtMost(index: number, term: number): EntryId | null {
     if (index < this.#base.index) return null
     let at = Math.min(index, this.#lastIndex)

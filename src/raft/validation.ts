@@ -1,13 +1,18 @@
-// Finds messages that no correct member can have sent, given what this node knows. They never reach the algorithm, whose asserts are for our own
-// bugs. The form of a message was validated when it was decoded.
+// Finds messages that no correct member can have sent, given what this node knows. They never reach the algorithm,
+// whose asserts are for our own bugs. The form of a message was validated when it was decoded.
 
 import { type Configuration, decodeConfiguration, nodeName } from './configuration.ts'
 import type { AppendEntries, AppendEntriesResponse, InstallSnapshot, Received } from './messages.ts'
 import { leaderOf, type RaftState } from './state.ts'
 
-/** Number of elections that a node may have missed since it started. At one election per millisecond, this takes 49 days. */
+/**
+ * Number of elections that a node may have missed since it started. At one election per millisecond, this takes 49
+ * days.
+ */
 const maxMissedTerms = 2 ** 32
-/** Terms up to this far ahead are always accepted, so that no earlier message can keep this node out of later elections. */
+/**
+ * Terms up to this far ahead are always accepted, so that no earlier message can keep this node out of later elections.
+ */
 const maxTermStep = 1000
 
 /** Null when the message is possible. */
@@ -29,8 +34,8 @@ export function whyImpossible(s: RaftState, message: Received): string | null {
 }
 
 /**
- * Each election raises the term by one. If a node accepted any term, one message could set the highest possible term, and no later election could
- * succeed.
+ * Each election raises the term by one. If a node accepted any term, one message could set the highest possible term,
+ * and no later election could succeed.
  */
 export function whyImpossibleTerm({ currentTerm, options }: RaftState, term: number): string | null {
   const startTerm = options.recovered.hardState.currentTerm

@@ -1,4 +1,5 @@
-// Inputs and outputs of the algorithm: `step` takes an Input, and `takeWork` returns Work. The algorithm never does this work itself.
+// Inputs and outputs of the algorithm: `step` takes an Input, and `takeWork` returns Work. The algorithm never does
+// this work itself.
 
 import type { IndexedConfiguration } from './configuration.ts'
 import type { Entry, EntryId, EntryTimes, NodeId, Proposal } from './entry.ts'
@@ -10,8 +11,8 @@ import type { TermRun } from './term-runs.ts'
 export interface LostLeader {
   readonly id: NodeId
   /**
-   * `disconnected`: its connection was lost. `silent`: it was not heard for an election timeout. `no-quorum`: no majority answered it. `transferred`: it
-   * gave leadership up. `replaced`: another node has a newer term.
+   * `disconnected`: its connection was lost. `silent`: it was not heard for an election timeout. `no-quorum`: no
+   * majority answered it. `transferred`: it gave leadership up. `replaced`: another node has a newer term.
    */
   readonly reason: 'disconnected' | 'silent' | 'no-quorum' | 'transferred' | 'replaced'
 }
@@ -26,7 +27,10 @@ export type Input =
       readonly neededFrom: number
     }
   | { readonly type: 'receive'; readonly message: Received }
-  /** Appends all proposals in order. Only for a leader whose `proposalRefusal` is null, or `storage-full` if the proposals free space. */
+  /**
+   * Appends all proposals in order. Only for a leader whose `proposalRefusal` is null, or `storage-full` if the
+   * proposals free space.
+   */
   | {
       readonly type: 'propose'
       readonly proposals: readonly Proposal[]
@@ -38,19 +42,27 @@ export type Input =
   | { readonly type: 'saved'; readonly id: number }
   /** Answers a `Load` with entries in order from `from`, or with none when they are gone. */
   | { readonly type: 'loaded'; readonly to: NodeId; readonly from: number; readonly entries: readonly Entry[] }
-  /** `readId` must be new, even across restarts of this node, because an answer to an earlier process may arrive late. */
+  /**
+   * `readId` must be new, even across restarts of this node, because an answer to an earlier process may arrive late.
+   */
   | { readonly type: 'readIndex'; readonly readId: number }
   /** The connection to this peer was closed or refused. This does not prove that the peer is down. */
   | { readonly type: 'peerDown'; readonly id: NodeId }
   | { readonly type: 'peerUp'; readonly id: NodeId }
-  /** Transfers leadership to this voter. With null, transfers it to the voter with the longest log. `reason` is a clause for log messages. */
+  /**
+   * Transfers leadership to this voter. With null, transfers it to the voter with the longest log. `reason` is a clause
+   * for log messages.
+   */
   | { readonly type: 'transferLeadership'; readonly to: NodeId | null; readonly reason?: string }
-  /** Why this node must not lead now, as a clause for log messages (node/rivals.ts). It still votes and follows. Null: it may lead again. */
+  /**
+   * Why this node must not lead now, as a clause for log messages (node/rivals.ts). It still votes and follows. Null:
+   * it may lead again.
+   */
   | { readonly type: 'standBack'; readonly reason: string | null }
   /**
-   * A snapshot of this node's own state is durable, so earlier entries may leave the log. The snapshot may hold entries that are not durable in the
-   * log yet. But the current term must have been durable when the snapshot was taken. Otherwise a crash could leave a term that is older than the
-   * snapshot's.
+   * A snapshot of this node's own state is durable, so earlier entries may leave the log. The snapshot may hold entries
+   * that are not durable in the log yet. But the current term must have been durable when the snapshot was taken.
+   * Otherwise a crash could leave a term that is older than the snapshot's.
    */
   | { readonly type: 'snapshotTaken'; readonly snapshot: SnapshotMetadata }
   /** The snapshot could not be sent to this follower. The leader probes again what the follower needs. */
@@ -69,7 +81,9 @@ export interface Save {
   readonly hardState: HardState | null
   /** A received snapshot to install. It replaces the whole log, which begins again after the snapshot's last entry. */
   readonly snapshot: SnapshotMetadata | null
-  /** Contiguous entries. If the first index is not after the end of the log, they replace everything from that index on. */
+  /**
+   * Contiguous entries. If the first index is not after the end of the log, they replace everything from that index on.
+   */
   readonly entries: readonly Entry[]
 }
 
@@ -91,8 +105,8 @@ export interface Load {
 }
 
 /**
- * A follower needs entries that the log no longer holds. Send it this durable snapshot, as the leader of the current term. Repeat lost parts until
- * the follower's progress has left the state `snapshot`.
+ * A follower needs entries that the log no longer holds. Send it this durable snapshot, as the leader of the current
+ * term. Repeat lost parts until the follower's progress has left the state `snapshot`.
  */
 export interface SnapshotToSend {
   readonly to: NodeId
@@ -108,7 +122,10 @@ export interface Impossible {
 export interface Work {
   /** May be sent immediately, because they depend on nothing that is not durable yet. */
   readonly send: readonly Message[]
-  /** A large save is split into several saves, in order. So the first part need not wait for the rest, and a slow disk shows progress. */
+  /**
+   * A large save is split into several saves, in order. So the first part need not wait for the rest, and a slow disk
+   * shows progress.
+   */
   readonly saves: readonly Save[]
   /** Promises (votes, acknowledgements): they may leave only after the save numbered `promisesAfter` is durable. */
   readonly promises: readonly Message[]
@@ -118,7 +135,10 @@ export interface Work {
   readonly reads: readonly ReadOutcome[]
   readonly loads: readonly Load[]
   readonly snapshots: readonly SnapshotToSend[]
-  /** Entries through this one have left the log permanently, so storage may remove them. Null when none have left since the last call. */
+  /**
+   * Entries through this one have left the log permanently, so storage may remove them. Null when none have left since
+   * the last call.
+   */
   readonly compactThrough: EntryId | null
   readonly impossible: readonly Impossible[]
   /** Set when the configuration in force changed. */

@@ -1,4 +1,5 @@
-// Distinguishes commands with the same idempotency key. The store keeps one digest for each key, in memory and in snapshots.
+// Distinguishes commands with the same idempotency key. The store keeps one digest for each key, in memory and in
+// snapshots.
 
 import { hash } from 'node:crypto'
 import type { EntryKind } from '../raft/entry.ts'

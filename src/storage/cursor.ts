@@ -1,5 +1,6 @@
-// How far the log was delivered to an application that cannot report its own position. The cursor may be lower than the true position, but never
-// higher, because delivery is at least once. It also keeps whether the application was told that this node leads.
+// How far the log was delivered to an application that cannot report its own position. The cursor may be lower than the
+// true position, but never higher, because delivery is at least once. It also keeps whether the application was told
+// that this node leads.
 
 import { diskFailure } from './damage.ts'
 import type { Disk, ReadOnlyDisk } from './disk.ts'
@@ -44,7 +45,10 @@ export class Cursor {
     return this.#write()
   }
 
-  /** The term in which the application was told that this node leads. 0 when it was not, or was told since that this node lost leadership. */
+  /**
+   * The term in which the application was told that this node leads. 0 when it was not, or was told since that this
+   * node lost leadership.
+   */
   readonly leadership = {
     load: (): number => this.#acquiredTerm,
     save: (term: number): Promise<void> => {

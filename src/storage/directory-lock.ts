@@ -1,11 +1,14 @@
-// Lets only one process use a data directory. It uses node:fs directly, because it is about processes and never runs in the simulator.
+// Lets only one process use a data directory. It uses node:fs directly, because it is about processes and never runs in
+// the simulator.
 //
-// The file `owner-<n>` with the highest number names the process that holds the directory, and is never removed. A process claims the directory by
-// linking a finished file to the next number, which the kernel grants to one process only. Before that, the current owner must be proved dead or
-// have released the directory. So a dead owner never blocks the directory, and a live one keeps it, however long it is paused.
+// The file `owner-<n>` with the highest number names the process that holds the directory, and is never removed. A
+// process claims the directory by linking a finished file to the next number, which the kernel grants to one process
+// only. Before that, the current owner must be proved dead or have released the directory. So a dead owner never blocks
+// the directory, and a live one keeps it, however long it is paused.
 //
-// The owner also refreshes a lock of proper-lockfile. Through it the owner notices that the directory was taken away. Where the owner's pid means
-// nothing, a process watches the lock to see whether the owner lives: in another container, and on another machine with a shared file system.
+// The owner also refreshes a lock of proper-lockfile. Through it the owner notices that the directory was taken away.
+// Where the owner's pid means nothing, a process watches the lock to see whether the owner lives: in another container,
+// and on another machine with a shared file system.
 
 import { randomUUID } from 'node:crypto'
 import { link, readdir, readFile, readlink, rm, stat, writeFile } from 'node:fs/promises'
@@ -28,8 +31,9 @@ const updateMs = 2_000
 const oldMs = 60_000
 
 /**
- * Creates the directory if it is missing. Resolves with a function that releases it. Rejects with FatalError `temporaryFailure` when another live
- * process holds it. `onCompromised` is called when the lock was taken away or cannot be kept: the process must stop immediately.
+ * Creates the directory if it is missing. Resolves with a function that releases it. Rejects with FatalError
+ * `temporaryFailure` when another live process holds it. `onCompromised` is called when the lock was taken away or
+ * cannot be kept: the process must stop immediately.
  */
 export async function lockDirectory(
   directory: string,
@@ -59,7 +63,10 @@ export async function lockDirectory(
   }
 }
 
-/** A node must start on a full disk, to serve reads and to compact. It needs a few blocks, and the reserve provides them. */
+/**
+ * A node must start on a full disk, to serve reads and to compact. It needs a few blocks, and the reserve provides
+ * them.
+ */
 async function freeingReserveIfFull<T>(directory: string, step: () => Promise<T>): Promise<T> {
   try {
     return await step()
@@ -99,7 +106,8 @@ async function claimOwnership(directory: string): Promise<Claim> {
       const mine = highest + 1
       const path = join(directory, `owner-${mine}`)
       if (!(await linked(prepared, path))) continue
-      // Another process may have claimed a higher number since this one read the list. The highest number holds the directory.
+      // Another process may have claimed a higher number since this one read the list. The highest number holds the
+      // directory.
       const numbers = await ownerNumbers(directory)
       if ((numbers.at(-1) ?? 0) > mine) {
         await rm(path, { force: true })
@@ -150,7 +158,10 @@ function isHidden(pid: number): boolean {
   }
 }
 
-/** Watches whether the owner refreshes its lock, or takes it after its claim. Only a change counts, because the owner may have another clock. */
+/**
+ * Watches whether the owner refreshes its lock, or takes it after its claim. Only a change counts, because the owner
+ * may have another clock.
+ */
 async function isRefreshed(directory: string, path: string): Promise<boolean> {
   const read = async () => Math.max(await modifiedMs(path), await modifiedMs(lockPathIn(directory)))
   const before = await read()

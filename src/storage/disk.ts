@@ -1,5 +1,5 @@
-// The disk operations that the storage needs. The simulator implements the same interface. A failure throws or rejects with the system's error, and
-// nothing here retries. A path is the path of a directory and a name, joined with '/'.
+// The disk operations that the storage needs. The simulator implements the same interface. A failure throws or rejects
+// with the system's error, and nothing here retries. A path is the path of a directory and a name, joined with '/'.
 
 import { hasCode } from '../errors.ts'
 import type { DiskRoom } from '../node/ports.ts'
@@ -9,7 +9,10 @@ export interface Disk {
   makeDirectory(path: string): Promise<void>
   /** Names in the directory, sorted. */
   list(directory: string): Promise<string[]>
-  /** `read` and `update` (read and write) need an existing file. `create` makes an empty file, or empties an existing one. */
+  /**
+   * `read` and `update` (read and write) need an existing file. `create` makes an empty file, or empties an existing
+   * one.
+   */
   open(path: string, mode: OpenMode): Promise<DiskFile>
   /** Replaces `to` atomically. Durable after `syncDirectory`, like `create` and `remove`. */
   rename(from: string, to: string): Promise<void>
@@ -26,13 +29,16 @@ export interface DiskFile {
   /** Fills `into` from `position`. Returns fewer bytes only at the end of the file. */
   read(into: Uint8Array, position: number): Promise<number>
   /**
-   * Writes all bytes into the page cache before it returns. This takes a few microseconds and avoids a trip through the thread pool. The caller may
-   * overwrite `bytes` afterwards. The file grows when necessary.
+   * Writes all bytes into the page cache before it returns. This takes a few microseconds and avoids a trip through the
+   * thread pool. The caller may overwrite `bytes` afterwards. The file grows when necessary.
    */
   write(bytes: Uint8Array, position: number): void
   /** Writes zeros over `from` to `to`, off the caller's thread. */
   zeroFill(from: number, to: number): Promise<void>
-  /** fdatasync: resolves when every write that returned before the call is durable, together with the file size that it needs. */
+  /**
+   * fdatasync: resolves when every write that returned before the call is durable, together with the file size that it
+   * needs.
+   */
   sync(): Promise<void>
   close(): Promise<void>
 }
@@ -81,7 +87,10 @@ export function readWhole(disk: ReadOnlyDisk, path: string, reuse: Buffer | null
   })
 }
 
-/** Ending of an incomplete file. The file gets its real name when its content is durable. A start removes the incomplete files that a crash left. */
+/**
+ * Ending of an incomplete file. The file gets its real name when its content is durable. A start removes the incomplete
+ * files that a crash left.
+ */
 export const temporaryEnding = '.tmp'
 
 /** Creates a file that appears under its name complete or not at all, even after a crash. */
@@ -97,7 +106,10 @@ export async function createDurably(
   await disk.syncDirectory(directory)
 }
 
-/** Creates a file whose content is durable, but whose name is not yet. After a failure, the file is removed now or at the next start. */
+/**
+ * Creates a file whose content is durable, but whose name is not yet. After a failure, the file is removed now or at
+ * the next start.
+ */
 export async function createTemporary(
   disk: Disk,
   path: string,
@@ -112,7 +124,8 @@ export async function createTemporary(
       .remove(path)
       .then(() => file.close())
       .catch(() => {})
-    // On a full disk, wait until the space is free. After a disk failure, do not wait: the process must stop, and the next start removes the file.
+    // On a full disk, wait until the space is free. After a disk failure, do not wait: the process must stop, and the
+    // next start removes the file.
     if (isDiskFull(error)) await removed
     throw error
   }

@@ -1,4 +1,5 @@
-// Position of each entry's record, in 8 bytes per entry, so that a log of millions of entries can be read from anywhere.
+// Position of each entry's record, in 8 bytes per entry, so that a log of millions of entries can be read from
+// anywhere.
 
 import assert from 'node:assert/strict'
 import type { Position } from './segment.ts'

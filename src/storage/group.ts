@@ -1,5 +1,5 @@
-// Saves that arrived during a write, merged so that the next write makes all of them durable. Later saves replace the tail of earlier ones here, as
-// they would on disk. So the entries are always contiguous.
+// Saves that arrived during a write, merged so that the next write makes all of them durable. Later saves replace the
+// tail of earlier ones here, as they would on disk. So the entries are always contiguous.
 
 import assert from 'node:assert/strict'
 import type { Entry } from '../raft/entry.ts'
@@ -20,7 +20,10 @@ export class Group {
     return this.entries[0]?.index ?? Number.POSITIVE_INFINITY
   }
 
-  /** Without a limit, everything that arrives during a slow write would go into the next one, which would then take even longer. */
+  /**
+   * Without a limit, everything that arrives during a slow write would go into the next one, which would then take even
+   * longer.
+   */
   hasRoomFor({ entries }: Save, maxBytes: number): boolean {
     return this.#sizeBytes === 0 || this.#sizeBytes + sizeOf(entries) <= maxBytes
   }

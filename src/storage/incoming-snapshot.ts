@@ -1,5 +1,5 @@
-// A snapshot that the leader is sending. Its bytes go into a temporary file. Before use, the whole file is read back from the disk and verified.
-// After any failure the file is removed, and the transfer begins again at offset 0.
+// A snapshot that the leader is sending. Its bytes go into a temporary file. Before use, the whole file is read back
+// from the disk and verified. After any failure the file is removed, and the transfer begins again at offset 0.
 
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'

@@ -1,5 +1,5 @@
-// Inspects a data directory without changing it, and says what the next start would do. It decides with the same code as the start. What it read is
-// reported even if the start would refuse the directory.
+// Inspects a data directory without changing it, and says what the next start would do. It decides with the same code
+// as the start. What it read is reported even if the start would refuse the directory.
 
 import { basename } from 'node:path'
 import type { Entry } from '../raft/entry.ts'

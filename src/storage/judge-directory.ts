@@ -1,5 +1,6 @@
-// Decides whether a data directory can be trusted, without changing it. A start and the offline commands use the same code, so the commands say
-// what a start will do. Every function here throws FatalError (dataError) to refuse the directory.
+// Decides whether a data directory can be trusted, without changing it. A start and the offline commands use the same
+// code, so the commands say what a start will do. Every function here throws FatalError (dataError) to refuse the
+// directory.
 
 import { misplaced } from './damage.ts'
 import type { ReadOnlyDisk } from './disk.ts'
@@ -82,7 +83,10 @@ export function refuseHalfRestored(directory: string, names: readonly string[]):
   )
 }
 
-/** Without a metafile, there must be no data yet that a node may have acknowledged. During a first start, there may be a snapshot that holds nothing. */
+/**
+ * Without a metafile, there must be no data yet that a node may have acknowledged. During a first start, there may be a
+ * snapshot that holds nothing.
+ */
 export async function refuseWithoutMetafile(
   disk: ReadOnlyDisk,
   directory: string,

@@ -1,5 +1,6 @@
-// What this node knows about each peer, kept over restarts (see node/known-peers.ts). The value is JSON, so that an operator can read it.
-// It has a few thousand bytes, and is replaced as a whole in space that was allocated when the file was created.
+// What this node knows about each peer, kept over restarts (see node/known-peers.ts). The value is JSON, so that an
+// operator can read it. It has a few thousand bytes, and is replaced as a whole in space that was allocated when the
+// file was created.
 
 import { StorageFullError } from '../errors.ts'
 import { fieldsOf, parseJson } from '../json.ts'
@@ -44,7 +45,8 @@ export class KnownPeersFile implements KnownPeerStore {
   save(standings: ReadonlyMap<NodeId, Standing>): Promise<void> {
     return this.#slots.write(encode(standings)).catch((error: unknown) => {
       const attempt = 'save what this node knows about its peers'
-      // The space of the file is allocated, but a copy-on-write file system may still lack space. Then the old value remains valid.
+      // The space of the file is allocated, but a copy-on-write file system may still lack space. Then the old value
+      // remains valid.
       if (isDiskFull(error)) throw new StorageFullError(`Cannot ${attempt}: the disk is full`, { cause: error })
       throw diskFailure(attempt, error)
     })

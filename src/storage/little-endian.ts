@@ -1,5 +1,5 @@
-// Reads and writes unsigned little-endian numbers of 32 and 48 bits. The methods of Buffer have range checks and calls that cost several times as
-// much on the hot path. 48 bits are exact in a JavaScript number.
+// Reads and writes unsigned little-endian numbers of 32 and 48 bits. The methods of Buffer have range checks and calls
+// that cost several times as much on the hot path. 48 bits are exact in a JavaScript number.
 
 export const maxU48 = 0xffff_ffff_ffff
 

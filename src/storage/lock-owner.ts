@@ -1,5 +1,5 @@
-// Describes the process that holds a data directory, so that another process can prove whether it still lives. A pid is not enough, because another
-// process may have it by now. Pure: directory-lock.ts reads /proc.
+// Describes the process that holds a data directory, so that another process can prove whether it still lives. A pid is
+// not enough, because another process may have it by now. Pure: directory-lock.ts reads /proc.
 
 import { fieldsOf, parseJson } from '../json.ts'
 
@@ -25,7 +25,8 @@ export function parseOwner(text: string): LockOwner | null {
 
 /** Start time of a process from its /proc/<pid>/stat. Null when it is dead and only waits for its parent to notice. */
 export function startTimeOf(stat: string): string | null {
-  // The name, in parentheses, may contain anything, so the fields are counted after it: state is the 3rd, start time the 22nd.
+  // The name, in parentheses, may contain anything, so the fields are counted after it: state is the 3rd, start time
+  // the 22nd.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   const state = fields[0]
   if (state === 'Z' || state === 'X') return null

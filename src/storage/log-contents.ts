@@ -1,5 +1,5 @@
-// What the log holds, collected batch by batch at the start. Later batches replace the tail of earlier ones, with its terms and configurations.
-// No object is created per entry, so a million entries take a fraction of a second.
+// What the log holds, collected batch by batch at the start. Later batches replace the tail of earlier ones, with its
+// terms and configurations. No object is created per entry, so a million entries take a fraction of a second.
 
 import assert from 'node:assert/strict'
 import type { IndexedConfiguration } from '../raft/configuration.ts'
@@ -27,8 +27,9 @@ export class LogContents {
   lastTimes: EntryTimes = noTimes
   #base: EntryId | null
   /**
-   * Whether a batch or the first segment says where the log begins. Otherwise the first segments were removed. Then the first entry that is left
-   * serves as the base, because its term can be read. Batches that replace this entry were also written before the removal.
+   * Whether a batch or the first segment says where the log begins. Otherwise the first segments were removed. Then the
+   * first entry that is left serves as the base, because its term can be read. Batches that replace this entry were
+   * also written before the removal.
    */
   #isBaseStated: boolean
   #baseSegment: number

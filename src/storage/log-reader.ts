@@ -1,5 +1,6 @@
-// Reads durable entries and verifies the checksum of each record. It may run during appends and compaction, because bytes of the log never change.
-// An entry that is replaced or compacted during the read is left out, together with all entries after it.
+// Reads durable entries and verifies the checksum of each record. It may run during appends and compaction, because
+// bytes of the log never change. An entry that is replaced or compacted during the read is left out, together with all
+// entries after it.
 
 import type { Entry } from '../raft/entry.ts'
 import { damaged } from './damage.ts'
@@ -30,7 +31,10 @@ export class LogReader {
     this.#index = index
   }
 
-  /** Returns at least one entry if `from` is in the log, and stops when the records exceed `maxBytes`. Rejects with FatalError on bit rot. */
+  /**
+   * Returns at least one entry if `from` is in the log, and stops when the records exceed `maxBytes`. Rejects with
+   * FatalError on bit rot.
+   */
   async read(from: number, through: number, maxBytes: number): Promise<Entry[]> {
     const entries: Entry[] = []
     let bytes = 0

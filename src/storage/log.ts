@@ -36,7 +36,10 @@ export class Log {
   readonly #index: EntryIndex
   readonly #reader: LogReader
   readonly #allocator: SegmentAllocator
-  /** The first segment that was not passed on for removal, and the first one that is still needed. They can differ until `start`. */
+  /**
+   * The first segment that was not passed on for removal, and the first one that is still needed. They can differ until
+   * `start`.
+   */
   #firstSegment: number
   #wantedFrom: number
   #isStarted = false
@@ -69,7 +72,10 @@ export class Log {
     return new Log(options, scanned, await options.disk.open(path, 'update'))
   }
 
-  /** Starts to create segments in advance, and to remove old segments that a crash left. Failures there go to `onFailure`. */
+  /**
+   * Starts to create segments in advance, and to remove old segments that a crash left. Failures there go to
+   * `onFailure`.
+   */
   start(): void {
     this.#allocator.prepare()
     this.#isStarted = true
@@ -91,7 +97,10 @@ export class Log {
     this.#index.reset(baseIndex)
   }
 
-  /** Removes the entries through this one, which must be durable. Segments that are no longer needed are removed in the background. */
+  /**
+   * Removes the entries through this one, which must be durable. Segments that are no longer needed are removed in the
+   * background.
+   */
   compact(through: EntryId): void {
     const position = this.#index.position(through.index)
     assert(position !== null, `entry ${through.index} is not in the log`)
@@ -102,8 +111,8 @@ export class Log {
   }
 
   /**
-   * Resolves when the entries are durable. They must be contiguous, and replace existing entries from the first index on. Entries from
-   * `replacedFrom()` on have been replaced during the write, so they stay invisible.
+   * Resolves when the entries are durable. They must be contiguous, and replace existing entries from the first index
+   * on. Entries from `replacedFrom()` on have been replaced during the write, so they stay invisible.
    */
   async append(entries: readonly Entry[], replacedFrom: () => number): Promise<void> {
     for (let from = 0; from < entries.length; ) {
@@ -125,8 +134,8 @@ export class Log {
   }
 
   /**
-   * Resolves when the log durably begins again after this entry, without anything that it held. The entry's snapshot must be durable. Call
-   * `forgetAll` first. The old segments are removed in the background.
+   * Resolves when the log durably begins again after this entry, without anything that it held. The entry's snapshot
+   * must be durable. Call `forgetAll` first. The old segments are removed in the background.
    */
   async beginAfter(base: EntryId): Promise<void> {
     const bytes = this.#space(batchHeaderBytes + beginningBytes)
@@ -184,7 +193,10 @@ export class Log {
     return position
   }
 
-  /** Writes into the page cache. Only a copy-on-write file system, or a batch larger than a segment, may have to wait for disk space. */
+  /**
+   * Writes into the page cache. Only a copy-on-write file system, or a batch larger than a segment, may have to wait
+   * for disk space.
+   */
   async #put(batch: Buffer, offset: number): Promise<void> {
     const bytes = this.#upToBlock(batch, offset)
     try {
@@ -218,9 +230,10 @@ export class Log {
   }
 
   /**
-   * Extends the write to the end of its last block, with the zeros that the segment already holds there. To write only a part of a block, the kernel
-   * must first read the block from the disk if it is not in the page cache. That blocks the event loop for about a millisecond. The buffer of a mark
-   * has no room for the zeros, but its block is in the page cache, because the batch before it was just written.
+   * Extends the write to the end of its last block, with the zeros that the segment already holds there. To write only
+   * a part of a block, the kernel must first read the block from the disk if it is not in the page cache. That blocks
+   * the event loop for about a millisecond. The buffer of a mark has no room for the zeros, but its block is in the
+   * page cache, because the batch before it was just written.
    */
   #upToBlock(batch: Buffer, offset: number): Buffer {
     const end = offset + batch.length

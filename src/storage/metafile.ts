@@ -1,5 +1,6 @@
-// The identity of this node, its term and vote (§5.2), and the runs of its process. Term and vote must be durable before anything that depends on
-// them leaves the node. A run must be counted before its process sends anything. The value is JSON, so that an operator can read it.
+// The identity of this node, its term and vote (§5.2), and the runs of its process. Term and vote must be durable
+// before anything that depends on them leaves the node. A run must be counted before its process sends anything. The
+// value is JSON, so that an operator can read it.
 
 import assert from 'node:assert/strict'
 import { fieldsOf, parseJson } from '../json.ts'
@@ -18,25 +19,37 @@ export const metafileName = 'metafile'
 /** A slot fits the founding configuration of about 30 members with the longest addresses. */
 export const metafileFormat: SlotFormat = { version: 2, slotBytes: 4 * 4096 }
 
-/** Number of former runs that are kept. A peer that has seen none of them cannot tell whether they followed the last run that it has seen. */
+/**
+ * Number of former runs that are kept. A peer that has seen none of them cannot tell whether they followed the last run
+ * that it has seen.
+ */
 const keptFormerRuns = 63
 
 export interface Identity {
   readonly cluster: string
-  /** The NODE_ID of a founding member. A node that joined later has `NODE_ID~…`, because its NODE_ID may have belonged to another node. */
+  /**
+   * The NODE_ID of a founding member. A node that joined later has `NODE_ID~…`, because its NODE_ID may have belonged
+   * to another node.
+   */
   readonly nodeId: NodeId
   /**
-   * 64 random bits in hexadecimal, drawn when the directory was founded. A node whose directory was emptied gets new ones, and counts as another
-   * node.
+   * 64 random bits in hexadecimal, drawn when the directory was founded. A node whose directory was emptied gets new
+   * ones, and counts as another node.
    */
   readonly incarnation: string
   /** The configuration before the first entry of the log. The same on every member, also on those that joined later. */
   readonly foundingConfiguration: Configuration
-  /** Incarnations of the founding members, by id. A founding member that has not started yet recognises itself. Empty after a restore. */
+  /**
+   * Incarnations of the founding members, by id. A founding member that has not started yet recognises itself. Empty
+   * after a restore.
+   */
   readonly founders: Readonly<Record<NodeId, string>>
   /** The same on every member of the cluster, and different for every other cluster. */
   readonly foundingDigest: string
-  /** The log of the cluster begins after this entry. Both numbers are 0 in a cluster that 0.4 founded, and on nodes that joined one. */
+  /**
+   * The log of the cluster begins after this entry. Both numbers are 0 in a cluster that 0.4 founded, and on nodes that
+   * joined one.
+   */
   readonly after: EntryId
   /** Index of the configuration that added this node, or 0 for a founding member. */
   readonly joinedIndex: number
@@ -73,7 +86,9 @@ export class Metafile {
     return this.#content
   }
 
-  /** Resolves when the state is durable. One call at a time. A call that failed for lack of disk space may be repeated. */
+  /**
+   * Resolves when the state is durable. One call at a time. A call that failed for lack of disk space may be repeated.
+   */
   async save(hardState: HardState): Promise<void> {
     const mine = this.#content.hardState
     assert(hardState.currentTerm >= mine.currentTerm, `term ${hardState.currentTerm} would replace ${mine.currentTerm}`)
@@ -84,7 +99,10 @@ export class Metafile {
     await this.#write({ ...this.#content, hardState })
   }
 
-  /** Counts a new run of the process. Both slots record the run, so that damage to one slot does not undo it. Do not call this during a save. */
+  /**
+   * Counts a new run of the process. Both slots record the run, so that damage to one slot does not undo it. Do not
+   * call this during a save.
+   */
   async beginRun(id: string, leaseMs: number): Promise<Run> {
     const before = this.#content.run
     const former = before === null ? [] : [before.id, ...before.former].slice(0, keptFormerRuns)
@@ -117,8 +135,8 @@ export interface MetafileContent {
   /** The newest run, or null before the first. */
   readonly run: Run | null
   /**
-   * The longest promise that any run may have given, which may still last when the node starts again (raft/lease.ts). 0 when a run of 0.4 had
-   * LEASE_READS on, because 0.4 did not store the duration. Null when LEASE_READS was never on.
+   * The longest promise that any run may have given, which may still last when the node starts again (raft/lease.ts). 0
+   * when a run of 0.4 had LEASE_READS on, because 0.4 did not store the duration. Null when LEASE_READS was never on.
    */
   readonly promisedMs: number | null
 }

@@ -1,6 +1,6 @@
-// The incarnation of a directory that has no node yet. A node draws it once, and keeps it until it has found its cluster. So a restart does not
-// make it another node for those that have counted on it. Only one founder ever sees it: another one gets a new incarnation. `founding/README.md` says
-// why. The files are removed when the metafile exists.
+// The incarnation of a directory that has no node yet. A node draws it once, and keeps it until it has found its
+// cluster. So a restart does not make it another node for those that have counted on it. Only one founder ever sees it:
+// another one gets a new incarnation. `founding/README.md` says why. The files are removed when the metafile exists.
 
 import { misplaced } from './damage.ts'
 import { createDurably, type Disk, readWhole } from './disk.ts'
@@ -48,7 +48,8 @@ export class NewcomerFile {
     const shown = this.#writing.then(async () => {
       if (founder === this.#founder) return this.#incarnation
       if (this.#founder !== null) {
-        // After a crash between the two writes, the first founder may see the new incarnation, which no founder has seen yet.
+        // After a crash between the two writes, the first founder may see the new incarnation, which no founder has
+        // seen yet.
         await write(this.#disk, this.#directory, newcomerName, newIncarnation)
         this.#incarnation = newIncarnation
       }

@@ -1,5 +1,5 @@
-// The real disk. In the storage, only this file and the directory lock import node:fs. It uses descriptors and callbacks, because every append needs
-// a sync, and a sync through FileHandle costs more.
+// The real disk. In the storage, only this file and the directory lock import node:fs. It uses descriptors and
+// callbacks, because every append needs a sync, and a sync through FileHandle costs more.
 
 import {
   chown,
@@ -26,7 +26,10 @@ import type { Disk, DiskFile, OpenMode } from './disk.ts'
 const flags: Readonly<Record<OpenMode, string>> = { read: 'r', update: 'r+', create: 'w+' }
 const zeros = Buffer.alloc(256 * 1024)
 
-/** Other parts of the process may use up its descriptors for a while. Idle connections are closed before this time has passed. */
+/**
+ * Other parts of the process may use up its descriptors for a while. Idle connections are closed before this time has
+ * passed.
+ */
 const descriptorPatienceMs = 120_000
 const descriptorRetryMs = 50
 
@@ -43,7 +46,8 @@ export const nodeDisk: Disk = {
   async makeDirectory(path) {
     const wanted = resolve(path)
     if (await makeWithParents(wanted)) return
-    // A process may have created the directory and died before this sync. A parent that this process may not read is left to its owner.
+    // A process may have created the directory and died before this sync. A parent that this process may not read is
+    // left to its owner.
     await syncDirectory(dirname(wanted)).catch(unlessForbidden)
   },
   async list(directory) {
@@ -62,8 +66,8 @@ export const nodeDisk: Disk = {
 }
 
 /**
- * Gives the files to the owner of their directory. Under systemd, the service has its own user, and could not read what a command of root has written
- * into its directory.
+ * Gives the files to the owner of their directory. Under systemd, the service has its own user, and could not read what
+ * a command of root has written into its directory.
  */
 export async function giveToOwner(directory: string): Promise<void> {
   if (process.getuid?.() !== 0) return
@@ -72,8 +76,8 @@ export async function giveToOwner(directory: string): Promise<void> {
 }
 
 /**
- * Syncs the name of each parent before it creates the next directory. False when the directory existed. Node's recursive mkdir reports ENOENT on a
- * full disk.
+ * Syncs the name of each parent before it creates the next directory. False when the directory existed. Node's
+ * recursive mkdir reports ENOENT on a full disk.
  */
 async function makeWithParents(path: string): Promise<boolean> {
   let isMade = await makeOne(path)
@@ -132,8 +136,9 @@ function wroteNothing(done: number, bytes: number): Error {
   })
 }
 
-// A write may be short. Then the next one continues, and its error says what was wrong. On a local disk, the kernel neither interrupts (EINTR) nor
-// postpones (EAGAIN) operations on regular files. On a network disk, libuv repeats interrupted ones. Any that are left are fatal.
+// A write may be short. Then the next one continues, and its error says what was wrong. On a local disk, the kernel
+// neither interrupts (EINTR) nor postpones (EAGAIN) operations on regular files. On a network disk, libuv repeats
+// interrupted ones. Any that are left are fatal.
 class NodeFile implements DiskFile {
   readonly #descriptor: number
 

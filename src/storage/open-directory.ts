@@ -1,7 +1,8 @@
-// Opens a data directory, or founds it. The first segment of the log is created before the metafile, and each appears complete or not at all. So a
-// directory without a metafile, whose log was never written, was not founded yet. The log is changed only after everything has been checked.
-// A cluster may begin at a high index (founding/beginning.ts). Each directory then begins with the same snapshot, which holds nothing.
-// The new run is counted last, because a process that only reads or restores is not a run.
+// Opens a data directory, or founds it. The first segment of the log is created before the metafile, and each appears
+// complete or not at all. So a directory without a metafile, whose log was never written, was not founded yet. The log
+// is changed only after everything has been checked. A cluster may begin at a high index (founding/beginning.ts). Each
+// directory then begins with the same snapshot, which holds nothing. The new run is counted last, because a process
+// that only reads or restores is not a run.
 
 import { exitCodes, FatalError, messageOf } from '../errors.ts'
 import type { Beginning, Run, SnapshotFile, StoredSnapshot } from '../node/ports.ts'

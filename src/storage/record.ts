@@ -1,5 +1,5 @@
-// The record of an entry: the same bytes in every segment and on the wire. The leader encodes them once. Every receiver verifies the checksum and
-// passes the same bytes on.
+// The record of an entry: the same bytes in every segment and on the wire. The leader encodes them once. Every receiver
+// verifies the checksum and passes the same bytes on.
 //
 //  offset  bytes
 //       0      4  crc32 (zlib's) over the bytes from 4 to the end of the record
@@ -75,7 +75,10 @@ export function encodeEntry(fields: EntryFields): Entry {
   return new RecordEntry(index, term, kind, record)
 }
 
-/** Tens of thousands of entries are in memory at any time. So fields that are needed only once or twice are decoded from the record each time. */
+/**
+ * Tens of thousands of entries are in memory at any time. So fields that are needed only once or twice are decoded from
+ * the record each time.
+ */
 class RecordEntry implements Entry {
   readonly index: number
   readonly term: number
@@ -166,12 +169,16 @@ export function decodeRecords(bytes: Uint8Array): Entry[] {
   return entries
 }
 
-/** Decodes the record that begins at `offset`, as a view. The next record follows after `record.length`. Throws RecordError. */
+/**
+ * Decodes the record that begins at `offset`, as a view. The next record follows after `record.length`. Throws
+ * RecordError.
+ */
 export function decodeRecordAt(bytes: Uint8Array, offset: number): Entry {
   return decode(asBuffer(bytes), offset)
 }
 
-// These functions are for scans that must not create an object per entry. The caller has verified a checksum over the bytes.
+// These functions are for scans that must not create an object per entry. The caller has verified a checksum over the
+// bytes.
 
 /** Size that the record at `offset` claims. Throws RecordError when a record of that size is impossible. */
 export function recordSizeAt(bytes: Uint8Array, offset: number): number {

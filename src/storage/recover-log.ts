@@ -1,6 +1,7 @@
-// Reads the whole log at the start, and tells corruption from a torn write. At most one write is in progress, so only the last batch can be torn.
-// Each batch has a durable mark: the position up to which the log was durable when the batch was written. A bad batch before the highest mark, or
-// before a segment with data, is corruption and is refused. Any other bad batch is a torn write. It was never acknowledged, and is cut off.
+// Reads the whole log at the start, and tells corruption from a torn write. At most one write is in progress, so only
+// the last batch can be torn. Each batch has a durable mark: the position up to which the log was durable when the
+// batch was written. A bad batch before the highest mark, or before a segment with data, is corruption and is refused.
+// Any other bad batch is a torn write. It was never acknowledged, and is cut off.
 
 import { messageOf } from '../errors.ts'
 import { damaged, misplaced } from './damage.ts'
@@ -27,7 +28,10 @@ export interface TornTail {
   readonly problem: string
 }
 
-/** What the log's files hold. Nothing has been changed in them. It grows during the scan, so that a report can include the part before damage. */
+/**
+ * What the log's files hold. Nothing has been changed in them. It grows during the scan, so that a report can include
+ * the part before damage.
+ */
 export interface ScannedLog {
   readonly contents: LogContents
   /** In ascending order, without gaps. */
@@ -199,8 +203,8 @@ async function* readSegments(
 }
 
 /**
- * The last batch may exist only in the page cache, because the process died before its sync or the sync failed. Writing and syncing the same bytes
- * again makes it durable before anything depends on it.
+ * The last batch may exist only in the page cache, because the process died before its sync or the sync failed. Writing
+ * and syncing the same bytes again makes it durable before anything depends on it.
  */
 async function makeCertain(disk: Disk, directory: string, { lastBatch, end }: ScannedLog): Promise<void> {
   await disk.syncDirectory(directory)

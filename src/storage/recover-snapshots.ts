@@ -1,5 +1,6 @@
-// Finds the snapshots of a directory at the start, and compares the log with the newest snapshot. The newest snapshot is verified completely before
-// anything depends on it. A snapshot is durable before it gets its name, so damage is never the result of a crash.
+// Finds the snapshots of a directory at the start, and compares the log with the newest snapshot. The newest snapshot
+// is verified completely before anything depends on it. A snapshot is durable before it gets its name, so damage is
+// never the result of a crash.
 
 import type { EntryId } from '../raft/entry.ts'
 import { damaged, misplaced } from './damage.ts'
@@ -46,8 +47,8 @@ export async function snapshotsIn(disk: ReadOnlyDisk, directory: string): Promis
 }
 
 /**
- * Whether the log holds the snapshot's last entry. If so, all of the log is valid. If not, the log must begin again after the snapshot.
- * Throws FatalError (dataError) when entries between the two are missing.
+ * Whether the log holds the snapshot's last entry. If so, all of the log is valid. If not, the log must begin again
+ * after the snapshot. Throws FatalError (dataError) when entries between the two are missing.
  */
 export function isLogCurrent(directory: string, { contents, segments }: ScannedLog, snapshot: EntryId | null): boolean {
   const { base } = contents
@@ -68,7 +69,10 @@ export function isLogCurrent(directory: string, { contents, segments }: ScannedL
   return snapshot === null || contents.termAt(snapshot.index) === snapshot.term
 }
 
-/** Rejects with SnapshotFileError when the snapshot cannot be used. With `cluster` null, a snapshot of any cluster is accepted. */
+/**
+ * Rejects with SnapshotFileError when the snapshot cannot be used. With `cluster` null, a snapshot of any cluster is
+ * accepted.
+ */
 export async function verifyNamed(
   disk: ReadOnlyDisk,
   directory: string,
@@ -84,8 +88,8 @@ export async function verifyNamed(
 }
 
 /**
- * Remedy for a damaged snapshot, if the log and the older snapshot hold everything that the node acknowledged. Undefined when only the usual remedy
- * is left.
+ * Remedy for a damaged snapshot, if the log and the older snapshot hold everything that the node acknowledged.
+ * Undefined when only the usual remedy is left.
  */
 async function otherRemedy(
   disk: ReadOnlyDisk,

@@ -1,5 +1,6 @@
-// Creates the data directory of a node that begins a new cluster with earlier data: a backup, or what one member has left. A marker file exists until the
-// directory is complete, and no node starts while it exists. The directory must be empty, or have the marker of an interrupted attempt. Memory use does not grow with the state.
+// Creates the data directory of a node that begins a new cluster with earlier data: a backup, or what one member has
+// left. A marker file exists until the directory is complete, and no node starts while it exists. The directory must be
+// empty, or have the marker of an interrupted attempt. Memory use does not grow with the state.
 
 import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf, StorageFullError } from '../errors.ts'
 import type { SnapshotFile, StoredSnapshot } from '../node/ports.ts'
@@ -79,8 +80,8 @@ export async function refuseUsed(disk: ReadOnlyDisk, directory: string): Promise
 }
 
 /**
- * Resolves with the snapshot that the node begins with, when the whole directory is durable. No other process may write to it meanwhile. Rejects
- * with StorageFullError when the disk is full. After any failure, the restore may be repeated.
+ * Resolves with the snapshot that the node begins with, when the whole directory is durable. No other process may write
+ * to it meanwhile. Rejects with StorageFullError when the disk is full. After any failure, the restore may be repeated.
  */
 export async function restoreDirectory(options: RestoreOptions): Promise<SnapshotFile> {
   const { disk, directory, identity, after, mayGoOn } = options
@@ -199,7 +200,10 @@ async function removeRemains(disk: Disk, directory: string): Promise<void> {
   await disk.syncDirectory(directory)
 }
 
-/** Whether an unused directory may hold this file: the lock, and what a file system or a restore that had hardly begun leaves. */
+/**
+ * Whether an unused directory may hold this file: the lock, and what a file system or a restore that had hardly begun
+ * leaves.
+ */
 function isHarmless(name: string): boolean {
   return [...newcomerFiles, 'lost+found', restoringName + temporaryEnding].includes(name) || isLockName(name)
 }

@@ -1,5 +1,5 @@
-// The application's results, saved at an orderly stop for the next start. They are only a cache, because other nodes know them too. So no error here
-// stops the process.
+// The application's results, saved at an orderly stop for the next start. They are only a cache, because other nodes
+// know them too. So no error here stops the process.
 
 import { crc32 } from 'node:zlib'
 import { messageOf } from '../errors.ts'
@@ -21,7 +21,10 @@ export interface ResultsFileOptions {
   readonly warn: (message: string) => void
 }
 
-/** The file has lines of JSON: the header, then index and result of each command. The last line is the checksum of all lines before it. */
+/**
+ * The file has lines of JSON: the header, then index and result of each command. The last line is the checksum of all
+ * lines before it.
+ */
 export class ResultsFile {
   readonly #options: ResultsFileOptions
   #found: readonly KeptResult[]

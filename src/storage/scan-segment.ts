@@ -1,5 +1,5 @@
-// Reads the bytes of one segment from start to end: its batches, and how it ends. Pure. What a bad batch means depends on the other segments, so
-// recover-log.ts decides it.
+// Reads the bytes of one segment from start to end: its batches, and how it ends. Pure. What a bad batch means depends
+// on the other segments, so recover-log.ts decides it.
 
 import type { BatchHeader, LogIdentity, Position } from './segment.ts'
 import { batchContent, batchHeaderAt, batchHeaderBytes, isBefore, segmentHeaderBytes } from './segment.ts'

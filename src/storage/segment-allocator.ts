@@ -1,7 +1,8 @@
-// Creates the segments of the log in advance, so that an append hardly ever waits for disk space. The work is spread over the appends: for each byte
-// used in the current segment, two bytes of the next one are written. Otherwise the work would occupy the disk in one burst. When the disk is too
-// slow for that, the log continues in an incomplete segment, which grows during the writes. On a full disk, the log waits until there is space for a
-// complete segment. A segment gets its name only when its header and zeros are durable.
+// Creates the segments of the log in advance, so that an append hardly ever waits for disk space. The work is spread
+// over the appends: for each byte used in the current segment, two bytes of the next one are written. Otherwise the
+// work would occupy the disk in one burst. When the disk is too slow for that, the log continues in an incomplete
+// segment, which grows during the writes. On a full disk, the log waits until there is space for a complete segment. A
+// segment gets its name only when its header and zeros are durable.
 
 import { StorageFullError } from '../errors.ts'
 import type { Disk, DiskFile } from './disk.ts'
@@ -35,7 +36,9 @@ export class SegmentAllocator {
   #closing = false
   /** Whether an append waits for the next segment. */
   #isWanted = false
-  /** Number of bytes that the next segment should have by now, and the callback that waits until it should have more. */
+  /**
+   * Number of bytes that the next segment should have by now, and the callback that waits until it should have more.
+   */
   #dueBytes = chunkBytes
   #becomesDue: (() => void) | null = null
 
@@ -68,7 +71,10 @@ export class SegmentAllocator {
     return this.#ready.length > 0
   }
 
-  /** Opens the next segment. On a full disk this waits for space. Rejects when the disk fails, or when the log is closed before that. */
+  /**
+   * Opens the next segment. On a full disk this waits for space. Rejects when the disk fails, or when the log is closed
+   * before that.
+   */
   async take(): Promise<Segment> {
     this.#isWanted = true
     this.#due(Number.POSITIVE_INFINITY)
@@ -104,7 +110,8 @@ export class SegmentAllocator {
   async #makeDespiteFullDisk(): Promise<void> {
     const { space, segmentBytes } = this.#options
     await this.#make(() => this.#isWanted).catch((error: unknown) => {
-      // The reserve is created after this segment. Appends may be refused until then, so the segment must not wait for them.
+      // The reserve is created after this segment. Appends may be refused until then, so the segment must not wait for
+      // them.
       this.#due(Number.POSITIVE_INFINITY)
       return space.retry(error, segmentBytes, () => this.#make(() => false))
     })

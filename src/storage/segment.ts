@@ -1,5 +1,6 @@
-// The files of the log. A segment is created at full size, filled with zeros, before it is used. Batches are then written one after the other, so an
-// append is one write and one sync without a change of metadata. Little-endian throughout.
+// The files of the log. A segment is created at full size, filled with zeros, before it is used. Batches are then
+// written one after the other, so an append is one write and one sync without a change of metadata. Little-endian
+// throughout.
 //
 //  segment  0000000001.segment, numbered from 1 without gaps
 //  ┌────────┬─────────┬─────────┬─────┬─────────────────────────────┐
@@ -30,12 +31,13 @@
 //               46     2  0
 //               48     …  records (see record.ts), then zeros up to the multiple of 8
 //
-// Truncation has no format of its own: a batch whose first index is not after the last one replaces everything from that index on. So no durable byte
-// ever changes, and one write removes the old tail and adds the new one.
+// Truncation has no format of its own: a batch whose first index is not after the last one replaces everything from
+// that index on. So no durable byte ever changes, and one write removes the old tail and adds the new one.
 //
-// A batch without records and with index 0 only carries the mark. A batch without records and with another index says that the log begins again with
-// that index, after a snapshot, and holds nothing from before. Its content is the term of the previous entry (6 bytes) and 2 zeros.
-// Segments that a snapshot replaces are removed in ascending order. Then the log begins with the first entry that it still holds.
+// A batch without records and with index 0 only carries the mark. A batch without records and with another index says
+// that the log begins again with that index, after a snapshot, and holds nothing from before. Its content is the term
+// of the previous entry (6 bytes) and 2 zeros. Segments that a snapshot replaces are removed in ascending order. Then
+// the log begins with the first entry that it still holds.
 
 import { crc32 } from 'node:zlib'
 import type { EntryId } from '../raft/entry.ts'

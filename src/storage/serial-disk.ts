@@ -1,5 +1,5 @@
-// A disk for slow work. Node has four threads for all disk operations and name look-ups, and an operation that hangs keeps its thread. Work on a
-// serial disk uses one thread at most, so the sync of the log always finds a free one.
+// A disk for slow work. Node has four threads for all disk operations and name look-ups, and an operation that hangs
+// keeps its thread. Work on a serial disk uses one thread at most, so the sync of the log always finds a free one.
 
 import type { Disk, DiskFile, OpenMode } from './disk.ts'
 

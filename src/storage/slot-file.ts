@@ -1,6 +1,6 @@
-// A small value that is replaced as a whole. Two slots in separate sectors are written alternately, with one write and one sync each. The valid slot
-// with the higher version wins. A slot with a wrong checksum was torn, and the other one is still valid. The slot with the newest version is never
-// overwritten with anything else.
+// A small value that is replaced as a whole. Two slots in separate sectors are written alternately, with one write and
+// one sync each. The valid slot with the higher version wins. A slot with a wrong checksum was torn, and the other one
+// is still valid. The slot with the newest version is never overwritten with anything else.
 //
 //  slot 0 begins at 0, slot 1 at the slots' size (a multiple of 4096 bytes); little-endian
 //  offset  bytes
@@ -104,8 +104,8 @@ export class SlotFile {
   }
 
   /**
-   * Resolves when the value is durable. Calls run one after the other. A call that failed for lack of disk space may be repeated, because the newest
-   * slot is intact. After any other failure, every later call fails.
+   * Resolves when the value is durable. Calls run one after the other. A call that failed for lack of disk space may be
+   * repeated, because the newest slot is intact. After any other failure, every later call fails.
    */
   write(value: Uint8Array): Promise<void> {
     return this.#inTurn(() => this.#write(value))
@@ -142,8 +142,8 @@ export class SlotFile {
   }
 
   /**
-   * The newest slot may exist only in the page cache, because the process died before its sync or the sync failed. Writing and syncing the same bytes
-   * again makes it durable. Only then may the other slot change.
+   * The newest slot may exist only in the page cache, because the process died before its sync or the sync failed.
+   * Writing and syncing the same bytes again makes it durable. Only then may the other slot change.
    */
   async #makeCertain(): Promise<void> {
     const { number, version, value } = this.#newest

@@ -1,14 +1,15 @@
-// The format of a snapshot. The file is written once, from start to end, and the same bytes go over the wire and into backups. It names the cluster
-// but no node, because it travels between nodes. Two checksums cover every byte except the last ten, which have one. Pure: snapshots are encoded and
-// verified in pieces, and memory does not grow with the file. Little-endian throughout.
+// The format of a snapshot. The file is written once, from start to end, and the same bytes go over the wire and into
+// backups. It names the cluster but no node, because it travels between nodes. Two checksums cover every byte except
+// the last ten, which have one. Pure: snapshots are encoded and verified in pieces, and memory does not grow with the
+// file. Little-endian throughout.
 //
 //  snapshot  000000000001234-7.snapshot: index and term of the last entry whose effect it holds
 //  ┌────────┬──────┬───────────────────────┬─────────────────────────────┬─────┐
 //  │ header │ head │ chunks of the store … │ chunks of the application … │ end │
 //  └────────┴──────┴───────────────────────┴─────────────────────────────┴─────┘
 //
-//  The store comes first, so that a node reads it without reading an application's state of any size. A snapshot without chunks of the
-//  application holds no state of it.
+//  The store comes first, so that a node reads it without reading an application's state of any size. A snapshot
+//  without chunks of the application holds no state of it.
 //
 //  header   offset bytes
 //                0     8  "RAFTSNAP"
@@ -80,8 +81,8 @@ export function snapshotId(name: string): EntryId | null {
 }
 
 /**
- * Encodes a snapshot. Call `begin`, then `addStore` any number of times, then `addApplication` any number of times, then `end`. Each piece that is
- * returned overwrites the one before.
+ * Encodes a snapshot. Call `begin`, then `addStore` any number of times, then `addApplication` any number of times,
+ * then `end`. Each piece that is returned overwrites the one before.
  */
 export class SnapshotEncoder {
   readonly #cluster: string
@@ -199,7 +200,10 @@ export interface VerifiedSnapshot {
   readonly applicationOffset: number
 }
 
-/** Whether the snapshot has the application's part. Delivery begins that part with a position, so it is never empty, even without any state. */
+/**
+ * Whether the snapshot has the application's part. Delivery begins that part with a position, so it is never empty,
+ * even without any state.
+ */
 export function hasApplicationState({ file, applicationOffset }: VerifiedSnapshot): boolean {
   return file.sizeBytes - applicationOffset > chunkHeadBytes + totalBytes + checksumBytes
 }
@@ -314,7 +318,9 @@ export function chunkAt(head: Uint8Array, offset: number): Chunk {
   return { contentBytes, section }
 }
 
-/** Content of a whole chunk, which is at `offset` in the file. Throws SnapshotFileError when it is not what was written. */
+/**
+ * Content of a whole chunk, which is at `offset` in the file. Throws SnapshotFileError when it is not what was written.
+ */
 export function chunkContent(chunk: Uint8Array, offset: number): Uint8Array {
   if (crc32(chunk.subarray(4)) !== readU32(chunk, 0)) throw chunkDamaged(offset)
   return chunk.subarray(chunkHeadBytes)

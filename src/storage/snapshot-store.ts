@@ -1,5 +1,6 @@
-// The snapshots of a data directory. This class takes and receives snapshots, opens the newest one, and keeps the one before. A file gets the name of
-// a snapshot only when it is verified and durable. After that, its content never changes.
+// The snapshots of a data directory. This class takes and receives snapshots, opens the newest one, and keeps the one
+// before. A file gets the name of a snapshot only when it is verified and durable. After that, its content never
+// changes.
 
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
@@ -199,7 +200,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Yields the pieces of a part until it ends or the snapshot is abandoned. `source` keeps an error of the part, to distinguish it from a disk error.
+   * Yields the pieces of a part until it ends or the snapshot is abandoned. `source` keeps an error of the part, to
+   * distinguish it from a disk error.
    */
   async *#pieces(part: AsyncIterable<Uint8Array>, source: Source): AsyncGenerator<Uint8Array> {
     const iterator = part[Symbol.asyncIterator]()
@@ -229,7 +231,8 @@ export class SnapshotStore {
       const { directory, failed } = this.#options
       const { lastIncluded } = verified.file
       if (this.#stored.some((one) => one.index === lastIncluded.index)) {
-        // Snapshots through the same entry hold the same state (State Machine Safety, §5.4.3), so the existing one is kept.
+        // Snapshots through the same entry hold the same state (State Machine Safety, §5.4.3), so the existing one is
+        // kept.
         await disk.remove(temporary)
         return
       }
@@ -262,8 +265,8 @@ export class SnapshotStore {
 }
 
 /**
- * Writes a whole snapshot from the store and the application's part. Takes each part out of `parts`. Otherwise the captured store would stay in memory
- * until the application has sent its part.
+ * Writes a whole snapshot from the store and the application's part. Takes each part out of `parts`. Otherwise the
+ * captured store would stay in memory until the application has sent its part.
  */
 export async function writeSnapshot(
   file: DiskFile,

@@ -1,8 +1,10 @@
-// Decides whether the disk is full. A reserve, which is a file without meaning, keeps disk space for an emergency. The disk counts as full from the first write
-// that finds no space until the reserve is complete again. Meanwhile the reserve is deleted, to make room for the next segment, a snapshot and the
-// compaction after it. Writes that the node cannot do without are repeated until they succeed. This class also removes files that are not needed.
+// Decides whether the disk is full. A reserve, which is a file without meaning, keeps disk space for an emergency. The
+// disk counts as full from the first write that finds no space until the reserve is complete again. Meanwhile the
+// reserve is deleted, to make room for the next segment, a snapshot and the compaction after it. Writes that the node
+// cannot do without are repeated until they succeed. This class also removes files that are not needed.
 //
-// A snapshot that does not fit does not make the disk full: the log may still have room for many writes, and deletes make the next snapshot smaller.
+// A snapshot that does not fit does not make the disk full: the log may still have room for many writes, and deletes
+// make the next snapshot smaller.
 
 import { StorageFullError } from '../errors.ts'
 import { Sleeper } from '../sleeper.ts'
@@ -17,9 +19,15 @@ const pauseMs = 10
 const cancellation = new Error('The space of the reserve is needed')
 
 const retryMs = 500
-/** After a snapshot has used the space of the reserve, the log is compacted. That frees enough space within this many attempts, or the disk is full. */
+/**
+ * After a snapshot has used the space of the reserve, the log is compacted. That frees enough space within this many
+ * attempts, or the disk is full.
+ */
 const attemptsAfterLoan = 20
-/** Longest pause between attempts to create the reserve. With a quota, the disk may report free space and still refuse every attempt. */
+/**
+ * Longest pause between attempts to create the reserve. With a quota, the disk may report free space and still refuse
+ * every attempt.
+ */
 const maxRetryMs = 30_000
 
 export interface SpaceOptions {
@@ -28,7 +36,10 @@ export interface SpaceOptions {
   readonly directory: string
   /** 0 when no reserve is kept. */
   readonly reserveBytes: number
-  /** Space that must be free besides the reserve before the reserve is created. Otherwise it would be deleted again immediately. */
+  /**
+   * Space that must be free besides the reserve before the reserve is created. Otherwise it would be deleted again
+   * immediately.
+   */
   readonly besideBytes: number
   readonly after: (delayMs: number, run: () => void) => () => void
   /** Called at each change of `isFull`, but not for its first value. */
@@ -68,7 +79,10 @@ export class Space {
     this.#sleeper = new Sleeper(options)
   }
 
-  /** Checks the disk, but does not create the reserve yet. Keeps that of an earlier process if it is complete and has this size. */
+  /**
+   * Checks the disk, but does not create the reserve yet. Keeps that of an earlier process if it is complete and has
+   * this size.
+   */
   static async open(options: SpaceOptions): Promise<Space> {
     const { disk, directory, reserveBytes, besideBytes } = options
     const names = await disk.list(directory)
@@ -92,8 +106,8 @@ export class Space {
   }
 
   /**
-   * Reports that a write of `bytes` or more found no space. Always resolves, after the reserve has been deleted. The reserve is created again when
-   * there is space for both, or when `freed` reports that the write has succeeded.
+   * Reports that a write of `bytes` or more found no space. Always resolves, after the reserve has been deleted. The
+   * reserve is created again when there is space for both, or when `freed` reports that the write has succeeded.
    */
   async noRoomFor(bytes: number): Promise<void> {
     this.#shortages++
@@ -113,7 +127,10 @@ export class Space {
     }
   }
 
-  /** Lends the space of the reserve to a snapshot of this size, if that gives it enough room. Call `returned` after the snapshot. */
+  /**
+   * Lends the space of the reserve to a snapshot of this size, if that gives it enough room. Call `returned` after the
+   * snapshot.
+   */
   async lend(bytes: number): Promise<void> {
     const { disk, directory, reserveBytes } = this.#options
     if (this.#isFull || this.#missingBytes > 0) return
@@ -145,8 +162,9 @@ export class Space {
   }
 
   /**
-   * Repeats a write that must succeed. `error` ended the first `attempt`, which needs `bytes`. Resolves with the result of the attempt when there is
-   * space. Rejects with any error other than a full disk, and with StorageFullError when the storage closes first.
+   * Repeats a write that must succeed. `error` ended the first `attempt`, which needs `bytes`. Resolves with the result
+   * of the attempt when there is space. Rejects with any error other than a full disk, and with StorageFullError when
+   * the storage closes first.
    */
   async retry<T>(error: unknown, bytes: number, attempt: () => T | Promise<T>): Promise<T> {
     if (!isDiskFull(error)) throw error
@@ -171,8 +189,8 @@ export class Space {
   }
 
   /**
-   * Removes a file in the background. Each removal is durable before the next one begins, so a crash leaves the files that were passed last. After a
-   * failure, no other file is removed.
+   * Removes a file in the background. Each removal is durable before the next one begins, so a crash leaves the files
+   * that were passed last. After a failure, no other file is removed.
    */
   remove(name: string): void {
     const { disk, directory, onFailure } = this.#options
@@ -255,7 +273,10 @@ export class Space {
       })
   }
 
-  /** Creates the reserve when there is room for it. Ends early when a write finds no space meanwhile, because that write has priority. */
+  /**
+   * Creates the reserve when there is room for it. Ends early when a write finds no space meanwhile, because that write
+   * has priority.
+   */
   async #restore(): Promise<void> {
     const { disk, directory, besideBytes } = this.#options
     const shortages = this.#shortages

@@ -1,5 +1,5 @@
-// Writes a large file from start to end without delaying the log. It writes small pieces and syncs often. Otherwise one long sync would hold up the
-// appends.
+// Writes a large file from start to end without delaying the log. It writes small pieces and syncs often. Otherwise one
+// long sync would hold up the appends.
 
 import type { DiskFile } from './disk.ts'
 

@@ -1,6 +1,6 @@
-// The durable half of a node. It opens or founds a data directory, and makes saves durable in the order of the calls. At most one write is in
-// progress. Saves that arrive meanwhile share the next one, up to a limit (group commit without a timer). After the first disk failure, every
-// pending and later save rejects, and nothing is repeated.
+// The durable half of a node. It opens or founds a data directory, and makes saves durable in the order of the calls.
+// At most one write is in progress. Saves that arrive meanwhile share the next one, up to a limit (group commit without
+// a timer). After the first disk failure, every pending and later save rejects, and nothing is repeated.
 
 import assert from 'node:assert/strict'
 import { type FatalError, StorageFullError } from '../errors.ts'
@@ -36,13 +36,18 @@ export interface StorageOptions extends DirectoryOptions {
 /** After this time without a write, the last acknowledged write is marked as durable, too. */
 const idleMs = 50
 
-/** On a slow disk, the pause must last this many times as long as the last write. Elections cause pauses of up to three writes. */
+/**
+ * On a slow disk, the pause must last this many times as long as the last write. Elections cause pauses of up to three
+ * writes.
+ */
 const idleWrites = 4
 
 /** After this many writes, term and vote get their second copy. A busy disk has no idle moment for it. */
 const writesBeforeSecondCopy = 10
 
-/** Rejects with FatalError: `dataError` when the directory is damaged or another node's, `ioError` when the disk fails. */
+/**
+ * Rejects with FatalError: `dataError` when the directory is damaged or another node's, `ioError` when the disk fails.
+ */
 export async function openStorage(options: StorageOptions): Promise<DurableStorage> {
   const { disk, directory, segmentBytes } = options
   try {
@@ -94,7 +99,10 @@ export class DurableStorage implements Storage {
   readonly promisedMs: number | null
   /** Whether the directory was founded when the storage was opened. */
   readonly isNew: boolean
-  /** A disk for other files in the data directory. An operation that hangs here never blocks a thread that the log needs. */
+  /**
+   * A disk for other files in the data directory. An operation that hangs here never blocks a thread that the log
+   * needs.
+   */
   readonly background: Disk
   readonly #options: StorageOptions
   readonly #metafile: Metafile
@@ -231,8 +239,8 @@ export class DurableStorage implements Storage {
   }
 
   /**
-   * Finishes the write in progress and marks it as durable. Otherwise the next start could take damage to it for a torn write. Saves that wait for
-   * disk space are rejected.
+   * Finishes the write in progress and marks it as durable. Otherwise the next start could take damage to it for a torn
+   * write. Saves that wait for disk space are rejected.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -287,7 +295,10 @@ export class DurableStorage implements Storage {
     this.#work = this.#commitPending()
   }
 
-  /** Never rejects. No turn of the event loop lies between the last check of `#pending` and the change of `#busy`, so no save is missed. */
+  /**
+   * Never rejects. No turn of the event loop lies between the last check of `#pending` and the change of `#busy`, so no
+   * save is missed.
+   */
   async #commitPending(): Promise<void> {
     try {
       while (!this.#failure) {
@@ -324,12 +335,16 @@ export class DurableStorage implements Storage {
     if (++this.#writesSinceVote === writesBeforeSecondCopy) await this.#whenRoom(() => this.#metafile.double())
   }
 
-  /** Waits for disk space. The metafile is already allocated, so only a copy-on-write file system can lack space for it. */
+  /**
+   * Waits for disk space. The metafile is already allocated, so only a copy-on-write file system can lack space for it.
+   */
   async #whenRoom(write: () => Promise<void>): Promise<void> {
     await write().catch((error: unknown) => this.#space.retry(error, metafileFormat.slotBytes, write))
   }
 
-  /** One timer serves many writes. It checks whether there were new writes, so that a write does not have to restart it. */
+  /**
+   * One timer serves many writes. It checks whether there were new writes, so that a write does not have to restart it.
+   */
   #watchForIdleness(): void {
     if (this.#cancelIdle || !this.#unmarked || this.#closing || this.#failure) return
     const writes = this.#writes

@@ -9,7 +9,10 @@ import { chunkAt, chunkContent, chunkHeadBytes, SnapshotFileError, SnapshotVerif
 
 const readBytes = 256 * 1024
 
-/** Reads the whole file. Rejects with SnapshotFileError when it cannot be used. With `cluster` null, a snapshot of any cluster is accepted. */
+/**
+ * Reads the whole file. Rejects with SnapshotFileError when it cannot be used. With `cluster` null, a snapshot of any
+ * cluster is accepted.
+ */
 export async function verifySnapshot(
   disk: ReadOnlyDisk,
   path: string,

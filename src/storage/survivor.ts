@@ -1,5 +1,5 @@
-// Reads the data directory of one member of a cluster whose majority is lost. Changes nothing, and accepts only a directory with which the node could
-// start.
+// Reads the data directory of one member of a cluster whose majority is lost. Changes nothing, and accepts only a
+// directory with which the node could start.
 
 import { exitCodes, FatalError, messageOf } from '../errors.ts'
 import type { Entry } from '../raft/entry.ts'

@@ -1,5 +1,5 @@
-// The latest changes of keys, for streams that continue where they were interrupted. Older changes are forgotten. A stream that needs them begins
-// with the current items instead.
+// The latest changes of keys, for streams that continue where they were interrupted. Older changes are forgotten. A
+// stream that needs them begins with the current items instead.
 
 import type { KeyValue } from './key-values.ts'
 

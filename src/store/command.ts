@@ -1,16 +1,20 @@
-// The commands of the store. The payload of their entry is one line of JSON. For `set`, the value follows on the next lines, exactly as it was sent.
+// The commands of the store. The payload of their entry is one line of JSON. For `set`, the value follows on the next
+// lines, exactly as it was sent.
 
 import { fieldsOf, isIndex, jsonProblem, parseJson } from '../json.ts'
 
 export const maxKeyBytes = 1024
 /**
- * Keys that one command may delete. This many take about 15 ms, during which the node does nothing else. They also fit into the list of latest changes,
- * so that every watcher gets each deletion.
+ * Keys that one command may delete. This many take about 15 ms, during which the node does nothing else. They also fit
+ * into the list of latest changes, so that every watcher gets each deletion.
  */
 export const maxDeletedKeys = 10_000
 const newline = 0x0a
 
-/** Of a conditional command that `recover` has renumbered: the digest of the command as its client sent it. A repeated request still has that one. */
+/**
+ * Of a conditional command that `recover` has renumbered: the digest of the command as its client sent it. A repeated
+ * request still has that one.
+ */
 interface Renumbered {
   readonly digest?: string
 }
@@ -21,7 +25,10 @@ export type StoreCommand =
       readonly key: string
       /** JSON text. */
       readonly valueJson: string
-      /** The command applies only if the key's `modifiedIndex` is this one. 0: only if the key does not exist. Null: always. */
+      /**
+       * The command applies only if the key's `modifiedIndex` is this one. 0: only if the key does not exist. Null:
+       * always.
+       */
       readonly ifModifiedIndex: number | null
     } & Renumbered)
   | ({ readonly op: 'delete'; readonly key: string; readonly ifModifiedIndex: number | null } & Renumbered)
@@ -78,8 +85,9 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
 }
 
 /**
- * Describes what is wrong with a command of the store that another node forwarded. Null when the command is valid. `maxVersion` is the newest cluster
- * version that this release supports: a higher one in the log would stop every node for good.
+ * Describes what is wrong with a command of the store that another node forwarded. Null when the command is valid.
+ * `maxVersion` is the newest cluster version that this release supports: a higher one in the log would stop every node
+ * for good.
  */
 export function storeCommandProblem(payload: Uint8Array, maxVersion: number): string | null {
   const command = parseStoreCommand(payload)
@@ -92,7 +100,10 @@ export function storeCommandProblem(payload: Uint8Array, maxVersion: number): st
   return problem === null ? null : `its value ${problem}`
 }
 
-/** Describes what is wrong with a key or a prefix, as the end of a sentence that begins with "The key". Null when it is valid. */
+/**
+ * Describes what is wrong with a key or a prefix, as the end of a sentence that begins with "The key". Null when it is
+ * valid.
+ */
 export function keyProblem(key: unknown): string | null {
   if (typeof key !== 'string' || key === '') return 'is empty'
   // A UTF-16 unit takes at most three bytes, so most keys need no counting.
@@ -105,8 +116,8 @@ export function keyProblem(key: unknown): string | null {
 }
 
 /**
- * Replaces line breaks, which are only whitespace in valid JSON text. A snapshot holds each value on one line, and a restored node must return the
- * same text as the other nodes.
+ * Replaces line breaks, which are only whitespace in valid JSON text. A snapshot holds each value on one line, and a
+ * restored node must return the same text as the other nodes.
  */
 function onOneLine(json: string): string {
   return json.includes('\n') ? json.replaceAll('\n', ' ') : json

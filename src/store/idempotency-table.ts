@@ -1,5 +1,5 @@
-// The idempotency keys of the last day, in log order, so that the oldest key always expires first. Age is counted in cluster time, because a wrong
-// wall clock or an outage must not use it up.
+// The idempotency keys of the last day, in log order, so that the oldest key always expires first. Age is counted in
+// cluster time, because a wrong wall clock or an outage must not use it up.
 
 import type { EntryId } from '../raft/entry.ts'
 

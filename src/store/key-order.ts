@@ -1,8 +1,11 @@
-// The keys of the key-value data, sorted by UTF-16 code units, as JavaScript compares strings. The order is updated with every added or deleted key,
-// so a listing can begin at any key without sorting. The keys are in sorted chunks, because an insertion into one array of a million keys would move
-// half of them.
+// The keys of the key-value data, sorted by UTF-16 code units, as JavaScript compares strings. The order is updated
+// with every added or deleted key, so a listing can begin at any key without sorting. The keys are in sorted chunks,
+// because an insertion into one array of a million keys would move half of them.
 
-/** Keys in a chunk. Moving this many references takes no noticeable time. Smaller chunks would only make the array of chunks longer. */
+/**
+ * Keys in a chunk. Moving this many references takes no noticeable time. Smaller chunks would only make the array of
+ * chunks longer.
+ */
 const maxChunkKeys = 512
 /** Keys that `fill` processes in one turn of the event loop. */
 const keysInTurn = 2000
@@ -77,7 +80,10 @@ export class KeyOrder {
     this.#heads.splice(at, 1)
   }
 
-  /** Keys that begin with the prefix, in order, starting after the key `after`. The keys must not change during the iteration. */
+  /**
+   * Keys that begin with the prefix, in order, starting after the key `after`. The keys must not change during the
+   * iteration.
+   */
   *above(after: string | null, prefix: string): Generator<string, void, undefined> {
     const isFromPrefix = after === null || after < prefix
     const start = isFromPrefix ? prefix : after

@@ -1,5 +1,5 @@
-// The key-value data. A copy is created in constant time and never changes. It reads the live data, one shard after the other. Before an item in a
-// later shard is replaced or deleted, the copy gets the old item.
+// The key-value data. A copy is created in constant time and never changes. It reads the live data, one shard after the
+// other. Before an item in a later shard is replaced or deleted, the copy gets the old item.
 
 import { KeyOrder } from './key-order.ts'
 
@@ -7,8 +7,8 @@ import { KeyOrder } from './key-order.ts'
 export interface KeyValue {
   readonly key: string
   /**
-   * JSON text as the client sent it, with spaces for line breaks. Unlike the parsed value, it loses no precision, takes less memory, and
-   * makes less work for the garbage collector.
+   * JSON text as the client sent it, with spaces for line breaks. Unlike the parsed value, it loses no precision, takes
+   * less memory, and makes less work for the garbage collector.
    */
   readonly valueJson: string
   readonly createdIndex: number
@@ -17,7 +17,10 @@ export interface KeyValue {
 
 type Shard = Map<string, KeyValue>
 
-/** A single Map of a million keys blocks the event loop for 50 to 100 ms when it grows. The growth of one shard takes no noticeable time. */
+/**
+ * A single Map of a million keys blocks the event loop for 50 to 100 ms when it grows. The growth of one shard takes no
+ * noticeable time.
+ */
 const shardCount = 256
 
 export class KeyValues {
@@ -35,7 +38,10 @@ export class KeyValues {
     return this.#shard(key).get(key)
   }
 
-  /** Items whose keys begin with the prefix, in key order, starting after the key `after`. The data must not change during the iteration. */
+  /**
+   * Items whose keys begin with the prefix, in key order, starting after the key `after`. The data must not change
+   * during the iteration.
+   */
   *list(prefix: string, after: string | null): Generator<KeyValue, void, undefined> {
     for (const key of this.#order.above(after, prefix)) yield this.get(key) as KeyValue
   }
@@ -80,7 +86,9 @@ export class KeyValues {
     await this.#order.fill(this.#keys(), sample, giveWay)
   }
 
-  /** The current items, after the entry at `index`. Later changes of the data do not change them. They can be read once. */
+  /**
+   * The current items, after the entry at `index`. Later changes of the data do not change them. They can be read once.
+   */
   copy(index: number): Iterable<KeyValue> {
     const copy = new KeyValuesCopy(this.#shards, index)
     this.#copies = [...this.#copies.filter((each) => each.deref() !== undefined), new WeakRef(copy)]

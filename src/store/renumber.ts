@@ -1,5 +1,5 @@
-// Gives the entries that a command of the store names their new indexes, when `recover` appends the command to a new log. A repeated request names the
-// old ones, so a conditional command keeps the digest that it had.
+// Gives the entries that a command of the store names their new indexes, when `recover` appends the command to a new
+// log. A repeated request names the old ones, so a conditional command keeps the digest that it had.
 
 import { encodeSet, encodeStoreCommand, parseStoreCommand } from './command.ts'
 import type { Digest } from './store.ts'

@@ -1,5 +1,6 @@
-// Commands that the cluster skips because an application rejects them. A command is held first. No application receives a held command, so each
-// member can say for certain whether its application has applied it. Then the command is skipped or released.
+// Commands that the cluster skips because an application rejects them. A command is held first. No application receives
+// a held command, so each member can say for certain whether its application has applied it. Then the command is
+// skipped or released.
 
 import type { EntryId } from '../raft/entry.ts'
 
@@ -15,7 +16,10 @@ export interface Hold {
   readonly clusterTimeMs: number
 }
 
-/** Limit for remembered skips: the oldest are forgotten first. Applications should be fixed long before they reject this many commands. */
+/**
+ * Limit for remembered skips: the oldest are forgotten first. Applications should be fixed long before they reject this
+ * many commands.
+ */
 const maxSkips = 10_000
 
 export class Skips {

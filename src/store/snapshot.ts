@@ -54,7 +54,8 @@ const backslash = 0x5c
 
 /** Encodes the copy in chunks. */
 export function encodeStore(copy: StoreCopy, nextTurn: NextTurn): AsyncIterableIterator<Uint8Array> {
-  // An async generator would keep the whole copy in memory after its end, and the caller may keep the iterator for a long time.
+  // An async generator would keep the whole copy in memory after its end, and the caller may keep the iterator for a
+  // long time.
   let chunks: Iterator<Uint8Array, undefined> | null = encodeChunks(encodeLines(copy))
   return {
     async next() {
@@ -271,8 +272,8 @@ function split(content: Buffer): readonly [Buffer, Buffer | null] {
 }
 
 /**
- * Parses a key without escapes by hand. JSON.parse puts every short key into the engine's table of shared strings. With a million keys, that table
- * blocks the event loop for 30 ms when it grows.
+ * Parses a key without escapes by hand. JSON.parse puts every short key into the engine's table of shared strings. With
+ * a million keys, that table blocks the event loop for 30 ms when it grows.
  */
 function parseItemHead(head: Buffer): unknown {
   const end = head.indexOf(quote, 2)

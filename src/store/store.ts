@@ -1,4 +1,5 @@
-// The replicated state that every node keeps: a deterministic function of the committed log. `apply` is the only way to change it.
+// The replicated state that every node keeps: a deterministic function of the committed log. `apply` is the only way to
+// change it.
 
 import { assert } from '../raft/assert.ts'
 import type { Entry } from '../raft/entry.ts'
@@ -36,9 +37,15 @@ export interface StoreView {
   readonly appliedIndex: number
   readonly size: number
   get(key: string): KeyValue | null
-  /** Items whose keys begin with the prefix, in key order, starting after the key `after`. Use the result within one turn of the event loop. */
+  /**
+   * Items whose keys begin with the prefix, in key order, starting after the key `after`. Use the result within one
+   * turn of the event loop.
+   */
   list(prefix: string, after: string | null): Iterable<KeyValue>
-  /** Changes of keys after this index, in order. Null when some of them are forgotten. The reader must then begin with the current items. */
+  /**
+   * Changes of keys after this index, in order. Null when some of them are forgotten. The reader must then begin with
+   * the current items.
+   */
   changesAfter(index: number): readonly Change[] | null
 }
 

@@ -1,4 +1,5 @@
-// Keeps the events and a few measurements of the last minutes in memory. The status page and `raft-sidecar why` show them.
+// Keeps the events and a few measurements of the last minutes in memory. The status page and `raft-sidecar why` show
+// them.
 
 import type { NodeStatus } from '../node/contract.ts'
 import type { NodeEvent } from '../node/ports.ts'

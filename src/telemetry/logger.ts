@@ -16,7 +16,9 @@ export interface LoggerOptions {
   readonly level: Level | 'silent'
   readonly cluster: string
   readonly node: string
-  /** Whether the journal reads the log. Then each line begins with a priority, so that `journalctl -p warning` finds it. */
+  /**
+   * Whether the journal reads the log. Then each line begins with a priority, so that `journalctl -p warning` finds it.
+   */
   readonly journal?: boolean
   /** Default: standard output. */
   readonly stream?: DestinationStream
@@ -36,7 +38,8 @@ const secretPaths = [
 
 export function createLogger(options: LoggerOptions): Logger {
   const { level, cluster, node, journal = false } = options
-  // Asynchronous, so that a slow reader of the log never blocks the event loop. The rest is flushed when the process exits.
+  // Asynchronous, so that a slow reader of the log never blocks the event loop. The rest is flushed when the process
+  // exits.
   const stream = options.stream ?? destination({ dest: 1, sync: false })
   return pino(
     {

@@ -1,4 +1,5 @@
-// Prometheus metrics of a node, in a separate registry. Each scrape reads the node's state once. Events update the other metrics.
+// Prometheus metrics of a node, in a separate registry. Each scrape reads the node's state once. Events update the
+// other metrics.
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import type { MemberStatus, Node, NodeStatus, ProposalCounters } from '../node/contract.ts'

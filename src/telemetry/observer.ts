@@ -28,7 +28,8 @@ export function createObserver({ logger, metrics, activity }: ObserverOptions): 
       activity.observe(event)
       switch (event.type) {
         case 'role': {
-          // A node that is cut off asks for pre-votes until it is connected again. The loss of the leader was already logged.
+          // A node that is cut off asks for pre-votes until it is connected again. The loss of the leader was already
+          // logged.
           const asking = isAsking(lastRole) && isAsking(event.role)
           lastRole = event.role
           const sentence = `Became ${event.role} in term ${event.term}: ${event.reason}`

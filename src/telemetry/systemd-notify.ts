@@ -1,6 +1,7 @@
-// Tells systemd when the service is ready, what it does, and that it is alive (sd_notify). Node has no unix datagram sockets, so the program
-// systemd-notify sends the messages. One child runs at a time, and messages that arrive meanwhile go with the next one. The unit needs
-// NotifyAccess=all. Only the child gets NOTIFY_SOCKET. A failure is logged and never stops the service.
+// Tells systemd when the service is ready, what it does, and that it is alive (sd_notify). Node has no unix datagram
+// sockets, so the program systemd-notify sends the messages. One child runs at a time, and messages that arrive
+// meanwhile go with the next one. The unit needs NotifyAccess=all. Only the child gets NOTIFY_SOCKET. A failure is
+// logged and never stops the service.
 
 import { spawn } from 'node:child_process'
 import type { Logger } from './logger.ts'
@@ -10,7 +11,10 @@ export type ServiceNotifier = ReturnType<typeof createServiceNotifier>
 export interface ServiceNotifierOptions {
   /** Null when the process runs without systemd. Then every call does nothing. */
   readonly notifySocket: string | null
-  /** How long systemd waits for a keep-alive message. Null without a watchdog. Each message starts a process, so this is 10 s or more. */
+  /**
+   * How long systemd waits for a keep-alive message. Null without a watchdog. Each message starts a process, so this is
+   * 10 s or more.
+   */
   readonly watchdogMs: number | null
   readonly logger: Pick<Logger, 'warn'>
   readonly program?: string
@@ -55,10 +59,13 @@ export function createServiceNotifier(options: ServiceNotifierOptions) {
   }
 
   return {
-    /** Resolves when systemd has the message, or the attempt failed. Starts the keep-alive messages for the watchdog. */
+    /**
+     * Resolves when systemd has the message, or the attempt failed. Starts the keep-alive messages for the watchdog.
+     */
     ready(status: string): Promise<void> {
       if (watchdogMs !== null && watchdog === null) {
-        // One of three messages may fail, as on an overloaded machine. The timer needs the event loop, so systemd notices when the loop hangs.
+        // One of three messages may fail, as on an overloaded machine. The timer needs the event loop, so systemd
+        // notices when the loop hangs.
         watchdog = setInterval(() => void notify({ WATCHDOG: '1' }), watchdogMs / 3).unref()
       }
       return notify({ READY: '1', STATUS: oneLine(status) })

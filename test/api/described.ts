@@ -58,7 +58,10 @@ async function fetchDocument(): Promise<OpenApiDocument> {
   }
 }
 
-/** Fails if the document does not describe this answer. Only a problem may answer a path or method that is not in the document. */
+/**
+ * Fails if the document does not describe this answer. Only a problem may answer a path or method that is not in the
+ * document.
+ */
 export async function assertDescribed(answered: Answered): Promise<void> {
   const document = await readDocument()
   const { method, path, status, headers, text } = answered

@@ -1,4 +1,5 @@
-// The API limits the memory of pending requests and the number of connections. A request that ends makes room for others.
+// The API limits the memory of pending requests and the number of connections. A request that ends makes room for
+// others.
 
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'

@@ -63,7 +63,8 @@ test('the page loads no other file, and its policy allows only its own script an
     "form-action 'none'",
     "frame-ancestors 'none'",
   ])
-  // The policy blocks inline styles and handlers, but not markup that the script makes from data. The script must not do that.
+  // The policy blocks inline styles and handlers, but not markup that the script makes from data. The script must not
+  // do that.
   assert.doesNotMatch(text, / style=| on[a-z]+=|innerHTML|outerHTML|insertAdjacent|document\.write|eval\(/)
 })
 

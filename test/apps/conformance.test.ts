@@ -228,7 +228,8 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
         override async sendSnapshot(response: ServerResponse): Promise<void> {
           const { position } = this
           response.writeHead(200, { 'raft-position': String(position) }).flushHeaders()
-          // The checker runs in the same event loop. A batch that it sends after the headers arrives within these turns.
+          // The checker runs in the same event loop. A batch that it sends after the headers arrives within these
+          // turns.
           for (let turn = 0; turn < 200 && this.position === position; turn++) await nextTurn()
           response.end(JSON.stringify(this.state))
         }
@@ -503,7 +504,8 @@ describe('conformance', () => {
 
   for (const [what, [check, sentence, apps]] of Object.entries(wrong)) {
     it(`fails ${check} alone for an application that ${what}`, async (t) => {
-      // One application hangs on purpose, and the test waits for the time-out. The others get a long one, so that none times out on a busy machine.
+      // One application hangs on purpose, and the test waits for the time-out. The others get a long one, so that none
+      // times out on a busy machine.
       const patience = sentence.source.includes('3000 ms') ? '3000' : '60000'
       const { exitCode, findings } = await examine(t, apps(), '--timeout-ms', patience)
       const failed = sentences(findings, 'failed')

@@ -1,5 +1,5 @@
-// A small, correct application with all hooks, in memory. Tests override one method to introduce one fault. Its state is a digest of all commands in
-// order, so a command that is repeated, missing or out of order changes the state.
+// A small, correct application with all hooks, in memory. Tests override one method to introduce one fault. Its state
+// is a digest of all commands in order, so a command that is repeated, missing or out of order changes the state.
 
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'

@@ -1,4 +1,5 @@
-// The examples in Python and Go, whose helpers others copy. Both must keep the contract and behave well towards their clients.
+// The examples in Python and Go, whose helpers others copy. Both must keep the contract and behave well towards their
+// clients.
 
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
@@ -35,7 +36,10 @@ interface Example {
 
 const token = 'token-of-the-examples'
 
-/** Starts a program that proposes a command, uses keys, and then watches those that begin with `a/`. Returns its next line, parsed. */
+/**
+ * Starts a program that proposes a command, uses keys, and then watches those that begin with `a/`. Returns its next
+ * line, parsed.
+ */
 async function startKeys(
   t: TestContext,
   { keys }: Pick<Example, 'keys'>,

@@ -1,5 +1,6 @@
-// A sidecar without Raft, for tests of an application. It orders commands as they arrive, stamps them with a clock that the test controls, and
-// delivers them to the hooks one at a time. It answers with the application's result, and gives a repeated idempotency key the same answer again.
+// A sidecar without Raft, for tests of an application. It orders commands as they arrive, stamps them with a clock that
+// the test controls, and delivers them to the hooks one at a time. It answers with the application's result, and gives
+// a repeated idempotency key the same answer again.
 
 import { EventEmitter, once } from 'node:events'
 import { createServer, type IncomingMessage, type Server } from 'node:http'

@@ -1,4 +1,5 @@
-// Three real sidecars with three inventories in Python. Every acknowledged move is applied once on all three, whatever is killed.
+// Three real sidecars with three inventories in Python. Every acknowledged move is applied once on all three, whatever
+// is killed.
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -74,7 +75,8 @@ describe('three inventories beside three sidecars', { skip: whyNoPython(), timeo
     await (inventories[at] as ServiceProcess).stop('SIGKILL')
     directories[at] = await temporaryDirectory(t)
     inventories[at] = await open(at)
-    // No command was delivered since the loss, so the read itself has to detect it and wait until the state is restored.
+    // No command was delivered since the loss, so the read itself has to detect it and wait until the state is
+    // restored.
     assert.equal(await stockOn(inventories[at] as ServiceProcess), expected)
   })
 })

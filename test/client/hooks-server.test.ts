@@ -1,5 +1,5 @@
-// The hooks in a server that closes, and in one that limits the time of requests. The sidecar asks for the position every second, on a connection that
-// stays open.
+// The hooks in a server that closes, and in one that limits the time of requests. The sidecar asks for the position
+// every second, on a connection that stays open.
 
 import assert from 'node:assert/strict'
 import { createServer, type Server, type ServerOptions, type ServerResponse } from 'node:http'
@@ -88,7 +88,10 @@ for (const [name, mount] of mounts) {
   })
 }
 
-/** An application whose `apply` waits until the test ends it. `next` resolves when a command has arrived, with the function that ends it. */
+/**
+ * An application whose `apply` waits until the test ends it. `next` resolves when a command has arrived, with the
+ * function that ends it.
+ */
 function pausing() {
   const waiting: (() => void)[] = []
   const apply = (command: unknown) => new Promise((resolve) => waiting.push(() => resolve(command)))

@@ -1,5 +1,5 @@
-// Applications and clients of one real cluster whose machines are killed: event streams, routing by the applications and by HAProxy, and the headers
-// of commands.
+// Applications and clients of one real cluster whose machines are killed: event streams, routing by the applications
+// and by HAProxy, and the headers of commands.
 
 import assert from 'node:assert/strict'
 import { after, before, describe, it, type TestContext } from 'node:test'

@@ -1,4 +1,5 @@
-// What an operator sees when something is wrong, on real nodes. The test prints the screen of `raft-sidecar status` for each state.
+// What an operator sees when something is wrong, on real nodes. The test prints the screen of `raft-sidecar status` for
+// each state.
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

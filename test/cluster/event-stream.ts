@@ -7,7 +7,9 @@ export interface ServerEvent {
   readonly data: unknown
 }
 
-/** Yields events until the connection ends or `signal` aborts it. Throws only when the answer is not an event stream. */
+/**
+ * Yields events until the connection ends or `signal` aborts it. Throws only when the answer is not an event stream.
+ */
 export async function* serverEvents(
   url: string,
   headers: Readonly<Record<string, string>>,

@@ -1,5 +1,5 @@
-// Real processes on real disks that are full, return errors, hang, rot or lose power. The cluster continues while a majority can, reports the
-// problem, and keeps every acknowledged write exactly once.
+// Real processes on real disks that are full, return errors, hang, rot or lose power. The cluster continues while a
+// majority can, reports the problem, and keeps every acknowledged write exactly once.
 
 import assert from 'node:assert/strict'
 import { open, readFile } from 'node:fs/promises'

@@ -1,5 +1,5 @@
-// The failures that operators expect most, with real processes that compact their logs. A follower that was away for too long gets a snapshot, and a
-// member that lost its data is refused.
+// The failures that operators expect most, with real processes that compact their logs. A follower that was away for
+// too long gets a snapshot, and a member that lost its data is refused.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -180,7 +180,9 @@ describe('a member that lost data', () => {
   })
 })
 
-/** Starts the member until both other nodes have refused it. At each start it must exit, and log the reason and the fix. */
+/**
+ * Starts the member until both other nodes have refused it. At each start it must exit, and log the reason and the fix.
+ */
 async function accusedOfLostData(forgetful: SidecarProcess, reason: RegExp): Promise<void> {
   const others = cluster.sidecars.filter(({ id }) => id !== forgetful.id)
   for (let starts = 1; ; starts++) {

@@ -1,4 +1,5 @@
-// A node under far more load than it can take refuses the excess and stays the leader. Linux only, because /proc shows the peak memory use.
+// A node under far more load than it can take refuses the excess and stays the leader. Linux only, because /proc shows
+// the peak memory use.
 
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
@@ -17,14 +18,15 @@ const clients = 500
 const commandBytes = 512 * 1024
 
 /**
- * Each client has one command in progress. An unbounded queue would hold nearly all of these commands, 250 MiB, because the application takes only
- * ten per second. The bound has room for the rest: 64 KiB of each of 500 requests that wait to be read, the 16 MiB tail of the log, and garbage.
+ * Each client has one command in progress. An unbounded queue would hold nearly all of these commands, 250 MiB, because
+ * the application takes only ten per second. The bound has room for the rest: 64 KiB of each of 500 requests that wait
+ * to be read, the 16 MiB tail of the log, and garbage.
  */
 const boundMiB = 200
 
 /**
- * The application takes 100 ms for each command. The election timeouts are long, because a busy machine would otherwise start an election, or hand
- * leadership over for its slow disk.
+ * The application takes 100 ms for each command. The election timeouts are long, because a busy machine would otherwise
+ * start an election, or hand leadership over for its slow disk.
  */
 const slow = {
   applyDelayMs: 100,

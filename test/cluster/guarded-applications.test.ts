@@ -1,4 +1,5 @@
-// Applications that are unhealthy, or that refuse the signature of their sidecar. Delivery waits for them, and nothing is lost.
+// Applications that are unhealthy, or that refuse the signature of their sidecar. Delivery waits for them, and nothing
+// is lost.
 
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'

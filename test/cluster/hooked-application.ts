@@ -1,5 +1,5 @@
-// An application in the test process, built with the client's `createHooks`. Its state is the list of applied commands, and survives its sidecar.
-// A test can pause it, make it unhealthy, or delete its state.
+// An application in the test process, built with the client's `createHooks`. Its state is the list of applied commands,
+// and survives its sidecar. A test can pause it, make it unhealthy, or delete its state.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

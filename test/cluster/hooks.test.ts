@@ -1,5 +1,5 @@
-// Applications beside a real cluster reject commands, and hear which node leads. Either every node skips a rejected command or none does, and no node
-// stops.
+// Applications beside a real cluster reject commands, and hear which node leads. Either every node skips a rejected
+// command or none does, and no node stops.
 
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'

@@ -1,4 +1,5 @@
-// Attacks on the peer ports of real processes: by clients without credentials, and by a process with the secret and the identity of a member.
+// Attacks on the peer ports of real processes: by clients without credentials, and by a process with the secret and the
+// identity of a member.
 
 import assert from 'node:assert/strict'
 import { afterEach, describe, it } from 'node:test'

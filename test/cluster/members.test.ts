@@ -1,4 +1,5 @@
-// Members change while clients write through the client library. No acknowledged write is lost, and only clients of a removed node see an error.
+// Members change while clients write through the client library. No acknowledged write is lost, and only clients of a
+// removed node see an error.
 
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

@@ -18,7 +18,9 @@ export interface Release {
   readonly program: string
 }
 
-/** Why the previous release cannot be built, or false. A copy of the repository without its history lacks the commit. */
+/**
+ * Why the previous release cannot be built, or false. A copy of the repository without its history lacks the commit.
+ */
 export function whyNoPreviousRelease(): string | false {
   return previousRelease() === '' && `needs the commit "${subject}" in the history`
 }

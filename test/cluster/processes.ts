@@ -25,7 +25,9 @@ export interface SidecarProcess {
 
 export interface ClusterOptions {
   readonly size: number
-  /** The first nodes found the cluster, and the others join it when they are started. By default, all nodes found it. */
+  /**
+   * The first nodes found the cluster, and the others join it when they are started. By default, all nodes found it.
+   */
   readonly founders?: number
   /** More settings, by node id; DATA_DIR may be one of them. */
   readonly env?: (id: string, index: number) => Record<string, string>
@@ -173,13 +175,19 @@ export class ClusterProcesses {
     })
   }
 
-  /** Waits for a leader, and for every running node to answer. Tests call this first, so that a slow start on a busy machine does not matter. */
+  /**
+   * Waits for a leader, and for every running node to answer. Tests call this first, so that a slow start on a busy
+   * machine does not matter.
+   */
   async serve(): Promise<void> {
     await this.leader()
     for (const { id, child } of this.sidecars) if (child !== null) await until(`${id} to serve`, () => this.status(id))
   }
 
-  /** Waits until the store and the application of this node hold everything that is committed now. Returns the index that they hold. */
+  /**
+   * Waits until the store and the application of this node hold everything that is committed now. Returns the index
+   * that they hold.
+   */
   async caughtUp(id: string): Promise<number> {
     const goal = await until('a leader that says what is committed', async () => {
       const leader = await this.leader()

@@ -1,4 +1,5 @@
-// Two of three machines are lost for good. The third one becomes the only member of a new cluster, with the directories that systemd creates.
+// Two of three machines are lost for good. The third one becomes the only member of a new cluster, with the directories
+// that systemd creates.
 
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, symlinkSync } from 'node:fs'
@@ -110,7 +111,8 @@ test('the last machine of a cluster continues alone, and nothing of the old clus
     /\n- n3 at .* belongs to a cluster that has a majority\. To join it, start this node with an empty/,
   )
 
-  // A machine of the old cluster that returns is refused. With an empty directory it joins, and its application gives up what was lost.
+  // A machine of the old cluster that returns is refused. With an empty directory it joins, and its application gives
+  // up what was lost.
   processes.start('n1')
   await until('n1 to be refused', async () => {
     const member = (await processes.status('n1'))?.members.find(({ id }) => id === 'n3')

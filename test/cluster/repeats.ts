@@ -1,4 +1,5 @@
-// Remembers writes that were acknowledged under idempotency keys. Every node must answer a repeat like the first request.
+// Remembers writes that were acknowledged under idempotency keys. Every node must answer a repeat like the first
+// request.
 
 import assert from 'node:assert/strict'
 import type { Client } from '../../src/client/client.ts'

@@ -1,4 +1,5 @@
-// Machines that were moved, reverted or recovered twice, as real processes. At most one cluster accepts writes, and following the advice heals the rest.
+// Machines that were moved, reverted or recovered twice, as real processes. At most one cluster accepts writes, and
+// following the advice heals the rest.
 
 import assert from 'node:assert/strict'
 import { cp, rename } from 'node:fs/promises'

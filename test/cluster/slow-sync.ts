@@ -1,4 +1,5 @@
-// Makes the disk syncs of one running process slow: strace delays every fdatasync. Tests are skipped where strace cannot attach to a process.
+// Makes the disk syncs of one running process slow: strace delays every fdatasync. Tests are skipped where strace
+// cannot attach to a process.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,4 +1,5 @@
-// A cluster moves from the previous release to this one, node by node and under load. Until the last node is upgraded, every node can go back.
+// A cluster moves from the previous release to this one, node by node and under load. Until the last node is upgraded,
+// every node can go back.
 
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

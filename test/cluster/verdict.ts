@@ -1,4 +1,5 @@
-// Checks from outside that commands take effect exactly once: compares the answers to clients with the state of the applications.
+// Checks from outside that commands take effect exactly once: compares the answers to clients with the state of the
+// applications.
 
 import type { Write } from './application/journal.ts'
 import type { ApplicationState } from './application/main.ts'
@@ -6,7 +7,10 @@ import type { Acknowledged } from './writers.ts'
 
 const shown = 10
 
-/** Describes the first ten faults. There are none when each acknowledged write has one effect, in the same order on every application. */
+/**
+ * Describes the first ten faults. There are none when each acknowledged write has one effect, in the same order on
+ * every application.
+ */
 export function faultsOf(
   states: readonly ApplicationState[],
   acknowledged: readonly Acknowledged[],

@@ -1,4 +1,5 @@
-// Clients that write distinct keys to a cluster of sidecars until they are told to stop, and remember what was acknowledged.
+// Clients that write distinct keys to a cluster of sidecars until they are told to stop, and remember what was
+// acknowledged.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { request } from 'undici'
@@ -12,8 +13,8 @@ export interface Acknowledged {
 }
 
 /**
- * Pause of a client after a failed write, and while no test waits for writes. Otherwise there is none: the nodes save writes that arrive together with
- * one sync, which takes a third of the CPU time.
+ * Pause of a client after a failed write, and while no test waits for writes. Otherwise there is none: the nodes save
+ * writes that arrive together with one sync, which takes a third of the CPU time.
  */
 const pauseMs = 500
 const clients = 16

@@ -1,5 +1,5 @@
-// Clients that send one write at a time, each with its own idempotency key. They repeat a failed write under the same key until it is acknowledged,
-// and remember the answers.
+// Clients that send one write at a time, each with its own idempotency key. They repeat a failed write under the same
+// key until it is acknowledged, and remember the answers.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { request } from 'undici'
@@ -71,7 +71,9 @@ export class Writers {
     }
   }
 
-  /** Waits until twenty writes in a row were proposed by the application beside the leader, and returns that machine. */
+  /**
+   * Waits until twenty writes in a row were proposed by the application beside the leader, and returns that machine.
+   */
   async followTheLeader(): Promise<Machine> {
     return await until('twenty writes in a row through the application of the leader', async () => {
       if (this.failure !== null) throw this.failure

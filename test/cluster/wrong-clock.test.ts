@@ -1,4 +1,5 @@
-// One wrong wall clock in a cluster, also on the leader: idempotency keys and timestamps do not depend on it, and the status names it.
+// One wrong wall clock in a cluster, also on the leader: idempotency keys and timestamps do not depend on it, and the
+// status names it.
 
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'

@@ -1,4 +1,5 @@
-// `confirm` resolves only after an answer to a later request, because the application may have lost its state since its last answer.
+// `confirm` resolves only after an answer to a later request, because the application may have lost its state since its
+// last answer.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -133,7 +133,10 @@ export class FakeLog implements DeliverySource {
   }
 }
 
-/** A snapshot of an application at `position`, or without an application part if null. An error among the chunks makes the read fail there. */
+/**
+ * A snapshot of an application at `position`, or without an application part if null. An error among the chunks makes
+ * the read fail there.
+ */
 export class FakeSnapshot implements StoredSnapshot {
   readonly file: SnapshotFile
   readonly metadata: SnapshotMetadata

@@ -1,4 +1,5 @@
-// Delivery to an application with a health check, and how delivery recognises an application that may have been restarted.
+// Delivery to an application with a health check, and how delivery recognises an application that may have been
+// restarted.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

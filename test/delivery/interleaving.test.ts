@@ -1,4 +1,5 @@
-// After any interleaving of commits, failures, restarts, snapshots and compactions, the application has applied its commands once and in order.
+// After any interleaving of commits, failures, restarts, snapshots and compactions, the application has applied its
+// commands once and in order.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,5 @@
-// An application is restored from a snapshot when it is empty, or when the log no longer has the commands that it needs.
+// An application is restored from a snapshot when it is empty, or when the log no longer has the commands that it
+// needs.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,5 +1,5 @@
-// Nodes start, crash, lose their disks and lose their connections while they found a cluster, in generated orders. There is never a second cluster,
-// and there is one as soon as the faults end.
+// Nodes start, crash, lose their disks and lose their connections while they found a cluster, in generated orders.
+// There is never a second cluster, and there is one as soon as the faults end.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -230,7 +230,9 @@ export function emptyStore({ clusterTimeMs }: SnapshotMetadata): string {
   return `raft-sidecar-store 1 ${JSON.stringify({ clusterTimeMs, maxKeys: 250_000, version: 0 })}\nend 1\n`
 }
 
-/** The file format: a length, metadata and store as JSON, the state of the application, and a checksum over everything. */
+/**
+ * The file format: a length, metadata and store as JSON, the state of the application, and a checksum over everything.
+ */
 function shelved(metadata: SnapshotMetadata, application: Uint8Array, store: string): Shelved {
   const text = Buffer.from(JSON.stringify({ ...metadata, store }))
   const bytes = Buffer.alloc(4 + text.length + application.length + checksumBytes)

@@ -1,4 +1,5 @@
-// Changes of the members, from the node that is asked to the leader and back. The core of the leader is replaced by its answers.
+// Changes of the members, from the node that is asked to the leader and back. The core of the leader is replaced by its
+// answers.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

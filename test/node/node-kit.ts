@@ -1,5 +1,5 @@
-// One production node with the real core and fake ports. Turns, time, saves, messages and applying advance only when the test says so.
-// The journal lists everything that left the node, in order.
+// One production node with the real core and fake ports. Turns, time, saves, messages and applying advance only when
+// the test says so. The journal lists everything that left the node, in order.
 
 import assert from 'node:assert/strict'
 import { setImmediate as microtasksDone } from 'node:timers/promises'

@@ -1,4 +1,5 @@
-// Linearizable reads: an answer of the leader completes only reads that began before the question, and every read ends in time.
+// Linearizable reads: an answer of the leader completes only reads that began before the question, and every read ends
+// in time.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,5 @@
-// Idempotency keys in the leader's log that its store has not applied yet. Keys of earlier terms do not count, because their entries may be lost.
+// Idempotency keys in the leader's log that its store has not applied yet. Keys of earlier terms do not count, because
+// their entries may be lost.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

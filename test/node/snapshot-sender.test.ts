@@ -1,4 +1,5 @@
-// Sending one snapshot to one follower: offers, chunks, the window and the rate. The file must be closed exactly once, whatever happens.
+// Sending one snapshot to one follower: offers, chunks, the window and the rate. The file must be closed exactly once,
+// whatever happens.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

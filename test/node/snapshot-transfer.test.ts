@@ -1,5 +1,6 @@
-// Random faults of the network and the disk, and changes of leader, during snapshot transfers. When the faults end, the follower must get exactly
-// the snapshot of the last leader. Offers and chunks travel on separate links, so each can overtake the other.
+// Random faults of the network and the disk, and changes of leader, during snapshot transfers. When the faults end, the
+// follower must get exactly the snapshot of the last leader. Offers and chunks travel on separate links, so each can
+// overtake the other.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -31,7 +32,9 @@ class Transfer {
     return leader
   }
 
-  /** Elects another leader with its own snapshot through `index`. Its file may differ from that of an earlier leader. */
+  /**
+   * Elects another leader with its own snapshot through `index`. Its file may differ from that of an earlier leader.
+   */
   async elect(index: number, seed: number): Promise<void> {
     this.sender?.stop()
     this.term += 1

@@ -1,4 +1,5 @@
-// The state of a promise without waiting for it: `pending`, `resolved`, or the error code. A proposal's error code is followed by the outcome.
+// The state of a promise without waiting for it: `pending`, `resolved`, or the error code. A proposal's error code is
+// followed by the outcome.
 
 import { ProposalError, ReadError, SnapshotError } from '../../src/errors.ts'
 

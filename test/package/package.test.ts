@@ -1,4 +1,5 @@
-// Installs the package from `npm pack` into an empty folder without a network. Checks its files, and that each program works there.
+// Installs the package from `npm pack` into an empty folder without a network. Checks its files, and that each program
+// works there.
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'

@@ -1,4 +1,5 @@
-// The bulk link and the consensus link between two nodes: neither delays the other, and each carries only its own messages.
+// The bulk link and the consensus link between two nodes: neither delays the other, and each carries only its own
+// messages.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -1,5 +1,5 @@
-// Certificates for tests, valid until 2126. `authority` issued the certificates of a (with a DNS name) and b (with a common name).
-// `otherAuthority` issued another certificate for b. Made with openssl: P-256 keys, `x509 -req -CA`.
+// Certificates for tests, valid until 2126. `authority` issued the certificates of a (with a DNS name) and b (with a
+// common name). `otherAuthority` issued another certificate for b. Made with openssl: P-256 keys, `x509 -req -CA`.
 
 import type { Credentials } from '../../src/peers/security.ts'
 

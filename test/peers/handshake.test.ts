@@ -20,7 +20,9 @@ import {
   withBench,
 } from './peer-kit.ts'
 
-/** A greeting of a later release that speaks these protocol versions. It has a field that this version does not know. */
+/**
+ * A greeting of a later release that speaks these protocol versions. It has a field that this version does not know.
+ */
 function laterHello(newest: number, oldest: number): Frame {
   const { header } = encodeHello(hello('b', 'a'))
   const fields: unknown[] = unpack(header)

@@ -356,7 +356,10 @@ export function chunks(messages: readonly PeerMessage[]): readonly SnapshotChunk
   return messages.filter((message) => message.type === 'SnapshotChunk')
 }
 
-/** Sends chunks until one arrives, because chunks are lost before the bulk link is up. No chunk is in flight when it resolves. */
+/**
+ * Sends chunks until one arrives, because chunks are lost before the bulk link is up. No chunk is in flight when it
+ * resolves.
+ */
 export async function chunksArrive(a: { readonly transport: Pick<Transport, 'send'> }, b: Recorder): Promise<void> {
   const before = chunks(b.messages).length
   let probes = 0

@@ -1,4 +1,5 @@
-// Node b in a separate process. With `stay`, the test kills it. With `close`, it must exit after its transport has closed.
+// Node b in a separate process. With `stay`, the test kills it. With `close`, it must exit after its transport has
+// closed.
 
 import { TcpTransport } from '../../src/peers/transport.ts'
 import { decodeRecords } from '../../src/storage/record.ts'

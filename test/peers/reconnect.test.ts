@@ -230,7 +230,8 @@ describe('half-open connections', () => {
       const a = await bench.node('a', { rpcTimeoutMs })
       const b = await bench.server((socket) => {
         new HandPeer(socket).answer(identity('b'), 'a')
-        // The outgoing links stay up because their pings are answered. The reported loss must be that of the incoming link.
+        // The outgoing links stay up because their pings are answered. The reported loss must be that of the incoming
+        // link.
         const pong = () => socket.write(Uint8Array.of(0, 0, 0, 4, 0, 2, 0x91, 3))
         socket.once('data', () => socket.on('data', pong))
       })

@@ -1,4 +1,5 @@
-// Every greeting has the standing of its node. A node that has lost data since an earlier greeting is refused for lost data.
+// Every greeting has the standing of its node. A node that has lost data since an earlier greeting is refused for lost
+// data.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -259,7 +260,8 @@ describe('greetings', () => {
       const [a, b] = await bench.pair()
       await chunksArrive(a, b.events)
       assert.deepEqual([a.events.greetings.length, b.events.greetings.length], [1, 1])
-      // A process may acknowledge more entries after its first greeting, so a later greeting with an older standing does not show lost data.
+      // A process may acknowledge more entries after its first greeting, so a later greeting with an older standing
+      // does not show lost data.
       const called = await listener(bench)
       for (const id of ['first', 'first', 'second', 'second', 'second']) {
         const peer = new HandPeer(await bench.dial(called.address))

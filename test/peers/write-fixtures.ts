@@ -1,5 +1,5 @@
-// Writes messages of this version: `node --import tsx test/peers/write-fixtures.ts test/peers/fixtures/VERSION.jsonl`. Run it again for every change
-// until the release is published, and never after that.
+// Writes messages of this version: `node --import tsx test/peers/write-fixtures.ts test/peers/fixtures/VERSION.jsonl`.
+// Run it again for every change until the release is published, and never after that.
 
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'

@@ -1,4 +1,5 @@
-// Log replication from the follower's side (§5.3): the consistency check, conflicting entries, the commit index, and the logs of Figure 7.
+// Log replication from the follower's side (§5.3): the consistency check, conflicting entries, the commit index, and
+// the logs of Figure 7.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -1,5 +1,5 @@
-// A cluster of Raft cores with fake disks and a clock that only the test moves. The test delivers, drops, duplicates and reorders messages.
-// The invariants are checked after every step of every node.
+// A cluster of Raft cores with fake disks and a clock that only the test moves. The test delivers, drops, duplicates
+// and reorders messages. The invariants are checked after every step of every node.
 
 import assert from 'node:assert/strict'
 import { voterIds } from '../../src/raft/configuration.ts'
@@ -172,7 +172,10 @@ export class Cluster {
     return [...this.nodes.values()].some((node) => node.alive && node.completeLoad())
   }
 
-  /** Completes a snapshot transfer that a leader waits for. Like a real node, it repeats a lost arrival a heartbeat later. */
+  /**
+   * Completes a snapshot transfer that a leader waits for. Like a real node, it repeats a lost arrival a heartbeat
+   * later.
+   */
   #arrive(): boolean {
     if (this.holdSnapshots) return false
     for (const node of this.nodes.values()) {
@@ -195,7 +198,9 @@ export class Cluster {
     this.network.push(message)
   }
 
-  /** Announces commits, as the loop of a node does shortly after a commit. Returns whether the network holds a message. */
+  /**
+   * Announces commits, as the loop of a node does shortly after a commit. Returns whether the network holds a message.
+   */
   #announceCommit(): boolean {
     for (const node of this.nodes.values()) if (node.alive && node.role === 'leader') node.tick()
     this.collect()

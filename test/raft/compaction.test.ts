@@ -1,4 +1,5 @@
-// Log compaction (§7): a snapshot removes entries from the log, except those that followers, transfers or the disk still need.
+// Log compaction (§7): a snapshot removes entries from the log, except those that followers, transfers or the disk
+// still need.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

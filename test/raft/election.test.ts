@@ -239,7 +239,8 @@ test('after a split vote, the candidate that times out first wins the next term'
   const cluster = new Cluster({ voters: 4 })
   cluster.advance(testTimings.electionTimeoutMaxMs)
   cluster.tick('n1', 'n2')
-  // n1 and n2 get the pre-votes of both other nodes, and raise their terms before they hear from each other. Then each gets one vote.
+  // n1 and n2 get the pre-votes of both other nodes, and raise their terms before they hear from each other. Then each
+  // gets one vote.
   for (const from of ['n1', 'n2']) {
     for (const to of ['n3', 'n4']) {
       cluster.deliver(cluster.take('RequestPreVote', from, to))
@@ -274,7 +275,8 @@ test('a leader that was cut off follows the new leader, which repairs its log', 
 })
 
 test('a leader overwrites newer entries that were never committed', () => {
-  // n1 led term 1 and replicated only to n3. n2 led term 2 and replicated to no node. n4 and n5 voted in term 2 and have empty logs.
+  // n1 led term 1 and replicated only to n3. n2 led term 2 and replicated to no node. n4 and n5 voted in term 2 and
+  // have empty logs.
   const cluster = new Cluster({
     voters: 5,
     logs: { n1: [1], n2: [2], n3: [1] },

@@ -1,5 +1,6 @@
-// A disk whose saves become durable in order, when the test says so. A crash loses the pending saves, but may leave a part of the oldest one:
-// first its hard state, then its snapshot beside the old log, then the new log with some of its entries.
+// A disk whose saves become durable in order, when the test says so. A crash loses the pending saves, but may leave a
+// part of the oldest one: first its hard state, then its snapshot beside the old log, then the new log with some of its
+// entries.
 
 import type { IndexedConfiguration } from '../../src/raft/configuration.ts'
 import { decodeConfiguration } from '../../src/raft/configuration.ts'
@@ -67,7 +68,10 @@ export class FakeDisk {
     return this.entries[index - this.#base.index - 1]?.term ?? null
   }
 
-  /** Whether the entry would survive a crash right now, in the log or in a snapshot. Snapshots hold only committed entries. */
+  /**
+   * Whether the entry would survive a crash right now, in the log or in a snapshot. Snapshots hold only committed
+   * entries.
+   */
   holds({ term, index }: EntryId): boolean {
     return this.termAt(index) === term || index <= (this.snapshot?.lastIncluded.index ?? 0)
   }

@@ -1,4 +1,5 @@
-// How a leader replicates to its followers: probes, streams within a window, entries from memory or disk, and recovery from lost messages.
+// How a leader replicates to its followers: probes, streams within a window, entries from memory or disk, and recovery
+// from lost messages.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -1,4 +1,5 @@
-// Snapshots from the follower's side (§7): a snapshot replaces the old log only when its save is durable, and only if the logs differ.
+// Snapshots from the follower's side (§7): a snapshot replaces the old log only when its save is durable, and only if
+// the logs differ.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

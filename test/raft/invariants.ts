@@ -1,4 +1,5 @@
-// The invariants that must hold after every step of every node (Figure 3 of the paper), checked on the memory and the disks of all nodes.
+// The invariants that must hold after every step of every node (Figure 3 of the paper), checked on the memory and the
+// disks of all nodes.
 
 import assert from 'node:assert/strict'
 import { quorum, voterIds } from '../../src/raft/configuration.ts'
@@ -97,7 +98,10 @@ export class Invariants implements Watcher {
     this.#checkSurvival()
   }
 
-  /** If all nodes crashed now, only nodes that hold every committed entry could win an election. Each node counts the voters that it knows. */
+  /**
+   * If all nodes crashed now, only nodes that hold every committed entry could win an election. Each node counts the
+   * voters that it knows.
+   */
   #checkSurvival(): void {
     for (const { id, disk } of this.#nodes.values()) {
       const held = this.#committedOnDisk(disk)

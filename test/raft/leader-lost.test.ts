@@ -1,4 +1,5 @@
-// A closed connection to the leader is a hint that the leader died. The hint makes fail-over faster, but never replaces an election.
+// A closed connection to the leader is a hint that the leader died. The hint makes fail-over faster, but never replaces
+// an election.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

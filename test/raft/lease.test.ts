@@ -1,4 +1,5 @@
-// Reads by lease (§6.4.1 of Ongaro's thesis): a voter keeps its promise whatever happens, and the leader's lease ends before that promise.
+// Reads by lease (§6.4.1 of Ongaro's thesis): a voter keeps its promise whatever happens, and the leader's lease ends
+// before that promise.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -454,8 +455,9 @@ describe('a leader that is cut off loses its lease before another node can be el
   const others = ['n2', 'n3'] as const
 
   /**
-   * Cuts the leader off and lets the others do what they can to replace it. Returns the true time from the leader's last message until its lease
-   * ended, and until another node led. `forgets`: n2 is restarted, and n3 has promised nothing.
+   * Cuts the leader off and lets the others do what they can to replace it. Returns the true time from the leader's
+   * last message until its lease ended, and until another node led. `forgets`: n2 is restarted, and n3 has promised
+   * nothing.
    */
   function contest(maxClockDriftPpm: number, rates: Readonly<Record<NodeId, number>>, forgets: boolean, seed = 1) {
     const cluster = new Cluster({

@@ -1,4 +1,5 @@
-// Pre-vote and leader stickiness (§9.6 and §4.2.3 of Ongaro's thesis): a node that cannot win does not disturb the leader.
+// Pre-vote and leader stickiness (§9.6 and §4.2.3 of Ongaro's thesis): a node that cannot win does not disturb the
+// leader.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

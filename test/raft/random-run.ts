@@ -1,5 +1,5 @@
-// One seeded run. During the faults only safety is checked. After them the cluster must elect a leader, commit and answer reads. Each seed
-// draws its own mix of faults.
+// One seeded run. During the faults only safety is checked. After them the cluster must elect a leader, commit and
+// answer reads. Each seed draws its own mix of faults.
 
 import assert from 'node:assert/strict'
 import { nodeName } from '../../src/raft/configuration.ts'
@@ -30,7 +30,8 @@ type Action = (random: Random, cluster: Cluster) => void
 
 export function randomRun(seed: number, steps: number): RunSummary {
   const random = new Random(seed)
-  // Leases have their own random numbers, so a seed without leases still replays the run that it had before leases existed.
+  // Leases have their own random numbers, so a seed without leases still replays the run that it had before leases
+  // existed.
   const leases = drawLeases(new Random(seed + 2_000_003))
   // For the same reason, so have membership changes.
   const membership = new Random(seed + 3_000_017)
@@ -40,7 +41,8 @@ export function randomRun(seed: number, steps: number): RunSummary {
     learners: random.chance(0.2) ? 1 : 0,
     seed: seed + 1_000_003,
     ...leases,
-    // In some runs entries leave memory immediately, so that followers that lag are served from disk, or the window is tiny.
+    // In some runs entries leave memory immediately, so that followers that lag are served from disk, or the window is
+    // tiny.
     options: {
       maxCachedBytes: random.pick([0, 40, 1_000_000]),
       maxMessageBytes: random.pick([8, 24, 1_000_000]),
@@ -69,7 +71,8 @@ export function randomRun(seed: number, steps: number): RunSummary {
     random.pick(actions)(random, cluster)
     while (cluster.network.length > maxMessages) cluster.network.splice(random.integer(cluster.network.length), 1)
   }
-  // One disk may stay full, because another node has room to lead. But the other node may be about to leave the cluster.
+  // One disk may stay full, because another node has room to lead. But the other node may be about to leave the
+  // cluster.
   const full = !changesMembers && cluster.voters.length > 1 && random.chance(0.3) ? random.pick(cluster.voters) : null
   heal(cluster, full)
   const highestTerm = Math.max(...[...cluster.nodes.values()].map((node) => node.raft.currentTerm))
@@ -160,7 +163,10 @@ function tick(random: Random, cluster: Cluster): void {
   if (node !== null) cluster.tick(node.id)
 }
 
-/** Delivers mostly in order. Sometimes it leaves the work in the core, as when several inputs share a turn of the event loop. */
+/**
+ * Delivers mostly in order. Sometimes it leaves the work in the core, as when several inputs share a turn of the event
+ * loop.
+ */
 function deliver(random: Random, cluster: Cluster): void {
   if (cluster.network.length === 0) return
   const at = random.chance(0.7) ? 0 : random.integer(cluster.network.length)
@@ -220,7 +226,10 @@ function load(random: Random, cluster: Cluster): void {
   cluster.collect()
 }
 
-/** A snapshot begins in one step and is durable in a later one. It covers all committed entries, or fewer if the applier lags. */
+/**
+ * A snapshot begins in one step and is durable in a later one. It covers all committed entries, or fewer if the applier
+ * lags.
+ */
 function snapshot(random: Random, cluster: Cluster): void {
   const node = anyAlive(random, cluster)
   if (node === null) return
@@ -292,7 +301,9 @@ function cutOneLink(random: Random, cluster: Cluster): void {
   cluster.cut(random.pick([...cluster.nodes.keys()]), random.pick([...cluster.nodes.keys()]))
 }
 
-/** Asks a node that takes itself for the leader. Replaced and removed nodes keep running, as if no node had told them. */
+/**
+ * Asks a node that takes itself for the leader. Replaced and removed nodes keep running, as if no node had told them.
+ */
 function changeMembers(random: Random, cluster: Cluster): void {
   const leaders = [...cluster.nodes.values()].filter((node) => node.alive && node.role === 'leader')
   if (leaders.length === 0) return
@@ -329,7 +340,10 @@ function crashOrRestart(random: Random, cluster: Cluster): void {
   else cluster.restart(node.id)
 }
 
-/** Cuts the links from the leader to the others. They do all they can to replace the leader while it may still hold its lease. */
+/**
+ * Cuts the links from the leader to the others. They do all they can to replace the leader while it may still hold its
+ * lease.
+ */
 function usurp(random: Random, cluster: Cluster): void {
   burst(random, cluster)
   const old = cluster.leader()

@@ -1,5 +1,5 @@
-// ReadIndex (§6.4 of Ongaro's thesis): a leader answers a read after a quorum has confirmed its leadership. Before that it must have committed
-// an entry of its own term.
+// ReadIndex (§6.4 of Ongaro's thesis): a leader answers a read after a quorum has confirmed its leadership. Before that
+// it must have committed an entry of its own term.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

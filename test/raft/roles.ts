@@ -1,4 +1,5 @@
-// Brings a single node into a role with the messages of its peers. Every save is complete, and no message is left to send.
+// Brings a single node into a role with the messages of its peers. Every save is complete, and no message is left to
+// send.
 
 import type { NodeId } from '../../src/raft/entry.ts'
 import { appendEntries } from './entries.ts'

@@ -1,4 +1,5 @@
-// Snapshots from the leader's side (§7): which followers need one, what they get meanwhile, and how replication continues after it.
+// Snapshots from the leader's side (§7): which followers need one, what they get meanwhile, and how replication
+// continues after it.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -12,7 +13,10 @@ import { type TestNode, type TestNodeSetup, testTimings } from './test-node.ts'
 const { electionTimeoutMaxMs, electionTimeoutMinMs, heartbeatIntervalMs } = testTimings
 const nowhere = { term: 0, index: 0 }
 
-/** A leader of term 2. Entries 1 to 6 are committed, and only a snapshot holds them. n3 has all of them, the log of n2 is unknown. */
+/**
+ * A leader of term 2. Entries 1 to 6 are committed, and only a snapshot holds them. n3 has all of them, the log of n2
+ * is unknown.
+ */
 function compacted(setup: TestNodeSetup = {}): TestNode {
   const node = leader({ log: [1, 1, 1, 1, 1], ...setup, options: { maxLogEntries: 0, ...setup.options } })
   node.receive(accepted(2, 6, 'n3'))

@@ -1,4 +1,5 @@
-// Slow, hanging and full disks: a leader hands over to a voter with a better disk, and keeps leading when there is none.
+// Slow, hanging and full disks: a leader hands over to a voter with a better disk, and keeps leading when there is
+// none.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -1,5 +1,6 @@
-// One Raft core with a fake disk, driven by the test. It does the work that the core returns, as the loop of a node would, and holds back
-// promises until the save that they depend on is durable. A snapshot transfer is in progress until the test completes it or fails it.
+// One Raft core with a fake disk, driven by the test. It does the work that the core returns, as the loop of a node
+// would, and holds back promises until the save that they depend on is durable. A snapshot transfer is in progress
+// until the test completes it or fails it.
 
 import type { IndexedConfiguration } from '../../src/raft/configuration.ts'
 import type { EntryId, NodeId } from '../../src/raft/entry.ts'

@@ -1,5 +1,5 @@
-// Clients of the cluster. Each one does one operation at a time, at any running node. It repeats a keyed proposal until it is answered, and sometimes
-// after that. Every answer is compared with the committed log.
+// Clients of the cluster. Each one does one operation at a time, at any running node. It repeats a keyed proposal until
+// it is answered, and sometimes after that. Every answer is compared with the committed log.
 
 import { ProposalError, ReadError } from '../../src/errors.ts'
 import type { CommittedCommand, Reader } from '../../src/node/contract.ts'
@@ -166,7 +166,10 @@ export class Clients {
     return running.length === 0 ? null : this.#random.pick(running)
   }
 
-  /** Proposes a write. A keyed write is repeated at any node until it is answered, and sometimes two clients propose it at once. */
+  /**
+   * Proposes a write. A keyed write is repeated at any node until it is answered, and sometimes two clients propose it
+   * at once.
+   */
   async #insist(first: Member, write: Write, timeoutMs: number): Promise<void> {
     const { repeatShare, retries } = this.#profile.idempotency
     const isKeyed = write.command.key !== null

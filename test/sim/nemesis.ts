@@ -1,4 +1,5 @@
-// Injects the faults of a history. Each kind of fault has its own random stream, so that a history without one kind stays as similar as possible.
+// Injects the faults of a history. Each kind of fault has its own random stream, so that a history without one kind
+// stays as similar as possible.
 
 import { quorum } from '../../src/raft/configuration.ts'
 import type { Member } from './member.ts'
@@ -32,7 +33,9 @@ export class Nemesis {
   readonly #images = new Map<Member, DiskImage>()
   readonly #watch: Random
   readonly #voters: number
-  /** The only member that may have a wrong clock: two wrong clocks of three would leave no majority with the right time. */
+  /**
+   * The only member that may have a wrong clock: two wrong clocks of three would leave no majority with the right time.
+   */
   readonly #mayHaveWrongClock: Member
   #isOver = false
 
@@ -72,7 +75,10 @@ export class Nemesis {
     return skew.pick([1 - drift, 1 + drift, skew.between(1 - drift, 1 + drift)])
   }
 
-  /** Operators handle rejected commands, which stop delivery. Sometimes two of them do so at the same time, and both may fail. */
+  /**
+   * Operators handle rejected commands, which stop delivery. Sometimes two of them do so at the same time, and both may
+   * fail.
+   */
   #lookAfterRejected(): void {
     this.#world.after(this.#world.nature, this.#watch.exponential(this.#isOver ? 400 : 150), () => {
       void this.#watch.pick(this.#members).lookAtRejected()
@@ -80,7 +86,10 @@ export class Nemesis {
     })
   }
 
-  /** Ends the faults. At least a quorum recovers, and the other members may stay away. Returns the members that must make progress. */
+  /**
+   * Ends the faults. At least a quorum recovers, and the other members may stay away. Returns the members that must
+   * make progress.
+   */
   heal(): readonly Member[] {
     this.#isOver = true
     this.#operator.stop()
@@ -377,7 +386,10 @@ export class Nemesis {
     return () => set(false)
   }
 
-  /** Cuts off the next leaders, each until another one is elected. The logs then end with uncommitted entries of several terms. */
+  /**
+   * Cuts off the next leaders, each until another one is elected. The logs then end with uncommitted entries of several
+   * terms.
+   */
   #deposeLeaders(random: Random): void {
     const isolate = (member: Member, isBlocked: boolean) => {
       for (const other of this.#members) if (other !== member) this.#cut(member, other, isBlocked)
@@ -458,7 +470,10 @@ function strikeApplication(kind: FaultKind, app: Application, random: Random): U
   return () => app.heal()
 }
 
-/** Offsets of a clock without a battery, of one set to a wrong year, and of about a day, which is how long idempotency keys are kept. */
+/**
+ * Offsets of a clock without a battery, of one set to a wrong year, and of about a day, which is how long idempotency
+ * keys are kept.
+ */
 function wrongOffsetMs(random: Random): number {
   return random.pick([-epochMs, dayMs * random.between(0.9, 1.1), 3650 * dayMs, lastSecondMs - epochMs - dayMs])
 }

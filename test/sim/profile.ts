@@ -1,5 +1,6 @@
-// The parameters of a history, drawn from its seed: the number of nodes, the speed of everything, and a mix of faults. The mix differs between seeds
-// (swarm testing), because a history with a few kinds of fault finds bugs that a history with all kinds hides.
+// The parameters of a history, drawn from its seed: the number of nodes, the speed of everything, and a mix of faults.
+// The mix differs between seeds (swarm testing), because a history with a few kinds of fault finds bugs that a history
+// with all kinds hides.
 
 import type { NodeOptions } from '../../src/node/node.ts'
 import type { NetworkOptions } from './world/network.ts'
@@ -77,7 +78,10 @@ export interface Profile extends NodeSettings {
   /** Application of every member. Null: the members have none. */
   readonly app: AppProfile | null
   readonly network: NetworkOptions
-  /** Mean duration of a sync. In a slow cluster it comes close to the election timeout, and stays there when the faults have stopped. */
+  /**
+   * Mean duration of a sync. In a slow cluster it comes close to the election timeout, and stays there when the faults
+   * have stopped.
+   */
   readonly syncMs: number
   readonly clients: number
   readonly operationEveryMs: number
@@ -195,7 +199,10 @@ function drawApplication(random: Random): AppProfile {
   }
 }
 
-/** Settings of one start of a node. With the fault `mixed-settings` they differ per node, as while a change is being rolled out. */
+/**
+ * Settings of one start of a node. With the fault `mixed-settings` they differ per node, as while a change is being
+ * rolled out.
+ */
 export function drawSettings(profile: Profile, random: Random): NodeSettings {
   const { raft, snapshots, limits, segmentBytes, reserveBytes, faults } = profile
   if (!faults.has('mixed-settings')) return { raft, snapshots, limits, segmentBytes, reserveBytes }

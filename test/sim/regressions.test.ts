@@ -1,4 +1,5 @@
-// Bugs that the simulator found, each as a test of its own. The history of a seed changes with the code that draws from it, but these tests stay.
+// Bugs that the simulator found, each as a test of its own. The history of a seed changes with the code that draws from
+// it, but these tests stay.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,8 +12,9 @@ import { Invariants } from './invariants/invariants.ts'
 import { Network } from './world/network.ts'
 import { Owner, World } from './world/world.ts'
 
-// Seed 288: n1 led term 1, and later term 3. n2 received a late heartbeat of term 1 and refused it in term 3, with the round of term 1. n1 took the
-// refusal for an answer to a round of term 3. So the leader stepped down, or answered a read without a quorum.
+// Seed 288: n1 led term 1, and later term 3. n2 received a late heartbeat of term 1 and refused it in term 3, with the
+// round of term 1. n1 took the refusal for an answer to a round of term 3. So the leader stepped down, or answered a
+// read without a quorum.
 test('a leader does not count a refusal of its message from an earlier term as an answer in its current term', () => {
   const late = appendEntries({ from: 'n1', to: 'n2', term: 1, round: 15 })
   const voter = new TestNode({ id: 'n2', currentTerm: 3, votedFor: 'n1' })
@@ -26,8 +28,8 @@ test('a leader does not count a refusal of its message from an earlier term as a
   assert.equal(again.raft.holdsQuorum(again.clock.nowMs), false)
 })
 
-// Seed 902348, a false alarm of the checker: n1 was paused, and then acknowledged an entry to n2 as the leader of term 2. n2 was already a follower
-// in term 3, and had replaced the entry.
+// Seed 902348, a false alarm of the checker: n1 was paused, and then acknowledged an entry to n2 as the leader of
+// term 2. n2 was already a follower in term 3, and had replaced the entry.
 test('an acknowledgement that reaches a former leader is not compared with its current log', () => {
   const world = new World(1, null)
   // The simulated time must be later than the times of the entries.
@@ -52,8 +54,9 @@ test('an acknowledgement that reaches a former leader is not compared with its c
   assert.equal(world.violation, null)
 })
 
-// Seed 973440371, a false alarm of the simulated network: a leader took a node of the previous release for an upgraded one, and raised the cluster
-// version too early. The other node had begun to stop before the news of the connection arrived.
+// Seed 973440371, a false alarm of the simulated network: a leader took a node of the previous release for an upgraded
+// one, and raised the cluster version too early. The other node had begun to stop before the news of the connection
+// arrived.
 test('a node knows the version of a peer that stops during the handshake', async () => {
   const world = new World(1, null)
   const pace = { latencyMs: 1, jitterMs: 1, bytesPerMs: 1000, bulkBytesPerMs: 1000 }

@@ -1,5 +1,6 @@
-// An operator who installs a new release node by node, or returns to the previous one before every node has the new one. The production code must
-// not raise the cluster version too early: a node of the previous release would then exit.
+// An operator who installs a new release node by node, or returns to the previous one before every node has the new
+// one. The production code must not raise the cluster version too early: a node of the previous release would then
+// exit.
 
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { Random } from './world/random.ts'
@@ -14,7 +15,10 @@ export class Rollout {
   readonly #versions = new Map<NodeId, number>()
   #isReturning = false
 
-  /** `mayReturn`: false while the members change, because the operator would have to know whether the last member of the previous release is gone. */
+  /**
+   * `mayReturn`: false while the members change, because the operator would have to know whether the last member of the
+   * previous release is gone.
+   */
   constructor(random: Random, isActive: boolean, mayReturn: boolean) {
     this.#random = random
     this.#isActive = isActive

@@ -1,5 +1,5 @@
-// Everything that a seed gives: a history of one cluster that exists already, and for some seeds also a history of machines that found, move, restore
-// and duplicate clusters (clusters/).
+// Everything that a seed gives: a history of one cluster that exists already, and for some seeds also a history of
+// machines that found, move, restore and duplicate clusters (clusters/).
 
 import { runClusters } from './clusters/history.ts'
 import { type ClusterFaultKind, clusterFaultKinds, describeClusterProfile } from './clusters/profile.ts'

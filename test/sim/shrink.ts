@@ -1,4 +1,5 @@
-// Finds the fewest kinds of fault with which a seed still breaks the same invariant. Leaves out each kind in turn, for good if the seed still fails.
+// Finds the fewest kinds of fault with which a seed still breaks the same invariant. Leaves out each kind in turn, for
+// good if the seed still fails.
 
 import { type AnyFaultKind, runSeed, type SeedResult } from './seed.ts'
 

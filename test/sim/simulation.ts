@@ -1,5 +1,5 @@
-// One history. A cluster of production nodes runs under the faults of its seed. Then the faults end, and a quorum must elect a leader, commit and
-// apply. The invariants are checked after every event.
+// One history. A cluster of production nodes runs under the faults of its seed. Then the faults end, and a quorum must
+// elect a leader, commit and apply. The invariants are checked after every event.
 
 import type { NodeId } from '../../src/raft/entry.ts'
 import { type ClientCounts, Clients } from './clients.ts'
@@ -37,7 +37,10 @@ export interface HistoryResult {
 
 /** After the faults, the cluster must recover within this time, which includes the backoff of delivery. */
 const livenessBoundMs = 12_000
-/** The same bound with rejected commands, which are delivered again after half a minute, in case the application was fixed. */
+/**
+ * The same bound with rejected commands, which are delivered again after half a minute, in case the application was
+ * fixed.
+ */
 const fixedBoundMs = 45_000
 
 /** Runs a whole history synchronously. Must be called from a macrotask. */
@@ -73,7 +76,8 @@ class Simulation {
   constructor(world: World, profile: Profile) {
     this.#world = world
     this.#profile = profile
-    // The addresses are so long that the hard state, which follows them in the metafile, is in another sector than its checksum.
+    // The addresses are so long that the hard state, which follows them in the metafile, is in another sector than its
+    // checksum.
     const founders = Array.from({ length: profile.members }, (_, at) => ({
       id: `n${at + 1}`,
       peerAddress: `n${at + 1}.${'simulated.'.repeat(20)}example:7400`,
@@ -147,7 +151,10 @@ class Simulation {
     this.#checkStates(core)
   }
 
-  /** Waits until the last change of the members is complete. Returns the members that run. A node that joins meanwhile may lead, too. */
+  /**
+   * Waits until the last change of the members is complete. Returns the members that run. A node that joins meanwhile
+   * may lead, too.
+   */
   #settleMembers(healthy: readonly Member[]): readonly Member[] {
     const outside = this.#members.filter((member) => !healthy.includes(member))
     const running = () => this.#members.filter((member) => !outside.includes(member))

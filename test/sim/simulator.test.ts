@@ -1,5 +1,6 @@
-// New seeded histories of the production code, and the guarantees of the simulator: the same seed gives the same history, a history reaches nothing
-// real, and planted bugs are caught. `npm run sim` runs more histories, and `npm run sim:bugs` plants every bug.
+// New seeded histories of the production code, and the guarantees of the simulator: the same seed gives the same
+// history, a history reaches nothing real, and planted bugs are caught. `npm run sim` runs more histories, and
+// `npm run sim:bugs` plants every bug.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -12,7 +13,10 @@ import type { Report } from './worker.ts'
 
 const jobs = 2
 
-/** Seeds that run twice, in any process and after any other seeds. They install several snapshots each, which few other seeds do. */
+/**
+ * Seeds that run twice, in any process and after any other seeds. They install several snapshots each, which few other
+ * seeds do.
+ */
 const repeated = [41, 87, 115]
 const fresh = seedsFrom(1000 + Math.floor(Math.random() * 1_000_000_000), 10)
 

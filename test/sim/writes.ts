@@ -1,5 +1,5 @@
-// The writes that clients propose. Every written value is different, so that a read shows which write it saw. A client may repeat a keyed command, or
-// use its key for another command by mistake.
+// The writes that clients propose. Every written value is different, so that a read shows which write it saw. A client
+// may repeat a keyed command, or use its key for another command by mistake.
 
 import type { NewCommand, Reader } from '../../src/node/contract.ts'
 import { encodeSet } from '../../src/store/command.ts'
@@ -84,7 +84,8 @@ export class Writes {
     const dice = this.#random.next()
     if (dice < 0.7) return this.#set(reader, key, undefined)
     if (dice < 0.8) return this.#delete(reader, key)
-    // Conditional writes and deleted prefixes have their own keys, because the linearizability check does not support them. The reference store does.
+    // Conditional writes and deleted prefixes have their own keys, because the linearizability check does not support
+    // them. The reference store does.
     if (reader === 'store' && dice >= 0.97) return this.#deletePrefix('c')
     if (dice < 0.9 || reader === 'store') {
       const mustBeNew = this.#random.chance(0.3)

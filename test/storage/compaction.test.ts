@@ -1,4 +1,5 @@
-// Removing entries from the log: a snapshot of the leader replaces the whole log, and a compaction removes the entries that a snapshot covers.
+// Removing entries from the log: a snapshot of the leader replaces the whole log, and a compaction removes the entries
+// that a snapshot covers.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

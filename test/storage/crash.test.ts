@@ -1,5 +1,5 @@
-// A crash after every single disk operation, and a flipped bit in every byte of a small directory. Acknowledged data must survive, and reads must
-// never return data that was not written.
+// A crash after every single disk operation, and a flipped bit in every byte of a small directory. Acknowledged data
+// must survive, and reads must never return data that was not written.
 
 import assert from 'node:assert/strict'
 import test, { before } from 'node:test'
@@ -225,7 +225,10 @@ interface Halted {
   readonly run: Run
 }
 
-/** Runs the script on a disk that stops after this number of operations. The disk is not halted when the script finished first. */
+/**
+ * Runs the script on a disk that stops after this number of operations. The disk is not halted when the script finished
+ * first.
+ */
 async function interrupt(operations: number): Promise<Halted> {
   const machine = new MemoryDisk()
   const run: Run = { issued: [], acknowledged: 0, begun: [], taken: 0, compactedThrough: nothing }

@@ -92,7 +92,10 @@ export interface Fixture {
   readonly configurationIndexes: readonly number[]
 }
 
-/** The node took two snapshots, the newer through entry 28, and compacted its log through 22. Both parts of the newer one exceed a chunk. */
+/**
+ * The node took two snapshots, the newer through entry 28, and compacted its log through 22. Both parts of the newer
+ * one exceed a chunk.
+ */
 export const compacted: Fixture = {
   name: 'compacted',
   hardState,

@@ -1,6 +1,6 @@
 // This version must read every data directory that earlier versions wrote. Their contents are in fixture-contents.ts.
-// `node --import tsx test/storage/write-fixtures.ts test/storage/fixtures/VERSION NAME…` wrote them. A version with a new
-// format adds a directory. Existing directories never change.
+// `node --import tsx test/storage/write-fixtures.ts test/storage/fixtures/VERSION NAME…` wrote them. A version with a
+// new format adds a directory. Existing directories never change.
 
 import assert from 'node:assert/strict'
 import { cp } from 'node:fs/promises'

@@ -1,5 +1,5 @@
-// A full disk, for a moment or for long, at every operation of the storage. No acknowledged data may be lost, and the storage must continue when
-// there is room.
+// A full disk, for a moment or for long, at every operation of the storage. No acknowledged data may be lost, and the
+// storage must continue when there is room.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -81,7 +81,9 @@ const meetings: readonly [name: string, (operation: Operation) => boolean, short
   ['anything is written', ({ kind }) => kind === 'write' || kind === 'zeroFill'],
 ]
 
-/** Makes up to `times` matching operations fail on a full disk, after `after` successful ones, until `end` is called. */
+/**
+ * Makes up to `times` matching operations fail on a full disk, after `after` successful ones, until `end` is called.
+ */
 function fillAt(
   machine: MemoryDisk,
   isMet: (operation: Operation) => boolean,
@@ -114,7 +116,9 @@ function fillAt(
   }
 }
 
-/** Saves all entries, one per batch and three per segment. `acknowledged` is the index of the last acknowledged entry. */
+/**
+ * Saves all entries, one per batch and three per segment. `acknowledged` is the index of the last acknowledged entry.
+ */
 function saveAll({ save }: Opened): { readonly acknowledged: number; readonly saved: Promise<unknown> } {
   const progress = { acknowledged: 0, saved: Promise.resolve() as Promise<unknown> }
   progress.saved = (async () => {
@@ -352,7 +356,8 @@ test('close finishes saves that fit into existing segments of a full disk, and n
   const machine = new MemoryDisk()
   const { save, storage, time, failures } = await openWhole(machine)
   machine.capacityBytes = 0
-  // Fill one segment to its last byte. The next one begins with a mark, and keeps room for another one. There is no room for a third segment.
+  // Fill one segment to its last byte. The next one begins with a mark, and keeps room for another one. There is no
+  // room for a third segment.
   await save(entries(1, 1, 1, segmentBytes - 32 - 48 - recordHeaderBytes), term1)
   await fireTimersUntil(time, () => storage.isFull)
   const small = save(entries(2, 2, 1, segmentBytes - 32 - 48 - 48 - 48 - recordHeaderBytes))

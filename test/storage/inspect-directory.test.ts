@@ -1,4 +1,5 @@
-// The inspection of a directory predicts the outcome of the next start, whatever happened to the directory, and changes nothing.
+// The inspection of a directory predicts the outcome of the next start, whatever happened to the directory, and changes
+// nothing.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,5 +1,6 @@
-// A separate process that opens the given directory, checks its entries and appends until the disk fails. It prints every acknowledged save.
-// After a failure it keeps running for a moment, so that a save that is wrongly acknowledged afterwards is printed too.
+// A separate process that opens the given directory, checks its entries and appends until the disk fails. It prints
+// every acknowledged save. After a failure it keeps running for a moment, so that a save that is wrongly acknowledged
+// afterwards is printed too.
 
 import { writeSync } from 'node:fs'
 import { FatalError } from '../../src/errors.ts'

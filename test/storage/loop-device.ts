@@ -1,5 +1,5 @@
-// A real ext4 file system for one test, mounted from a file over a loop device. Tests can fill it, freeze it, or simulate a power failure.
-// It needs root and a few tools. Tests are skipped with the reason where these are missing.
+// A real ext4 file system for one test, mounted from a file over a loop device. Tests can fill it, freeze it, or
+// simulate a power failure. It needs root and a few tools. Tests are skipped with the reason where these are missing.
 
 import { execFile, spawnSync } from 'node:child_process'
 import { mkdir, mkdtemp, open, readFile, rm } from 'node:fs/promises'
@@ -100,7 +100,9 @@ export class LoopDisk {
     await run('python3', ['-c', shutDown, this.path])
   }
 
-  /** Makes every write and sync wait until `thaw`, even writes to the page cache. A waiting process cannot be killed. */
+  /**
+   * Makes every write and sync wait until `thaw`, even writes to the page cache. A waiting process cannot be killed.
+   */
   async freeze(): Promise<void> {
     await run('fsfreeze', ['--freeze', this.path])
     this.#isFrozen = true
@@ -122,7 +124,10 @@ export class LoopDisk {
     await run('mount', ['-o', 'loop', this.#image, this.path])
   }
 
-  /** A killed process may still hold the disk for an instant. The loop device must be gone too, or a new mount would see old data in memory. */
+  /**
+   * A killed process may still hold the disk for an instant. The loop device must be gone too, or a new mount would see
+   * old data in memory.
+   */
   async #unmount(): Promise<void> {
     for (let attempt = 1; await isMounted(this.path); attempt++) {
       await run('umount', [this.path]).catch(async (error: unknown) => {

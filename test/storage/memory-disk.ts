@@ -1,5 +1,6 @@
-// A disk in memory that loses data like a real one: a power failure may lose sectors and directory entries that were not synced. Each process uses
-// the disk through its own mount. A crash disables the mount, so that leftover work of a dead process cannot write.
+// A disk in memory that loses data like a real one: a power failure may lose sectors and directory entries that were
+// not synced. Each process uses the disk through its own mount. A crash disables the mount, so that leftover work of a
+// dead process cannot write.
 
 import type { DiskRoom } from '../../src/node/ports.ts'
 import type { Disk, DiskFile, OpenMode } from '../../src/storage/disk.ts'
@@ -140,7 +141,10 @@ export class MemoryDisk {
     return disk
   }
 
-  /** Replaces or creates a file durably, without an operation of a process. The caller must not change the bytes afterwards. */
+  /**
+   * Replaces or creates a file durably, without an operation of a process. The caller must not change the bytes
+   * afterwards.
+   */
   put(path: string, bytes: Uint8Array): void {
     const [directory, name] = split(path)
     const inode = Inode.of(new FileContent(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)).copy())
@@ -309,7 +313,8 @@ class MountedFile implements DiskFile {
     try {
       await this.#wait('sync')
     } catch (error) {
-      // After a crash, the data is still in the page cache or was lost with it. Only a sync that fails on a running machine drops it.
+      // After a crash, the data is still in the page cache or was lost with it. Only a sync that fails on a running
+      // machine drops it.
       if (this.#machine.isRunning(this.#boot)) this.#inode.failFlush(() => false, covered)
       throw error
     }

@@ -21,7 +21,9 @@ async function wellKept(): Promise<Map<string, Buffer>> {
   return machine.files()
 }
 
-/** One segment with entries 1 to 6 in three batches. The process was killed right after the last batch was acknowledged. */
+/**
+ * One segment with entries 1 to 6 in three batches. The process was killed right after the last batch was acknowledged.
+ */
 async function killed(): Promise<Map<string, Buffer>> {
   const machine = new MemoryDisk()
   const { save } = await open(machine.mount())

@@ -1,4 +1,5 @@
-// Creating a data directory from a backup and the entries after it. After an interruption no node starts on the directory, and the restore can be repeated.
+// Creating a data directory from a backup and the entries after it. After an interruption no node starts on the
+// directory, and the restore can be repeated.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,4 +1,5 @@
-// Results that survive an orderly restart: all are loaded or none, and errors of the file or the disk cause only a warning.
+// Results that survive an orderly restart: all are loaded or none, and errors of the file or the disk cause only a
+// warning.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -22,7 +22,10 @@ function isDamageAt(offset: number): (error: unknown) => boolean {
   }
 }
 
-/** A segment with entries 1 to 3 in one batch, and 4 and 5 in one batch each. `offsets` gives the position of each record. */
+/**
+ * A segment with entries 1 to 3 in one batch, and 4 and 5 in one batch each. `offsets` gives the position of each
+ * record.
+ */
 async function written() {
   const machine = new MemoryDisk()
   const opened = await open(machine.mount())

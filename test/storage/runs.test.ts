@@ -1,4 +1,5 @@
-// Each start on a data directory is a run. Its number and ID are durable before the node sends anything. An inspection is not a run.
+// Each start on a data directory is a run. Its number and ID are durable before the node sends anything. An inspection
+// is not a run.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

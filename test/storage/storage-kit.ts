@@ -1,4 +1,5 @@
-// Shared helpers for the tests of the storage: a data directory on a disk in memory, manual timers, entries and snapshots.
+// Shared helpers for the tests of the storage: a data directory on a disk in memory, manual timers, entries and
+// snapshots.
 
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'

@@ -1,4 +1,5 @@
-// How long an idempotency key is kept: a day in cluster time, less when too many are in use, and never less than a minute.
+// How long an idempotency key is kept: a day in cluster time, less when too many are in use, and never less than a
+// minute.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

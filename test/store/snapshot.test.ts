@@ -1,4 +1,5 @@
-// The store in a snapshot: it is a consistent copy that can be restored, and damage is refused with its line and offset.
+// The store in a snapshot: it is a consistent copy that can be restored, and damage is refused with its line and
+// offset.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

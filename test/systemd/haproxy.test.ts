@@ -1,4 +1,5 @@
-// HAProxy accepts the example configuration. test/cluster/applications.test.ts checks that it routes writes to the leader.
+// HAProxy accepts the example configuration. test/cluster/applications.test.ts checks that it routes writes to the
+// leader.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

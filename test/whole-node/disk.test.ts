@@ -1,5 +1,5 @@
-// Disks that hang or are full: the node reports it, transfers leadership to a node with a better disk and refuses commands that it cannot save.
-// It recovers automatically when the disk does.
+// Disks that hang or are full: the node reports it, transfers leadership to a node with a better disk and refuses
+// commands that it cannot save. It recovers automatically when the disk does.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,5 @@
-// Routing of commands: a follower forwards them, and the leader appends or refuses them. No command is lost or proposed twice.
+// Routing of commands: a follower forwards them, and the leader appends or refuses them. No command is lost or proposed
+// twice.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

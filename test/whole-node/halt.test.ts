@@ -1,4 +1,5 @@
-// A failed disk or a broken invariant halts the node once. Every request is answered, and no message leaves that cannot be trusted.
+// A failed disk or a broken invariant halts the node once. Every request is answered, and no message leaves that cannot
+// be trusted.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,5 +1,5 @@
-// A follower that needs compacted entries installs the leader's snapshot and continues with the log after it. It acknowledges nothing before the
-// snapshot is durable.
+// A follower that needs compacted entries installs the leader's snapshot and continues with the log after it. It
+// acknowledges nothing before the snapshot is durable.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

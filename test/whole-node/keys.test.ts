@@ -1,4 +1,5 @@
-// Idempotency keys: only one of several proposals with the same key enters the log, and all get its result, even after elections and restarts.
+// Idempotency keys: only one of several proposals with the same key enters the log, and all get its result, even after
+// elections and restarts.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -66,7 +66,8 @@ test('a node shows its run, and a term and last index that were on its disk toge
   kit.storage.holdsSaves = true
   const run = { number: 1, id: '8899aabbccddeeff', former: [] }
   assert.deepEqual(standing(kit), { incarnation: '0011223344556677', run, currentTerm: 2, lastIndex: 4 })
-  // The leader of the next term replaces entries 2 to 4, which this node may have acknowledged in the term that is still on its disk.
+  // The leader of the next term replaces entries 2 to 4, which this node may have acknowledged in the term that is
+  // still on its disk.
   await kit.receive(appendEntries({ from: 'n3', term: 3, prev: { term: 1, index: 1 }, entries: logOf([3], 2) }))
   const { currentTerm, lastIndex } = standing(kit)
   assert.deepEqual([kit.node.currentTerm, currentTerm, lastIndex], [3, 2, 4])

@@ -1,4 +1,5 @@
-// The loop of a node: each turn takes in all inputs first and then does the work. Some messages leave immediately, others wait for the disk.
+// The loop of a node: each turn takes in all inputs first and then does the work. Some messages leave immediately,
+// others wait for the disk.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,5 @@
-// Of two clusters that can see each other, exactly one has a leader. Nothing less than a stronger cluster with a majority stops a healthy one.
+// Of two clusters that can see each other, exactly one has a leader. Nothing less than a stronger cluster with a
+// majority stops a healthy one.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

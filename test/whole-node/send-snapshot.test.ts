@@ -1,4 +1,5 @@
-// A leader sends its snapshot to a follower that needs entries which the log no longer holds. Meanwhile it keeps the log after the snapshot.
+// A leader sends its snapshot to a follower that needs entries which the log no longer holds. Meanwhile it keeps the
+// log after the snapshot.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -159,7 +160,8 @@ test('a leader stops sending a snapshot to a silent follower, and offers it agai
   assert.deepEqual([kit.sent('SnapshotOffer').length, kit.storage.shelf.opened], [1, 1])
 })
 
-// Seed 281817137: on a slow link, the leader repeated its offers too soon. The link was then full of repeated chunks, and no snapshot arrived.
+// Seed 281817137: on a slow link, the leader repeated its offers too soon. The link was then full of repeated chunks,
+// and no snapshot arrived.
 test('after a slow transfer, the leader also waits longer before it repeats the offer of the next snapshot', async () => {
   const kit = await compacted()
   const { electionTimeoutMinMs: repeatMs, electionTimeoutMaxMs } = testTimings

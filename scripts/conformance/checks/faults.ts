@@ -1,4 +1,5 @@
-// Connections that are slow or break in the middle of a batch. The application must apply the whole batch after its last byte, or nothing.
+// Connections that are slow or break in the middle of a batch. The application must apply the whole batch after its
+// last byte, or nothing.
 
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'

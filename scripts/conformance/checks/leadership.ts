@@ -1,4 +1,5 @@
-// The leadership hook is optional. An application that offers it must acknowledge changes, because a sidecar repeats them until then.
+// The leadership hook is optional. An application that offers it must acknowledge changes, because a sidecar repeats
+// them until then.
 
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'

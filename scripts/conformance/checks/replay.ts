@@ -1,4 +1,5 @@
-// Batches that are repeated, that leave commands out, or that are malformed. Every command must take effect once, in order.
+// Batches that are repeated, that leave commands out, or that are malformed. Every command must take effect once, in
+// order.
 
 import type { Entry } from '../../../src/raft/entry.ts'
 import { applyBody } from '../apply-body.ts'
@@ -83,7 +84,10 @@ export const replay: readonly Check[] = [
   },
 ]
 
-/** Sends commands that the application has already applied. It must answer 409 with its position, or a success, and change nothing. */
+/**
+ * Sends commands that the application has already applied. It must answer 409 with its position, or a success, and
+ * change nothing.
+ */
 async function expectUntouched(subject: Subject, before: State, batch: readonly Entry[], what: string): Promise<void> {
   const outcome = await subject.deliver(batch)
   const here = subject.log.lastIndex

@@ -1,4 +1,5 @@
-// Signatures of Standard Webhooks. The application must refuse requests that are not from the sidecar, or that were signed long ago.
+// Signatures of Standard Webhooks. The application must refuse requests that are not from the sidecar, or that were
+// signed long ago.
 
 import type { Entry } from '../../../src/raft/entry.ts'
 import type { Check } from '../check.ts'
@@ -86,7 +87,8 @@ function forgeries(secret: string, id: string, body: Buffer): readonly Forgery[]
 function rotated(secret: string, id: string, body: Buffer, place: 'first' | 'second') {
   const seconds = Math.floor(Date.now() / 1000)
   const [valid, other] = [secret, otherSecret].map((by) => sign(by, { id, seconds, body })) as [string, string]
-  // `v1a` is an asymmetric signature. Applications may ignore unknown versions, but must not reject the request because of them.
+  // `v1a` is an asymmetric signature. Applications may ignore unknown versions, but must not reject the request because
+  // of them.
   return signatureHeaders(id, seconds, place === 'first' ? [valid, 'v1a,AAAA', other] : [other, 'v1a,AAAA', valid])
 }
 

@@ -1,4 +1,5 @@
-// Snapshots of the application's state. With them, the log can be compacted, and an instance can restart with empty state.
+// Snapshots of the application's state. With them, the log can be compacted, and an instance can restart with empty
+// state.
 
 import type { Entry } from '../../../src/raft/entry.ts'
 import type { Check } from '../check.ts'

@@ -10,7 +10,10 @@ import { clipped, last, type Subject } from '../subject.ts'
 const largestBodyBytes = 1.5 * 1024 * 1024
 const largestBatch = 1000
 
-/** Commands that no application expects. The sidecar delivers every committed command, so a client can cause these by mistake. */
+/**
+ * Commands that no application expects. The sidecar delivers every committed command, so a client can cause these by
+ * mistake.
+ */
 const oddities = [
   'null',
   '17',
@@ -111,7 +114,10 @@ export const taking: readonly Check[] = [
   },
 ]
 
-/** An application may reject such a command with 422. The check then passes with a remark, because delivery stops at the command. */
+/**
+ * An application may reject such a command with 422. The check then passes with a remark, because delivery stops at the
+ * command.
+ */
 async function takeForeign(
   subject: Subject,
   commands: readonly { readonly kind: 'json' | 'bytes'; readonly payload: Buffer }[],

@@ -1,4 +1,5 @@
-// HTTP answers to the hooks of an application: parts of the contract in places where they do not belong, and damaged bytes.
+// HTTP answers to the hooks of an application: parts of the contract in places where they do not belong, and damaged
+// bytes.
 
 import type { Random } from '../../../test/raft/random.ts'
 import { mutated } from '../mutate.ts'

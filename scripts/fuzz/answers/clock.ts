@@ -1,5 +1,5 @@
-// The clock of delivery. Time stands still during a request, and otherwise jumps to the next timer. So pauses take no time, and a busy machine causes no
-// time-outs.
+// The clock of delivery. Time stands still during a request, and otherwise jumps to the next timer. So pauses take no
+// time, and a busy machine causes no time-outs.
 
 import type { Clock } from '../../../src/node/ports.ts'
 

@@ -1,11 +1,15 @@
-// Validates a batch from the sidecar: its indexes rise, and start after `after`. Unknown fields are accepted, because a later sidecar may add some.
+// Validates a batch from the sidecar: its indexes rise, and start after `after`. Unknown fields are accepted, because a
+// later sidecar may add some.
 
 import { Refusal } from './reply.ts'
 
 export interface CommandMeta {
   readonly index: number
   readonly term: number
-  /** ISO 8601. It is the same on every node and never goes back. Use it, never a clock, for everything that the state depends on. */
+  /**
+   * ISO 8601. It is the same on every node and never goes back. Use it, never a clock, for everything that the state
+   * depends on.
+   */
   readonly timestamp: string
   /** The same in Unix milliseconds. */
   readonly timestampMs: number

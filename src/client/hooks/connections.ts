@@ -1,5 +1,5 @@
-// The connections of the sidecar within a server of the application. The sidecar sends a request at least every second, so its connections are never
-// idle for long, and a state may take longer to arrive than the server allows.
+// The connections of the sidecar within a server of the application. The sidecar sends a request at least every second,
+// so its connections are never idle for long, and a state may take longer to arrive than the server allows.
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -15,8 +15,8 @@ interface Served {
 const servers = new WeakMap<Server, Served>()
 
 /**
- * Lets a server close as soon as it has answered all other requests. Node's `close` first closes idle connections. That would cut off the sidecar, and
- * later requests of the sidecar would keep the server open.
+ * Lets a server close as soon as it has answered all other requests. Node's `close` first closes idle connections. That
+ * would cut off the sidecar, and later requests of the sidecar would keep the server open.
  */
 export function closeLast({ socket }: IncomingMessage, response: ServerResponse): void {
   const server = serverOf(socket)
@@ -28,7 +28,10 @@ export function closeLast({ socket }: IncomingMessage, response: ServerResponse)
   response.once('close', () => closeIdle(server))
 }
 
-/** Allows a request to take any time. Node has this limit only for the whole server, so it returns as soon as the request has arrived. */
+/**
+ * Allows a request to take any time. Node has this limit only for the whole server, so it returns as soon as the
+ * request has arrived.
+ */
 export function liftTimeLimit(request: IncomingMessage): void {
   const server = serverOf(request.socket)
   if (server === null) return

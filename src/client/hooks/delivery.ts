@@ -1,18 +1,22 @@
-// Applies delivered commands in order and once each. It compares each batch with the current position of the application. The caller ensures that
-// nothing else changes the state meanwhile.
+// Applies delivered commands in order and once each. It compares each batch with the current position of the
+// application. The caller ensures that nothing else changes the state meanwhile.
 
 import type { Json } from '../exact-json.ts'
 import type { Batch, CommandMeta, DeliveredCommand } from './batch.ts'
 import { PoisonCommand } from './poison.ts'
 
 /**
- * Applies one command. Its return value is the result, a JSON value. Every instance gets every command, and what throws on one usually throws on all:
- * then no instance gets any further command until `apply` succeeds, or until `raft-sidecar skip` skips the command. So return a result for a command
- * that is invalid, and throw only for a failure that passes, such as that of a database.
+ * Applies one command. Its return value is the result, a JSON value. Every instance gets every command, and what throws
+ * on one usually throws on all: then no instance gets any further command until `apply` succeeds, or until
+ * `raft-sidecar skip` skips the command. So return a result for a command that is invalid, and throw only for a failure
+ * that passes, such as that of a database.
  */
 export type Apply = (command: unknown, meta: CommandMeta) => unknown
 
-/** Like Apply, but applies all commands or none, as in a transaction. Returns one result per command, or nothing if all results are null. */
+/**
+ * Like Apply, but applies all commands or none, as in a transaction. Returns one result per command, or nothing if all
+ * results are null.
+ */
 export type ApplyBatch = (
   commands: readonly DeliveredCommand[],
   after: number,
@@ -35,7 +39,10 @@ export interface DeliveryOptions {
   readonly onError: (error: unknown) => void
 }
 
-/** Results of a batch in which `apply` failed. They are needed when the sidecar sends the batch again, or the part before the failure. */
+/**
+ * Results of a batch in which `apply` failed. They are needed when the sidecar sends the batch again, or the part
+ * before the failure.
+ */
 interface Unfinished {
   readonly after: number
   readonly indexes: readonly number[]
@@ -78,7 +85,9 @@ export class Delivery {
     }
   }
 
-  /** Null when the state does not fit the start of this batch, or when the results of its first commands are unknown. */
+  /**
+   * Null when the state does not fit the start of this batch, or when the results of its first commands are unknown.
+   */
   #resultsUpTo(position: number, { after, commands }: Batch): readonly string[] | null {
     const unfinished = this.#unfinished
     if (unfinished === null || unfinished.after !== after || unfinished.indexes.at(-1) !== position) return null

@@ -5,14 +5,17 @@ import { Refusal } from './reply.ts'
 
 export interface LeadershipChange {
   /**
-   * `acquired`: this node leads, and this application has applied everything that was committed before. `lost`: this node had `acquired` leadership
-   * and no longer leads. `changed`: another leader is known, or none.
+   * `acquired`: this node leads, and this application has applied everything that was committed before. `lost`: this
+   * node had `acquired` leadership and no longer leads. `changed`: another leader is known, or none.
    */
   readonly event: 'acquired' | 'lost' | 'changed'
   /** The node that leads, or null when none is known. */
   readonly leader: string | null
   readonly term: number
-  /** Rises with each leader. A resource that must obey only the newest leader refuses a token that is lower than one it has seen. */
+  /**
+   * Rises with each leader. A resource that must obey only the newest leader refuses a token that is lower than one it
+   * has seen.
+   */
   readonly fencingToken: number
 }
 

@@ -9,7 +9,10 @@ export interface Reply {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** The request is not valid. Any other error comes from the application, and gives 500: the sidecar shows its message and sends the request again. */
+/**
+ * The request is not valid. Any other error comes from the application, and gives 500: the sidecar shows its message
+ * and sends the request again.
+ */
 export class Refusal extends Error {
   readonly status: number
 

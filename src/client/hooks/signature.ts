@@ -1,5 +1,6 @@
-// Checks that a request comes from the sidecar: Standard Webhooks, HMAC-SHA256 over `<webhook-id>.<webhook-timestamp>.<content>`. The content is the
-// body, or empty without one. A restored state is read as a stream, so there the content is the value of `raft-position`.
+// Checks that a request comes from the sidecar: Standard Webhooks, HMAC-SHA256 over
+// `<webhook-id>.<webhook-timestamp>.<content>`. The content is the body, or empty without one. A restored state is read
+// as a stream, so there the content is the value of `raft-position`.
 
 import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
@@ -12,7 +13,10 @@ const maxSignatures = 16
 export class SignatureCheck {
   readonly #keys: readonly KeyObject[]
 
-  /** Accepts one or several secrets, each `whsec_` and base64. One string may hold several, separated by spaces or commas. Throws TypeError. */
+  /**
+   * Accepts one or several secrets, each `whsec_` and base64. One string may hold several, separated by spaces or
+   * commas. Throws TypeError.
+   */
   constructor(secrets: string | readonly string[]) {
     const each = (typeof secrets === 'string' ? [secrets] : secrets).flatMap((text) => text.split(/[ ,]+/))
     this.#keys = each.filter((text) => text !== '').map(keyOf)

@@ -2,7 +2,10 @@
 
 type Parts = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array | string>
 
-/** Returns a Uint8Array or an iterable of parts unchanged, and encodes anything else as JSON immediately. Throws TypeError if it has no JSON form. */
+/**
+ * Returns a Uint8Array or an iterable of parts unchanged, and encodes anything else as JSON immediately. Throws
+ * TypeError if it has no JSON form.
+ */
 export function outgoing(state: unknown): Uint8Array | Parts {
   if (state instanceof Uint8Array || isIterable(state)) return state
   const text: string | undefined = JSON.stringify(state)
@@ -16,7 +19,10 @@ function isIterable(state: unknown): state is Parts {
   return Symbol.asyncIterator in state || Symbol.iterator in state
 }
 
-/** The state to restore. Read it in parts, or completely with one of the methods. Reading fails if the state does not arrive completely. */
+/**
+ * The state to restore. Read it in parts, or completely with one of the methods. Reading fails if the state does not
+ * arrive completely.
+ */
 export class RestoredState implements AsyncIterable<Uint8Array> {
   readonly #parts: AsyncIterable<Uint8Array>
 

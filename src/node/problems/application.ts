@@ -5,7 +5,10 @@ import { critical, type FoundProblem, sentence, warning } from './problem.ts'
 
 /** Lag that a healthy application never has, however busy it is. */
 const maxLagMs = 10_000
-/** An application that takes longer leaves most clients without an answer, because a request waits five seconds by default. */
+/**
+ * An application that takes longer leaves most clients without an answer, because a request waits five seconds by
+ * default.
+ */
 const maxAnswerMs = 5_000
 
 /** `whose` begins the sentences. `url` is where this node reaches the application. */

@@ -1,4 +1,5 @@
-// The other members: whether they can be reached, keep up, agree on settings, and what they report about themselves and each other.
+// The other members: whether they can be reached, keep up, agree on settings, and what they report about themselves and
+// each other.
 
 import type { MemberReport, MemberStatus, NodeStatus } from '../contract.ts'
 import { applicationProblems } from './application.ts'
@@ -53,7 +54,10 @@ function problemsOf({ id: own, members, commitIndex }: NodeStatus, member: Membe
   return problems.map((problem) => ({ ...problem, member: id }))
 }
 
-/** What another member reports about itself. Writes through this node succeed nevertheless, unless the disk of the leader is full. */
+/**
+ * What another member reports about itself. Writes through this node succeed nevertheless, unless the disk of the
+ * leader is full.
+ */
 function reported(
   id: string,
   leads: boolean,

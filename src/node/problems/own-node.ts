@@ -7,7 +7,10 @@ import { critical, type FoundProblem, plural, sentence, warning } from './proble
 const maxSyncMs = 100
 /** A disk is nearly full when less than a tenth of it is free. On a large disk, this much free space is enough. */
 const enoughRoomBytes = 2 * 1024 ** 3
-/** A node that lacks more cannot replace a node that stops: the cluster would wait for it. A healthy node lacks some milliseconds. */
+/**
+ * A node that lacks more cannot replace a node that stops: the cluster would wait for it. A healthy node lacks some
+ * milliseconds.
+ */
 const maxStoreLagMs = 3_000
 
 /** The disk of this node, or of another member. `isNeeded`: no other node can lead, or this one does. */

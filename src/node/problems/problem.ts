@@ -1,4 +1,5 @@
-// What a problem is. To add one: name it here, and find it in the file of what it is about. The status, the metrics and the alerts then show it.
+// What a problem is. To add one: name it here, and find it in the file of what it is about. The status, the metrics and
+// the alerts then show it.
 
 import type { NodeId } from '../../raft/entry.ts'
 
@@ -36,15 +37,18 @@ export type ProblemName = (typeof problemNames)[number]
 
 export interface Problem {
   readonly name: ProblemName
-  /** `critical`: writes through this node fail or get no answer. `warning`: they succeed, but something needs attention. */
+  /**
+   * `critical`: writes through this node fail or get no answer. `warning`: they succeed, but something needs attention.
+   */
   readonly severity: 'critical' | 'warning'
   /** The other member that the problem is about. Null when it is about this node or the whole cluster. */
   readonly member: NodeId | null
   /** One or two sentences. */
   readonly what: string
   /**
-   * What to do, as a sentence. Null when `what` says it already, or when waiting is enough. Following it never destroys data: recommend to move a
-   * directory away instead of emptying it, and only while a leader is known, because the directory may hold the last copy.
+   * What to do, as a sentence. Null when `what` says it already, or when waiting is enough. Following it never destroys
+   * data: recommend to move a directory away instead of emptying it, and only while a leader is known, because the
+   * directory may hold the last copy.
    */
   readonly next: string | null
   /** Checks that fail because of the problem. */

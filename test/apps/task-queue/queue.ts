@@ -1,5 +1,5 @@
-// The state machine of the task queue. The same commands with the same timestamps give the same state on every node, so it uses no clock and no
-// randomness. It never throws: a command that cannot be executed is answered with the reason.
+// The state machine of the task queue. The same commands with the same timestamps give the same state on every node, so
+// it uses no clock and no randomness. It never throws: a command that cannot be executed is answered with the reason.
 
 import { type Static, Type } from 'typebox'
 import { Compile } from 'typebox/compile'
@@ -57,7 +57,10 @@ export class Queue {
     return { ok: true }
   }
 
-  /** Tasks that can be leased. With the local clock this is only a hint, because the timestamp of the lease command decides. */
+  /**
+   * Tasks that can be leased. With the local clock this is only a hint, because the timestamp of the lease command
+   * decides.
+   */
   free(nowMs: number): Task[] {
     return [...this.#open].filter((task) => isFree(task, nowMs))
   }

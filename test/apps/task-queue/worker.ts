@@ -1,4 +1,5 @@
-// Leases tasks in batches, processes them, and reports each result under its lease. A late result is refused, and the worker continues.
+// Leases tasks in batches, processes them, and reports each result under its lease. A late result is refused, and the
+// worker continues.
 
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'

@@ -1,4 +1,5 @@
-// The hooks of the contract over a journal. They are written without the client's helper, so that they test the sidecar independently of it.
+// The hooks of the contract over a journal. They are written without the client's helper, so that they test the sidecar
+// independently of it.
 
 import type { IncomingMessage } from 'node:http'
 import type { Delivered, Effect, Journal } from './journal.ts'

@@ -1,5 +1,6 @@
-// The application's state and position in one file. Each batch is one line, which is ignored unless it is complete. So each command takes effect
-// exactly once, whenever the process is killed. The journal does not remove duplicates: a command that is delivered twice would show.
+// The application's state and position in one file. Each batch is one line, which is ignored unless it is complete. So
+// each command takes effect exactly once, whenever the process is killed. The journal does not remove duplicates: a
+// command that is delivered twice would show.
 
 import { createHash } from 'node:crypto'
 import {

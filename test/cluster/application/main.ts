@@ -1,5 +1,6 @@
 // An application whose state survives its process, for the tests with real processes.
-// node --import tsx main.ts --name n1 --host 127.0.0.1 --port 8080 --sidecar http://127.0.0.1:4001 --journal FILE [--apply-delay-ms 0]
+// node --import tsx main.ts --name n1 --host 127.0.0.1 --port 8080 --sidecar http://127.0.0.1:4001 --journal FILE
+// [--apply-delay-ms 0]
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { parseArgs } from 'node:util'

@@ -1,5 +1,5 @@
-// Endpoints for the application's clients. POST /writes proposes to the local sidecar. POST /routed-writes passes the write on to the application
-// beside the leader, and only that application proposes it.
+// Endpoints for the application's clients. POST /writes proposes to the local sidecar. POST /routed-writes passes the
+// write on to the application beside the leader, and only that application proposes it.
 
 import type { Answer } from './hooks.ts'
 import type { Write } from './journal.ts'
@@ -73,7 +73,10 @@ export class Writes {
   }
 }
 
-/** Returns null when the write failed or its outcome is unknown. The caller then sends it to the next leader under the same key. */
+/**
+ * Returns null when the write failed or its outcome is unknown. The caller then sends it to the next leader under the
+ * same key.
+ */
 async function passOn(appUrl: string, key: string, write: Write): Promise<Answer | null> {
   try {
     const response = await fetch(`${appUrl}/routed-writes`, {

@@ -1,4 +1,5 @@
-// Draws the next processes to kill from a seed: single processes, several at once, whole machines, or everything. The seed does not fix the timing.
+// Draws the next processes to kill from a seed: single processes, several at once, whole machines, or everything. The
+// seed does not fix the timing.
 
 import { Random } from '../../sim/world/random.ts'
 
@@ -15,11 +16,17 @@ export interface Strike {
   readonly victims: readonly Victim[]
   /** Acknowledged writes to wait for before the strike. */
   readonly afterWrites: number
-  /** The strike also comes when no write was acknowledged for this time. A short time interrupts the recovery from the strike before. */
+  /**
+   * The strike also comes when no write was acknowledged for this time. A short time interrupts the recovery from the
+   * strike before.
+   */
   readonly patienceMs: number
   /** Acknowledged writes to wait for before the victims are restarted. 0 restarts them immediately. */
   readonly downForWrites: number
-  /** The victims are also restarted when no write was acknowledged for this time, because there may be no quorum without them. */
+  /**
+   * The victims are also restarted when no write was acknowledged for this time, because there may be no quorum without
+   * them.
+   */
   readonly downPatienceMs: number
 }
 

@@ -1,5 +1,6 @@
-// Which results may be unknown at the end. A killed sidecar knows only the results in its newest snapshot, and asks the other nodes for the rest. So
-// a result may be lost only if every machine was killed after it, or was away when the command was applied.
+// Which results may be unknown at the end. A killed sidecar knows only the results in its newest snapshot, and asks the
+// other nodes for the rest. So a result may be lost only if every machine was killed after it, or was away when the
+// command was applied.
 
 import { readdirSync } from 'node:fs'
 import { snapshotId } from '../../../src/storage/snapshot-file.ts'
@@ -21,7 +22,10 @@ export class Losses {
     this.#add(id, lastBatches(journal, batches))
   }
 
-  /** A sidecar was killed. Call it while the sidecar is down, and the returned function once it has caught up through an index. */
+  /**
+   * A sidecar was killed. Call it while the sidecar is down, and the returned function once it has caught up through an
+   * index.
+   */
   sidecarKilled(id: string, dataDir: string): (index: number) => void {
     const window = { from: newestSnapshot(dataDir) + 1, through: Number.POSITIVE_INFINITY }
     this.#add(id, window)

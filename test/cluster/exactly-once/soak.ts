@@ -1,5 +1,6 @@
-// Exactly-once test with real processes that are killed continuously. Clients repeat every failed write under the same key, at any node, while
-// SIGKILL hits sidecars and applications. At the end all processes run again, and the result is checked.
+// Exactly-once test with real processes that are killed continuously. Clients repeat every failed write under the same
+// key, at any node, while SIGKILL hits sidecars and applications. At the end all processes run again, and the result is
+// checked.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { Random } from '../../sim/world/random.ts'
@@ -38,7 +39,9 @@ export interface SoakReport {
   readonly directory: string | null
 }
 
-/** Frequent snapshots, so that keys, results and positions pass through them, and a machine needs one after an outage. */
+/**
+ * Frequent snapshots, so that keys, results and positions pass through them, and a machine needs one after an outage.
+ */
 const env = { SNAPSHOT_THRESHOLD: '150', MAX_LOG_ENTRIES: '100' }
 export async function soak({ seed, kills, clients = 8, tell = () => {} }: SoakOptions): Promise<SoakReport> {
   const machines = await Machines.start({ env })

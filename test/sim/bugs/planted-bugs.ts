@@ -1,6 +1,6 @@
-// Faults that production code must never have, each as a change of its source text. The run stops when an anchor does not occur exactly once, because
-// the code has changed and the bug has to be planted again. `directed` names a test that fails with the bug,
-// because a seed catches it only until the code changes.
+// Faults that production code must never have, each as a change of its source text. The run stops when an anchor does
+// not occur exactly once, because the code has changed and the bug has to be planted again. `directed` names a test
+// that fails with the bug, because a seed catches it only until the code changes.
 import type { Patch } from '../../../scripts/build/compile.ts'
 
 export interface PlantedBug {

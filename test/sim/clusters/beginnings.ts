@@ -1,4 +1,5 @@
-// How a history of clusters begins: which machines there are, which NODE_ID each has, and which machines its operator names in MEMBERS.
+// How a history of clusters begins: which machines there are, which NODE_ID each has, and which machines its operator
+// names in MEMBERS.
 
 import { Machine, type Surroundings } from './machine.ts'
 import type { ClusterProfile } from './profile.ts'

@@ -1,5 +1,5 @@
-// The application beside a node. It keeps its state when the node loses its disk, as a database on another disk does. It knows only the number of its
-// position, as applications that were written for earlier releases do.
+// The application beside a node. It keeps its state when the node loses its disk, as a database on another disk does.
+// It knows only the number of its position, as applications that were written for earlier releases do.
 
 import type { ApplicationHooks, ApplicationState, Failure } from '../../../src/delivery/hooks.ts'
 import type { Entry } from '../../../src/raft/entry.ts'

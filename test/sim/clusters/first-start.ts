@@ -1,5 +1,5 @@
-// The first start of a node, as in src/first-start.ts: the production code asks the addresses in MEMBERS until the node has found its cluster, or may
-// found it.
+// The first start of a node, as in src/first-start.ts: the production code asks the addresses in MEMBERS until the node
+// has found its cluster, or may found it.
 
 import { formatAddress } from '../../../src/config/address.ts'
 import { emptyState } from '../../../src/founding/empty-state.ts'

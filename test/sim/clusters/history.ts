@@ -1,5 +1,6 @@
-// One history of clusters. Machines with empty disks found a cluster. Then they move, lose their disks, and are restored, also by mistake, and a second
-// cluster of the same name may run beside them. At the end, the faults stop, and the cluster that can continue must accept writes.
+// One history of clusters. Machines with empty disks found a cluster. Then they move, lose their disks, and are
+// restored, also by mistake, and a second cluster of the same name may run beside them. At the end, the faults stop,
+// and the cluster that can continue must accept writes.
 
 import { assertDrains } from '../world/drain.ts'
 import { withTrap } from '../world/trap.ts'

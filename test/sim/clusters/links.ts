@@ -1,5 +1,6 @@
-// The links of one member, behind the `Transport` interface. As in production, a node dials the address in the configuration and the one that the peer
-// has announced, sends over the link that it dialled, and judges each greeting with the functions of src/peers.
+// The links of one member, behind the `Transport` interface. As in production, a node dials the address in the
+// configuration and the one that the peer has announced, sends over the link that it dialled, and judges each greeting
+// with the functions of src/peers.
 
 import { messageOf } from '../../../src/errors.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'

@@ -1,5 +1,5 @@
-// One machine: its address, disk, clock and application, and the processes of its node. A process begins like src/sidecar.ts: with an empty directory,
-// it first finds or founds its cluster.
+// One machine: its address, disk, clock and application, and the processes of its node. A process begins like
+// src/sidecar.ts: with an empty directory, it first finds or founds its cluster.
 
 import { isDeepStrictEqual } from 'node:util'
 import { CursorSaver } from '../../../src/delivery/cursor.ts'
@@ -36,7 +36,10 @@ export interface Surroundings {
 
 export const clusterName = 'simulated'
 export const segmentBytes = 16_384
-/** When the histories begin. A clock before the release of 0.4 would be wrong, and could not tell where a new cluster begins. */
+/**
+ * When the histories begin. A clock before the release of 0.4 would be wrong, and could not tell where a new cluster
+ * begins.
+ */
 export const todayMs = Date.UTC(2027, 5)
 
 const timing = { electionTimeoutMinMs: 1000, electionTimeoutMaxMs: 2000, heartbeatIntervalMs: 300 }
@@ -128,7 +131,10 @@ export class Machine {
     return this.#life !== null && !isDeepStrictEqual(this.#life.members, this.#members)
   }
 
-  /** Stops the node, and keeps it down while a command works on its disk. Returns the process of the command, or null when there is one already. */
+  /**
+   * Stops the node, and keeps it down while a command works on its disk. Returns the process of the command, or null
+   * when there is one already.
+   */
   reserve(): Owner | null {
     if (this.#command !== null) return null
     this.#command = new Owner(`operator of ${this.name}`, this.#number)

@@ -1,5 +1,5 @@
-// Runs `restore` and `recover` with the production code, as an operator does. Some runs use `--force` although other nodes object, because an operator
-// cannot always tell whether the other machines are lost or only unreachable.
+// Runs `restore` and `recover` with the production code, as an operator does. Some runs use `--force` although other
+// nodes object, because an operator cannot always tell whether the other machines are lost or only unreachable.
 
 import { nothing } from '../../../src/cli/new-cluster.ts'
 import { exitCodes, FatalError, messageOf, SnapshotError } from '../../../src/errors.ts'

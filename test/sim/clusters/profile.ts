@@ -1,4 +1,5 @@
-// The parameters of a history of clusters, drawn from its seed. Each kind of fault has its own random stream, so that a new kind changes no other draw.
+// The parameters of a history of clusters, drawn from its seed. Each kind of fault has its own random stream, so that a
+// new kind changes no other draw.
 
 import { Random } from '../world/random.ts'
 

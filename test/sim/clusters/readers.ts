@@ -1,5 +1,6 @@
-// What reads beside each node: its application, a follower of the log, and a watch of the keys. Each keeps only the number of its position, also when
-// the node belongs to another cluster later. None of them may miss a write without being told.
+// What reads beside each node: its application, a follower of the log, and a watch of the keys. Each keeps only the
+// number of its position, also when the node belongs to another cluster later. None of them may miss a write without
+// being told.
 
 import { CompactedError, ReadError } from '../../../src/errors.ts'
 import type { RaftNode } from '../../../src/node/node.ts'
@@ -65,7 +66,8 @@ export class Readers {
     const follower = this.#follower
     try {
       if (follower.after > node.appliedIndex('store')) {
-        // Like `GET /v1/commands`: a position after the end of the log is from another cluster, once a majority has confirmed the end.
+        // Like `GET /v1/commands`: a position after the end of the log is from another cluster, once a majority has
+        // confirmed the end.
         await node.readBarrier('store', lookEveryMs)
         if (follower !== this.#follower || this.#machine.node !== node) return
         if (follower.after > node.appliedIndex('store')) this.#continueFrom(node.status().firstIndex)

@@ -54,7 +54,9 @@ export class Rivalry {
     return this.#sees(one, other) && this.#sees(other, one)
   }
 
-  /** Whether the leader of a cluster knows an address that leads to a node of the other one, which has a leader, too. */
+  /**
+   * Whether the leader of a cluster knows an address that leads to a node of the other one, which has a leader, too.
+   */
   #sees(one: Cluster, other: Cluster): boolean {
     const leader = this.#machines.find(({ cluster, node }) => cluster === one && node?.holdsQuorum())
     return (

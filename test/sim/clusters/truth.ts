@@ -20,7 +20,9 @@ export class Cluster {
   readonly name: string
   readonly bornMs: number
   readonly inherited: Inheritance
-  /** Null, or the cluster of which this is an old disk image that runs alone. Its indexes repeat those of the original. */
+  /**
+   * Null, or the cluster of which this is an old disk image that runs alone. Its indexes repeat those of the original.
+   */
   readonly copyOf: Cluster | null
   readonly acknowledged = new Map<string, Acknowledged>()
   /** When the latest write that it acknowledged began. */

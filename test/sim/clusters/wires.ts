@@ -1,5 +1,6 @@
-// Which machine listens at which address, and which machines cannot reach each other. Every connection of these histories begins with an address, as
-// on a real network. An address may lead to another machine than its user expects, or to none.
+// Which machine listens at which address, and which machines cannot reach each other. Every connection of these
+// histories begins with an address, as on a real network. An address may lead to another machine than its user expects,
+// or to none.
 
 import type { Answer, Introduction } from '../../../src/peers/introduction.ts'
 import type { Random } from '../world/random.ts'

@@ -1,5 +1,6 @@
-// Checks whether one register explains what the clients of a key saw, if each operation takes effect at one moment between its call and its answer.
-// It is the search of Wing and Gong, with Lowe's cache of visited configurations. Keys are checked separately, because linearizability is composable.
+// Checks whether one register explains what the clients of a key saw, if each operation takes effect at one moment
+// between its call and its answer. It is the search of Wing and Gong, with Lowe's cache of visited configurations. Keys
+// are checked separately, because linearizability is composable.
 
 export interface Operation {
   readonly kind: 'write' | 'read'
@@ -24,7 +25,9 @@ interface Node {
   next: Node | null
 }
 
-/** Returns the first key whose history is not linearizable, if there is one. `maxSteps` bounds the search of each key. */
+/**
+ * Returns the first key whose history is not linearizable, if there is one. `maxSteps` bounds the search of each key.
+ */
 export function checkHistory(
   operations: readonly Operation[],
   maxSteps = 200_000,
@@ -79,7 +82,8 @@ export function checkRegister(operations: readonly Operation[], maxSteps: number
       at = at.next
       continue
     }
-    // The search has met an answer whose call has not taken effect, or the end of the list. So the last choice was wrong.
+    // The search has met an answer whose call has not taken effect, or the end of the list. So the last choice was
+    // wrong.
     const last = path.pop()
     if (last === undefined) return 'not-linearizable'
     state = last.before
@@ -91,7 +95,10 @@ export function checkRegister(operations: readonly Operation[], maxSteps: number
   return 'linearizable'
 }
 
-/** Names the operations that have taken effect: the first one that has not, and a mark for each later one through `highest`. */
+/**
+ * Names the operations that have taken effect: the first one that has not, and a mark for each later one through
+ * `highest`.
+ */
 function configurationOf(head: Node, taken: Uint8Array, highest: number): string {
   // The list holds the remaining operations, in the order of their calls.
   let first = head.next?.number ?? 0

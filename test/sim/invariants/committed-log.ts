@@ -1,5 +1,6 @@
-// The committed log, as the nodes reveal it, and its effects on the store and the applications. Every node commits and applies the same entries
-// (state machine safety). Each entry is durable on a majority first, and each command commits once.
+// The committed log, as the nodes reveal it, and its effects on the store and the applications. Every node commits and
+// applies the same entries (state machine safety). Each entry is durable on a majority first, and each command commits
+// once.
 
 import { quorum, voterIds } from '../../../src/raft/configuration.ts'
 import { type Entry, type EntryId, isCommand, isUpToDate, type NodeId } from '../../../src/raft/entry.ts'
@@ -65,7 +66,10 @@ export class CommittedLog {
     return isCommand(committed.entry) ? index : committed.previousCommand
   }
 
-  /** Index of the last command through this entry that is not skipped: the position of an application that has caught up. */
+  /**
+   * Index of the last command through this entry that is not skipped: the position of an application that has caught
+   * up.
+   */
   lastTaken(index: number): number {
     let last = this.lastCommand(index)
     for (let at = this.at(last); at !== null && at.skippedAt !== null; at = this.at(last)) last = at.previousCommand
@@ -254,7 +258,10 @@ export class CommittedLog {
     this.#proposals.set(command, (this.#proposals.get(command) ?? 0) + 1)
   }
 
-  /** A proposer is told that its proposal never entered the log. Without another proposal of the command, it must never commit. */
+  /**
+   * A proposer is told that its proposal never entered the log. Without another proposal of the command, it must never
+   * commit.
+   */
   refused(id: NodeId, command: string): void {
     const others = (this.#proposals.get(command) ?? 0) - 1
     this.#proposals.set(command, others)

@@ -1,4 +1,5 @@
-// The position that delivery reports for an application. It rises with each acknowledgement, and falls only when the application has lost state.
+// The position that delivery reports for an application. It rises with each acknowledgement, and falls only when the
+// application has lost state.
 
 import type { NodeId } from '../../../src/raft/entry.ts'
 import type { CommittedLog } from './committed-log.ts'

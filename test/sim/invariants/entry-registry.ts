@@ -1,5 +1,6 @@
-// Every entry that was ever seen, by term and index. Two logs with an entry of the same term and index hold the same entry after the same
-// predecessor, so they agree on everything before it (log matching, §5.3). Times in the log never go back.
+// Every entry that was ever seen, by term and index. Two logs with an entry of the same term and index hold the same
+// entry after the same predecessor, so they agree on everything before it (log matching, §5.3). Times in the log never
+// go back.
 
 import type { Entry, EntryId } from '../../../src/raft/entry.ts'
 

@@ -1,4 +1,5 @@
-// The invariants of the cluster, checked at each message, save, commit and answer. This class passes each report on to the parts that check it.
+// The invariants of the cluster, checked at each message, save, commit and answer. This class passes each report on to
+// the parts that check it.
 
 import type { Leadership, NewCommand } from '../../../src/node/contract.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
@@ -243,7 +244,10 @@ export class Invariants {
     this.#log.refused(id, commandKey(payload))
   }
 
-  /** The proposer is told that its key belongs to another command. `firstBefore` is the entry that had the key before the proposal. */
+  /**
+   * The proposer is told that its key belongs to another command. `firstBefore` is the entry that had the key before
+   * the proposal.
+   */
   reused(id: NodeId, { key, payload }: NewCommand, firstBefore: KeyedEntry | null): void {
     const bodyOf = (entry: Entry) => commandKey(entry.payload)
     if (key) this.#keys.reused(id, key, commandKey(payload), firstBefore, bodyOf)

@@ -1,5 +1,5 @@
-// Exactly once, checked from outside. The committed log holds a live idempotency key only once, and every node answers a repeated request with the
-// entry that has the key.
+// Exactly once, checked from outside. The committed log holds a live idempotency key only once, and every node answers
+// a repeated request with the entry that has the key.
 
 import type { Entry, NodeId } from '../../../src/raft/entry.ts'
 import type { World } from '../world/world.ts'

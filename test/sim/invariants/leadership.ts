@@ -1,5 +1,5 @@
-// The leadership events of applications. Per term, one application gets `acquired`, with a rising token, after it has applied everything that was
-// committed before the election.
+// The leadership events of applications. Per term, one application gets `acquired`, with a rising token, after it has
+// applied everything that was committed before the election.
 
 import type { Leadership } from '../../../src/node/contract.ts'
 import { nodeName } from '../../../src/raft/configuration.ts'
@@ -26,7 +26,10 @@ export class LeadershipEvents {
     this.#holds.delete(id)
   }
 
-  /** `held` is the last position that the application reported, or the applied index of the store without an application. */
+  /**
+   * `held` is the last position that the application reported, or the applied index of the store without an
+   * application.
+   */
   told(id: NodeId, { event, leader, term }: Leadership, held: number): void {
     switch (event) {
       case 'acquired':

@@ -1,5 +1,5 @@
-// A member that has lost data must be refused by every node that can notice it. A node remembers the data directory and the newest run of each member
-// permanently, and everything else until its process ends.
+// A member that has lost data must be refused by every node that can notice it. A node remembers the data directory and
+// the newest run of each member permanently, and everything else until its process ends.
 
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { Run, Standing } from '../../../src/node/ports.ts'
@@ -38,7 +38,10 @@ export class Memories {
     for (const key of this.#known.keys()) if (key.startsWith(`${id}|`)) this.#known.delete(key)
   }
 
-  /** `by` accepts `id`. Returns true when `id` has lost data and `by` could not notice: the caller must then remove `id` from the history. */
+  /**
+   * `by` accepts `id`. Returns true when `id` has lost data and `by` could not notice: the caller must then remove `id`
+   * from the history.
+   */
   accepted(id: NodeId, by: NodeId, { incarnation, run, currentTerm, lastIndex }: Standing): boolean {
     const key = `${by}|${id}`
     if (this.#forgetful.has(id) && !this.#forgetful.has(by)) {

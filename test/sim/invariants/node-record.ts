@@ -1,6 +1,7 @@
-// What the invariants know about one member, across all its processes: the log and hard state that its core asked to save, and the part that its disk
-// has synced. A log is stored as the list of its entries' terms, because term and index identify an entry. Entries that a snapshot has replaced stay
-// in the list, because the node still holds their effects.
+// What the invariants know about one member, across all its processes: the log and hard state that its core asked to
+// save, and the part that its disk has synced. A log is stored as the list of its entries' terms, because term and
+// index identify an entry. Entries that a snapshot has replaced stay in the list, because the node still holds their
+// effects.
 
 import type { Entry, EntryId, NodeId } from '../../../src/raft/entry.ts'
 import type { HardState, Recovered, Save } from '../../../src/raft/work.ts'

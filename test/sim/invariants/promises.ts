@@ -1,5 +1,6 @@
-// Compares messages with what the disk of their sender has synced. A vote, a candidacy or an acknowledgement is a promise that must survive a power
-// loss. Also checks that each term has at most one leader (election safety), and that it holds every committed entry (leader completeness).
+// Compares messages with what the disk of their sender has synced. A vote, a candidacy or an acknowledgement is a
+// promise that must survive a power loss. Also checks that each term has at most one leader (election safety), and that
+// it holds every committed entry (leader completeness).
 
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
@@ -143,7 +144,10 @@ export class Promises {
     if (other === undefined) this.#elected(record, term)
   }
 
-  /** §5.4.3: a leader holds every entry that was committed in an earlier term. Late votes may still elect the leader of an outdated term. */
+  /**
+   * §5.4.3: a leader holds every entry that was committed in an earlier term. Late votes may still elect the leader of
+   * an outdated term.
+   */
   #elected(record: NodeRecord, term: number): void {
     this.#truth.leaders.set(term, record.id)
     for (const lease of this.#truth.leases()) {

@@ -1,5 +1,6 @@
-// The expected key-value data of the store and of the simulated application: a second, naive implementation. Results are compared by meaning, not by
-// wording. States are compared by a digest that does not depend on the order of their items.
+// The expected key-value data of the store and of the simulated application: a second, naive implementation. Results
+// are compared by meaning, not by wording. States are compared by a digest that does not depend on the order of their
+// items.
 
 export interface Item {
   readonly valueJson: string

@@ -1,5 +1,5 @@
-// The expected content of the built-in store at each index: a second, naive implementation. It keeps the lines of a snapshot, and compares them by a
-// digest that does not depend on their order.
+// The expected content of the built-in store at each index: a second, naive implementation. It keeps the lines of a
+// snapshot, and compares them by a digest that does not depend on their order.
 
 import { crc32 } from 'node:zlib'
 import type { Entry } from '../../../src/raft/entry.ts'

@@ -1,5 +1,6 @@
-// Checks that each snapshot holds exactly what is committed through its last entry, on every node that takes, receives or restores it. A snapshot
-// counts only when it is durable, and a log may only remove entries that a durable snapshot on the same disk holds.
+// Checks that each snapshot holds exactly what is committed through its last entry, on every node that takes, receives
+// or restores it. A snapshot counts only when it is durable, and a log may only remove entries that a durable snapshot
+// on the same disk holds.
 
 import { isDeepStrictEqual } from 'node:util'
 import { crc32 } from 'node:zlib'
@@ -125,7 +126,10 @@ export class Snapshots {
       this.#violated('snapshots hold the configuration', `${id} ${does} ${name} with other members`)
   }
 
-  /** Checks the application's part of a snapshot: its position, the results that delivery keeps, and the state at exactly this index. */
+  /**
+   * Checks the application's part of a snapshot: its position, the results that delivery keeps, and the state at
+   * exactly this index.
+   */
   #checkApplication(id: NodeId, index: number, text: string): void {
     const end = text.indexOf('\n\n')
     const [head = '', ...results] = text.slice(0, end).split('\n')

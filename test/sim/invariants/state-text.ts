@@ -1,4 +1,5 @@
-// The state of the simulated application as text for snapshots: a line with the position and the number of items, then one line per item.
+// The state of the simulated application as text for snapshots: a line with the position and the number of items, then
+// one line per item.
 
 import { type Item, ReferenceItems } from './reference-items.ts'
 

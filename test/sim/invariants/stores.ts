@@ -1,4 +1,5 @@
-// The built-in store of every node, in memory and in snapshots. At the same index it is the same on every node, and matches the log.
+// The built-in store of every node, in memory and in snapshots. At the same index it is the same on every node, and
+// matches the log.
 
 import type { NodeId } from '../../../src/raft/entry.ts'
 import type { CommittedLog } from './committed-log.ts'

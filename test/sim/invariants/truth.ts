@@ -57,7 +57,9 @@ export class Truth {
     this.#checkTimes(entry)
   }
 
-  /** A single wrong wall clock must not change timestamps, and cluster time must not run faster than the fastest clock. */
+  /**
+   * A single wrong wall clock must not change timestamps, and cluster time must not run faster than the fastest clock.
+   */
   #checkTimes({ index, timestampMs, clusterTimeMs }: Entry): void {
     const { nowMs, suspendedMs } = this.world
     if (clusterTimeMs > nowMs * maxRate + suspendedMs)

@@ -1,6 +1,6 @@
-// A simulated application behind its hooks. It may be slow or down, lose answers, and lose its state in a restart. It sends and receives its state in
-// parts, and may fail at each of them. It rejects some commands. It checks that commands are committed and come in order, and that only skipped ones
-// are missing.
+// A simulated application behind its hooks. It may be slow or down, lose answers, and lose its state in a restart. It
+// sends and receives its state in parts, and may fail at each of them. It rejects some commands. It checks that
+// commands are committed and come in order, and that only skipped ones are missing.
 
 import type {
   ApplicationHooks,
@@ -213,7 +213,8 @@ export class Application {
     const marked = commands.find(({ payload }) => isMarked(payload))
     if (marked !== undefined && this.#isFaulty)
       return { type: 'rejected', index: marked.index, reason: 'it is not supported' }
-    // A late request of a dead process must not apply a marked command, because the next process may already let the cluster skip it.
+    // A late request of a dead process must not apply a marked command, because the next process may already let the
+    // cluster skip it.
     if (marked !== undefined && !owner.isAlive) return unavailable
     const results = commands.map((command) => JSON.stringify(this.#apply(command)))
     return failure === 'after' ? unavailable : { type: 'applied', results }

@@ -1,7 +1,9 @@
-// Runs all promise reactions that are ready, synchronously. setImmediate would do the same, but takes thirty times as long, and a history has about
-// ten thousand events. Must be called from a macrotask, because V8 does not nest the draining of microtasks.
+// Runs all promise reactions that are ready, synchronously. setImmediate would do the same, but takes thirty times as
+// long, and a history has about ten thousand events. Must be called from a macrotask, because V8 does not nest the
+// draining of microtasks.
 
-// Node calls this function after each callback. It runs next-ticks and microtasks, and then reports unhandled rejections.
+// Node calls this function after each callback. It runs next-ticks and microtasks, and then reports unhandled
+// rejections.
 const tickCallback: unknown = Reflect.get(process, '_tickCallback')
 
 let isProved = false
@@ -10,7 +12,10 @@ export function drain(): void {
   ;(tickCallback as () => void).call(process)
 }
 
-/** Throws when `drain` leaves reactions behind, in this version of Node or in this context. No history could be trusted then. */
+/**
+ * Throws when `drain` leaves reactions behind, in this version of Node or in this context. No history could be trusted
+ * then.
+ */
 export function assertDrains(): void {
   if (isProved) return
   let reached = 0

@@ -1,4 +1,5 @@
-// The content of a file, which grows as needed and has zeros where nothing was written. Copies share their bytes until one of them changes.
+// The content of a file, which grows as needed and has zeros where nothing was written. Copies share their bytes until
+// one of them changes.
 
 export class FileContent {
   #bytes: Buffer

@@ -1,4 +1,5 @@
-// One file of a simulated disk: the page cache, which every reader sees, the durable content, and the writes that are not synced yet.
+// One file of a simulated disk: the page cache, which every reader sees, the durable content, and the writes that are
+// not synced yet.
 
 import { FileContent } from './file-content.ts'
 import type { Random } from './random.ts'
@@ -75,8 +76,8 @@ export class Inode {
   }
 
   /**
-   * A sync of the writes up to `sequence` failed. The kernel marks their pages as clean all the same, so no later sync writes them. Some writes have
-   * reached the disk. Readers see the others until the cache drops their pages.
+   * A sync of the writes up to `sequence` failed. The kernel marks their pages as clean all the same, so no later sync
+   * writes them. Some writes have reached the disk. Readers see the others until the cache drops their pages.
    */
   failFlush(hasReachedDisk: () => boolean, sequence = this.#sequence): void {
     for (const write of this.#pending) {
@@ -86,7 +87,9 @@ export class Inode {
     this.#pending = this.#pending.filter((write) => write.sequence > sequence)
   }
 
-  /** The process has ended, but the machine runs on. `forgetsClean`: the kernel has dropped clean pages from the cache. */
+  /**
+   * The process has ended, but the machine runs on. `forgetsClean`: the kernel has dropped clean pages from the cache.
+   */
   processCrashed(forgetsClean: boolean): void {
     if (!forgetsClean) return
     this.cache = this.durable.copy()
@@ -102,7 +105,10 @@ export class Inode {
     this.cache = this.durable.copy()
   }
 
-  /** A power loss. Of each write that was not synced, exactly the sectors for which `keeps` returns true have reached the disk. */
+  /**
+   * A power loss. Of each write that was not synced, exactly the sectors for which `keeps` returns true have reached
+   * the disk.
+   */
   loseSectors(keeps: (position: number) => boolean): void {
     for (const write of this.#pending) {
       const end = write.position + write.length

@@ -1,4 +1,5 @@
-// Reads the durable part of a log from outside, with the segment format of the production code but its own loop over the batches.
+// Reads the durable part of a log from outside, with the segment format of the production code but its own loop over
+// the batches.
 
 import {
   type BatchHeader,
@@ -43,7 +44,10 @@ export function* batchesOf({ inode, number }: SegmentFile, identity: LogIdentity
   }
 }
 
-/** Whether a segment is left that holds only compacted entries. The segment with the entry at `baseIndex`, or a later one, stays. */
+/**
+ * Whether a segment is left that holds only compacted entries. The segment with the entry at `baseIndex`, or a later
+ * one, stays.
+ */
 export function holdsGivenUpSegment(disk: SimDisk, directory: string, baseIndex: number): boolean {
   const identity = logIdentityOf(disk, directory)
   const second = segmentsOf(disk)[1]

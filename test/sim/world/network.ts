@@ -1,6 +1,7 @@
-// The simulated network, behind the `Transport` interface of the node. Each pair of nodes has one connection, which is up when both ends have
-// accepted each other. Raft messages may be lost, delayed, duplicated and reordered. Forwarded proposals and their answers are never duplicated, as
-// with TCP. Snapshot chunks and forwarded proposals have a bulk link. Both links have a bandwidth, so a message leaves only after all earlier ones.
+// The simulated network, behind the `Transport` interface of the node. Each pair of nodes has one connection, which is
+// up when both ends have accepted each other. Raft messages may be lost, delayed, duplicated and reordered. Forwarded
+// proposals and their answers are never duplicated, as with TCP. Snapshot chunks and forwarded proposals have a bulk
+// link. Both links have a bandwidth, so a message leaves only after all earlier ones.
 
 import type { ForwardedProposals, Newcomer, PeerMessage, SnapshotChunk } from '../../../src/node/peer-messages.ts'
 import type { Peer, Standing, Transport, TransportEvents, Visited } from '../../../src/node/ports.ts'
@@ -40,7 +41,10 @@ interface Endpoint {
   readonly connected: Map<NodeId, number>
   /** Time at which the last `peerUp` or `peerDown` of each connection arrives, which keeps these events in order. */
   readonly newsAtMs: Map<NodeId, number>
-  /** Decision about the newest process of each other node. A refusal is a sentence that says which data the other node has lost. */
+  /**
+   * Decision about the newest process of each other node. A refusal is a sentence that says which data the other node
+   * has lost.
+   */
   readonly verdicts: Map<NodeId, { readonly owner: Owner; readonly refusal: Promise<string | null> }>
   /** Reasons why this node and another one refuse each other's connections. */
   readonly refusals: Map<NodeId, string>
@@ -306,7 +310,10 @@ export class Network {
     })
   }
 
-  /** A node refuses a node that is not a member, unless that node knows a newer configuration. A removed node learns of its removal. */
+  /**
+   * A node refuses a node that is not a member, unless that node knows a newer configuration. A removed node learns of
+   * its removal.
+   */
   #refusesStranger(by: Endpoint, shown: Endpoint): boolean {
     if (!this.#options.refusesStrangers || by.members.has(shown.id)) return false
     const { committedIndex } = by.events.configurations()
@@ -338,7 +345,10 @@ export class Network {
     })
   }
 
-  /** Judges a process until it is accepted. Its later standing may be older than its acknowledgements, but a running process loses no data. */
+  /**
+   * Judges a process until it is accepted. Its later standing may be older than its acknowledgements, but a running
+   * process loses no data.
+   */
   #judge({ id, owner }: Endpoint, by: Endpoint, standing: Standing): Promise<string | null> {
     const known = by.verdicts.get(id)
     if (known?.owner === owner) return known.refusal
@@ -397,7 +407,8 @@ export class Network {
     const connection = this.#connections.get(pairOf(from, to))
     if (sender?.owner !== owner || !sender.connected.has(to) || connection === undefined || !connection.isUp) return
     if (message.type === 'MemberReport') {
-      // The sender's clock is in the first message of a connection, and TCP keeps the order. So it always arrives before a vote.
+      // The sender's clock is in the first message of a connection, and TCP keeps the order. So it always arrives
+      // before a vote.
       this.#arrive(message, this.#world.nowMs, () => true)
       return
     }
@@ -464,7 +475,8 @@ export class Network {
   #arrive(message: PeerMessage, atMs: number, isThere: () => boolean): void {
     const receiver = this.#endpoints.get(message.to)
     if (receiver === undefined) return
-    // The receiver gets its own array, as if it had decoded a frame. The records need no copy, because their bytes never change.
+    // The receiver gets its own array, as if it had decoded a frame. The records need no copy, because their bytes
+    // never change.
     const copy = message.type === 'AppendEntries' ? { ...message, entries: [...message.entries] } : message
     this.#world.at(receiver.owner, atMs, () => {
       if (!isThere()) return

@@ -1,5 +1,5 @@
-// The only source of randomness: sfc32, seeded with the number of a history and a purpose. Each purpose has its own stream, so that leaving out one
-// fault does not change the draws of the others.
+// The only source of randomness: sfc32, seeded with the number of a history and a purpose. Each purpose has its own
+// stream, so that leaving out one fault does not change the draws of the others.
 
 export class Random {
   #a: number

@@ -1,5 +1,6 @@
-// Flips one bit of a disk, in the log, a snapshot or the metafile. It chooses only places where the storage must notice the damage, or where the bit
-// does not matter. It leaves out entries that are not marked as durable yet, because their damage looks like a torn write.
+// Flips one bit of a disk, in the log, a snapshot or the metafile. It chooses only places where the storage must notice
+// the damage, or where the bit does not matter. It leaves out entries that are not marked as durable yet, because their
+// damage looks like a torn write.
 
 import { isBefore, type Position, segmentHeaderBytes } from '../../../src/storage/segment.ts'
 import { snapshotHeaderBytes } from '../../../src/storage/snapshot-file.ts'

@@ -1,5 +1,5 @@
-// While a history runs, no code may use real timers, clocks, randomness, files, sockets or processes. Every attempt throws, and is reported even when
-// the caller swallows the error.
+// While a history runs, no code may use real timers, clocks, randomness, files, sockets or processes. Every attempt
+// throws, and is reported even when the caller swallows the error.
 
 import childProcess from 'node:child_process'
 import crypto from 'node:crypto'
@@ -29,7 +29,10 @@ const randomNames = [
   'generateKeyPairSync',
 ]
 
-/** Runs a function synchronously with the trap set. `reached` is called with the name of each real function that was called. */
+/**
+ * Runs a function synchronously with the trap set. `reached` is called with the name of each real function that was
+ * called.
+ */
 export function withTrap<T>(reached: (what: string) => void, run: () => T): T {
   install()
   report = reached
@@ -61,7 +64,8 @@ function install(): void {
 function guardAll(modules: Readonly<Record<string, object>>): void {
   for (const [module, exports] of Object.entries(modules)) {
     for (const name of Object.keys(exports)) {
-      // Classes are not guarded, because other modules extend them when they load. Their instances need one of the guarded functions.
+      // Classes are not guarded, because other modules extend them when they load. Their instances need one of the
+      // guarded functions.
       if (/^[a-z]/.test(name)) guard(exports, name, `${module}.${name}`)
     }
   }

@@ -1,5 +1,5 @@
-// Virtual time. The events of one queue run one at a time, each followed by all promise reactions that it made ready. Nothing else runs code, so a
-// seed always gives the same history.
+// Virtual time. The events of one queue run one at a time, each followed by all promise reactions that it made ready.
+// Nothing else runs code, so a seed always gives the same history.
 
 import { drain } from './drain.ts'
 import { EventQueue } from './event-queue.ts'

@@ -42,7 +42,10 @@ export class Clients {
     return this.#longestMs
   }
 
-  /** What the clients have seen since the last report. A write is waited for from its first attempt to its acknowledgement. */
+  /**
+   * What the clients have seen since the last report. A write is waited for from its first attempt to its
+   * acknowledgement.
+   */
   report(): string {
     const failed = [...this.#failures.values()].reduce((sum, count) => sum + count, 0)
     const reasons = [...this.#failures].map(([reason, count]) => `${count} × ${reason}`).join(', ')

@@ -80,7 +80,9 @@ export class Machine {
     return (await run('nsenter', enter, { maxBuffer: 2 ** 28 })).stdout.trim()
   }
 
-  /** Takes the machine off the network, and then ends every process. No connection is closed, as when the power fails. */
+  /**
+   * Takes the machine off the network, and then ends every process. No connection is closed, as when the power fails.
+   */
   async losePower(): Promise<void> {
     await run('ip', ['link', 'set', `vb-${this.name}`, 'down'])
     await this.crash()

@@ -1,10 +1,14 @@
-// What goes wrong when one machine gets services: each command stops with the cause, and one failed service does not disturb the others.
+// What goes wrong when one machine gets services: each command stops with the cause, and one failed service does not
+// disturb the others.
 
 import assert from 'node:assert/strict'
 import { until } from '../../until.ts'
 import type { Machine } from './machine.ts'
 
-/** Where a node of another user runs on the same data directory. It sees the kernel like the service, whose boot id is another one in a container. */
+/**
+ * Where a node of another user runs on the same data directory. It sees the kernel like the service, whose boot id is
+ * another one in a container.
+ */
 const intruder = `systemd-run --quiet --unit intruder --property ProtectKernelTunables=yes --property EnvironmentFile=/etc/raft-sidecar/first.env \\
   --setenv DATA_DIR=/var/lib/private/raft-sidecar/first --setenv PEER_SECRET_FILE=/root/peer.secret $(command -v raft-sidecar) run`
 

@@ -36,7 +36,10 @@ export class Operator {
     this.#preparation += `${assignment}\n`
   }
 
-  /** Rejects with the output when the last command fails. Like in a terminal, a command that fails does not keep the next one from running. */
+  /**
+   * Rejects with the output when the last command fails. Like in a terminal, a command that fails does not keep the
+   * next one from running.
+   */
   async paste(commands: string): Promise<string> {
     const env = { PATH: '/usr/sbin:/usr/bin', HOME: '/root', TERM: 'dumb' }
     const shell = spawn('chroot', [this.#root, 'bash'], { env, stdio: ['pipe', 'pipe', 'pipe'] })

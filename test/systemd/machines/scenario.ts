@@ -1,4 +1,5 @@
-// Runs the runbooks one after the other on the same machines, and checks after each that no acknowledged write is missing.
+// Runs the runbooks one after the other on the same machines, and checks after each that no acknowledged write is
+// missing.
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
