@@ -6,6 +6,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { checkCommentWidth } from '../scripts/check-imports/comment-width.ts'
 import { checkFile } from '../scripts/check-imports/rules.ts'
 import { readImports } from '../scripts/check-imports/source.ts'
 
@@ -168,6 +169,24 @@ it('the linter refuses a circle of type imports in src/, and names its files', (
   const { status, stderr } = lint()
   assert.equal(status, 1)
   assert.match(stderr, /src\/node\/b\.ts\n.*imports src\/node\/c\.ts\n.*imports src\/node\/a\.ts/)
+})
+
+describe('the check of comments', () => {
+  const wide = (start: string, columns = 121) => start.padEnd(columns, 'x')
+  const cases: readonly (readonly [title: string, source: string, lines: readonly number[]])[] = [
+    ['accepts 120 columns, and refuses 121', `${wide('// ', 120)}\n${wide('// ')}`, [2]],
+    ['refuses a wide line of a block', `/**\n${wide(' * ')}\n */`, [2]],
+    ['refuses a wide comment after code', wide('f() // '), [1]],
+    ['does not count a Windows line end', `${wide('// ', 120)}\r\n`, []],
+    ['accepts a string that looks like a comment', `const a = \`\n${wide('// ')}\n\``, []],
+    ['accepts a directive for Biome', wide('// biome-ignore format: '), []],
+  ]
+  for (const [title, source, lines] of cases) {
+    it(title, () => {
+      const reported = checkCommentWidth('src/a.ts', source).map(({ line }) => line)
+      assert.deepEqual(reported, lines)
+    })
+  }
 })
 
 describe('readImports returns the imports of', () => {

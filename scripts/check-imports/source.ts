@@ -57,6 +57,12 @@ export function linesWith(
   }))
 }
 
+/** The lines that hold a comment, or a part of one. */
+export function commentLines(source: string): readonly { readonly line: number; readonly text: string }[] {
+  const code = blank(source).code.split('\n')
+  return source.split('\n').flatMap((text, i) => (text === code[i] ? [] : [{ line: i + 1, text: text.trimEnd() }]))
+}
+
 function valueNames(bound: string): readonly string[] | null {
   const named = /^\{([^}]*)\}$/.exec(bound)?.[1]
   if (named === undefined) return null
