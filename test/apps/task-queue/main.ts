@@ -1,6 +1,4 @@
-// A task queue without a database. Each node holds its state in memory, and the sidecar beside it keeps the log. node
-// --import tsx main.ts --name a1 --port 8080 --hook-port 8090 --sidecar http://127.0.0.1:4001 [--folder .] [--workers
-// 4] [--lease-ms 5000]
+// Options: --name a1 --port 8080 --hook-port 8090 --sidecar URL [--folder .] [--workers 4] [--lease-ms 5000]
 
 import { parseArgs } from 'node:util'
 import { createClient } from '../../../src/client/client.ts'

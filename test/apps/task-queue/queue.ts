@@ -57,10 +57,7 @@ export class Queue {
     return { ok: true }
   }
 
-  /**
-   * Tasks that can be leased. With the local clock this is only a hint, because the timestamp of the lease command
-   * decides.
-   */
+  /** Tasks that can be leased. This is only a hint, because the timestamp of the lease command decides. */
   free(nowMs: number): Task[] {
     return [...this.#open].filter((task) => isFree(task, nowMs))
   }

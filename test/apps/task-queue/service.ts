@@ -1,5 +1,4 @@
-// The hooks for the sidecar and the API for clients. The queue is in memory, and the sidecar restores it after a
-// restart.
+// The hooks for the sidecar and the API for clients. The queue is in memory, and the sidecar restores it.
 
 import { fastify } from 'fastify'
 import { type Static, Type } from 'typebox'
@@ -25,15 +24,13 @@ export function createService(sidecar: Client, secret: string | undefined) {
     },
     ...(secret === undefined ? {} : { secret }),
   })
-  // Requests in progress wait for results of `apply`. So the hooks have their own server, which closes after the last
-  // answer to a client.
+  // Requests in progress wait for results of `apply`. So the hooks have their own server, which closes last.
   const http = fastify()
   http.addHook('onClose', () => hooks.close())
   // An idle client would delay the end.
   http.addHook('onResponse', async () => http.server.listening || http.server.closeIdleConnections())
 
-  // The id is the idempotency key, so a task is enqueued once. The short time-out lets a client repeat the request at
-  // another instance soon.
+  // The id is the idempotency key, so a task is enqueued once. After the short time-out, try another instance.
   http.post<{ Body: Static<typeof NewTask> }>('/tasks', { schema: { body: NewTask } }, async ({ body }) => {
     const command = { op: 'enqueue', id: body.id, path: body.path }
     const { result, duplicate } = await sidecar.propose<Answer>(command, { key: body.id, timeoutMs: 2000 })

@@ -1,5 +1,4 @@
-// Leases tasks in batches, processes them, and reports each result under its lease. A late result is refused, and the
-// worker continues.
+// Leases tasks in batches, processes them, and reports each result under its lease. A late result is refused.
 
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
