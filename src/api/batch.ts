@@ -17,8 +17,8 @@ import { CommittedResponse } from './schemas.ts'
 
 const maxLines = 10_000
 /** Each line appends `/` and its number to the key of the batch. */
-const maxBatchKeyLength = 255 - '/10000'.length
-const maxBatchBytes = 16 * 1024 * 1024
+export const maxBatchKeyLength = 255 - '/10000'.length
+export const maxBatchBytes = 16 * 1024 * 1024
 /** About half a millisecond of work. */
 const linesPerTurn = 250
 const bytesPerTurn = 64 * 1024

@@ -45,6 +45,12 @@ export const LoggedCommand = Type.Object(
     ...Place,
     key: Type.Optional(Type.String({ description: 'Idempotency-Key of the command' })),
     traceparent: Type.Optional(Type.String()),
+    schedule: Type.Optional(
+      Type.Object(
+        { name: Type.String(), due: Type.String({ format: 'date-time' }) },
+        { description: 'The schedule that has proposed the command' },
+      ),
+    ),
     command: Type.Optional(Type.Unknown({ description: 'A command that was proposed as JSON' })),
     bytes: Type.Optional(Type.String({ description: 'A command that was proposed as bytes, in base64' })),
     skipped: Type.Optional(
@@ -219,10 +225,12 @@ function eventOf(command: Command): readonly Uint8Array[] {
 }
 
 /** Copies the stored bytes, because parsing them would round numbers of twenty digits. */
-function jsonOf({ index, term, timestampMs, kind, payload, key, traceparent, skipped }: Command): Buffer {
+function jsonOf({ index, term, timestampMs, kind, payload, key, traceparent, schedule, skipped }: Command): Buffer {
   const head = [`{"index":${index},"term":${term},"timestamp":"${isoTime(timestampMs)}"`]
   if (key !== null) head.push(`"key":${JSON.stringify(key)}`)
   if (traceparent !== null) head.push(`"traceparent":${JSON.stringify(traceparent)}`)
+  if (schedule !== undefined)
+    head.push(`"schedule":${JSON.stringify({ name: schedule.name, due: new Date(schedule.dueMs) })}`)
   head.push(kind === 'json' ? '"command":' : `"bytes":"${Buffer.from(payload).toString('base64')}"`)
   const tail = Buffer.from(skipped ? ',"skipped":true}' : '}')
   return Buffer.concat([Buffer.from(head.join(',')), ...(kind === 'json' ? [payload] : []), tail])

@@ -22,6 +22,15 @@ export const opening = 'retry: 1000\n\n'
 /** Bound on what a stream reads ahead of its client, unless one event is larger. */
 export const portionBytes = 64 * 1024
 
+export const eventHeaders = {
+  'content-type': 'text/event-stream; charset=utf-8',
+  'cache-control': 'no-store',
+  // Otherwise the connection would stay open after the stream, and delay the shutdown of the API.
+  connection: 'close',
+  // nginx would buffer the events.
+  'x-accel-buffering': 'no',
+}
+
 /** `data` is JSON without line breaks. */
 export function eventText(event: string, data: string, id: number | null = null): string {
   return `${id === null ? '' : `id: ${id}\n`}event: ${event}\ndata: ${data}\n\n`
@@ -123,14 +132,5 @@ export function sendEvents(
     return reply.hijack()
   }
   response.setTimeout(streamIdleTimeoutMs, () => response.destroy())
-  return reply
-    .headers({
-      'content-type': 'text/event-stream; charset=utf-8',
-      'cache-control': 'no-store',
-      // Otherwise the connection would stay open after the stream, and delay the shutdown of the API.
-      connection: 'close',
-      // nginx would buffer the events.
-      'x-accel-buffering': 'no',
-    })
-    .send(events)
+  return reply.headers(eventHeaders).send(events)
 }

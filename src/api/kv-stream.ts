@@ -7,7 +7,9 @@
 import { type Static, Type } from 'typebox'
 import type { Node } from '../node/contract.ts'
 import type { KeyValue } from '../store/key-values.ts'
+import type { StoreView } from '../store/store.ts'
 import { eventText, heartbeatMs, portionBytes } from './event-stream.ts'
+import { timeText } from './fields.ts'
 
 export const KvItem = Type.Object(
   {
@@ -15,6 +17,10 @@ export const KvItem = Type.Object(
     value: Type.Unknown({ description: 'The JSON value' }),
     createdIndex: Type.Integer(),
     modifiedIndex: Type.Integer({ description: 'Version of the key: the index of its last modification' }),
+    expiresAt: Type.Optional(
+      Type.String({ description: 'With a TTL: about when the key expires. An outage delays this' }),
+    ),
+    session: Type.Optional(Type.Integer({ description: 'Number of the session with which the key expires' })),
   },
   { $id: 'KvItem' },
 )
@@ -24,9 +30,13 @@ const StoreIndex = Type.Object({
   index: Type.Integer({ description: 'The store has applied every entry through this index' }),
 })
 
+const KvDeleted = Type.Object({ key: Type.String(), modifiedIndex: Type.Integer() }, { $id: 'KvDeleted' })
+
 export const KvEvents = Type.Object({
   set: KvItem,
-  deleted: Type.Object({ key: Type.String(), modifiedIndex: Type.Integer() }, { $id: 'KvDeleted' }),
+  deleted: KvDeleted,
+  /** The time or the session of the key is over. */
+  expired: KvDeleted,
   /** All current items were sent. */
   synced: StoreIndex,
   /** The changes since the last event are no longer known: all current items follow. */
@@ -59,20 +69,21 @@ export function openKeys(node: Node, prefix: string, lastId: number | null): (si
       add('reset', `{"index":${through}}`, null)
     }
     const wanted = (changes ?? []).filter(({ key }) => key.startsWith(prefix) && (sentKey === null || key <= sentKey))
-    for (const [at, { index, key, item }] of wanted.entries()) {
+    for (const [at, { index, key, item, isExpired }] of wanted.entries()) {
       if (length >= portionBytes && index > through) return events.join('')
       through = index
       // A client resumes after the last id. So only the last change of an entry has an id, and no change has one before
       // all items were sent.
       const id = sentKey === null && wanted[at + 1]?.index !== index ? index : null
-      if (item === null) add('deleted', `{"key":${JSON.stringify(key)},"modifiedIndex":${index}}`, id)
-      else add('set', lineOf(item), id)
+      if (item === null)
+        add(isExpired ? 'expired' : 'deleted', `{"key":${JSON.stringify(key)},"modifiedIndex":${index}}`, id)
+      else add('set', lineOf(store, item), id)
     }
     through = store.appliedIndex
     if (sentKey === null) return events.join('')
     for (const item of store.list(prefix, sentKey)) {
       if (length >= portionBytes) return events.join('')
-      add('set', lineOf(item), null)
+      add('set', lineOf(store, item), null)
       sentKey = item.key
     }
     sentKey = null
@@ -93,11 +104,17 @@ export function openKeys(node: Node, prefix: string, lastId: number | null): (si
   }
 }
 
-export function itemJson({ key, valueJson, createdIndex, modifiedIndex }: KeyValue): string {
-  return `{"key":${JSON.stringify(key)},"value":${valueJson},"createdIndex":${createdIndex},"modifiedIndex":${modifiedIndex}}`
+export function itemJson({ now, sessions }: StoreView, item: KeyValue): string {
+  const { key, valueJson, createdIndex, modifiedIndex, lifetime } = item
+  let text = `{"key":${JSON.stringify(key)},"value":${valueJson},"createdIndex":${createdIndex},"modifiedIndex":${modifiedIndex}`
+  if (lifetime === undefined) return `${text}}`
+  if (lifetime.expiresMs !== null)
+    text += `,"expiresAt":"${timeText(now.timestampMs + lifetime.expiresMs - now.clusterTimeMs)}"`
+  const session = lifetime.session === null ? undefined : sessions.get(lifetime.session)
+  return session === undefined ? `${text}}` : `${text},"session":${session.number}}`
 }
 
 /** JSON has line breaks only between tokens, where a space means the same. */
-function lineOf(item: KeyValue): string {
-  return itemJson(item).replace(/[\r\n]/g, ' ')
+function lineOf(store: StoreView, item: KeyValue): string {
+  return itemJson(store, item).replace(/[\r\n]/g, ' ')
 }

@@ -6,36 +6,33 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { AppliedCommand } from '../node/contract.ts'
 import { encodeSet, encodeStoreCommand, keyProblem, maxDeletedKeys } from '../store/command.ts'
-import type { KeyValue } from '../store/key-values.ts'
+import type { TransactionChange } from '../store/coordination-command.ts'
 import type { StoreResult } from '../store/store.ts'
 import { answerJson, answerWrite } from './answer.ts'
 import { type BodyType, bodyTypeOf, readProposal, refuseBody, unsupported } from './body.ts'
 import { proposalHeaders, proposalProblems, requireJson } from './commands.ts'
 import { sendEvents, streamOf, wantsEvents, whenConfirmed } from './event-stream.ts'
+import { checked, onOneLine, parseExact } from './exact-body.ts'
 import { conditionOf, etagOf, hasVersion } from './kv-condition.ts'
 import { itemJson, KvEvents, KvItem, openKeys } from './kv-stream.ts'
 import type { ApiContext } from './options.ts'
 import { lastEventIdOf, limitOf, meaningless, refuseConditions, refuseKey } from './parameters.ts'
 import { nothingChanged, Refusal } from './problem.ts'
-import { proposalHeadersOf } from './proposal-headers.ts'
 import { beginCall, waitForMinIndex } from './reads.ts'
 import { type AddRoute, eventStream, json } from './route.ts'
-import { CommittedResponse, closed, LastEventId, orNull, Timeout, WaitQuery } from './schemas.ts'
-
-/** Bound on a page of a listing. A larger item gets its own page. */
-const maxPageLength = 4 * 1024 * 1024
-
-const ReadQuery = Type.Object(
-  {
-    timeout: Timeout,
-    consistency: Type.Optional(
-      Type.Enum(['linearizable', 'local'], {
-        description: 'linearizable, the default; local: the state of this node, which may lack recent writes',
-      }),
-    ),
-  },
-  closed,
-)
+import { CommittedResponse, closed, LastEventId, orNull, Page, Timeout, WaitQuery } from './schemas.ts'
+import {
+  maxPageLength,
+  pageOf,
+  ReadQuery,
+  readJsonBody,
+  readProblems,
+  readStore,
+  refusalOf,
+  transactOne,
+  writeStore,
+} from './store-calls.ts'
+import { lifetimeFields, setOf } from './transactions.ts'
 
 const ListQuery = Type.Object(
   {
@@ -53,14 +50,15 @@ const DeletePrefixQuery = Type.Object(
   closed,
 )
 
+const ReadsRequest = Type.Object({ keys: Type.Array(Type.String(), { maxItems: 10_000 }) }, closed)
+
 const { key: Key } = KvItem.properties
 const { duplicate } = CommittedResponse.properties
 
 export const KvListResponse = Type.Object(
   {
     items: Type.Array(KvItem),
-    more: Type.Boolean(),
-    next: orNull(Type.String(), '`after` for the next page; null on the last one'),
+    ...Page,
   },
   { $id: 'KvList' },
 )
@@ -94,21 +92,32 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       tag: 'kv',
       summary: 'Set a key',
       description:
-        'A body of the type application/json is any JSON value. A text/plain body, a body without a type, and one that curl sends by default are stored as a string.',
-      query: WaitQuery,
+        'A body of the type application/json is any JSON value. A text/plain body, a body without a type, and one that curl sends by default are stored as a string. A write without `ttl` and `session` makes the key permanent.',
+      query: Type.Object({ timeout: Timeout, ...lifetimeFields }, closed),
       params,
       headers: [...proposalHeaders, 'If-Match', 'If-None-Match'],
       body: { 'application/json': Type.Unknown({ description: 'Any JSON value' }), 'text/plain': Type.String() },
       answers: { 200: json('The key is set', KvSetResponse) },
       answerHeaders: ['ETag'],
-      problems: [...proposalProblems, 'condition-failed'],
+      problems: [
+        ...proposalProblems,
+        'condition-failed',
+        'store-full',
+        'session-ended',
+        'read-timeout',
+        'upgrade-pending',
+      ],
     },
     async (request, reply) => {
       const key = keyOf(request)
       const condition = conditionOf(request.headers)
       const type = bodyTypeOf(request.headers)
-      const body = await readProposal(request, context)
-      const applied = await write(context, request, encodeSet(key, jsonOf(request, body, type), condition))
+      const value = valueJsonOf(request, await readProposal(request, context), type)
+      const { query } = request
+      const applied =
+        query.ttl === undefined && query.session === undefined
+          ? await write(context, request, encodeSet(key, value, condition))
+          : await setWithLifetime(context, request, key, setOf(key, onOneLine(value.toString()), query))
       answerResult(context, reply, { key }, applied)
     },
   )
@@ -187,7 +196,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       if (item === null) throw new Refusal('key-not-found', `The key ${JSON.stringify(key)} does not exist.`)
       const etag = etagOf(item.modifiedIndex)
       reply.header('etag', etag)
-      return hasVersion(headers, etag) ? reply.code(304).send() : answerJson(reply, 200, itemJson(item))
+      return hasVersion(headers, etag) ? reply.code(304).send() : answerJson(reply, 200, itemJson(node.store, item))
     },
   )
 
@@ -224,7 +233,58 @@ export function addKv(route: AddRoute, context: ApiContext): void {
         return sendEvents(reply, streamOf(isLocal ? open() : whenConfirmed(node, open), logger), context)
       }
       if (!isLocal) await node.readBarrier('store', leftMs)
-      return answerJson(reply, 200, pageOf(node.store.list(prefix, after), count))
+      const { store } = node
+      return answerJson(
+        reply,
+        200,
+        pageOf(
+          'items',
+          store.list(prefix, after),
+          count,
+          (item) => itemJson(store, item),
+          ({ key }) => key,
+        ),
+      )
+    },
+  )
+
+  route(
+    'POST /v1/reads',
+    {
+      id: 'getKeys',
+      tag: 'kv',
+      summary: 'Read many keys at the same index',
+      description: 'The answer ends early when its items are large: then ask again for the rest.',
+      query: ReadQuery,
+      headers: ['raft-min-index'],
+      body: { 'application/json': ReadsRequest },
+      answers: { 200: json('The item of each key, or null', Type.Object({ items: Type.Array(orNull(KvItem)) })) },
+      problems: [
+        ...readProblems,
+        'invalid-command',
+        'command-too-large',
+        'too-many-proposals',
+        'unsupported-media-type',
+      ],
+    },
+    async (request, reply) => {
+      const { keys } = checked(
+        ReadsRequest,
+        parseExact(await readJsonBody(context, request), 'The body', []).parsed,
+        'The body',
+      )
+      const problem = keys.map(keyProblem).find((each) => each !== null)
+      if (problem !== undefined) throw new Refusal('invalid-parameter', `A key ${problem}.`)
+      const store = await readStore(context, request)
+      const items: string[] = []
+      let length = 0
+      for (const key of keys) {
+        const item = store.get(key)
+        items.push(item === null ? 'null' : itemJson(store, item))
+        length += item?.valueJson.length ?? 0
+        if (length > maxPageLength) break
+      }
+      return answerJson(reply, 200, `{"items":[${items.join(',')}]}`)
     },
   )
 }
@@ -237,7 +297,7 @@ function keyOf({ params }: { readonly params: { readonly '*': string } }): strin
 }
 
 /** Returns JSON text. A body that was not sent as JSON becomes a string, so that plain curl can write one. */
-function jsonOf({ headers }: FastifyRequest, body: Buffer, type: BodyType): Uint8Array {
+export function valueJsonOf({ headers }: FastifyRequest, body: Buffer, type: BodyType): Buffer {
   if (type === 'json') {
     requireJson(body, 'The value')
     return body
@@ -250,14 +310,12 @@ function jsonOf({ headers }: FastifyRequest, body: Buffer, type: BodyType): Uint
 }
 
 async function write(context: ApiContext, request: FastifyRequest, payload: Buffer): Promise<AppliedCommand> {
-  const { node, bodies, maxCommandBytes } = context
+  const { maxCommandBytes } = context
   if (payload.length > maxCommandBytes) {
     const detail = `Key and value take ${payload.length} bytes, and MAX_COMMAND_BYTES is ${maxCommandBytes}: store less under one key.`
     throw new Refusal('command-too-large', detail)
   }
-  const command = { kind: 'store', payload, ...proposalHeadersOf(request.headers) } as const
-  const leftMs = await waitForMinIndex(node, request, () => bodies.hold(payload.length))
-  return await node.propose(command, leftMs)
+  return await writeStore(context, request, payload)
 }
 
 /** `written` is the key or the prefix of the request. Throws Refusal when the write changed nothing. */
@@ -280,6 +338,7 @@ function answerResult(
     const detail = `Nothing was deleted, because more than ${maxDeletedKeys} keys begin with ${name}: use longer prefixes.`
     throw nothingChanged(result.code, detail, applied)
   }
+  if (result.code === 'store-full' || result.code === 'session-ended') throw refusalOf(result.code, applied)
   if (result.code !== 'condition-failed') throw new Error(`The store answered a write with ${JSON.stringify(result)}`)
   const { modifiedIndex } = result
   if (modifiedIndex > 0) reply.header('etag', etagOf(modifiedIndex))
@@ -288,19 +347,18 @@ function answerResult(
   throw nothingChanged(result.code, detail, applied, { modifiedIndex })
 }
 
-/** At most `count` items, as many as fit, and at least one if there is one. */
-function pageOf(items: Iterable<KeyValue>, count: number): string {
-  const page: string[] = []
-  let length = 0
-  let last: string | null = null
-  let more = false
-  for (const item of items) {
-    const text = itemJson(item)
-    length += text.length
-    more = page.length === count || (page.length > 0 && length > maxPageLength)
-    if (more) break
-    page.push(text)
-    last = item.key
+/** A key with a lifetime needs a transaction. Returns its result in the form of a plain write. */
+async function setWithLifetime(
+  context: ApiContext,
+  request: FastifyRequest,
+  key: string,
+  change: TransactionChange,
+): Promise<AppliedCommand> {
+  const modifiedIndex = conditionOf(request.headers)
+  const conditions = modifiedIndex === null ? undefined : [{ op: 'key', key, modifiedIndex } as const]
+  const { applied, result } = await transactOne(context, request, { conditions, changes: [change] })
+  return {
+    ...applied,
+    result: ('code' in result ? { ok: false, ...result } : { ok: true, ...result[0] }) as StoreResult,
   }
-  return `{"items":[${page.join(',')}],"more":${more},"next":${JSON.stringify(more ? last : null)}}`
 }

@@ -39,7 +39,7 @@ function describe(version: string, routes: readonly AddedRoute[]): object {
   const paths: Record<string, Record<string, object>> = {}
   for (const route of routes) {
     // The key is the rest of the path.
-    const path = route.url.replace('*', '{key}').replace(/:(\w+)/g, '{$1}')
+    const path = route.url.replace('*', `{${restName(route.url)}}`).replace(/:(\w+)/g, '{$1}')
     paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(route) }
   }
   const schemas: Record<string, object> = {}
@@ -73,11 +73,13 @@ function describe(version: string, routes: readonly AddedRoute[]): object {
   return { ...whole, components: { ...whole.components, schemas } }
 }
 
-function operationOf({ isGuarded, operation }: AddedRoute): object {
+function operationOf({ url, isGuarded, operation }: AddedRoute): object {
   const { id, tag, summary, description, query, params = {}, headers = [], body, problems = [] } = operation
   const { properties = {}, required = [] }: { properties?: object; required?: readonly string[] } = query ?? {}
   const parameters = [
-    ...Object.entries(params).map(([name, about]) => parameter('path', name === '*' ? 'key' : name, about, true)),
+    ...Object.entries(params).map(([name, about]) =>
+      parameter('path', name === '*' ? restName(url) : name, about, true),
+    ),
     ...Object.entries(properties).map(([name, schema]) => {
       const about = (schema as { readonly description?: string }).description ?? ''
       return parameter('query', name, about, required.includes(name), schema)
@@ -144,4 +146,9 @@ function contentOf(content: Readonly<Record<string, TSchema>>): object {
 
 function mapValues<T, U>(from: Readonly<Record<string, T>>, change: (value: T) => U): Record<string, U> {
   return Object.fromEntries(Object.entries(from).map(([name, value]) => [name, change(value)]))
+}
+
+/** The name of the parameter that is the rest of the path. */
+function restName(url: string): string {
+  return url.startsWith('/v1/kv/') ? 'key' : 'name'
 }

@@ -36,7 +36,7 @@ export interface ApiOptions {
   readonly closeTimeoutMs?: number
   /** How many descriptors the process may have open now: connections must leave enough for the log. */
   readonly openFileLimit: () => number
-  /** Bound on open streams and waiting long polls; 256 by default. */
+  /** Bound on open streams and waiting long polls; 2,048 by default. */
   readonly maxStreams?: number
   /** How long a client of a stream or a download may read nothing before its connection is closed. 60 s by default. */
   readonly streamIdleTimeoutMs?: number
@@ -48,6 +48,8 @@ export interface ApiContext extends ApiOptions {
   readonly bodies: BodyBudget
   readonly pace: Pace
   readonly streams: StreamSlots
+  /** Sessions have their own limit, so that watches never crowd them out. */
+  readonly sessionStreams: StreamSlots
   readonly errors: ErrorLog
   /** Aborted when the API begins to close. From then on, every answer tells the client to close its connection. */
   readonly closing: AbortSignal

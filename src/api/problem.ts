@@ -38,9 +38,15 @@ export const codes = {
   'invalid-command': [400, 'The body is not a valid command'],
   'invalid-parameter': [400, 'A parameter, header or path is not valid or not offered here'],
   'invalid-request': [400, 'The request is not valid HTTP'],
+  'job-ambiguous': [409, 'Jobs of several queues have this id and token'],
+  'job-finished': [409, 'This attempt of the job is finished already, so the transaction changed nothing'],
+  'job-not-failed': [409, 'Only a failed job can be tried again'],
+  'job-not-found': [404, 'The queue has no job with this id'],
+  'job-passed-on': [409, 'The token is not that of the running attempt of the job'],
   'key-not-found': [404, 'The key does not exist'],
   'last-voter': [409, 'The cluster needs at least one voter'],
   'leadership-lost': [503, 'The leader stepped down while it handled the command, which may still be committed'],
+  'lock-held': [409, 'Another claim holds the lock; `holder` describes it'],
   'member-unreachable': [409, 'A member did not report whether its application has applied the command'],
   'method-not-allowed': [405, 'The path does not take this method'],
   'no-leader': [503, 'No leader is known, or no quorum confirms it', 1],
@@ -54,18 +60,25 @@ export const codes = {
   'read-timeout': [504, 'No quorum confirmed the read in time'],
   'request-timeout': [408, 'The request did not arrive in time'],
   'result-unknown': [504, 'The command was applied, but no node keeps its result'],
+  'session-ended': [410, 'The session has ended, or never existed'],
   'shutting-down': [503, 'The node is shutting down', 5],
   'snapshot-failed': [503, 'No snapshot could be taken now', 5],
   'still-reachable': [409, 'The leader still hears the member that the new node would replace'],
   'storage-full': [507, 'The disk is full'],
+  'store-full': [507, 'The store would be larger than MAX_STORE_BYTES. Nothing changed'],
   'too-many-keys': [429, 'Too many idempotency keys are in use', 1],
+  'too-many-locks': [429, 'Too many locks are held or awaited'],
   'too-many-matches': [409, 'More than 10,000 keys begin with the prefix. Nothing changed'],
   'too-many-proposals': [429, 'More commands are pending than MAX_PENDING_PROPOSALS or MAX_PENDING_BYTES allow', 1],
+  'too-many-queues': [429, 'The cluster has too many queues'],
+  'too-many-schedules': [429, 'The cluster has too many schedules'],
+  'too-many-sessions': [429, 'This node or the cluster has too many sessions', 1],
   'too-many-streams': [429, 'Too many streams and waiting reads are open', 1],
   'transfer-failed': [503, 'The other node did not take over leadership in time', 5],
   unauthorized: [401, 'The request lacks the API_TOKEN'],
   'unknown-member': [422, 'The cluster has no member with this id, or the member is not a voter'],
   'unsupported-media-type': [415, 'The content type or encoding of the body is not supported'],
+  'upgrade-pending': [503, 'Not every member runs a release that offers this', 1],
 } as const satisfies Readonly<Record<string, Row>>
 
 export type Code = keyof typeof codes
@@ -92,6 +105,17 @@ export const ProblemResponse = Type.Object(
     firstIndex: Type.Optional(Type.Integer({ description: 'With compacted: the first entry that the log holds' })),
     modifiedIndex: Type.Optional(
       Type.Integer({ description: 'With condition-failed: version of the key; 0 when the key does not exist' }),
+    ),
+    holder: Type.Optional(
+      Type.Object(
+        {
+          session: Type.Integer(),
+          member: Type.String(),
+          label: Type.Union([Type.String(), Type.Null()]),
+          since: Type.String(),
+        },
+        { description: 'With lock-held: the session that holds the lock' },
+      ),
     ),
     succeeded: Type.Optional(Type.Literal(false, { description: 'The command is in the log, but nothing changed' })),
     duplicate: Type.Optional(Type.Literal(true, { description: 'The answer to an earlier request with the same key' })),
@@ -121,7 +145,7 @@ export class Refusal extends CodedError<Code> {
 
 /** For a write that changed nothing, although its command is in the log. */
 export function nothingChanged(
-  code: 'condition-failed' | 'too-many-matches',
+  code: Code,
   detail: string,
   { index, term, duplicate }: CommittedCommand,
   more: Refusal['more'] = {},

@@ -15,7 +15,10 @@ declare module 'fastify' {
 
 export const tags = {
   commands: 'Proposing commands of the application, and reading them in order',
-  kv: 'Keys in the built-in store',
+  kv: 'Keys and transactions in the built-in store',
+  sessions: 'Sessions and their locks',
+  jobs: 'Queues and their jobs',
+  schedules: 'Commands and jobs at given times',
   cluster: 'This node, the others, leadership and snapshots',
   health: 'For load balancers, supervisors and people; answered without a token',
   hooks: 'Requests that the sidecar sends to the application',

@@ -24,6 +24,14 @@ export const NoQuery = Type.Object({}, closed)
 
 export const WaitQuery = Type.Object({ timeout: Timeout }, closed)
 
+export const Existed = Type.Object({ existed: Type.Boolean() }, { $id: 'Existed' })
+
+/** The end of each page of a listing. */
+export const Page = {
+  more: Type.Boolean(),
+  next: orNull(Type.String(), '`after` for the next page; null on the last one'),
+}
+
 export const Sentence = orNull(Type.String())
 
 const Duplicate = Type.Optional(

@@ -20,22 +20,29 @@ import { addEvents } from './events.ts'
 import { refuseGarbage } from './garbage.ts'
 import { createSiteCheck, createTokenCheck } from './guard.ts'
 import { addHealth } from './health.ts'
+import { addJobLists } from './job-lists.ts'
+import { addJobs } from './jobs.ts'
 import { addKv } from './kv.ts'
 import { addLeader, addTransfer } from './leader.ts'
 import { type Listening, listenOnAll } from './listen.ts'
+import { addLocks } from './locks.ts'
 import { addMembers } from './members.ts'
 import { addNotFound } from './not-found.ts'
 import { addOpenApi } from './openapi.ts'
 import type { ApiContext, ApiOptions, ListenTarget } from './options.ts'
 import { Pace } from './pace.ts'
 import { internalProblem, problemOf, Refusal, sendProblem } from './problem.ts'
+import { addQueues } from './queues.ts'
 import { addBarrier } from './reads.ts'
 import { type AddedRoute, routesOf } from './route.ts'
+import { addSchedules } from './schedules.ts'
+import { addSessions } from './sessions.ts'
 import { addSkip } from './skip.ts'
 import { addSnapshot } from './snapshot.ts'
 import { addActivity, addMetrics, addStatus } from './status.ts'
 import { addStatusPage } from './status-page.ts'
 import { StreamSlots } from './stream-slots.ts'
+import { addTransactions } from './transactions.ts'
 
 /** When both compilers are given, Fastify does not load its own. */
 const compilersFactory = {
@@ -81,7 +88,8 @@ export function createApi(options: ApiOptions): Api {
     streamIdleTimeoutMs: options.streamIdleTimeoutMs ?? 60_000,
     bodies: new BodyBudget(options.maxPendingBytes),
     pace: new Pace(),
-    streams: new StreamSlots(options.maxStreams ?? 256),
+    streams: new StreamSlots(options.maxStreams ?? 2048),
+    sessionStreams: new StreamSlots(4096, 'too-many-sessions'),
     errors: new ErrorLog(logger),
   }
   const main = createListener(context, listen, apiConnections, 'There is nothing at this path.', (app) => {
@@ -162,6 +170,13 @@ const guardedRoutes = [
   addSkip,
   addBarrier,
   addKv,
+  addTransactions,
+  addSessions,
+  addLocks,
+  addSchedules,
+  addJobs,
+  addJobLists,
+  addQueues,
   addLeader,
   addTransfer,
   addMembers,

@@ -1,23 +1,23 @@
 // Bounds the requests that stay open: streams and long polls. Each takes memory for as long as its client wants.
 
 import type { Readable } from 'node:stream'
-import { Refusal } from './problem.ts'
+import { type Code, Refusal } from './problem.ts'
 
 export class StreamSlots {
   readonly #max: number
+  readonly #code: Code
   #taken = 0
 
-  constructor(max: number) {
+  constructor(max: number, code: Code = 'too-many-streams') {
     this.#max = max
+    this.#code = code
   }
 
   /** Returns a function that gives the slot back; call it once. Throws Refusal when all slots are taken. */
   take(): () => void {
     if (this.#taken >= this.#max) {
-      throw new Refusal(
-        'too-many-streams',
-        `There are ${this.#max} streams and waiting reads already: end one, or try again in a moment.`,
-      )
+      const what = this.#code === 'too-many-sessions' ? 'sessions on this node' : 'streams and waiting reads'
+      throw new Refusal(this.#code, `There are ${this.#max} ${what} already: end one, or try again in a moment.`)
     }
     this.#taken++
     return () => {

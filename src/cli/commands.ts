@@ -153,7 +153,8 @@ function keyEvent({ type, data }: KeyEvent): string {
     case 'set':
       return `set      ${data.key}  ${jsonOf(data.value)}`
     case 'deleted':
-      return `deleted  ${data.key}`
+    case 'expired':
+      return `${type}  ${data.key}`
     case 'synced':
       return `synced   at index ${data.index}: changes follow`
     case 'reset':

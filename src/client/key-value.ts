@@ -57,7 +57,7 @@ export interface KeyValue {
 const read = { ...call, consistency: '?consistency' } as const
 const write = { ...call, ifMatch: 'if-match', idempotencyKey: 'idempotency-key' } as const
 
-const keyEvents = ['set', 'deleted', 'synced', 'reset'] as const
+const keyEvents = ['set', 'deleted', 'expired', 'synced', 'reset'] as const
 
 export function createKeyValue(caller: Caller): KeyValue {
   return {

@@ -160,6 +160,7 @@ function parse(
     /** 0 when no reserve is kept. */
     diskReserveBytes: sizeBytes('DISK_RESERVE_BYTES', 0, 64 * GiB),
     maxCommandBytes: sizeBytes('MAX_COMMAND_BYTES', 128, 16 * MiB),
+    maxStoreBytes: sizeBytes('MAX_STORE_BYTES', KiB, 64 * GiB),
     maxPendingBytes: sizeBytes('MAX_PENDING_BYTES', KiB, 4 * GiB),
     applyBatchBytes: sizeBytes('APPLY_BATCH_BYTES', KiB, 64 * MiB),
     logLevel: given.LOG_LEVEL,
@@ -186,6 +187,7 @@ type SizeName =
   | 'DISK_RESERVE_BYTES'
   | 'MAX_COMMAND_BYTES'
   | 'MAX_PENDING_BYTES'
+  | 'MAX_STORE_BYTES'
   | 'APPLY_BATCH_BYTES'
 
 function readMembers(given: Settings, problems: Problems): readonly Member[] | null {

@@ -2,6 +2,7 @@
 // proposed, because a parser could change it (large numbers, repeated keys). Opaque bytes arrive as base64.
 
 import type { Entry } from '../raft/entry.ts'
+import { dueOf } from '../store/schedules.ts'
 
 /**
  * No request is larger, unless one command is. The helpers for applications refuse larger ones: see `maxBodyBytes` in
@@ -16,6 +17,8 @@ const frameBytes = 160
  * backslash.
  */
 const attributeBytes = 20
+/** Upper bound for the name and the due time of a schedule. */
+const scheduleBytes = 160
 
 export class ApplyBodyEncoder {
   readonly #head: string
@@ -32,10 +35,13 @@ export class ApplyBodyEncoder {
     const body = Buffer.allocUnsafe(Buffer.byteLength(this.#head) + frameBytes + size)
     let offset = body.write(`${this.#head}${after},"commands":[`, 0, 'utf8')
     let separator = ''
-    for (const { index, term, timestampMs, kind, key, traceparent, payload } of commands) {
+    for (const command of commands) {
+      const { index, term, timestampMs, kind, key, traceparent, payload } = command
+      const due = dueOf(command)
       let frame = `${separator}{"index":${index},"term":${term},"timestamp":"${this.#timestamp(timestampMs)}",`
       if (key !== null) frame += `"key":${JSON.stringify(key)},`
       if (traceparent !== null) frame += `"traceparent":${JSON.stringify(traceparent)},`
+      if (due !== null) frame += `"schedule":{"name":"${due.name}","due":"${new Date(due.dueMs).toISOString()}"},`
       separator = ','
       if (kind === 'bytes') {
         offset += body.write(`${frame}"bytes":"${base64(payload)}"}`, offset, 'latin1')
@@ -60,11 +66,12 @@ export class ApplyBodyEncoder {
 }
 
 /** Upper bound for the part of a request that a command takes. */
-export function requestBytesOf({ kind, record, key, traceparent }: Entry): number {
+export function requestBytesOf({ kind, record, origin, key, traceparent }: Entry): number {
   // The record is a little longer than the payload, and its length is known without creating the payload.
   let size = frameBytes + (kind === 'bytes' ? 4 * Math.ceil(record.length / 3) : record.length)
   if (key !== null) size += attributeBytes + 2 * key.length
   if (traceparent !== null) size += attributeBytes + 2 * traceparent.length
+  if (origin === 0 && key !== null) size += scheduleBytes
   return size
 }
 

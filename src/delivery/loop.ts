@@ -385,6 +385,7 @@ export class DeliveryLoop {
 
   #acknowledge({ commands, lastIndex }: Batch, results: readonly string[]): void {
     this.#options.results.keepAll(commands, results)
+    this.#options.results.sweep(this.#source)
     this.#options.results.trim(this.#source.oldestKeyIndex)
     this.#answeredMs = this.#options.clock.monotonicMs()
     this.#moves = 0

@@ -20,14 +20,17 @@ const maxTotalBytes = 64 * 1024 * 1024
 /** Approximate memory of a result besides its text. */
 const overheadBytes = 64
 
+const minSweptResults = 2048
+
 export class KeptResults {
   readonly #store: ResultStore
   /**
    * Result of each command as JSON, or null when it was too long. The map is nearly in log order, so trimming drops the
    * oldest results first.
    */
-  readonly #results = new Map<number, string | null>()
+  #results = new Map<number, string | null>()
   #totalBytes = 0
+  #sweepAtSize = minSweptResults
 
   constructor(store: ResultStore) {
     this.#store = store
@@ -74,6 +77,22 @@ export class KeptResults {
       this.#results.delete(index)
       this.#totalBytes -= sizeOf(json)
     }
+  }
+
+  /**
+   * Drops results from the middle, because numbered keys do not expire in order. It waits until enough results have
+   * gathered to be worth the time.
+   */
+  sweep(source: DeliverySource): void {
+    if (this.#results.size < this.#sweepAtSize) return
+    const keyed = source.keyedIndexes()
+    const kept = new Map<number, string | null>()
+    for (const [index, json] of this.#results) {
+      if (keyed.has(index)) kept.set(index, json)
+      else this.#totalBytes -= sizeOf(json)
+    }
+    this.#results = kept
+    this.#sweepAtSize = kept.size + keyed.size + minSweptResults
   }
 
   through(lastIndex: number): readonly KeptResult[] {

@@ -5,6 +5,7 @@ import type { ProposalError, ProposalErrorCode } from '../errors.ts'
 import type { Configuration, Member } from '../raft/configuration.ts'
 import type { CommandKind, EntryId } from '../raft/entry.ts'
 import type { RoleName } from '../raft/work.ts'
+import type { CoordinationResult } from '../store/coordination.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
 
 /** What a client proposes: a command of the application, or a change of the store. */
@@ -69,6 +70,8 @@ export interface LoggedCommand {
   readonly payload: Uint8Array
   readonly key: string | null
   readonly traceparent: string | null
+  /** The schedule that has proposed the command. Missing when a client has. */
+  readonly schedule?: { readonly name: string; readonly dueMs: number }
   /** Whether the cluster has agreed to skip the command. */
   readonly skipped: boolean
 }
@@ -336,8 +339,67 @@ export interface ProposalCounters {
   readonly failed: Readonly<Record<ProposalErrorCode, number>>
 }
 
+export interface HeldLock {
+  readonly lock: string
+  readonly claim: string
+  readonly fencingToken: number
+}
+
+/** `unconfirmed`: no quorum has confirmed the session in time, or its client has not pinged. */
+export type LostReason = 'unconfirmed' | 'revoked' | 'session-ended'
+
+export interface JobAttempt {
+  readonly queue: string
+  readonly id: string
+  readonly token: number
+}
+
+/**
+ * A client holds a lock from `held` until `lost`, but only while the last `alive` or `pong` lasts. The order of the
+ * events matters.
+ */
+export type SessionEvent =
+  /**
+   * Precedes `alive` and `pong` on each stream. What it does not list is lost. `held` and `job` follow for all that it
+   * lists.
+   */
+  | { readonly type: 'synced'; readonly locks: readonly HeldLock[]; readonly jobs: readonly JobAttempt[] }
+  /** `untilMs` is a time of the node's monotonic clock. */
+  | { readonly type: 'alive'; readonly untilMs: number }
+  /** Replaces `alive` for a client that pings. `validMs` counts from the moment before the client sent this ping. */
+  | { readonly type: 'pong'; readonly ping: number; readonly validMs: number }
+  | ({ readonly type: 'held' | 'released' } & HeldLock)
+  | ({ readonly type: 'lost'; readonly reason: LostReason } & HeldLock)
+  | ({
+      readonly type: 'job'
+      readonly attempt: number
+      readonly group: string | null
+      readonly dataJson: string
+    } & JobAttempt)
+  | ({ readonly type: 'cancelled'; readonly reason: 'cancelled' | 'timed-out' } & JobAttempt)
+  /** The last event: the session is over, or another stream continues it. */
+  | { readonly type: 'ended' | 'replaced' }
+
+export interface SessionListener {
+  /** The call is part of the node's loop. It must return quickly, and neither throw nor call the node. */
+  event(event: SessionEvent): void
+}
+
+/** All else that a session does is a command of the store. The store must have `coordinationVersion`. */
+export interface NodeSessions {
+  /** `id` must be new and random. The session ends unless it gets a stream within 10 s. Rejects with ProposalError. */
+  open(id: string, label: string | null, timeoutMs: number): Promise<CoordinationResult>
+  /** Gives a session of this node its stream. `mustPing`: the client is on another machine. */
+  attach(id: string, listener: SessionListener, mustPing: boolean): void
+  /** The client has closed the stream. Without pings, this ends the session. */
+  detach(id: string, listener: SessionListener): void
+  /** Returns false when no stream of this session expects pings here. */
+  ping(id: string, number: number): boolean
+}
+
 export interface Node {
   readonly id: string
+  readonly sessions: NodeSessions
   /**
    * Returns null when there is room for a proposal of this size now. Otherwise counts and returns the refusal. Call
    * this before reading a request, because an overloaded node has no time to parse what it must refuse.

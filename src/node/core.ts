@@ -61,6 +61,7 @@ export interface NodeOptions {
     readonly maxPendingProposals: number
     readonly maxPendingBytes: number
     readonly maxIdempotencyKeys: number
+    readonly maxStoreBytes: number
   }
   /** The newest cluster version that this release supports. */
   readonly version: number

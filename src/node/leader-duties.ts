@@ -1,11 +1,11 @@
 // Changes of the store that the leader proposes itself, one at a time.
 
 import { encodeStoreCommand, type StoreCommand } from '../store/command.ts'
-import { minKeyLifetimeMs } from '../store/idempotency-table.ts'
+import { coordinationVersion } from '../store/coordination-command.ts'
 import type { Core } from './core.ts'
 import type { Routing } from './routing.ts'
 
-type Duty = Extract<StoreCommand, { readonly op: 'limit' | 'release' | 'version' }>
+type Duty = Extract<StoreCommand, { readonly op: 'limit' | 'limit-bytes' | 'release' | 'version' }>
 
 /** A hold is released after this time, because the node that should have decided about the command has failed. */
 const maxHoldMs = 30_000
@@ -39,9 +39,10 @@ export class LeaderDuties {
     const { store, options } = this.#core
     const version = this.#core.commonVersion()
     if (version !== null && version > store.version) return { op: 'version', version }
-    // This node's limit for idempotency keys applies to all nodes while this node leads.
-    const { maxIdempotencyKeys: maxKeys } = options.limits
+    // This node's limits apply to all nodes while this node leads.
+    const { maxIdempotencyKeys: maxKeys, maxStoreBytes: maxBytes } = options.limits
     if (store.maxKeys !== maxKeys || this.#isTimeUnknown(clusterTimeMs)) return { op: 'limit', maxKeys }
+    if (store.version >= coordinationVersion && store.maxBytes !== maxBytes) return { op: 'limit-bytes', maxBytes }
     const abandoned = store.skips.held.find((hold) => clusterTimeMs - hold.clusterTimeMs >= maxHoldMs)
     return abandoned === undefined ? null : { op: 'release', index: abandoned.index }
   }
@@ -51,7 +52,8 @@ export class LeaderDuties {
    * store that is full of keys may not receive any.
    */
   #isTimeUnknown(clusterTimeMs: number): boolean {
-    const { isFullOfKeys, idempotencyKeys } = this.#core.store
-    return isFullOfKeys && clusterTimeMs - (idempotencyKeys.oldest?.clusterTimeMs ?? 0) >= minKeyLifetimeMs
+    return [false, true].some(
+      (isNumbered) => clusterTimeMs >= (this.#core.store.fullOfKeysUntilMs(isNumbered) ?? Number.POSITIVE_INFINITY),
+    )
   }
 }

@@ -23,11 +23,14 @@ import { Reads } from './reads.ts'
 import { Rivals } from './rivals.ts'
 import { Routing } from './routing.ts'
 import { Saves } from './saves.ts'
+import { Scheduler } from './scheduler.ts'
+import { Sessions } from './sessions.ts'
 import { Skipping } from './skipping.ts'
 import { SnapshotTaker } from './snapshot-taker.ts'
 import { Snapshots } from './snapshots.ts'
 import { Status } from './status.ts'
 import { StoreApplier } from './store-applier.ts'
+import { Timekeeper } from './timekeeper.ts'
 import { UsefulLeader } from './useful-leader.ts'
 
 /** Each part gets the neighbours that it calls. So calls lead only to parts that stand earlier in this list. */
@@ -42,11 +45,14 @@ function createParts(core: Core) {
   const events = new Events(core, reads)
   const rivals = new Rivals(core, reports)
   const routing = new Routing(core, proposals, rivals)
+  const sessions = new Sessions(core, reads, routing)
+  const timekeeper = new Timekeeper(core, routing)
+  const scheduler = new Scheduler(core, routing)
   const snapshotTaker = new SnapshotTaker(core, events)
   const diskWatch = new DiskWatch(core, snapshotTaker)
   const installation = new Installation(core, events)
   const saves = new Saves(core, diskWatch, installation)
-  const readers = new Readers(core, proposals, routing, reads, events, snapshotTaker, lags)
+  const readers = new Readers(core, proposals, routing, reads, events, snapshotTaker, lags, sessions)
   const storeApplier = new StoreApplier(core, readers)
   const skipping = new Skipping(core, routing, snapshotTaker)
   const memberChanges = new MemberChanges(core, reports)
@@ -74,6 +80,7 @@ function createParts(core: Core) {
     knownPeers,
     installation,
     snapshots,
+    timekeeper,
   })
   return {
     lags,
@@ -98,6 +105,9 @@ function createParts(core: Core) {
     knownPeers,
     status,
     peerEvents,
+    sessions,
+    timekeeper,
+    scheduler,
   }
 }
 
@@ -172,8 +182,8 @@ export class Loop implements Turns {
   /** What depends only on time. */
   #tick(nowMs: number): void {
     const { raft } = this.core
-    const { routing, diskWatch, snapshotTaker, lags, memberChanges, leaderDuties } = this.parts
-    const { proposals, resultsOfOthers, reads, status, rivals, usefulLeader } = this.parts
+    const { routing, diskWatch, snapshotTaker, lags, memberChanges, leaderDuties, timekeeper, scheduler } = this.parts
+    const { proposals, resultsOfOthers, reads, status, rivals, usefulLeader, sessions } = this.parts
     const { storage } = this.#options
     this.#isTickDue = false
     routing.tick()
@@ -185,10 +195,16 @@ export class Loop implements Turns {
       lags.observe(raft.commitIndex, nowMs)
       memberChanges.followMoves(nowMs)
       usefulLeader.tick(nowMs)
-      if (this.core.store.appliedIndex >= role.noopIndex) leaderDuties.tick(nowMs + role.clusterTimeOffsetMs)
+      if (this.core.store.appliedIndex >= role.noopIndex) {
+        const clusterTimeMs = Math.floor(nowMs) + role.clusterTimeOffsetMs
+        leaderDuties.tick(clusterTimeMs)
+        timekeeper.tick(nowMs, clusterTimeMs)
+        scheduler.tick(nowMs)
+      }
     }
     proposals.expire(nowMs)
     resultsOfOthers.ask(proposals.unanswered, nowMs)
+    sessions.tick(nowMs)
     reads.tick(nowMs)
     status.reportIfDue(nowMs)
     rivals.tick(nowMs)
@@ -297,7 +313,8 @@ function deliverySource(core: Core, reads: Reads, storeApplier: StoreApplier): D
     isHeld: (index) => core.store.skips.holdOf(index) !== null,
     confirmCommitted: () => reads.barrier('store', Number.POSITIVE_INFINITY, 'read-index'),
     get oldestKeyIndex() {
-      return core.store.idempotencyKeys.oldest?.id.index ?? Number.POSITIVE_INFINITY
+      return core.store.oldestKeyIndex
     },
+    keyedIndexes: () => core.store.keyedIndexes(),
   }
 }

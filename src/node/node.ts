@@ -15,6 +15,7 @@ import type {
   NewCommand,
   Node,
   NodeChange,
+  NodeSessions,
   NodeStatus,
   ProposalCounters,
   Reader,
@@ -65,6 +66,10 @@ export class RaftNode implements Node {
 
   get commitIndex(): number {
     return this.#core.raft.commitIndex
+  }
+
+  get sessions(): NodeSessions {
+    return this.#parts.sessions
   }
 
   get store(): Store {

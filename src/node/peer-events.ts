@@ -21,6 +21,7 @@ import type { Routing } from './routing.ts'
 import type { Skipping } from './skipping.ts'
 import type { Snapshots } from './snapshots.ts'
 import type { Status } from './status.ts'
+import type { Timekeeper } from './timekeeper.ts'
 
 interface Neighbours {
   readonly proposals: Proposals
@@ -36,6 +37,7 @@ interface Neighbours {
   readonly knownPeers: KnownPeers
   readonly installation: Installation
   readonly snapshots: Snapshots
+  readonly timekeeper: Timekeeper
 }
 
 export class PeerEvents implements TransportEvents {
@@ -98,6 +100,7 @@ export class PeerEvents implements TransportEvents {
 
   #handleRaft(message: Message, nowMs: number): void {
     const { raft } = this.#core
+    if (message.type === 'ReadIndexRequest' && !this.#neighbours.timekeeper.admitQuestion(message.from, nowMs)) return
     this.#remember(message)
     if (message.type === 'AppendEntries' && message.term === raft.currentTerm)
       this.#neighbours.lags.observe(message.leaderCommit, nowMs)

@@ -295,11 +295,10 @@ export interface DeliverySource {
    * confirmed it.
    */
   confirmCommitted(): Promise<number>
-  /**
-   * Index of the oldest command whose idempotency key has not expired. Results of earlier commands are no longer
-   * needed.
-   */
+  /** No command before this index has an idempotency key any more, so their results are no longer needed. */
   readonly oldestKeyIndex: number
+  /** Indexes of all commands whose idempotency keys are still kept. This takes time in proportion to their number. */
+  keyedIndexes(): ReadonlySet<number>
 }
 
 export interface DeliveryEvents {

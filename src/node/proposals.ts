@@ -81,7 +81,7 @@ export class Proposals {
       const sentence = `Cannot propose under the key ${key}: it belongs to another command, at index ${first.id.index}. Use a new key`
       return this.refuse('idempotency-key-reused', sentence)
     }
-    if (key !== null && first === null && store.isFullOfKeys) {
+    if (key !== null && first === null && store.fullOfKeysUntilMs(store.isNumbered(key)) !== null) {
       const sentence = `Cannot take another idempotency key: ${store.maxKeys} were used within a minute. Try again later`
       return this.refuse('too-many-keys', sentence)
     }
@@ -152,7 +152,10 @@ export class Proposals {
     if (pending === null) return
     const { key } = pending
     const { store } = this.#core
-    if (first === null) {
+    if (first === null && key !== null && store.isNumbered(key)) {
+      const sentence = `Cannot propose under the key ${key}: its number is below the floor of a later request, or belongs to another command. An earlier copy may have taken effect`
+      this.#outcomes.fail(pending, 'idempotency-key-reused', 'unknown', sentence)
+    } else if (first === null) {
       const sentence = `Cannot propose under the key ${key}: it belongs to another command. Use a new key`
       this.#outcomes.refuse(pending, 'idempotency-key-reused', sentence)
     } else if (isCurrent && first.index <= store.appliedIndex && firstWithKey(key, first, store) === null) {

@@ -12,6 +12,7 @@ import type { DeliveryEvents, DeliveryOutcome } from './ports.ts'
 import type { Proposals } from './proposals.ts'
 import type { Reads } from './reads.ts'
 import type { Routing } from './routing.ts'
+import type { Sessions } from './sessions.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 
 export class Readers implements DeliveryEvents {
@@ -22,6 +23,7 @@ export class Readers implements DeliveryEvents {
   readonly #events: Events
   readonly #snapshotTaker: SnapshotTaker
   readonly #lags: Lags
+  readonly #sessions: Sessions
   #commitIndex: number
   /** The last index that was passed to delivery. */
   #deliverableIndex = 0
@@ -39,6 +41,7 @@ export class Readers implements DeliveryEvents {
     events: Events,
     snapshotTaker: SnapshotTaker,
     lags: Lags,
+    sessions: Sessions,
   ) {
     this.#core = core
     this.#proposals = proposals
@@ -47,6 +50,7 @@ export class Readers implements DeliveryEvents {
     this.#events = events
     this.#snapshotTaker = snapshotTaker
     this.#lags = lags
+    this.#sessions = sessions
     this.#commitIndex = core.raft.commitIndex
   }
 
@@ -87,6 +91,7 @@ export class Readers implements DeliveryEvents {
     const nowMs = options.clock.monotonicMs()
     this.#routing.endBatch(entries)
     this.#snapshotTaker.countBytes(entries)
+    this.#sessions.passNotices()
     // Without an application, a command is done when the store has applied its entry.
     const answers = options.delivery === null ? results : results.map((result) => result ?? undefined)
     this.#proposals.giveResults(entries, answers, nowMs)
@@ -107,6 +112,7 @@ export class Readers implements DeliveryEvents {
     const nowMs = options.clock.monotonicMs()
     this.#proposals.answersLost('store', store.appliedIndex, 'a snapshot has replaced its entry', nowMs)
     options.delivery?.installed()
+    this.#sessions.compareAll()
     this.#followStore()
   }
 

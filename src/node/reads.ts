@@ -4,6 +4,7 @@
 
 import { CompactedError, ReadError } from '../errors.ts'
 import { isCommand } from '../raft/entry.ts'
+import { dueOf } from '../store/schedules.ts'
 import type { CommittedRead, LoggedCommand, Reader, ReadMode } from './contract.ts'
 import type { Core } from './core.ts'
 import { IndexWaits, stopping } from './index-waits.ts'
@@ -226,7 +227,18 @@ export async function readCommitted(
       if (!isCommand(entry)) continue
       const { index, term, timestampMs, kind, payload, key, traceparent } = entry
       const skipped = core.store.skips.skipOf(index) !== null
-      commands.push({ index, term, timestampMs, kind, payload, key, traceparent, skipped })
+      const schedule = dueOf(entry)
+      commands.push({
+        index,
+        term,
+        timestampMs,
+        kind,
+        payload,
+        key,
+        traceparent,
+        skipped,
+        ...(schedule && { schedule }),
+      })
     }
     through = end.index
   }

@@ -20,7 +20,7 @@ export interface Separated {
 
 export interface Repetition {
   readonly proposal: Proposal
-  /** Null: the key belongs to another command. */
+  /** Null: the key belongs to another command, or is retired. */
   readonly first: EntryId | null
 }
 
@@ -70,7 +70,7 @@ export class RepeatedKeys {
   /** The store has applied these entries, so it knows their keys. */
   forget(entries: readonly Entry[]): void {
     if (this.#uncommitted.size === 0) return
-    for (const { key } of entries) if (key !== null) this.#uncommitted.delete(key)
+    for (const { key, origin } of entries) if (key !== null && origin !== 0) this.#uncommitted.delete(key)
   }
 
   /** See PendingProposals.renewCollections. */
@@ -83,6 +83,7 @@ export class RepeatedKeys {
     const { store } = this.#core
     const committed = store.find(key)
     if (committed !== null) return store.isSame(proposal, committed) ? committed.id : null
+    if (store.isRetired(key)) return null
     const uncommitted = this.#uncommitted.get(key)
     if (uncommitted === undefined) return undefined
     const { kind, payload } = uncommitted.proposal

@@ -5,7 +5,8 @@
 import { isMember } from '../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../raft/entry.ts'
 import type { ProposalRefusal } from '../raft/work.ts'
-import { parseStoreCommand, storeCommandProblem } from '../store/command.ts'
+import { addsData, encodeStoreCommand, storeCommandProblem } from '../store/command.ts'
+import type { CoordinationCommand } from '../store/coordination-command.ts'
 import type { AppliedCommand, NewCommand } from './contract.ts'
 import type { Core } from './core.ts'
 import type { ForwardedProposal, ForwardedProposals, ForwardRefused, ForwardRepeated } from './peer-messages.ts'
@@ -58,6 +59,17 @@ export class Routing {
     const answer = this.#proposals.add(command, wait, options.clock.monotonicMs(), timeoutMs)
     this.#core.schedule()
     return answer
+  }
+
+  /**
+   * Appends the leader's own entries now, or never. Returns the index of the last one, or null. They are never proposed
+   * again, because they hold a decision of this moment.
+   */
+  appendOwn(proposals: readonly Proposal[], nowMs: number): number | null {
+    const { raft } = this.#core
+    if (raft.proposalRefusal !== null && raft.proposalRefusal !== 'storage-full') return null
+    raft.step(nowMs, { type: 'propose', proposals, unixMs: this.#core.unixMs() })
+    return raft.log.lastIndex
   }
 
   received(message: ForwardedProposals | ForwardRefused | ForwardRepeated, nowMs: number): void {
@@ -188,12 +200,14 @@ export class Routing {
   }
 }
 
-/**
- * Deletes are possible on a full disk. Otherwise only a person could free space. The leader's own changes of the store
- * are as small.
- */
+/** Deletes are possible on a full disk. Otherwise only a person could free space. */
 function freesSpace({ kind, payload }: Proposal): boolean {
-  return kind === 'store' && parseStoreCommand(payload)?.op !== 'set'
+  return kind === 'store' && !addsData(payload)
+}
+
+/** A change of the store for `appendOwn`. */
+export function ownChange(command: CoordinationCommand): Proposal {
+  return { kind: 'store', origin: 0, sequence: 0, key: null, traceparent: null, payload: encodeStoreCommand(command) }
 }
 
 function withOrigin({ origin, proposals }: ForwardedProposals): readonly Proposal[] {

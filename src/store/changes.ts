@@ -9,6 +9,8 @@ export interface Change {
   readonly key: string
   /** Null when the key was deleted. */
   readonly item: KeyValue | null
+  /** The key was deleted because its time or its session was over. */
+  readonly isExpired?: true
 }
 
 const maxChanges = 10_000

@@ -2,6 +2,7 @@
 // lines, exactly as it was sent.
 
 import { fieldsOf, isIndex, jsonProblem, parseJson } from '../json.ts'
+import { CoordinationCommand } from './coordination-command.ts'
 
 export const maxKeyBytes = 1024
 /**
@@ -20,6 +21,7 @@ interface Renumbered {
 }
 
 export type StoreCommand =
+  | CoordinationCommand
   | ({
       readonly op: 'set'
       readonly key: string
@@ -78,6 +80,7 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   if (op === 'delete-prefix') return keyProblem(prefix) === null ? { op, prefix: prefix as string } : null
   if (op === 'limit') return isIndex(maxKeys) && maxKeys > 0 ? { op, maxKeys } : null
   if (op === 'version') return isIndex(version) ? { op, version } : null
+  if (CoordinationCommand(fields)) return fields
   if (!isIndex(index)) return null
   if (op === 'hold' || op === 'release') return { op, index }
   if (op === 'skip' && isIndex(heldAt) && typeof reason === 'string') return { op, index, heldAt, reason }
@@ -94,10 +97,40 @@ export function storeCommandProblem(payload: Uint8Array, maxVersion: number): st
   if (command === null) return 'it is not a command of the store'
   if (command.op === 'version' && command.version > maxVersion)
     return `it asks for version ${command.version}, and this release supports versions up to ${maxVersion}`
-  if (command.op !== 'set') return null
   const bytes = asBuffer(payload)
-  const problem = jsonProblem(bytes.subarray(bytes.indexOf(newline) + 1))
-  return problem === null ? null : `its value ${problem}`
+  const values =
+    command.op === 'set'
+      ? [bytes.subarray(bytes.indexOf(newline) + 1)]
+      : jsonTextsOf(command).map((text) => Buffer.from(text))
+  for (const value of values) {
+    const problem = jsonProblem(value)
+    if (problem !== null) return `its value ${problem}`
+  }
+  return null
+}
+
+function jsonTextsOf(command: StoreCommand): readonly string[] {
+  const parts: readonly object[] =
+    command.op === 'transactions' ? command.list.flatMap(({ changes }) => changes) : [command]
+  return parts.flatMap((part) => ('json' in part && typeof part.json === 'string' ? part.json : []))
+}
+
+/**
+ * Whether the command brings new data. All other commands are small or free space, so they are possible on a full disk.
+ */
+export function addsData(payload: Uint8Array): boolean {
+  const command = parseStoreCommand(payload)
+  if (command?.op !== 'transactions')
+    return command?.op === 'set' || command?.op === 'schedule' || command?.op === 'lock'
+  return command.list.some(({ changes }) => changes.some(({ op }) => op === 'set' || op === 'add'))
+}
+
+/**
+ * The name of the schedule that the command sets or deletes. Null for all other commands, most of which are not parsed.
+ */
+export function changedSchedule(payload: Uint8Array): string | null {
+  const command = asBuffer(payload).includes('schedule"') ? parseStoreCommand(payload) : null
+  return command?.op === 'schedule' || command?.op === 'unschedule' ? command.name : null
 }
 
 /**

@@ -18,11 +18,21 @@ export const keyLifetimeMs = 24 * 60 * 60 * 1000
 /** Every key is kept for at least this long, even above the limit, so that a client can repeat its request. */
 export const minKeyLifetimeMs = 60 * 1000
 
+/** How many keys a command counts for. The long result of a transaction takes the memory of several. */
+export function weightOf({ resultJson }: KeyedCommand): number {
+  return 1 + ((resultJson?.length ?? 0) >> 8)
+}
+
 export class IdempotencyTable {
   readonly #byKey = new Map<string, KeyedCommand>()
   /** In log order. Commands before `#oldest` have expired. */
   #queue: KeyedCommand[] = []
   #oldest = 0
+  #weight = 0
+
+  get weight(): number {
+    return this.#weight
+  }
 
   get size(): number {
     return this.#queue.length - this.#oldest
@@ -41,14 +51,16 @@ export class IdempotencyTable {
   add(command: KeyedCommand): void {
     this.#byKey.set(command.key, command)
     this.#queue.push(command)
+    this.#weight += weightOf(command)
   }
 
   expire(clusterTimeMs: number, maxKeys: number): void {
     for (let oldest = this.oldest; oldest !== null; oldest = this.oldest) {
       const ageMs = clusterTimeMs - oldest.clusterTimeMs
-      const isExpired = ageMs >= keyLifetimeMs || (this.size > maxKeys && ageMs >= minKeyLifetimeMs)
+      const isExpired = ageMs >= keyLifetimeMs || (this.#weight > maxKeys && ageMs >= minKeyLifetimeMs)
       if (!isExpired) break
       this.#oldest++
+      this.#weight -= weightOf(oldest)
       if (this.#byKey.get(oldest.key) === oldest) this.#byKey.delete(oldest.key)
     }
     // Copies the queue only when more than half of it has expired, so that the average cost per key is constant.

@@ -2,6 +2,7 @@
 // other. Before an item in a later shard is replaced or deleted, the copy gets the old item.
 
 import { KeyOrder } from './key-order.ts'
+import { compareTexts, Ordered } from './ordered.ts'
 
 /** Immutable: a write replaces the whole item. */
 export interface KeyValue {
@@ -13,7 +14,22 @@ export interface KeyValue {
   readonly valueJson: string
   readonly createdIndex: number
   readonly modifiedIndex: number
+  /** Missing when the key stays until it is deleted. */
+  readonly lifetime?: Lifetime
 }
+
+/** The key ends at this cluster time or with this session, whichever comes first. */
+export interface Lifetime {
+  readonly expiresMs: number | null
+  readonly session: string | null
+  /** Index of the entry that set or extended it. */
+  readonly index: number
+}
+
+type SessionPlace = { readonly key: string; readonly lifetime?: Pick<Lifetime, 'session'> }
+
+/** Approximate memory of an item without its key and its value. */
+const overheadBytes = 192
 
 type Shard = Map<string, KeyValue>
 
@@ -28,10 +44,40 @@ export class KeyValues {
   /** Copies that may still be read. A weak reference lets the memory of an abandoned copy go. */
   #copies: readonly WeakRef<KeyValuesCopy>[] = []
   readonly #order = new KeyOrder()
+  readonly #byExpiry = new Ordered<KeyValue>(
+    (a, b) => (a.lifetime?.expiresMs ?? 0) - (b.lifetime?.expiresMs ?? 0) || compareTexts(a.key, b.key),
+  )
+  readonly #bySession = new Ordered<KeyValue, SessionPlace>(
+    (a, b) => compareTexts(a.lifetime?.session ?? '', b.lifetime?.session ?? '') || compareTexts(a.key, b.key),
+  )
   #size = 0
+  #sizeBytes = 0
 
   get size(): number {
     return this.#size
+  }
+
+  get sizeBytes(): number {
+    return this.#sizeBytes
+  }
+
+  get hasLifetimes(): boolean {
+    return this.#byExpiry.size + this.#bySession.size > 0
+  }
+
+  /** How much `sizeBytes` would rise if the key got this value. Null: if it was deleted. */
+  growthOf(key: string, valueJson: string | null): number {
+    return bytesOf(key, valueJson) - bytesOf(key, this.get(key)?.valueJson ?? null)
+  }
+
+  firstExpired(clusterTimeMs: number): KeyValue | undefined {
+    const item = this.#byExpiry.first
+    return (item?.lifetime?.expiresMs ?? 0) <= clusterTimeMs ? item : undefined
+  }
+
+  firstOf(session: string): KeyValue | undefined {
+    const item = this.#bySession.firstFrom({ key: '', lifetime: { session } })
+    return item?.lifetime?.session === session ? item : undefined
   }
 
   get(key: string): KeyValue | undefined {
@@ -47,26 +93,33 @@ export class KeyValues {
   }
 
   /** Returns the new item. */
-  set(key: string, valueJson: string, index: number): KeyValue {
+  set(key: string, valueJson: string, modifiedIndex: number, lifetime?: Lifetime): KeyValue {
     const shard = this.#shard(key)
     const old = shard.get(key)
-    if (old === undefined) {
-      this.#size++
-      this.#order.add(key)
-    } else this.#preserve(shard, old)
-    const item = { key, valueJson, createdIndex: old?.createdIndex ?? index, modifiedIndex: index }
-    shard.set(key, item)
+    if (old === undefined) this.#order.add(key)
+    else this.#takeOut(shard, old)
+    const createdIndex = old?.createdIndex ?? modifiedIndex
+    const item =
+      lifetime === undefined
+        ? { key, valueJson, createdIndex, modifiedIndex }
+        : { key, valueJson, createdIndex, modifiedIndex, lifetime }
+    this.#putIn(shard, item)
     return item
+  }
+
+  /** Lets a key live at least until this cluster time, without a new version. */
+  extend({ key, valueJson, modifiedIndex, lifetime }: KeyValue, expiresMs: number, index: number): void {
+    if (lifetime === undefined || lifetime.expiresMs === null || lifetime.expiresMs >= expiresMs) return
+    this.set(key, valueJson, modifiedIndex, { expiresMs, session: lifetime.session, index })
   }
 
   delete(key: string): boolean {
     const shard = this.#shard(key)
     const old = shard.get(key)
     if (old === undefined) return false
-    this.#preserve(shard, old)
+    this.#takeOut(shard, old)
     shard.delete(key)
     this.#order.remove(key)
-    this.#size--
     return true
   }
 
@@ -74,8 +127,7 @@ export class KeyValues {
   load(item: KeyValue): boolean {
     const shard = this.#shard(item.key)
     if (shard.has(item.key)) return false
-    shard.set(item.key, item)
-    this.#size++
+    this.#putIn(shard, item)
     return true
   }
 
@@ -103,8 +155,25 @@ export class KeyValues {
     return this.#shards[shardOf(key)] as Shard
   }
 
-  #preserve(shard: Shard, old: KeyValue): void {
+  #putIn(shard: Shard, item: KeyValue): void {
+    const { key, valueJson, lifetime } = item
+    shard.set(key, item)
+    this.#size++
+    this.#sizeBytes += bytesOf(key, valueJson)
+    if (lifetime === undefined) return
+    if (lifetime.expiresMs !== null) this.#byExpiry.add(item)
+    if (lifetime.session !== null) this.#bySession.add(item)
+  }
+
+  /** Call it before this item is replaced or deleted. */
+  #takeOut(shard: Shard, old: KeyValue): void {
+    const { key, valueJson, lifetime } = old
     for (const copy of this.#copies) copy.deref()?.preserve(shard, old)
+    this.#size--
+    this.#sizeBytes -= bytesOf(key, valueJson)
+    if (lifetime === undefined) return
+    if (lifetime.expiresMs !== null) this.#byExpiry.remove(old)
+    if (lifetime.session !== null) this.#bySession.remove(old)
   }
 }
 
@@ -120,14 +189,14 @@ class KeyValuesCopy implements Iterable<KeyValue> {
 
   /** Call it before this item is replaced or deleted. */
   preserve(shard: Shard, old: KeyValue): void {
-    if (old.modifiedIndex <= this.#index) this.#unread.get(shard)?.push(old)
+    if (changedIndexOf(old) <= this.#index) this.#unread.get(shard)?.push(old)
   }
 
   *[Symbol.iterator](): Generator<KeyValue, void, undefined> {
     for (const [shard, old] of this.#unread) {
       this.#unread.delete(shard)
       // The array is complete before the first item is used, because the shard may change after that.
-      yield* [...shard.values(), ...old].filter(({ modifiedIndex }) => modifiedIndex <= this.#index)
+      yield* [...shard.values(), ...old].filter((item) => changedIndexOf(item) <= this.#index)
     }
   }
 }
@@ -140,7 +209,15 @@ function* take<T>(values: Iterable<T>, count: number): Generator<T, void, undefi
   }
 }
 
-function shardOf(key: string): number {
+function changedIndexOf({ lifetime, modifiedIndex }: KeyValue): number {
+  return lifetime?.index ?? modifiedIndex
+}
+
+function bytesOf(key: string, valueJson: string | null): number {
+  return valueJson === null ? 0 : overheadBytes + key.length + Buffer.byteLength(valueJson)
+}
+
+export function shardOf(key: string): number {
   let hash = 0
   for (let i = 0; i < key.length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0
   return (hash ^ (hash >>> 8) ^ (hash >>> 16)) & (shardCount - 1)

@@ -2,6 +2,7 @@
 // log. A repeated request names the old ones, so a conditional command keeps the digest that it had.
 
 import { encodeSet, encodeStoreCommand, parseStoreCommand } from './command.ts'
+import type { Transaction } from './coordination-command.ts'
 import type { Digest } from './store.ts'
 
 /** `moved` returns the new index of an entry, and 0 for 0. Returns the payload itself when nothing in it changes. */
@@ -12,6 +13,23 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     case 'delete-prefix':
     case 'limit':
     case 'version':
+    case 'sweep':
+    case 'limit-bytes':
+    case 'open-session':
+    case 'resume-session':
+    case 'end-session':
+    case 'end-member':
+    case 'lock':
+    case 'revoke':
+    case 'work':
+    case 'configure':
+    case 'remove-job':
+    case 'retry-job':
+    case 'remove-jobs':
+    case 'retry-jobs':
+    case 'schedule':
+    case 'unschedule':
+    case 'due':
       return payload
     case 'set':
     case 'delete': {
@@ -22,6 +40,12 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
         return encodeStoreCommand({ ...command, ifModifiedIndex: moved(ifModifiedIndex), digest })
       return encodeSet(command.key, Buffer.from(command.valueJson), moved(ifModifiedIndex), { digest })
     }
+    case 'transactions': {
+      const list = command.list.map((transaction) => movedTransaction(transaction, moved))
+      return encodeStoreCommand({ ...command, list, digest: command.digest ?? digestOf('store', payload) })
+    }
+    case 'unlock':
+      return command.token === undefined ? payload : encodeStoreCommand({ ...command, token: moved(command.token) })
     case 'hold':
     case 'release':
       return encodeStoreCommand({ ...command, index: moved(command.index) })
@@ -29,5 +53,14 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
       return encodeStoreCommand({ ...command, index: moved(command.index), heldAt: moved(command.heldAt) })
     default:
       return command satisfies never
+  }
+}
+
+function movedTransaction({ conditions, changes }: Transaction, moved: (index: number) => number): Transaction {
+  return {
+    conditions: conditions?.map((one) =>
+      one.op === 'key' ? { ...one, modifiedIndex: moved(one.modifiedIndex) } : { ...one, token: moved(one.token) },
+    ),
+    changes: changes.map((one) => (one.op === 'finish' ? { ...one, token: moved(one.token) } : one)),
   }
 }

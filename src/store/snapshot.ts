@@ -11,38 +11,44 @@
 //       key-value data, in no particular order
 //   end <lines before this one>
 //
+// From cluster version 6 on, the head has more fields, and the lines of snapshot-rows.ts precede the items. An item
+// with a lifetime has three more values: expiresMs, session, and the index that set them.
+//
 // Writing and reading both return to the event loop after each chunk, whatever the size of the store.
 
 import { InvalidSnapshotError } from '../errors.ts'
 import { fieldsOf, isIndex, jsonProblem, parseJson } from '../json.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
-import { IdempotencyTable, type KeyedCommand } from './idempotency-table.ts'
-import { type KeyValue, KeyValues } from './key-values.ts'
-import { type Hold, type Skip, Skips } from './skips.ts'
+import { coordinationVersion, name, unixMs } from './coordination-command.ts'
+import type { KeyedCommand } from './idempotency-table.ts'
+import type { KeyValue } from './key-values.ts'
+import { integer, orNull, tuple } from './shape.ts'
+import { copyRows, encodeRows, RowReader } from './snapshot-rows.ts'
+import { Tables } from './tables.ts'
 
 /** Resolves in a later turn of the event loop. */
 export type NextTurn = () => Promise<void>
 
-/** The store after the entry at `index`. */
-export interface StoreContents {
-  readonly index: number
-  readonly clusterTimeMs: number
-  readonly maxKeys: number
-  readonly version: number
-  readonly idempotencyKeys: IdempotencyTable
-  readonly skips: Skips
-  readonly values: KeyValues
+/** A copy that can be read while the tables change. */
+export function copyOf(tables: Tables) {
+  const { now, maxKeys, version, maxBytes, queues } = tables
+  const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: queues.sequence }
+  return {
+    head: { clusterTimeMs: now.clusterTimeMs, maxKeys, version, ...(version < coordinationVersion ? {} : newer) },
+    idempotencyKeys: tables.idempotencyKeys.all(),
+    numberedKeys: tables.numberedKeys.all(),
+    skipped: tables.skips.skipped,
+    held: tables.skips.held,
+    rows: copyRows(tables),
+    values: tables.values.copy(now.index),
+  }
 }
 
-export interface StoreCopy extends Pick<StoreContents, 'clusterTimeMs' | 'maxKeys' | 'version'> {
-  readonly idempotencyKeys: readonly KeyedCommand[]
-  readonly skipped: readonly Skip[]
-  readonly held: readonly Hold[]
-  readonly values: Iterable<KeyValue>
-}
+export type StoreCopy = Readonly<ReturnType<typeof copyOf>>
 
 const format = 'raft-sidecar-store 1 '
+const SavedLifetime = tuple(orNull(isIndex), orNull(name), integer(1, Number.MAX_SAFE_INTEGER))
 const chunkChars = 64 * 1024
 const linesInTurn = 2000
 /** More than the largest command, which holds a key and its value. */
@@ -84,18 +90,25 @@ function* encodeChunks(lines: Iterable<string>): Generator<Uint8Array, undefined
 }
 
 function* encodeLines(copy: StoreCopy): Generator<string, void, undefined> {
-  const { clusterTimeMs, maxKeys, version } = copy
-  yield `${format}${JSON.stringify({ clusterTimeMs, maxKeys, version })}\n`
-  for (const { key, id, timestampMs, clusterTimeMs, digest, resultJson } of copy.idempotencyKeys) {
-    yield `k ${JSON.stringify([key, id.index, id.term, timestampMs, clusterTimeMs, digest])}\t${resultJson ?? ''}\n`
-  }
+  yield `${format}${JSON.stringify(copy.head)}\n`
+  for (const command of copy.idempotencyKeys) yield keyLine(command)
   for (const { index, reason } of copy.skipped) yield `s ${JSON.stringify([index, reason])}\n`
   for (const { index, at, clusterTimeMs } of copy.held) {
     yield `h ${JSON.stringify([index, at.index, at.term, clusterTimeMs])}\n`
   }
-  for (const { key, valueJson, createdIndex, modifiedIndex } of copy.values) {
-    yield `i ${JSON.stringify([key, createdIndex, modifiedIndex])}\t${valueJson}\n`
+  for (const { client, floor, clusterTimeMs, commands } of copy.numberedKeys) {
+    yield `n ${JSON.stringify([client, floor, clusterTimeMs])}\n`
+    for (const command of commands) yield keyLine(command)
   }
+  yield* encodeRows(copy.rows)
+  for (const { key, valueJson, createdIndex, modifiedIndex, lifetime } of copy.values) {
+    const more = lifetime === undefined ? [] : [lifetime.expiresMs, lifetime.session, lifetime.index]
+    yield `i ${JSON.stringify([key, createdIndex, modifiedIndex, ...more])}\t${valueJson}\n`
+  }
+}
+
+function keyLine({ key, id, timestampMs, clusterTimeMs, digest, resultJson }: KeyedCommand): string {
+  return `k ${JSON.stringify([key, id.index, id.term, timestampMs, clusterTimeMs, digest])}\t${resultJson ?? ''}\n`
 }
 
 /** Reads the store of a snapshot, or throws InvalidSnapshotError. */
@@ -103,7 +116,7 @@ export async function decodeStore(
   chunks: AsyncIterable<Uint8Array>,
   { lastIncluded, clusterTimeMs }: Pick<SnapshotMetadata, 'lastIncluded' | 'clusterTimeMs'>,
   nextTurn: NextTurn,
-): Promise<StoreContents> {
+): Promise<Tables> {
   const reader = new StoreReader(lastIncluded, clusterTimeMs)
   let carried: Buffer[] = []
   let carriedBytes = 0
@@ -136,10 +149,8 @@ export async function decodeStore(
 class StoreReader {
   readonly #last: EntryId
   readonly #lastClusterTimeMs: number
-  readonly #keys = new IdempotencyTable()
-  readonly #skips = new Skips()
-  readonly #values = new KeyValues()
-  #head: Pick<StoreContents, 'clusterTimeMs' | 'maxKeys' | 'version'> | null = null
+  readonly #tables: Tables
+  readonly #rows: RowReader
   #previousKey: EntryId = { index: 0, term: 0 }
   #lines = 0
   /** Where the next line begins. */
@@ -149,11 +160,13 @@ class StoreReader {
   constructor(last: EntryId, lastClusterTimeMs: number) {
     this.#last = last
     this.#lastClusterTimeMs = lastClusterTimeMs
+    this.#tables = new Tables(last.index)
+    this.#rows = new RowReader(this.#tables)
   }
 
   line(line: Buffer): void {
     if (this.#isComplete) throw this.invalid('follows the end')
-    if (this.#head === null) this.#readHead(line)
+    if (this.#lines === 0) this.#readHead(line)
     else {
       const kind = line.toString('latin1', 0, 2)
       const content = line.subarray(2)
@@ -161,35 +174,43 @@ class StoreReader {
       else if (kind === 'k ') this.#key(content)
       else if (kind === 's ') this.#skip(content)
       else if (kind === 'h ') this.#hold(content)
+      else if (kind[1] === ' ' && this.#tables.version >= coordinationVersion) this.#row(kind, content)
       else this.#end(line.toString())
     }
     this.#lines++
     this.#offset += line.length + 1
   }
 
-  end(): StoreContents {
-    if (this.#head === null || !this.#isComplete) throw this.invalid('is missing: the store is truncated')
-    const { clusterTimeMs, maxKeys, version } = this.#head
-    return {
-      index: this.#last.index,
-      clusterTimeMs,
-      maxKeys,
-      version,
-      idempotencyKeys: this.#keys,
-      skips: this.#skips,
-      values: this.#values,
-    }
+  end(): Tables {
+    if (!this.#isComplete) throw this.invalid('is missing: the store is truncated')
+    this.#tables.queues.endChanges()
+    return this.#tables
   }
 
   #readHead(line: Buffer): void {
     const text = line.toString()
     const head = text.startsWith(format) ? parseJson(text.slice(format.length)) : undefined
-    const { clusterTimeMs, maxKeys, version } = fieldsOf<StoreContents>(head)
-    if (!isIndex(clusterTimeMs) || !isIndex(maxKeys) || !isIndex(version))
+    const tables = this.#tables
+    const {
+      clusterTimeMs,
+      maxKeys,
+      version,
+      timestampMs = 0,
+      maxBytes = tables.maxBytes,
+      jobSequence = 0,
+    } = fieldsOf<StoreCopy['head']>(head)
+    if (
+      !isIndex(clusterTimeMs) ||
+      ![maxKeys, version, maxBytes].every(isIndex) ||
+      !unixMs(timestampMs) ||
+      !isIndex(jobSequence)
+    )
       throw this.invalid(`is not the head "${format}…"`)
     // A time in the future would keep every key for too long.
     if (clusterTimeMs > this.#lastClusterTimeMs) throw this.invalid('has a cluster time that the log has not reached')
-    this.#head = { clusterTimeMs, maxKeys, version }
+    Object.assign(tables, { maxKeys, version, maxBytes })
+    Object.assign(tables.now, { clusterTimeMs, timestampMs })
+    tables.queues.sequence = jobSequence
   }
 
   #key(content: Buffer): void {
@@ -201,31 +222,43 @@ class StoreReader {
       throw this.invalid('is not an idempotency key')
     }
     const id = this.#entryId(index, term)
-    if (id.index <= this.#previousKey.index || id.term < this.#previousKey.term)
+    const { idempotencyKeys, numberedKeys, now } = this.#tables
+    const isNumbered = numberedKeys.weight > 0
+    if (isNumbered && !numberedKeys.isNumbered(key)) throw this.invalid('is not a numbered key')
+    if (!isNumbered && (id.index <= this.#previousKey.index || id.term < this.#previousKey.term))
       throw this.invalid('is not in the order of the log')
-    if (clusterTimeMs > (this.#head?.clusterTimeMs ?? 0)) throw this.invalid('is newer than the log')
+    if (clusterTimeMs > now.clusterTimeMs) throw this.invalid('is newer than the log')
     if (resultJson !== null && jsonProblem(resultJson) !== null)
       throw this.invalid('has a result that is not valid JSON')
     this.#previousKey = id
-    this.#keys.add({ key, id, timestampMs, clusterTimeMs, digest, resultJson: resultJson?.toString() ?? null })
+    const table = isNumbered ? numberedKeys : idempotencyKeys
+    table.add({ key, id, timestampMs, clusterTimeMs, digest, resultJson: resultJson?.toString() ?? null })
+  }
+
+  #row(kind: string, content: Buffer): void {
+    const [head, json] = split(content)
+    const problem = json === null ? null : jsonProblem(json)
+    if (problem !== null) throw this.invalid(`has a value that ${problem}`)
+    if (!this.#rows.read(kind, parse(head), json?.toString() ?? null))
+      throw this.invalid('is not a valid row of its table')
   }
 
   #skip(content: Buffer): void {
     const [index, reason] = this.#fields(content, 2)
     if (!isIndex(index) || typeof reason !== 'string') throw this.invalid('is not a skipped command')
-    this.#skips.skip({ index, reason })
+    this.#tables.skips.skip({ index, reason })
   }
 
   #hold(content: Buffer): void {
     const [index, atIndex, atTerm, clusterTimeMs] = this.#fields(content, 4)
     if (!isIndex(index) || !isIndex(clusterTimeMs)) throw this.invalid('is not a held command')
-    this.#skips.hold({ index, at: this.#entryId(atIndex, atTerm), clusterTimeMs })
+    this.#tables.skips.hold({ index, at: this.#entryId(atIndex, atTerm), clusterTimeMs })
   }
 
   #item(content: Buffer): void {
     const [head, value] = split(content)
     const fields = parseItemHead(head)
-    if (!Array.isArray(fields) || fields.length !== 3 || value === null) throw this.invalid('is not an item')
+    if (!Array.isArray(fields) || value === null) throw this.invalid('is not an item')
     const [key, createdIndex, modifiedIndex] = fields as readonly unknown[]
     if (typeof key !== 'string' || key === '' || !isIndex(createdIndex) || !isIndex(modifiedIndex)) {
       throw this.invalid('is not an item')
@@ -235,9 +268,18 @@ class StoreReader {
     }
     const problem = jsonProblem(value)
     if (problem !== null) throw this.invalid(`has a value that ${problem}`)
-    if (!this.#values.load({ key, valueJson: value.toString(), createdIndex, modifiedIndex })) {
+    const item = { key, valueJson: value.toString(), createdIndex, modifiedIndex }
+    if (!this.#tables.values.load(fields.length === 3 ? item : this.#withLifetime(item, fields.slice(3)))) {
       throw this.invalid('has the same key as an earlier line')
     }
+  }
+
+  #withLifetime({ key, valueJson, createdIndex, modifiedIndex }: KeyValue, saved: unknown): KeyValue {
+    if (!SavedLifetime(saved) || saved[2] > this.#last.index) throw this.invalid('is not an item')
+    const [expiresMs, id, index] = saved
+    const session = id === null ? null : this.#tables.sessions.get(id)?.id
+    if (session === undefined) throw this.invalid('belongs to an unknown session')
+    return { key, valueJson, createdIndex, modifiedIndex, lifetime: { expiresMs, session, index } }
   }
 
   #end(line: string): void {

@@ -3,15 +3,23 @@
 
 import { assert } from '../raft/assert.ts'
 import type { Entry } from '../raft/entry.ts'
-import { type Change, Changes } from './changes.ts'
+import type { Change } from './changes.ts'
 import { maxDeletedKeys, parseStoreCommand, type StoreCommand } from './command.ts'
-import { IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
-import { type KeyValue, KeyValues } from './key-values.ts'
-import { Skips } from './skips.ts'
-import type { StoreContents, StoreCopy } from './snapshot.ts'
+import { type CoordinationResult, coordinate } from './coordination.ts'
+import { coordinationVersion, limits, type Now } from './coordination-command.ts'
+import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
+import type { KeyValue } from './key-values.ts'
+import type { Locks } from './locks.ts'
+import type { Queues } from './queues.ts'
+import { dueOf, type Schedules } from './schedules.ts'
+import type { Sessions } from './sessions.ts'
+import type { Skips } from './skips.ts'
+import { copyOf, type StoreCopy } from './snapshot.ts'
+import { Tables } from './tables.ts'
 
 /** Results are codes and numbers, never sentences, because all releases must produce the same result. */
 export type StoreResult =
+  | CoordinationResult
   /** set */
   | { readonly ok: true; readonly createdIndex: number; readonly modifiedIndex: number }
   /** delete */
@@ -35,7 +43,17 @@ export type Digest = (kind: Entry['kind'], payload: Uint8Array) => string
 /** The part of the store that readers use. */
 export interface StoreView {
   readonly appliedIndex: number
+  readonly now: Now
+  readonly version: number
+  /** Number of keys. */
   readonly size: number
+  /** Approximate memory of keys, jobs and schedules, and its limit. */
+  readonly sizeBytes: number
+  readonly maxBytes: number
+  readonly sessions: Pick<Sessions, 'size' | 'get' | 'all'>
+  readonly locks: Pick<Locks, 'size' | 'heldCount' | 'holderOf' | 'from'>
+  readonly queues: Pick<Queues, 'get' | 'all'>
+  readonly schedules: Pick<Schedules, 'size' | 'get' | 'all'>
   get(key: string): KeyValue | null
   /**
    * Items whose keys begin with the prefix, in key order, starting after the key `after`. Use the result within one
@@ -54,145 +72,196 @@ const deleted: StoreResult = { ok: true, existed: true }
 const nothingDeleted: StoreResult = { ok: true, existed: false }
 const tooManyMatches: StoreResult = { ok: false, code: 'too-many-matches' }
 const notHeld: StoreResult = { ok: false, code: 'not-held' }
+const full: StoreResult = { ok: false, code: 'store-full' }
 const invalid: StoreResult = { ok: false, code: 'invalid-command' }
-
-/** Applies until an entry in the log sets another limit. */
-const defaultMaxKeys = 250_000
 
 export class Store implements StoreView {
   readonly idempotencyKeys: IdempotencyTable
   readonly skips: Skips
+  readonly sessions: Sessions
+  readonly locks: Locks
+  readonly queues: Queues
+  readonly schedules: Schedules
+  readonly now: Now
   readonly #digest: Digest
-  readonly #values: KeyValues
-  readonly #changes: Changes
-  #appliedIndex: number
-  #clusterTimeMs: number
-  #maxKeys: number
-  #version: number
+  readonly #tables: Tables
 
-  /** `contents` is null for the empty store before the first entry. */
-  constructor(digest: Digest, contents: StoreContents | null) {
+  /** `tables` is null for the empty store before the first entry. */
+  constructor(digest: Digest, tables: Tables | null) {
     this.#digest = digest
-    this.idempotencyKeys = contents?.idempotencyKeys ?? new IdempotencyTable()
-    this.skips = contents?.skips ?? new Skips()
-    this.#values = contents?.values ?? new KeyValues()
-    this.#appliedIndex = contents?.index ?? 0
-    this.#clusterTimeMs = contents?.clusterTimeMs ?? 0
-    this.#maxKeys = contents?.maxKeys ?? defaultMaxKeys
-    this.#version = contents?.version ?? 0
-    this.#changes = new Changes(this.#appliedIndex)
+    this.#tables = tables ?? new Tables(0)
+    this.idempotencyKeys = this.#tables.idempotencyKeys
+    this.skips = this.#tables.skips
+    this.sessions = this.#tables.sessions
+    this.locks = this.#tables.locks
+    this.queues = this.#tables.queues
+    this.schedules = this.#tables.schedules
+    this.now = this.#tables.now
   }
 
   get appliedIndex(): number {
-    return this.#appliedIndex
-  }
-
-  get maxKeys(): number {
-    return this.#maxKeys
-  }
-
-  /** The cluster version: what every member supports. 0 until the first leader has written it. */
-  get version(): number {
-    return this.#version
-  }
-
-  /** Whether the table is full, and even its oldest key is too young to expire. */
-  get isFullOfKeys(): boolean {
-    const { oldest } = this.idempotencyKeys
-    return (
-      oldest !== null &&
-      this.idempotencyKeys.size >= this.#maxKeys &&
-      this.#clusterTimeMs - oldest.clusterTimeMs < minKeyLifetimeMs
-    )
+    return this.#tables.now.index
   }
 
   get size(): number {
-    return this.#values.size
+    return this.#tables.values.size
   }
+
+  // These are described in tables.ts.
+
+  get version(): number {
+    return this.#tables.version
+  }
+
+  get maxKeys(): number {
+    return this.#tables.maxKeys
+  }
+
+  get maxBytes(): number {
+    return this.#tables.maxBytes
+  }
+
+  get sizeBytes(): number {
+    return this.#tables.sizeBytes
+  }
+
+  get countsTime(): boolean {
+    return this.#tables.countsTime
+  }
+
+  isDue(time: Omit<Now, 'index'>): boolean {
+    return this.#tables.isDue(time)
+  }
+
+  // Keys
 
   get(key: string): KeyValue | null {
-    return this.#values.get(key) ?? null
+    return this.#tables.get(key)
   }
 
-  list(prefix: string, after: string | null): Iterable<KeyValue> {
-    return this.#values.list(prefix, after)
+  *list(prefix: string, after: string | null): Iterable<KeyValue> {
+    for (const item of this.#tables.values.list(prefix, after)) if (this.#tables.isAlive(item)) yield item
   }
 
   changesAfter(index: number): readonly Change[] | null {
-    return this.#changes.after(index)
+    return this.#tables.changes.after(index)
   }
+
+  // Idempotency keys
+
+  /** The first command with this key. Null when the key is free or retired. */
+  find(key: string): KeyedCommand | null {
+    // A numbered key from before the upgrade is in the ordinary table.
+    return this.#tables.numberedKeys.find(key) ?? this.idempotencyKeys.find(key)
+  }
+
+  isNumbered(key: string): boolean {
+    return this.version >= coordinationVersion && this.#tables.numberedKeys.isNumbered(key)
+  }
+
+  /** See NumberedKeys. */
+  isRetired(key: string): boolean {
+    return this.#tables.numberedKeys.isRetired(key)
+  }
+
+  /**
+   * A numbered command has its kind instead of a digest, because only programs choose numbers, and a digest is slow.
+   */
+  isSame({ kind, payload }: Pick<Entry, 'kind' | 'payload'>, first: KeyedCommand): boolean {
+    if (first.digest === kind) return true
+    return this.#digest(kind, payload) === first.digest
+  }
+
+  /**
+   * Cluster time until which the table of ordinary keys is full, because even its oldest key is too young to expire.
+   * Null when it has room. `isNumbered`: the same for numbered keys.
+   */
+  fullOfKeysUntilMs(isNumbered: boolean): number | null {
+    const { idempotencyKeys, numberedKeys, maxKeys } = this.#tables
+    const oldestMs = isNumbered ? numberedKeys.oldestMs : idempotencyKeys.oldest?.clusterTimeMs
+    if (oldestMs === undefined || (isNumbered ? numberedKeys : idempotencyKeys).weight < maxKeys) return null
+    return this.now.clusterTimeMs - oldestMs < minKeyLifetimeMs ? oldestMs + minKeyLifetimeMs : null
+  }
+
+  /** See DeliverySource. */
+  get oldestKeyIndex(): number {
+    return this.#tables.numberedKeys.weight > 0
+      ? 0
+      : (this.idempotencyKeys.oldest?.id.index ?? Number.POSITIVE_INFINITY)
+  }
+
+  keyedIndexes(): ReadonlySet<number> {
+    const indexes = new Set<number>()
+    for (const { id } of this.idempotencyKeys.all()) indexes.add(id.index)
+    for (const { commands } of this.#tables.numberedKeys.all()) for (const { id } of commands) indexes.add(id.index)
+    return indexes
+  }
+
+  // Entries
 
   /** Applies the next committed entry. Returns null when the entry is not a change of the store. */
   apply(entry: Entry): StoreResult | null {
-    const { index, kind, payload, clusterTimeMs } = entry
-    assert(index === this.#appliedIndex + 1, () => `Entry ${index} does not follow ${this.#appliedIndex}`)
-    this.#appliedIndex = index
-    // Cluster time must never go back, even if a faulty leader wrote the entry.
-    this.#clusterTimeMs = Math.max(this.#clusterTimeMs, clusterTimeMs)
-    const command = kind === 'store' ? parseStoreCommand(payload) : null
+    const { index, kind, clusterTimeMs } = entry
+    const { now, numberedKeys } = this.#tables
+    assert(index === now.index + 1, () => `Entry ${index} does not follow ${now.index}`)
+    now.index = index
+    // Time must never go back, even if a faulty leader wrote the entry.
+    now.clusterTimeMs = Math.max(now.clusterTimeMs, clusterTimeMs)
+    // Earlier snapshots do not hold the timestamp, so it would differ between the nodes.
+    if (this.version >= coordinationVersion)
+      now.timestampMs = Math.min(Math.max(now.timestampMs, entry.timestampMs), limits.unixMs)
+    const command = kind === 'store' ? parseStoreCommand(entry.payload) : null
     const result = kind === 'store' ? this.#execute(command, entry) : null
-    if (kind !== 'noop' && kind !== 'configuration') this.#remember(entry, command, result)
-    this.idempotencyKeys.expire(this.#clusterTimeMs, this.#maxKeys)
+    const due = kind === 'json' ? dueOf(entry) : null
+    if (due !== null) this.schedules.advance(due)
+    else if (kind !== 'noop' && kind !== 'configuration') this.#remember(entry, command, result)
+    this.idempotencyKeys.expire(now.clusterTimeMs, this.maxKeys)
+    numberedKeys.expire(now.clusterTimeMs, this.maxKeys)
     return result
   }
 
   /** Copy of the current store. It can be read while the store changes. */
   copy(): StoreCopy {
-    return {
-      clusterTimeMs: this.#clusterTimeMs,
-      maxKeys: this.#maxKeys,
-      version: this.#version,
-      idempotencyKeys: this.idempotencyKeys.all(),
-      skipped: this.skips.skipped,
-      held: this.skips.held,
-      values: this.#values.copy(this.#appliedIndex),
-    }
-  }
-
-  /** The first command with this key. Null when the key is free. */
-  find(key: string): KeyedCommand | null {
-    return this.idempotencyKeys.find(key)
-  }
-
-  isSame({ kind, payload }: Pick<Entry, 'kind' | 'payload'>, first: KeyedCommand): boolean {
-    return this.#digest(kind, payload) === first.digest
+    return copyOf(this.#tables)
   }
 
   #remember(entry: Entry, command: StoreCommand | null, result: StoreResult | null): void {
-    const { key, index, term, timestampMs, clusterTimeMs, kind, payload } = entry
+    const { key } = entry
     if (key === null) return
-    this.idempotencyKeys.add({
+    const { index, term, timestampMs, clusterTimeMs, kind } = entry
+    const isNumbered = this.isNumbered(key)
+    const kept = command !== null && 'digest' in command && typeof command.digest === 'string' ? command.digest : null
+    const table = isNumbered ? this.#tables.numberedKeys : this.idempotencyKeys
+    table.add({
       key,
       id: { term, index },
       timestampMs,
       clusterTimeMs,
-      digest: (command !== null && 'digest' in command ? command.digest : undefined) ?? this.#digest(kind, payload),
+      digest: isNumbered ? kind : (kept ?? this.#digest(kind, entry.payload)),
       resultJson: result === null ? null : JSON.stringify(result),
     })
   }
 
   #execute(command: StoreCommand | null, entry: Entry): StoreResult {
-    switch (command?.op) {
-      case undefined:
-        return invalid
+    const tables = this.#tables
+    if (command === null) return invalid
+    switch (command.op) {
+      // `set` and `delete` are transactions with one change, in the short form that every version understands.
       case 'set': {
         const { key, valueJson, ifModifiedIndex } = command
         const failure = this.#checkCondition(key, ifModifiedIndex)
         if (failure !== null) return failure
-        const item = this.#values.set(key, valueJson, entry.index)
-        this.#changes.add({ index: entry.index, key, item })
-        return { ok: true, createdIndex: item.createdIndex, modifiedIndex: item.modifiedIndex }
+        if (!tables.hasRoom(tables.values.growthOf(key, valueJson))) return full
+        const { createdIndex, modifiedIndex } = tables.set(key, valueJson)
+        return { ok: true, createdIndex, modifiedIndex }
       }
-      case 'delete': {
-        const { key, ifModifiedIndex } = command
-        const failure = this.#checkCondition(key, ifModifiedIndex)
-        if (failure !== null) return failure
-        if (!this.#values.delete(key)) return nothingDeleted
-        this.#changes.add({ index: entry.index, key, item: null })
-        return deleted
-      }
+      case 'delete':
+        return (
+          this.#checkCondition(command.key, command.ifModifiedIndex) ??
+          (tables.delete(command.key) ? deleted : nothingDeleted)
+        )
       case 'delete-prefix':
-        return this.#deletePrefix(command.prefix, entry.index)
+        return this.#deletePrefix(command.prefix)
       case 'hold':
         if (command.index >= entry.index) return invalid
         if (this.skips.skipOf(command.index) !== null) return notHeld
@@ -209,33 +278,30 @@ export class Store implements StoreView {
         this.skips.skip({ index: command.index, reason: command.reason })
         return { ok: true, skippedIndex: command.index }
       case 'limit':
-        this.#maxKeys = command.maxKeys
+        tables.maxKeys = command.maxKeys
         return done
       case 'version':
-        this.#version = Math.max(this.#version, command.version)
+        tables.version = Math.max(tables.version, command.version)
         return done
       default:
-        return command satisfies never
+        return tables.version < coordinationVersion ? invalid : coordinate(tables, command)
     }
   }
 
-  #deletePrefix(prefix: string, index: number): StoreResult {
+  #deletePrefix(prefix: string): StoreResult {
     const keys: string[] = []
-    for (const { key } of this.#values.list(prefix, null)) {
+    for (const { key } of this.list(prefix, null)) {
       if (keys.length === maxDeletedKeys) return tooManyMatches
       keys.push(key)
     }
-    for (const key of keys) {
-      this.#values.delete(key)
-      this.#changes.add({ index, key, item: null })
-    }
+    for (const key of keys) this.#tables.delete(key)
     return { ok: true, deleted: keys.length }
   }
 
   /** Returns null when the condition holds. */
   #checkCondition(key: string, ifModifiedIndex: number | null): StoreResult | null {
     if (ifModifiedIndex === null) return null
-    const modifiedIndex = this.#values.get(key)?.modifiedIndex ?? 0
+    const modifiedIndex = this.get(key)?.modifiedIndex ?? 0
     return modifiedIndex === ifModifiedIndex ? null : { ok: false, code: 'condition-failed', modifiedIndex }
   }
 }

@@ -20,10 +20,8 @@ import type {
   SnapshotView,
 } from '../../src/node/contract.ts'
 import { encodeSet, encodeStoreCommand } from '../../src/store/command.ts'
-import { IdempotencyTable } from '../../src/store/idempotency-table.ts'
-import { KeyValues } from '../../src/store/key-values.ts'
-import { Skips } from '../../src/store/skips.ts'
 import { Store } from '../../src/store/store.ts'
+import { Tables } from '../../src/store/tables.ts'
 import { entry } from '../entries.ts'
 import { application, member, nodeStatus, report } from '../statuses.ts'
 
@@ -53,9 +51,7 @@ export function loggedAt(index: number, json: string, change: Partial<LoggedComm
 
 /** An empty store that has applied `index`, as after the installation of a snapshot. */
 export function emptyStoreAt(index: number): Store {
-  const contents = { index, clusterTimeMs: 0, maxKeys: 1_000, version: 0 }
-  const tables = { idempotencyKeys: new IdempotencyTable(), skips: new Skips(), values: new KeyValues() }
-  return new Store((kind, payload) => `${kind} ${Buffer.from(payload)}`, { ...contents, ...tables })
+  return new Store((kind, payload) => `${kind} ${Buffer.from(payload)}`, new Tables(index))
 }
 
 interface Waiter {

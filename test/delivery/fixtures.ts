@@ -86,6 +86,7 @@ export class FakeLog implements DeliverySource {
   asynchronous = false
   firstIndex = 1
   oldestKeyIndex = 1
+  keyedIndexes = () => new Set(this.entries.flatMap(({ index, key }) => (key === null ? [] : index)))
   /** The answer of a majority to `confirmCommitted`. */
   confirmed: Promise<number> = Promise.resolve(Number.POSITIVE_INFINITY)
   beginning = { index: 0, isEmpty: true }

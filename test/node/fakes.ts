@@ -50,7 +50,7 @@ export const testSettings: Pick<
     maxLogEntries: 0,
   },
   snapshots: { threshold: 1_000_000, bytesPerSecond: 1024 * mebibyte },
-  limits: { maxPendingProposals: 1000, maxPendingBytes: mebibyte, maxIdempotencyKeys: 250_000 },
+  limits: { maxPendingProposals: 1000, maxPendingBytes: mebibyte, maxStoreBytes: 2 ** 30, maxIdempotencyKeys: 250_000 },
 }
 
 export class ManualClock implements Clock {

@@ -173,6 +173,7 @@ export function drawProfile(seed: number, without: readonly string[] = []): Prof
     limits: {
       maxPendingProposals: random.chance(0.1) ? 5 : 1000,
       maxPendingBytes: random.chance(0.1) ? 2000 : 1_000_000,
+      maxStoreBytes: 2 ** 30,
       maxIdempotencyKeys: random.pick([5, 20, 1_000_000, 1_000_000, 1_000_000, 1_000_000]),
     },
     clients: 1 + random.below(5),
@@ -228,6 +229,7 @@ export function drawSettings(profile: Profile, random: Random): NodeSettings {
     limits: {
       maxPendingProposals: random.pick([5, 1000]),
       maxPendingBytes: random.pick([2000, 1_000_000]),
+      maxStoreBytes: 2 ** 30,
       maxIdempotencyKeys: random.pick([20, 1_000_000]),
     },
     segmentBytes: random.pick([4096, 8192, 32_768]),

@@ -48,13 +48,13 @@ test('keys above the limit expire after a minute, the oldest first', () => {
   const store = limited(2)
   for (const key of ['a', 'b', 'c', 'd']) use(store, key, 0)
   assert.equal(store.idempotencyKeys.size, 4, 'A client must be able to repeat its request')
-  assert.equal(store.isFullOfKeys, true)
+  assert.equal(store.fullOfKeysUntilMs(false) !== null, true)
   use(store, null, minKeyLifetimeMs)
   assert.deepEqual(
     ['a', 'b', 'c', 'd'].map((key) => store.find(key) !== null),
     [false, false, true, true],
   )
-  assert.equal(store.isFullOfKeys, false, 'The next key takes the place of the oldest')
+  assert.equal(store.fullOfKeysUntilMs(false) !== null, false, 'The next key takes the place of the oldest')
 })
 
 test('a lower limit takes effect with the entry that sets it', () => {

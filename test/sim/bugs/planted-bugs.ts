@@ -587,11 +587,11 @@ export const plantedBugs: readonly PlantedBug[] = [
       'test/delivery/results.test.ts: a result of more than 4096 bytes is not kept, and delivery reports that it was too long',
   },
   {
-    ...bug('idempotency keys not taken from the snapshot', 'store/snapshot.ts', 'this.#keys.add({', 'void ({'),
+    ...bug('idempotency keys not taken from the snapshot', 'store/snapshot.ts', 'table.add({', 'void ({'),
     directed: 'test/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
   },
   {
-    ...bug('skips not taken from the snapshot', 'store/snapshot.ts', 'this.#skips.skip({ index, reason })', ''),
+    ...bug('skips not taken from the snapshot', 'store/snapshot.ts', 'this.#tables.skips.skip({ index, reason })', ''),
     directed: 'test/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
   },
   {
@@ -607,8 +607,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'wrong clock uses up the time for which keys are kept',
       'store/store.ts',
-      'Math.max(this.#clusterTimeMs, clusterTimeMs)',
-      'Math.max(this.#clusterTimeMs, entry.timestampMs)',
+      'Math.max(now.clusterTimeMs, clusterTimeMs)',
+      'Math.max(now.clusterTimeMs, entry.timestampMs)',
     ),
     directed: 'test/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
   },
@@ -620,8 +620,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'one key too many kept',
       'store/idempotency-table.ts',
-      'this.size > maxKeys &&',
-      'this.size > maxKeys + 1 &&',
+      'this.#weight > maxKeys &&',
+      'this.#weight > maxKeys + 1 &&',
     ),
     directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
   },
@@ -629,8 +629,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'keys expire before a client can repeat its request',
       'store/idempotency-table.ts',
-      'this.size > maxKeys && ageMs >= minKeyLifetimeMs',
-      'this.size > maxKeys',
+      'this.#weight > maxKeys && ageMs >= minKeyLifetimeMs',
+      'this.#weight > maxKeys',
     ),
     directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
   },
@@ -979,8 +979,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'copy of a store changes with the store',
       'store/key-values.ts',
-      'if (old.modifiedIndex <= this.#index) this',
-      'if (old.modifiedIndex < 0) this',
+      'if (changedIndexOf(old) <= this.#index) this',
+      'if (changedIndexOf(old) < 0) this',
     ),
     directed: 'test/store/snapshot.test.ts: a snapshot is not changed by writes while it is being read',
   },

@@ -295,7 +295,12 @@ export class Machine {
         ...{ maxCachedBytes: 1_000_000, maxLogEntries: 20, promisedMs: storage.promisedMs },
       },
       snapshots: { threshold: 50, bytesPerSecond: 100_000_000 },
-      limits: { maxPendingProposals: 1000, maxPendingBytes: 1_000_000, maxIdempotencyKeys: 1000 },
+      limits: {
+        maxPendingProposals: 1000,
+        maxPendingBytes: 1_000_000,
+        maxStoreBytes: 2 ** 30,
+        maxIdempotencyKeys: 1000,
+      },
       appUrl: null,
       onFatal: (error) => this.#died(life, error),
     })

@@ -1,0 +1,325 @@
+// Transactions: conditions and changes of keys and jobs that take effect together. A batch carries many independent
+// ones.
+
+import type { FastifyReply } from 'fastify'
+import { type Static, Type } from 'typebox'
+import { ProposalError } from '../errors.ts'
+import { keyProblem } from '../store/command.ts'
+import {
+  type AddJob,
+  type Condition,
+  type FinishJob,
+  limits,
+  type Transaction,
+  type TransactionChange,
+} from '../store/coordination-command.ts'
+import { answerJson, answerWrite } from './answer.ts'
+import { proposalHeaders } from './commands.ts'
+import { checked, parseExact, quoted } from './exact-body.ts'
+import { Duration, durationOf, nameOf, queueNameOf, Time, timeOf } from './fields.ts'
+import type { ApiContext } from './options.ts'
+import { refuseConditions } from './parameters.ts'
+import { type Problem, ProblemResponse, problemOf, problemText, Refusal } from './problem.ts'
+import { type AddRoute, json } from './route.ts'
+import { CommittedResponse, closed, WaitQuery } from './schemas.ts'
+import {
+  changeProblems,
+  readEachLine,
+  readJsonBody,
+  refusalOf,
+  subjectsOf,
+  type Transacted,
+  transactMany,
+  transactOne,
+} from './store-calls.ts'
+
+const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
+const KeyCondition = Type.Object(
+  { key: Type.String(), modifiedIndex: Index },
+  { ...closed, description: 'The key has this version. 0: it does not exist' },
+)
+const LockCondition = Type.Object(
+  { lock: Type.String(), fencingToken: Index },
+  { ...closed, description: 'The lock is held with this token' },
+)
+
+export const lifetimeFields = {
+  ttl: Type.Optional(Duration('The key expires after this time, and never earlier')),
+  session: Type.Optional(Type.String({ description: 'The key expires when the session with this id ends' })),
+}
+
+export const jobFields = {
+  id: Type.Optional(
+    Type.String({ description: 'While a job with this id exists, and for 24 hours after its end, nothing is added' }),
+  ),
+  delay: Type.Optional(Duration('The job starts after this time')),
+  at: Type.Optional(Time('The job starts at this time')),
+  group: Type.Optional(Type.String({ description: 'Jobs of one group run one at a time, in the order of adding' })),
+  priority: Type.Optional(
+    Type.Integer({
+      minimum: -limits.count,
+      maximum: limits.count,
+      description: 'Higher ones start first; 0 by default',
+    }),
+  ),
+}
+
+export const finishFields = {
+  token: Index,
+  queue: Type.Optional(
+    Type.String({ description: 'Needed only when jobs of several queues have the same id and token' }),
+  ),
+  result: Type.Optional(
+    Type.Unknown({ description: 'The job is done. Without `result`, `error` and `release`, the result is null' }),
+  ),
+  error: Type.Optional(
+    Type.String({ description: `The attempt has failed. The first ${limits.errorLength} characters are kept` }),
+  ),
+  retryIn: Type.Optional(Duration('With `error`: the pause before the next attempt, or `never`')),
+  release: Type.Optional(Type.Literal(true, { description: 'Gives the job back. This does not count as an attempt' })),
+}
+
+const SetChange = Type.Object({ set: Type.String(), value: Type.Unknown(), ...lifetimeFields }, closed)
+const DeleteChange = Type.Object({ delete: Type.String() }, closed)
+const ExtendChange = Type.Object(
+  { extend: Type.String(), ttl: Duration('The key lives for at least this time from now on, without a new version') },
+  closed,
+)
+const AddChange = Type.Object(
+  { addJob: Type.String({ description: 'The queue' }), data: Type.Unknown(), ...jobFields },
+  closed,
+)
+const FinishChange = Type.Object({ finishJob: Type.String({ description: 'The id' }), ...finishFields }, closed)
+
+const most = { maxItems: limits.changes }
+const Outline = Type.Object(
+  { if: Type.Optional(Type.Array(Type.Unknown(), most)), then: Type.Array(Type.Unknown(), most) },
+  closed,
+)
+
+export const TransactionRequest = Type.Object(
+  {
+    if: Type.Optional(Type.Array(Type.Union([KeyCondition, LockCondition]), most)),
+    then: Type.Array(Type.Union([SetChange, DeleteChange, ExtendChange, AddChange, FinishChange]), most),
+  },
+  { ...closed, $id: 'Transaction' },
+)
+export type TransactionRequest = Static<typeof TransactionRequest>
+
+const ChangeResponse = Type.Object({
+  createdIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
+  modifiedIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
+  id: Type.Optional(Type.String({ description: 'For addJob and finishJob' })),
+  existed: Type.Optional(Type.Boolean({ description: 'For delete and addJob' })),
+})
+
+export const TransactionResponse = Type.Object(
+  {
+    succeeded: Type.Boolean({ description: 'False: a condition did not hold, and nothing was changed' }),
+    index: Type.Integer(),
+    results: Type.Array(ChangeResponse, { description: 'One for each change; empty when nothing was changed' }),
+    failed: Type.Optional(
+      Type.Object({
+        condition: Type.Integer({ description: 'Position of the first condition that did not hold, from 0' }),
+        modifiedIndex: Type.Optional(Type.Integer({ description: 'The version that its key had' })),
+        term: Type.Integer(),
+      }),
+    ),
+    duplicate: CommittedResponse.properties.duplicate,
+  },
+  { $id: 'TransactionResult' },
+)
+export type TransactionResponse = Static<typeof TransactionResponse>
+
+export function addTransactions(route: AddRoute, context: ApiContext): void {
+  route(
+    'POST /v1/transactions',
+    {
+      id: 'transaction',
+      tag: 'kv',
+      summary: 'Change several keys and jobs together, if conditions hold',
+      description: 'All changes take effect, or none. Each key and each job may be changed once.',
+      query: WaitQuery,
+      headers: proposalHeaders,
+      body: { 'application/json': TransactionRequest },
+      answers: { 200: json('Whether the conditions held, and the results', TransactionResponse) },
+      problems: [
+        ...changeProblems,
+        'store-full',
+        'session-ended',
+        'key-not-found',
+        'too-many-queues',
+        'job-passed-on',
+        'job-finished',
+        'job-ambiguous',
+      ],
+    },
+    async (request, reply) => {
+      refuseConditions(request.headers)
+      const transacted = await transactOne(
+        context,
+        request,
+        transactionOf(await readJsonBody(context, request), 'The body'),
+      )
+      const answer = transactionAnswer(transacted)
+      if (answer instanceof Refusal) throw answer
+      answerWrite(reply, context, transacted.applied, 200, answer)
+    },
+  )
+
+  route(
+    'POST /v1/transactions/batch',
+    {
+      id: 'transactionBatch',
+      tag: 'kv',
+      summary: 'Apply many independent transactions',
+      description:
+        'They are applied in order, and share entries of the log. The limits are those of a batch of commands. When a line is not a transaction, nothing is proposed. To repeat the request, send all of it with the same Idempotency-Key.',
+      query: WaitQuery,
+      headers: proposalHeaders,
+      body: { 'application/x-ndjson': TransactionRequest },
+      answers: {
+        200: json(
+          'The answer or the error of each line',
+          Type.Object({ results: Type.Array(Type.Union([TransactionResponse, ProblemResponse])) }),
+        ),
+      },
+      problems: [...changeProblems, 'batch-too-large'],
+    },
+    async (request, reply) => {
+      const transactions = await readEachLine(context, request, transactionOf)
+      return answerLines(reply, await transactMany(context, request, transactions), transactionAnswer)
+    },
+  )
+}
+
+/** Answers with one JSON text or problem for each line. */
+export function answerLines(
+  reply: FastifyReply,
+  all: readonly (Transacted | ProposalError)[],
+  answerOf: (transacted: Transacted, at: number) => string | Refusal,
+): FastifyReply {
+  const texts = all.map((one, at) => {
+    const answer = one instanceof ProposalError ? one : answerOf(one, at)
+    return typeof answer === 'string' ? answer : problemText(problemOf(answer, reply.request) as Problem)
+  })
+  return answerJson(reply, 200, `{"results":[${texts.join(',')}]}`)
+}
+
+function transactionAnswer({ applied, result }: Transacted): string | Refusal {
+  const { index, term, duplicate } = applied
+  const end = duplicate ? ',"duplicate":true}' : '}'
+  if (!('code' in result)) return `{"succeeded":true,"index":${index},"results":${JSON.stringify(result)}${end}`
+  const { code, at: condition, modifiedIndex } = result
+  if (code !== 'condition-failed') return refusalOf(code, applied)
+  return `{"succeeded":false,"index":${index},"results":[],"failed":${JSON.stringify({ condition, modifiedIndex, term })}${end}`
+}
+
+const exactFields = ['value', 'data', 'result']
+
+function transactionOf(body: Buffer, what: string): Transaction {
+  const { parsed, texts } = parseExact(body, what, exactFields)
+  const outline = checked(Outline, parsed, what)
+  const conditions = outline.if?.map((one, at) => conditionOf(one, `${what}: condition ${at + 1}`))
+  const changes = outline.then.map((one, at) => changeOf(one, texts, `${what}: change ${at + 1}`))
+  const twice = changes.length > 1 && subjectsOf({ changes }).find((subject, at, all) => all.indexOf(subject) < at)
+  if (twice)
+    throw new Refusal(
+      'invalid-command',
+      `${what} changes the ${twice.slice(0, 3)} ${quoted(twice.slice(4).trim())} twice: change it once.`,
+    )
+  return { conditions, changes }
+}
+
+function conditionOf(value: unknown, what: string): Condition {
+  if ('lock' in Object(value)) {
+    const { lock, fencingToken } = checked(LockCondition, value, what)
+    return { op: 'lock', lock: nameOf('lock', lock), token: fencingToken }
+  }
+  const { key, modifiedIndex } = checked(KeyCondition, value, what)
+  return { op: 'key', key: keyOf(key, what), modifiedIndex }
+}
+
+function changeOf(value: unknown, texts: readonly string[], what: string): TransactionChange {
+  const fields: object = Object(value)
+  if ('set' in fields) {
+    const change = checked(SetChange, value, what)
+    return setOf(keyOf(change.set, what), texts[change.value as number] as string, change)
+  }
+  if ('addJob' in fields) {
+    const change = checked(AddChange, value, what)
+    return additionOf(change.addJob, texts[change.data as number] as string, change)
+  }
+  if ('finishJob' in fields) {
+    const change = checked(FinishChange, value, what)
+    return finishOf(change.finishJob, change, texts, what)
+  }
+  if ('delete' in fields) return { op: 'delete', key: keyOf(checked(DeleteChange, value, what).delete, what) }
+  if (!('extend' in fields))
+    throw new Refusal('invalid-command', `${what} has none of the fields set, delete, extend, addJob and finishJob.`)
+  const { extend, ttl } = checked(ExtendChange, value, what)
+  return { op: 'extend', key: keyOf(extend, what), ttlMs: durationOf('ttl', ttl, 1) }
+}
+
+export function setOf(
+  key: string,
+  json: string,
+  { ttl, session }: { readonly ttl?: string; readonly session?: string },
+): TransactionChange {
+  return {
+    op: 'set',
+    key,
+    json,
+    ttlMs: ttl === undefined ? undefined : durationOf('ttl', ttl, 1),
+    session: session === undefined ? undefined : nameOf('session', session),
+  }
+}
+
+export function additionOf(
+  queue: string,
+  json: string,
+  options: Omit<Static<typeof AddChange>, 'addJob' | 'data'>,
+): AddJob {
+  const { id, delay, at, group, priority } = options
+  if (delay !== undefined && at !== undefined)
+    throw new Refusal('invalid-parameter', '`delay` and `at` exclude each other: give one of them.')
+  return {
+    op: 'add',
+    queue: queueNameOf(queue),
+    json,
+    id: id === undefined ? undefined : nameOf('id', id),
+    delayMs: delay === undefined ? undefined : durationOf('delay', delay),
+    atMs: at === undefined ? undefined : timeOf('at', at),
+    group: group === undefined ? undefined : nameOf('group', group),
+    priority,
+  }
+}
+
+export function finishOf(
+  id: string,
+  fields: Omit<Static<typeof FinishChange>, 'finishJob'>,
+  texts: readonly string[],
+  what: string,
+): FinishJob {
+  const { token, queue, result, error, retryIn, release } = fields
+  if ([result, error, release].filter((one) => one !== undefined).length > 1)
+    throw new Refusal('invalid-command', `${what} has more than one of result, error and release: give one of them.`)
+  if (retryIn !== undefined && error === undefined)
+    throw new Refusal('invalid-command', `${what} has \`retryIn\` without \`error\`: say what went wrong.`)
+  return {
+    op: 'finish',
+    id: nameOf('id', id),
+    token,
+    queue: queue === undefined ? undefined : queueNameOf(queue),
+    outcome: release ? 'released' : error === undefined ? 'done' : 'failed',
+    json: result === undefined ? undefined : texts[result as number],
+    error: error?.slice(0, limits.errorLength).replace(/\p{Surrogate}/gu, '\uFFFD'),
+    retryInMs: retryIn === undefined ? undefined : retryIn === 'never' ? null : durationOf('retryIn', retryIn),
+  }
+}
+
+function keyOf(key: string, what: string): string {
+  const problem = keyProblem(key)
+  if (problem !== null) throw new Refusal('invalid-parameter', `${what} has a key that ${problem}.`)
+  return key
+}

@@ -1,0 +1,51 @@
+// The due times of a schedule. Only the leader acts on them, so machines with different rules for a time zone never
+// disagree.
+
+import { Cron } from 'croner'
+import { messageOf } from '../errors.ts'
+import type { Timing } from '../store/coordination-command.ts'
+import type { Schedule } from '../store/schedules.ts'
+
+/** The first due time after `afterMs`. Null when there is none, or when this machine cannot read the timing. */
+export function nextDueMs({ timing, startMs }: Pick<Schedule, 'timing' | 'startMs'>, afterMs: number): number | null {
+  switch (timing.kind) {
+    case 'at':
+      return timing.atMs > afterMs ? timing.atMs : null
+    case 'every':
+      return startMs + (Math.floor((afterMs - startMs) / timing.everyMs) + 1) * timing.everyMs
+    case 'cron':
+      try {
+        return nextOfCron(timing.cron, timing.timezone, afterMs)
+      } catch {
+        return null
+      }
+    default:
+      return timing satisfies never
+  }
+}
+
+/** Says why this machine cannot follow the timing, as a sentence without its full stop. Null when it can. */
+export function timingProblem(timing: Timing, unixMs: number): string | null {
+  if (timing.kind !== 'cron') return null
+  const { cron, timezone } = timing
+  try {
+    new Intl.DateTimeFormat('en', { timeZone: timezone })
+  } catch {
+    return `The time zone ${JSON.stringify(timezone)} is unknown: give a name such as "Europe/Berlin"`
+  }
+  const subject = `The cron expression ${JSON.stringify(cron)}`
+  const advice = 'give minute, hour, day, month and weekday, such as "0 3 * * *"'
+  // The library would read this as a date.
+  if (cron.includes(':')) return `${subject} contains a colon: ${advice}`
+  try {
+    return nextOfCron(cron, timezone, unixMs) === null ? `${subject} matches no future date` : null
+  } catch (error) {
+    return `${subject} is not valid (${messageOf(error)
+      .replace(/^CronPattern: /, '')
+      .replace(/\.$/, '')}): ${advice}`
+  }
+}
+
+function nextOfCron(cron: string, timezone: string, afterMs: number): number | null {
+  return new Cron(cron, { timezone }).nextRun(new Date(afterMs))?.getTime() ?? null
+}

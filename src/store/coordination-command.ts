@@ -1,0 +1,220 @@
+// The commands for transactions, sessions, locks, queues and schedules. Each is one line of JSON. The JSON of users is
+// a string in it, so that it stays exactly as it was sent. The limits here decide what `apply` does: changing one needs
+// a new cluster version.
+
+import { isIndex } from '../json.ts'
+import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, type ValueOf } from './shape.ts'
+
+/** The cluster version that introduced these commands and numbered keys. */
+export const coordinationVersion = 6
+
+export const limits = {
+  /** Conditions, and changes, of one transaction. */
+  changes: 128,
+  transactionsPerEntry: 1000,
+  /** Keys, locks and jobs that one entry expires, frees or assigns. The leader appends another entry for the rest. */
+  itemsPerEntry: 1000,
+  sessions: 20_000,
+  /** Holders of locks, and those that wait. */
+  claims: 200_000,
+  queues: 1000,
+  schedules: 10_000,
+  slots: 10_000,
+  rate: 100_000,
+  /** Attempts, priorities, and other numbers of jobs. */
+  count: 10_000_000,
+  nameLength: 200,
+  errorLength: 2000,
+  durationMs: 10 * 366 * 24 * 60 * 60 * 1000,
+  /** The end of the year 9999. */
+  unixMs: 253_402_300_799_999,
+} as const
+
+export const name = text(1, limits.nameLength)
+export const priority = integer(-limits.count, limits.count)
+export const errorText = text(0, limits.errorLength)
+export const unixMs = integer(0, limits.unixMs)
+const key = text(1, 1024)
+const durationMs = integer(0, limits.durationMs)
+
+/** The name of a queue or a schedule. It needs no escape in a URL, a metric or the key of an entry. */
+export function isPlainName(value: unknown): value is string {
+  return typeof value === 'string' && /^\w[\w.:-]{0,99}$/.test(value)
+}
+
+/** A snapshot and a stream of events hold each text on one line. Its syntax is checked where it enters the cluster. */
+export function jsonText(value: unknown): value is string {
+  return typeof value === 'string' && value !== '' && !value.includes('\n') && !value.includes('\r')
+}
+
+const Condition = either(
+  /** `modifiedIndex` is 0 for a key that must not exist. */
+  object({ op: oneOf('key'), key, modifiedIndex: isIndex }),
+  object({ op: oneOf('lock'), lock: name, token: isIndex }),
+)
+export type Condition = ValueOf<typeof Condition>
+
+const jobTarget = { queue: isPlainName, group: optional(name), priority: optional(priority) }
+
+const AddJob = object({
+  op: oneOf('add'),
+  ...jobTarget,
+  json: jsonText,
+  id: optional(name),
+  delayMs: optional(durationMs),
+  atMs: optional(unixMs),
+})
+export type AddJob = ValueOf<typeof AddJob>
+
+const FinishJob = object({
+  op: oneOf('finish'),
+  id: name,
+  token: isIndex,
+  /** Needed only when jobs of several queues have the same id and token. */
+  queue: optional(isPlainName),
+  outcome: oneOf('done', 'failed', 'released'),
+  json: optional(jsonText),
+  error: optional(errorText),
+  /** Replaces the back-off of the queue. Null: the job gets no further attempt. */
+  retryInMs: optional(orNull(durationMs)),
+})
+export type FinishJob = ValueOf<typeof FinishJob>
+
+const TransactionChange = either(
+  object({ op: oneOf('set'), key, json: jsonText, ttlMs: optional(durationMs), session: optional(name) }),
+  AddJob,
+  FinishJob,
+  object({ op: oneOf('delete'), key }),
+  object({ op: oneOf('extend'), key, ttlMs: durationMs }),
+)
+export type TransactionChange = ValueOf<typeof TransactionChange>
+
+const Transaction = object({
+  conditions: optional(listOf(Condition, limits.changes)),
+  changes: listOf(TransactionChange, limits.changes),
+})
+export type Transaction = ValueOf<typeof Transaction>
+
+/** A missing setting stays as it is. job.ts describes them, and has the defaults. */
+export const SomeQueueSettings = object({
+  attempts: optional(integer(1, limits.count)),
+  minBackoffMs: optional(durationMs),
+  maxBackoffMs: optional(durationMs),
+  maxRunMs: optional(integer(1, limits.durationMs)),
+  keepResultsMs: optional(durationMs),
+  maxResults: optional(integer(1, limits.count)),
+  maxFailed: optional(integer(1, limits.count)),
+  concurrency: optional(orNull(integer(1, limits.count))),
+  rate: optional(orNull(object({ jobs: integer(1, limits.rate), perMs: integer(1, limits.durationMs) }))),
+  paused: optional(flag),
+})
+export type SomeQueueSettings = ValueOf<typeof SomeQueueSettings>
+
+const Timing = either(
+  object({ kind: oneOf('at'), atMs: unixMs }),
+  object({ kind: oneOf('every'), everyMs: integer(1, limits.durationMs) }),
+  object({ kind: oneOf('cron'), cron: name, timezone: name }),
+)
+export type Timing = ValueOf<typeof Timing>
+
+export const scheduleFields = {
+  name: isPlainName,
+  timing: Timing,
+  missed: oneOf('run-once', 'skip'),
+  /** Null: the schedule proposes a command of the application. */
+  job: orNull(object(jobTarget)),
+}
+
+export const jobStates = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled'] as const
+export type JobState = (typeof jobStates)[number]
+
+export const CoordinationCommand = either(
+  /**
+   * Independent transactions, applied in order. No two of their changes concern the same key or job. `digest`: see
+   * Renumbered.
+   */
+  object({ op: oneOf('transactions'), list: listOf(Transaction, limits.transactionsPerEntry), digest: optional(name) }),
+  /** Tells the store the time, and lets it do what is due. */
+  object({ op: oneOf('sweep') }),
+  object({ op: oneOf('limit-bytes'), maxBytes: isIndex }),
+
+  /** See Session. */
+  object({
+    op: oneOf('open-session'),
+    session: name,
+    member: name,
+    run: isIndex,
+    beginning: isIndex,
+    label: orNull(name),
+  }),
+  object({ op: oneOf('resume-session'), session: name, run: isIndex }),
+  /** `isOrderly`: its jobs are released, so they lose no attempt. A node that decides this itself names its run. */
+  object({ op: oneOf('end-session'), session: name, isOrderly: flag, run: optional(isIndex) }),
+  /** Ends all sessions of a member that the leader does not hear. */
+  object({ op: oneOf('end-member'), member: name }),
+
+  /** See Claim. Without `waits`, the command is refused when the lock is held. */
+  object({ op: oneOf('lock'), lock: name, session: name, claim: name, waits: flag }),
+  /** A node that decides this itself names its run and the token, so that a late copy frees nothing else. */
+  object({
+    op: oneOf('unlock'),
+    lock: name,
+    session: name,
+    claim: name,
+    run: optional(isIndex),
+    token: optional(isIndex),
+  }),
+  object({ op: oneOf('revoke'), lock: name }),
+
+  /** The session takes this many jobs of the queue at a time. With 0, it only finishes those that it has. */
+  object({ op: oneOf('work'), queue: isPlainName, session: name, slots: integer(0, limits.slots) }),
+  object({ op: oneOf('configure'), queue: isPlainName, settings: SomeQueueSettings }),
+  /** Cancels a job that has not ended, and deletes one that has. */
+  object({ op: oneOf('remove-job'), queue: isPlainName, id: name }),
+  object({ op: oneOf('retry-job'), queue: isPlainName, id: name }),
+  /** Both concern at most the `count` oldest jobs. */
+  object({
+    op: oneOf('remove-jobs'),
+    queue: isPlainName,
+    state: oneOf(...jobStates),
+    count: integer(0, limits.itemsPerEntry),
+  }),
+  object({ op: oneOf('retry-jobs'), queue: isPlainName, count: integer(0, limits.itemsPerEntry) }),
+
+  /** `json` is the command, or the data of the job. */
+  object({ op: oneOf('schedule'), ...scheduleFields, json: jsonText }),
+  object({ op: oneOf('unschedule'), name: isPlainName }),
+  /** Adds the job of a schedule, unless `dueMs` is null. All due times through `throughMs` are dealt with. */
+  object({ op: oneOf('due'), name: isPlainName, dueMs: orNull(unixMs), throughMs: unixMs }),
+)
+export type CoordinationCommand = ValueOf<typeof CoordinationCommand>
+
+/** The entry that the store applies, or has applied last. Neither time goes back. */
+export interface Now {
+  readonly index: number
+  readonly clusterTimeMs: number
+  readonly timestampMs: number
+}
+
+/** How many more items the current entry may expire, free or assign. */
+export interface Budget {
+  left: number
+}
+
+/** Why a command or a transaction changed nothing. */
+export type RefusalCode =
+  | 'store-full'
+  | 'session-ended'
+  | 'too-many-sessions'
+  | 'too-many-locks'
+  | 'too-many-queues'
+  | 'too-many-schedules'
+  | 'lock-held'
+  | 'key-not-found'
+  | 'job-not-found'
+  | 'job-not-failed'
+  /** The token is not that of the running attempt. */
+  | 'job-passed-on'
+  /** The attempt was finished in the same way before. */
+  | 'job-finished'
+  | 'job-ambiguous'

@@ -1,0 +1,154 @@
+// Exactly once for clients that number their requests (§6.3 of Ongaro's thesis). Their idempotency keys have this form,
+// and the commands of a batch append `/` and their line:
+//
+//   ~CLIENT.NUMBER.FLOOR
+//
+// The client promises never to repeat a request whose number is below FLOOR. So its record holds only the last few
+// requests, however many it sends. A late copy of an older request is refused. A record is kept for as long as an
+// ordinary key, counted from its last request.
+
+import { type KeyedCommand, keyLifetimeMs, minKeyLifetimeMs, weightOf } from './idempotency-table.ts'
+
+interface RequestKey {
+  /** The key without the line. */
+  readonly text: string
+  readonly client: string
+  readonly number: number
+  readonly floor: number
+}
+
+interface Request {
+  readonly number: number
+  /** By line. A request that is not a batch has the line 0. */
+  readonly commands: KeyedCommand[]
+  weight: number
+}
+
+interface ClientRecord {
+  readonly client: string
+  floor: number
+  clusterTimeMs: number
+  readonly requests: Map<string, Request>
+}
+
+export interface RecordCopy extends Readonly<Omit<ClientRecord, 'requests'>> {
+  readonly commands: readonly KeyedCommand[]
+}
+
+const tilde = 0x7e
+const slash = 0x2f
+const zero = 0x30
+const maxLine = 10_000
+
+export class NumberedKeys {
+  /** The record that was used longest ago comes first. */
+  readonly #records = new Map<string, ClientRecord>()
+  #oldest: ClientRecord | undefined
+  #weight = 0
+  /** The last key that was parsed. The commands of a batch follow each other, and share it. */
+  #parsed: RequestKey | null = null
+
+  /** In the unit of MAX_IDEMPOTENCY_KEYS. */
+  get weight(): number {
+    return this.#weight
+  }
+
+  /** Cluster time of the record that expires next. */
+  get oldestMs(): number | undefined {
+    return this.#oldest?.clusterTimeMs
+  }
+
+  isNumbered(key: string): boolean {
+    return this.#parse(key) !== null
+  }
+
+  find(key: string): KeyedCommand | null {
+    const request = this.#parse(key)
+    if (request === null) return null
+    return this.#records.get(request.client)?.requests.get(request.text)?.commands[lineOf(key, request)] ?? null
+  }
+
+  /** Whether the client has given up this key. Its command may have taken effect, so it must not enter the log. */
+  isRetired(key: string): boolean {
+    const request = this.#parse(key)
+    return request !== null && request.number < (this.#records.get(request.client)?.floor ?? 0)
+  }
+
+  /** The key must be numbered. */
+  add(command: KeyedCommand): void {
+    const key = this.#parse(command.key) as RequestKey
+    const record = this.#records.get(key.client)
+    let request = record?.requests.get(key.text)
+    if (request === undefined || record?.clusterTimeMs !== command.clusterTimeMs) {
+      const { floor, requests } = this.use(key.client, key.floor, command.clusterTimeMs)
+      if (key.number < floor) return
+      request ??= { number: key.number, commands: [], weight: 0 }
+      requests.set(key.text, request)
+    }
+    const line = lineOf(command.key, key)
+    if (request.commands[line] !== undefined) return
+    request.commands[line] = command
+    request.weight += weightOf(command)
+    this.#weight += weightOf(command)
+  }
+
+  /** Makes the record of this client the newest one, and forgets its requests below the floor. */
+  use(client: string, floor: number, clusterTimeMs: number): ClientRecord {
+    const record = this.#records.get(client) ?? { client, floor, clusterTimeMs, requests: new Map() }
+    if (!this.#records.delete(client)) this.#weight++
+    this.#records.set(client, record)
+    if (this.#oldest === undefined || this.#oldest === record) this.#oldest = this.#records.values().next().value
+    record.clusterTimeMs = Math.max(record.clusterTimeMs, clusterTimeMs)
+    if (floor > record.floor) this.#raiseFloor(record, floor)
+    return record
+  }
+
+  expire(clusterTimeMs: number, maxWeight: number): void {
+    while (this.#oldest !== undefined) {
+      const ageMs = clusterTimeMs - this.#oldest.clusterTimeMs
+      if (ageMs < (this.#weight > maxWeight ? minKeyLifetimeMs : keyLifetimeMs)) return
+      this.#raiseFloor(this.#oldest, Number.POSITIVE_INFINITY)
+      this.#records.delete(this.#oldest.client)
+      this.#weight--
+      this.#oldest = this.#records.values().next().value
+    }
+  }
+
+  all(): readonly RecordCopy[] {
+    return [...this.#records.values()].map(({ client, floor, clusterTimeMs, requests }) => {
+      return { client, floor, clusterTimeMs, commands: [...requests.values()].flatMap(({ commands }) => commands) }
+    })
+  }
+
+  #raiseFloor(record: ClientRecord, floor: number): void {
+    record.floor = floor
+    for (const [text, { number, weight }] of record.requests) {
+      if (number >= floor) continue
+      record.requests.delete(text)
+      this.#weight -= weight
+    }
+  }
+
+  #parse(key: string): RequestKey | null {
+    if (key.charCodeAt(0) !== tilde) return null
+    if (this.#parsed !== null && lineOf(key, this.#parsed) >= 0 && key.startsWith(this.#parsed.text))
+      return this.#parsed
+    const [text, client = '', number, floor] = /^~([\w-]{16,36})\.(\d{1,15})\.(\d{1,15})/.exec(key) ?? []
+    if (text === undefined || Number(floor) > Number(number)) return null
+    this.#parsed = { text, client, number: Number(number), floor: Number(floor) }
+    return lineOf(key, this.#parsed) >= 0 ? this.#parsed : null
+  }
+}
+
+/** 0 without a line. -1 when something else follows the key of the request. */
+function lineOf(key: string, { text: { length } }: RequestKey): number {
+  if (key.length === length) return 0
+  if (key.charCodeAt(length) !== slash) return -1
+  let line = 0
+  for (let at = length + 1; at < key.length; at++) {
+    const digit = key.charCodeAt(at) - zero
+    line = line * 10 + digit
+    if (digit < 0 || digit > 9 || line === 0 || line > maxLine) return -1
+  }
+  return line === 0 ? -1 : line
+}

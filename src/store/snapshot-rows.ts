@@ -1,0 +1,136 @@
+// The lines that cluster version 6 has added to the store in a snapshot (snapshot.ts), in this order:
+//
+//   n ["client",floor,clusterTimeMs]          a record of numbered keys; its commands follow as lines `k`
+//   e {Session}
+//   l {Claim}
+//   c {ScheduleHead}<tab>command or data
+//   q {QueueHead}                             its jobs follow
+//   j ["id",isNamed,sequence,group,priority,"state",atMs,{Runs} or null]<tab>data or result
+
+import { isIndex } from '../json.ts'
+import { jobStates, jsonText, name, priority } from './coordination-command.ts'
+import { type Job, jobWith, noRuns, Runs } from './job.ts'
+import { Claim } from './locks.ts'
+import { type Queue, type QueueCopy, QueueHead } from './queue.ts'
+import { type Schedule, ScheduleHead } from './schedules.ts'
+import { Session } from './sessions.ts'
+import { flag, oneOf, orNull, tuple } from './shape.ts'
+import type { Tables } from './tables.ts'
+
+export interface RowsCopy {
+  readonly sessions: readonly Session[]
+  readonly claims: readonly Claim[]
+  readonly schedules: readonly Schedule[]
+  readonly queues: readonly QueueCopy[]
+}
+
+const NumberedRecord = tuple(name, isIndex, isIndex)
+const JobHead = tuple(name, flag, isIndex, orNull(name), priority, oneOf(...jobStates), isIndex, orNull(Runs))
+
+export function copyRows({ sessions, locks, schedules, queues }: Tables): RowsCopy {
+  return {
+    sessions: sessions.all(),
+    claims: locks.all(),
+    schedules: schedules.all(),
+    queues: queues.all().map((queue) => queue.copy()),
+  }
+}
+
+export function* encodeRows({ sessions, claims, schedules, queues }: RowsCopy): Generator<string, void, undefined> {
+  for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
+  for (const claim of claims) yield `l ${JSON.stringify(claim)}\n`
+  for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
+  for (const { head, jobs } of queues) {
+    yield `q ${JSON.stringify(head)}\n`
+    for (const ofState of jobs) for (const job of ofState) yield jobLine(job)
+  }
+}
+
+function jobLine({ id, isNamed, sequence, group, priority, state, atMs, runs, json }: Job): string {
+  return `j ${JSON.stringify([id, isNamed, sequence, group, priority, state, atMs, runs === noRuns ? null : runs])}\t${json}\n`
+}
+
+/** Refuses every row that would break a rule of its table, because a snapshot may come from anywhere. */
+export class RowReader {
+  readonly #tables: Tables
+  #queue: Queue | null = null
+  #lastSession = 0
+  #lastClaim: Claim | null = null
+  readonly #sequences = new Set<number>()
+
+  constructor(tables: Tables) {
+    this.#tables = tables
+  }
+
+  /** Returns whether the row was valid. `json` is the valid JSON text after the tab, or null. */
+  read(kind: string, head: unknown, json: string | null): boolean {
+    switch (kind) {
+      case 'j ':
+        return jsonText(json) && this.#job(head, json)
+      case 'n ':
+        if (!NumberedRecord(head) || head[2] > this.#tables.now.clusterTimeMs) return false
+        this.#tables.numberedKeys.use(...head)
+        return true
+      case 'e ':
+        return Session(head) && this.#session(head)
+      case 'l ':
+        return Claim(head) && this.#claim(head)
+      case 'c ':
+        if (!ScheduleHead(head) || !jsonText(json)) return false
+        this.#tables.schedules.put({ ...head, json })
+        return true
+      default:
+        return kind === 'q ' && QueueHead(head) && this.#queueHead(head)
+    }
+  }
+
+  #session(session: Session): boolean {
+    const { sessions, now } = this.#tables
+    if (session.number <= this.#lastSession || session.number > now.index || this.#hasSession(session.id)) return false
+    this.#lastSession = session.number
+    sessions.add(session)
+    return true
+  }
+
+  #claim(claim: Claim): boolean {
+    const { locks, now } = this.#tables
+    const before = this.#lastClaim
+    const isInLine =
+      claim.state === 'waiting'
+        ? before?.lock === claim.lock && before.index < claim.index
+        : locks.holderOf(claim.lock) === undefined
+    if (!isInLine || Math.max(claim.index, claim.token) > now.index) return false
+    if (!this.#hasSession(claim.session) || locks.find(claim) !== undefined) return false
+    this.#lastClaim = claim
+    locks.add(claim)
+    return true
+  }
+
+  #queueHead(head: QueueHead): boolean {
+    const { queues } = this.#tables
+    if (queues.get(head.name) !== undefined || !head.workers.every(({ session }) => this.#hasSession(session)))
+      return false
+    this.#queue = queues.change(head.name)
+    this.#queue.loadHead(head)
+    return true
+  }
+
+  #job(head: unknown, json: string): boolean {
+    const { queues, now } = this.#tables
+    if (this.#queue === null || !JobHead(head)) return false
+    const [id, isNamed, sequence, group, priority, state, atMs] = head
+    const runs = head[7] ?? noRuns
+    if (sequence > queues.sequence || this.#sequences.has(sequence) || this.#queue.jobs.get(id) !== undefined)
+      return false
+    const hasRightWorker =
+      runs.session === null ? state !== 'running' : state === 'running' && this.#queue.workers.has(runs.session)
+    if (!hasRightWorker || runs.token > now.index) return false
+    this.#sequences.add(sequence)
+    this.#queue.loadJob(jobWith({ id, isNamed, sequence, group, priority }, state, atMs, runs, json))
+    return true
+  }
+
+  #hasSession(id: string): boolean {
+    return this.#tables.sessions.get(id) !== undefined
+  }
+}

@@ -1,0 +1,132 @@
+// All data of the store, and the rules that concern several tables: which keys are alive, what is due, and how large
+// the store is.
+
+import { Changes } from './changes.ts'
+import type { Budget, Now } from './coordination-command.ts'
+import { IdempotencyTable } from './idempotency-table.ts'
+import { type KeyValue, KeyValues, type Lifetime } from './key-values.ts'
+import { Locks } from './locks.ts'
+import { NumberedKeys } from './numbered-keys.ts'
+import { Queues } from './queues.ts'
+import { Schedules } from './schedules.ts'
+import { Sessions } from './sessions.ts'
+import { Skips } from './skips.ts'
+
+export class Tables {
+  readonly idempotencyKeys = new IdempotencyTable()
+  readonly numberedKeys = new NumberedKeys()
+  readonly skips = new Skips()
+  readonly values = new KeyValues()
+  readonly sessions = new Sessions()
+  readonly locks = new Locks(this.sessions)
+  readonly queues = new Queues(this.sessions)
+  readonly schedules = new Schedules()
+  readonly changes: Changes
+  readonly now: { -readonly [Name in keyof Now]: Now[Name] }
+  /** The cluster version: what every member supports. 0 until the first leader has written it. */
+  version = 0
+  /** Both limits apply until an entry in the log sets others. */
+  maxKeys = 250_000
+  maxBytes = Number.MAX_SAFE_INTEGER
+
+  /** Empty tables after the entry at this index. */
+  constructor(index: number) {
+    this.now = { index, clusterTimeMs: 0, timestampMs: 0 }
+    this.changes = new Changes(index)
+  }
+
+  /** Approximate memory of keys, jobs and schedules. The other tables have limits in numbers. */
+  get sizeBytes(): number {
+    return this.values.sizeBytes + this.queues.sizeBytes + this.schedules.sizeBytes
+  }
+
+  hasRoom(growthBytes: number): boolean {
+    return growthBytes <= 0 || this.sizeBytes + growthBytes <= this.maxBytes
+  }
+
+  // Keys. A key whose lifetime is over is absent at once, even if a later entry removes it.
+
+  get(key: string): KeyValue | null {
+    const item = this.values.get(key)
+    return item !== undefined && this.isAlive(item) ? item : null
+  }
+
+  isAlive({ lifetime }: KeyValue): boolean {
+    if (lifetime === undefined) return true
+    const { expiresMs, session } = lifetime
+    return (
+      (expiresMs === null || expiresMs > this.now.clusterTimeMs) && (session === null || this.sessions.isOpen(session))
+    )
+  }
+
+  set(key: string, valueJson: string, lifetime?: Lifetime): KeyValue {
+    const { index } = this.now
+    this.#expireIfOver(key)
+    const item = this.values.set(key, valueJson, index, lifetime)
+    this.changes.add({ index, key, item })
+    return item
+  }
+
+  /** Returns whether the key existed. */
+  delete(key: string): boolean {
+    this.#expireIfOver(key)
+    const existed = this.values.delete(key)
+    if (existed) this.changes.add({ index: this.now.index, key, item: null })
+    return existed
+  }
+
+  #expireIfOver(key: string): void {
+    const item = this.values.hasLifetimes ? this.values.get(key) : undefined
+    if (item !== undefined && !this.isAlive(item)) this.#expire(key)
+  }
+
+  #expire(key: string): void {
+    this.values.delete(key)
+    this.changes.add({ index: this.now.index, key, item: null, isExpired: true })
+  }
+
+  // What is due
+
+  /** Whether a sweep at this time would do something. */
+  isDue(time: Omit<Now, 'index'>): boolean {
+    if (this.sessions.firstEnded !== undefined || this.values.firstExpired(time.clusterTimeMs) !== undefined)
+      return true
+    return this.queues.all().some((queue) => queue.isDue(time))
+  }
+
+  /** Whether something ends at a cluster time. */
+  get countsTime(): boolean {
+    const hasExpiring = this.values.firstExpired(Number.POSITIVE_INFINITY) !== undefined
+    return (
+      hasExpiring ||
+      this.queues
+        .all()
+        .some(({ jobs, settings }) => jobs.timed.size > 0 || (settings.rate !== null && jobs.ready.size > 0))
+    )
+  }
+
+  /** Frees what ended sessions held. */
+  freeEnded(budget: Budget): void {
+    for (; budget.left > 0; budget.left--) {
+      const session = this.sessions.firstEnded
+      if (session === undefined) return
+      const [claim] = this.locks.of(session.id)
+      const item = this.values.firstOf(session.id)
+      if (claim !== undefined) this.locks.leave(claim, this.now)
+      else if (item !== undefined) this.#expire(item.key)
+      else {
+        this.queues.dismiss(session, this.now, budget)
+        if (budget.left === 0) return
+        this.sessions.forget(session)
+      }
+    }
+  }
+
+  expireKeys(budget: Budget): void {
+    for (; budget.left > 0; budget.left--) {
+      const item = this.values.firstExpired(this.now.clusterTimeMs)
+      if (item === undefined) return
+      this.#expire(item.key)
+    }
+  }
+}

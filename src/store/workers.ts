@@ -1,0 +1,142 @@
+// The sessions that take jobs of one queue. The one with the most free slots gets the next job.
+
+import { isIndex } from '../json.ts'
+import { name } from './coordination-command.ts'
+import { compareTexts, Ordered } from './ordered.ts'
+import { object, type ValueOf } from './shape.ts'
+
+export const SavedWorker = object({
+  session: name,
+  slots: isIndex,
+  /** Token of its last job. Of two workers with equally many free slots, the one that has waited longer is next. */
+  lastToken: isIndex,
+  /** Failed attempts since its last success. */
+  failures: isIndex,
+  /** Slots that pause after a failure, until this cluster time. */
+  paused: isIndex,
+  pausedUntilMs: isIndex,
+})
+export type SavedWorker = ValueOf<typeof SavedWorker>
+
+type Worker = { -readonly [Name in keyof SavedWorker]: SavedWorker[Name] } & { readonly jobIds: Set<string> }
+
+/**
+ * A broken worker fails quickly. Without a pause, it would always have the most free slots, and use up the attempts of
+ * all jobs.
+ */
+const minPauseMs = 50
+const maxPauseMs = 1000
+
+export class Workers {
+  readonly #bySession = new Map<string, Worker>()
+  /** Workers with a free slot. */
+  readonly #free = new Ordered<Worker>(
+    (a, b) => freeSlots(b) - freeSlots(a) || a.lastToken - b.lastToken || compareTexts(a.session, b.session),
+  )
+  readonly #paused = new Ordered<Worker>(
+    (a, b) => a.pausedUntilMs - b.pausedUntilMs || compareTexts(a.session, b.session),
+  )
+  #slots = 0
+
+  get size(): number {
+    return this.#bySession.size
+  }
+
+  get slots(): number {
+    return this.#slots
+  }
+
+  /** The session that gets the next job. */
+  get next(): string | undefined {
+    return this.#free.first?.session
+  }
+
+  /** Cluster time at which the next pause ends. */
+  get nextResumeMs(): number {
+    return this.#paused.first?.pausedUntilMs ?? Number.POSITIVE_INFINITY
+  }
+
+  has(session: string): boolean {
+    return this.#bySession.has(session)
+  }
+
+  /** Sorted, so that all nodes have the same order. */
+  jobIdsOf(session: string): readonly string[] {
+    return [...(this.#bySession.get(session)?.jobIds ?? [])].sort()
+  }
+
+  setSlots(session: string, slots: number): void {
+    const worker = this.#take(session)
+    worker.slots = slots
+    this.#put(worker)
+  }
+
+  start(session: string, jobId: string, token: number): void {
+    const worker = this.#take(session)
+    worker.jobIds.add(jobId)
+    worker.lastToken = Math.max(worker.lastToken, token)
+    this.#put(worker)
+  }
+
+  /** `failedMs` is the cluster time if the attempt has failed, and otherwise null. */
+  stop(session: string, jobId: string, failedMs: number | null): void {
+    const worker = this.#take(session)
+    worker.jobIds.delete(jobId)
+    if (failedMs === null) worker.failures = 0
+    else {
+      if (worker.paused === 0) worker.pausedUntilMs = failedMs + doubled(minPauseMs, worker.failures, maxPauseMs)
+      worker.paused++
+      worker.failures++
+    }
+    this.#put(worker)
+  }
+
+  resume(clusterTimeMs: number): void {
+    while (this.nextResumeMs <= clusterTimeMs) {
+      const worker = this.#take((this.#paused.first as Worker).session)
+      worker.paused = 0
+      this.#put(worker)
+    }
+  }
+
+  save(): readonly SavedWorker[] {
+    return [...this.#bySession.values()].map(({ jobIds: _, ...saved }) => saved)
+  }
+
+  /** Adds a worker from a snapshot. Its running jobs follow, so it stays even without slots. */
+  load({ session, slots, lastToken, failures, paused, pausedUntilMs }: SavedWorker): void {
+    this.#insert(Object.assign(this.#take(session), { slots, lastToken, failures, paused, pausedUntilMs }))
+  }
+
+  /** Takes a worker out of the orders, so that it can be changed. */
+  #take(session: string): Worker {
+    const worker = this.#bySession.get(session)
+    if (worker === undefined)
+      return { session, slots: 0, lastToken: 0, failures: 0, paused: 0, pausedUntilMs: 0, jobIds: new Set() }
+    if (freeSlots(worker) > 0) this.#free.remove(worker)
+    if (worker.paused > 0) this.#paused.remove(worker)
+    this.#slots -= worker.slots
+    return worker
+  }
+
+  #put(worker: Worker): void {
+    if (worker.slots === 0 && worker.jobIds.size === 0) this.#bySession.delete(worker.session)
+    else this.#insert(worker)
+  }
+
+  #insert(worker: Worker): void {
+    this.#bySession.set(worker.session, worker)
+    if (freeSlots(worker) > 0) this.#free.add(worker)
+    if (worker.paused > 0) this.#paused.add(worker)
+    this.#slots += worker.slots
+  }
+}
+
+function freeSlots({ slots, jobIds, paused }: Worker): number {
+  return slots - jobIds.size - paused
+}
+
+/** Doubles the value so many times, up to the limit. It avoids `**`, whose result may differ between engines. */
+export function doubled(value: number, times: number, limit: number): number {
+  return Math.min(value * (1 << Math.min(times, 30)), limit)
+}
