@@ -7,7 +7,8 @@ import { afterEarlier, errorOf, parse, SidecarError } from './error.ts'
 import { exactJson, type Json } from './exact-json.ts'
 import { type Fetch, type Send, sendOver } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
-import { type ApiRequest, type Body, once, type Places, requestOf } from './request.ts'
+import { NumberedKeys } from './numbered-keys.ts'
+import { type ApiRequest, type Body, idempotencyKey, once, type Places, requestOf } from './request.ts'
 import { isTransient, Retries } from './retries.ts'
 
 export interface ClientOptions {
@@ -62,6 +63,7 @@ interface TextAnswer {
   readonly text: string
 }
 
+export const defaultTimeoutMs = 30_000
 export const nowTimeoutMs = 5_000
 
 /** The sidecar needs less time to report a time-out, so its own answer arrives first. */
@@ -71,6 +73,7 @@ const idleTimeoutMs = 60_000
 
 export class Caller {
   readonly json: Json
+  readonly keys = new NumberedKeys()
   readonly #send: Send
   readonly #authorization: Readonly<Record<string, string>>
   readonly #retryUnreachable: boolean
@@ -105,9 +108,26 @@ export class Caller {
     return (await this.repeat(options, (attemptMs) => this.attempt(request, attemptMs, options?.signal))) as Answer
   }
 
+  /** Like `call`, with the same idempotency key in all attempts: the one among the options, or a numbered one. */
+  async write<Answer, Options extends CallOptions>(
+    name: string,
+    target: string,
+    options: Options | undefined,
+    places: Places<Options>,
+    ...body: Body
+  ): Promise<Answer> {
+    const request = requestOf(name, target, options, places, ...body)
+    const send = (key: string) => {
+      const keyed = { ...request, headers: { ...request.headers, 'idempotency-key': key } }
+      return this.repeat(options, (attemptMs) => this.attempt(keyed, attemptMs, options?.signal))
+    }
+    const chosen = request.headers['idempotency-key']
+    return (await (chosen === undefined ? this.keys.use(1, send) : send(idempotencyKey(chosen)))) as Answer
+  }
+
   /** Repeats an attempt while its error is transient. Rejects with the last error and the outcome of all attempts. */
   async repeat<T>(options: CallOptions | undefined, attempt: (attemptMs: number) => Promise<T>): Promise<T> {
-    const retries = new Retries(options?.timeoutMs ?? 30_000, options?.signal)
+    const retries = new Retries(options?.timeoutMs ?? defaultTimeoutMs, options?.signal)
     let failure: SidecarError | null = null
     for (;;) {
       try {

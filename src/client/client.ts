@@ -18,15 +18,25 @@ import { type Backup, openBackup, type Snapshot, type SnapshotOptions, snapshotT
 import { Caller, type CallOptions, type ClientOptions, nowTimeoutMs, type OnceOptions, problemOf } from './caller.ts'
 import { CompactedError, ConditionFailedError, SidecarError } from './error.ts'
 import { createKeyValue, type KeyValue } from './key-value.ts'
-import { type ProposeOptions, propose, proposeBatch } from './proposals.ts'
+import { createPropose, type ProposeOptions, proposeBatch } from './proposals.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
 import { call, once, requestOf } from './request.ts'
+import { type Transaction, type TransactionOptions, type TransactionResponse, Transactions } from './transactions.ts'
 import { type EventsOptions, type WatchOptions, watchCommands, watchEvents } from './watch.ts'
 
 export * from './answers.ts'
 export type { Json } from './exact-json.ts'
 export type { Fetch } from './http.ts'
-export type { KeyValue, ListOptions, ReadOptions, WriteOptions } from './key-value.ts'
+export type { KeyValue, ListOptions, ReadOptions, SetOptions, WriteOptions } from './key-value.ts'
+export type {
+  Condition,
+  Duration,
+  JobOptions,
+  Transaction,
+  TransactionChange,
+  TransactionOptions,
+  TransactionResponse,
+} from './transactions.ts'
 export type {
   Backup,
   CallOptions,
@@ -92,6 +102,10 @@ export interface Client {
   ): Promise<readonly (Committed | SidecarError)[]>
   readonly kv: KeyValue
   /**
+   * Makes all changes together if all conditions hold. Otherwise `succeeded` is false. It takes effect exactly once.
+   */
+  transaction(transaction: Transaction, options?: TransactionOptions): Promise<TransactionResponse>
+  /**
    * After this, reads from this node's application are linearizable. The mode `lease` needs no round trip, if the node
    * allows it.
    */
@@ -143,6 +157,7 @@ const membership = { ...call, dryRun: '?dryRun' } as const
 export function createClient(options: ClientOptions = {}): Client {
   const known = { url: true, token: true, fetch: true, retryUnreachable: true, json: true } as const
   const caller = new Caller(refuseUnknown('createClient', options, known))
+  const transactions = new Transactions(caller)
 
   async function leader(name: string, options?: NowOptions): Promise<LeaderResponse | null> {
     try {
@@ -160,10 +175,11 @@ export function createClient(options: ClientOptions = {}): Client {
   }
 
   return {
-    propose: (command: unknown, options?: ProposeOptions) => propose(caller, command, options) as Promise<never>,
+    propose: createPropose(caller),
     proposeBatch: (commands: readonly unknown[], options?: ProposeOptions) =>
       proposeBatch(caller, commands, options) as Promise<never>,
-    kv: createKeyValue(caller),
+    kv: createKeyValue(caller, transactions, { id: () => Promise.reject(new TypeError('This client has no session')) }),
+    transaction: (transaction, options) => transactions.run(transaction, options),
     barrier: (options) => caller.call('barrier', 'GET /v1/barrier', options, { ...call, mode: '?mode' }),
     leader: (options) => leader('leader', options),
     isLeader: async (options) => (await leader('isLeader', options))?.self === true,

@@ -4,9 +4,12 @@ import type { KvDeletePrefixResponse, KvDeleteResponse, KvListResponse, KvSetRes
 import type { KvItem } from '../api/kv-stream.ts'
 import type { KeyEvent } from './answers.ts'
 import type { Caller, CallOptions } from './caller.ts'
-import { SidecarError } from './error.ts'
-import { idempotencyKey } from './proposals.ts'
+import { errorOf, SidecarError } from './error.ts'
+import { type Alone, Gathering, type Together } from './gathering.ts'
+import { refuseUnknown } from './refuse-unknown.ts'
 import { call, jsonOf } from './request.ts'
+import { isTransient } from './retries.ts'
+import { type Duration, durationText, type TransactionResponse, type Transactions } from './transactions.ts'
 import { type EventsOptions, watchEvents } from './watch.ts'
 
 export interface ReadOptions extends CallOptions {
@@ -23,6 +26,14 @@ export interface WriteOptions extends CallOptions {
   readonly idempotencyKey?: string
 }
 
+/** A write without `ttl` and `session` makes the key permanent. */
+export interface SetOptions extends WriteOptions {
+  /** The key expires after this time, and never earlier. */
+  readonly ttl?: Duration
+  /** The key expires when the session of this client ends, such as when the process dies. */
+  readonly session?: boolean
+}
+
 export interface ListOptions extends ReadOptions {
   /** Only keys that begin with this. */
   readonly prefix?: string
@@ -36,7 +47,7 @@ export interface KeyValue {
   /** Null when the key does not exist. */
   get<Value = unknown>(key: string, options?: ReadOptions): Promise<(KvItem & { readonly value: Value }) | null>
   /** Rejects with ConditionFailedError when a condition was given and did not hold. */
-  set(key: string, value: unknown, options?: WriteOptions): Promise<KvSetResponse>
+  set(key: string, value: unknown, options?: SetOptions): Promise<KvSetResponse>
   /** Rejects like `set`. */
   delete(key: string, options?: Omit<WriteOptions, 'ifNoneMatch'>): Promise<KvDeleteResponse>
   /**
@@ -56,29 +67,71 @@ export interface KeyValue {
 
 const read = { ...call, consistency: '?consistency' } as const
 const write = { ...call, ifMatch: 'if-match', idempotencyKey: 'idempotency-key' } as const
+const set = { ...write, ifNoneMatch: 'if-none-match', ttl: '?ttl', session: '?session' } as const
 
 const keyEvents = ['set', 'deleted', 'expired', 'synced', 'reset'] as const
 
-export function createKeyValue(caller: Caller): KeyValue {
+/** The session of the client, which opens when it is first needed. */
+export interface OwnSession {
+  id(options?: CallOptions): Promise<string>
+}
+
+export function createKeyValue(caller: Caller, transactions: Transactions, session: OwnSession): KeyValue {
+  const reads = {
+    linearizable: new Gathering(readTogether(caller, 'linearizable')),
+    local: new Gathering(readTogether(caller, 'local')),
+  }
+
+  async function getAlone(key: string, options: ReadOptions): Promise<null> {
+    try {
+      return await caller.call('kv.get', `GET ${pathOf(key)}`, options, read)
+    } catch (error) {
+      if (error instanceof SidecarError && error.code === 'key-not-found') return null
+      throw error
+    }
+  }
+
+  /** `change` is the write as JSON, for a transaction. */
+  function gather<Answer extends object>(
+    key: string,
+    change: string,
+    options: WriteOptions | undefined,
+    alone: Alone,
+  ): Promise<Answer> {
+    const condition = conditionOf(key, options)
+    if (condition === null) return alone({}) as Promise<Answer>
+    return transactions
+      .gather<Answer>(`{${condition}"then":[${change}]}`, options, alone)
+      .then((answer) => ('succeeded' in answer ? (shortAnswer(key, answer) as Answer) : answer))
+  }
+
   return {
     async get(key, options) {
-      try {
-        return await caller.call('kv.get', `GET ${pathOf(key)}`, options, read)
-      } catch (error) {
-        if (error instanceof SidecarError && error.code === 'key-not-found') return null
-        throw error
-      }
+      if (options !== undefined) refuseUnknown('kv.get', options, read)
+      const alone = (left: CallOptions) => getAlone(key, { ...options, ...left })
+      const gathering: Gathering | undefined = reads[options?.consistency ?? 'linearizable']
+      return await (gathering?.add<null>(JSON.stringify(`${key}`), options, alone) ?? alone({}))
     },
     async set(key, value, options) {
-      const places = { ...write, ifNoneMatch: 'if-none-match' } as const
-      return await caller.call('kv.set', `PUT ${pathOf(key)}`, keyed(options), places, jsonOf(caller.json, value))
+      if (options !== undefined) refuseUnknown('kv.set', options, set)
+      const json = jsonOf(caller.json, value)
+      const ttl = options?.ttl === undefined ? undefined : durationText(options.ttl)
+      const id = options?.session ? await session.id(options) : undefined
+      const lifetime =
+        ttl === undefined && id === undefined ? '' : `,${JSON.stringify({ ttl, session: id }).slice(1, -1)}`
+      return await gather(key, `{"set":${JSON.stringify(key)},"value":${json}${lifetime}}`, options, async (left) =>
+        caller.write('kv.set', `PUT ${pathOf(key)}`, { ...options, ...left, ttl, session: id }, set, json),
+      )
     },
     async delete(key, options) {
-      return await caller.call('kv.delete', `DELETE ${pathOf(key)}`, keyed(options), write)
+      refuseUnknown('kv.delete', options, write)
+      return await gather(key, JSON.stringify({ delete: key }), options, async (left) =>
+        caller.write('kv.delete', `DELETE ${pathOf(key)}`, { ...options, ...left }, write),
+      )
     },
     async deletePrefix(prefix, options) {
       const places = { ...call, idempotencyKey: 'idempotency-key', prefix: '?prefix' } as const
-      return await caller.call('kv.deletePrefix', 'DELETE /v1/kv', { ...keyed(options), prefix }, places)
+      return await caller.write('kv.deletePrefix', 'DELETE /v1/kv', { ...options, prefix }, places)
     },
     list: (options) => list(caller, options),
     watch: (prefix, options) =>
@@ -103,7 +156,45 @@ function pathOf(key: string): string {
   return `/v1/kv/${encodeURIComponent(key)}`
 }
 
-/** All attempts of a write have the same idempotency key. */
-function keyed<Options extends CallOptions & { readonly idempotencyKey?: string }>(options?: Options): Options {
-  return { ...options, idempotencyKey: idempotencyKey(options?.idempotencyKey) } as Options
+/** The `if` of the transaction for a write. Null when the options are invalid: the route of the key then says why. */
+function conditionOf(key: string, { ifMatch, ifNoneMatch }: WriteOptions = {}): string | null {
+  if (ifMatch === undefined && ifNoneMatch === undefined) return ''
+  const isValid =
+    ifMatch === undefined
+      ? ifNoneMatch === '*'
+      : ifNoneMatch === undefined && Number.isSafeInteger(ifMatch) && ifMatch > 0
+  return isValid ? `"if":[${JSON.stringify({ key, modifiedIndex: ifMatch ?? 0 })}],` : null
+}
+
+/** What the route of the key would have answered. */
+function shortAnswer(key: string, { index, results, failed, duplicate }: TransactionResponse): object {
+  if (failed === undefined) return duplicate ? { key, ...results[0], duplicate } : { key, ...results[0] }
+  const { modifiedIndex = 0, term } = failed
+  const state = Number(modifiedIndex) === 0 ? 'does not exist' : `was modified at ${modifiedIndex}`
+  const detail = `Nothing was changed, because the key ${JSON.stringify(key)} ${state}: read it again, and repeat the write with its new version.`
+  const numbers = { index: Number(index), term: Number(term), modifiedIndex: Number(modifiedIndex) }
+  throw errorOf({ code: 'condition-failed', detail, outcome: 'committed', ...numbers }, 412, true)
+}
+
+/** The reads share one request, and so one question to the quorum. */
+function readTogether(caller: Caller, consistency: NonNullable<ReadOptions['consistency']>): Together {
+  return async (calls, timeoutMs) => {
+    const body = `{"keys":[${calls.map(({ line }) => line).join(',')}]}`
+    try {
+      const { items }: { items: readonly unknown[] } = await caller.call(
+        'kv.get',
+        'POST /v1/reads',
+        { timeoutMs, consistency },
+        read,
+        body,
+      )
+      for (let at = 0; at < items.length; at++) calls[at]?.resolve(items[at])
+      return calls.slice(items.length)
+    } catch (error) {
+      if (!(error instanceof SidecarError)) throw error
+      // One of the keys is invalid, or the sidecar is too old for this route.
+      if (!isTransient(error)) return calls
+      throw new SidecarError(error.message, { ...error, outcome: null, cause: error.cause })
+    }
+  }
 }

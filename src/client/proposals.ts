@@ -1,14 +1,12 @@
 // Proposes commands exactly once. All attempts of a call have the same idempotency key, so repeating it is always safe.
 
-import { randomUUID } from 'node:crypto'
-import type { ProblemResponse } from '../api/problem.ts'
-import type { Applied, Committed } from './answers.ts'
+import { sendBatch, writeTogether } from './batch.ts'
 import type { Caller, CallOptions } from './caller.ts'
-import { afterEarlier, errorOf, malformed, SidecarError } from './error.ts'
-import { call, jsonOf, requestOf } from './request.ts'
-import { isTransient } from './retries.ts'
+import { Gathering } from './gathering.ts'
+import { refuseUnknown } from './refuse-unknown.ts'
+import { call, idempotencyKey, jsonOf, requestOf } from './request.ts'
 
-const maxKeyLength = 255
+const maxBatchKeyLength = 255 - '/10000'.length
 
 export interface ProposeOptions extends CallOptions {
   /**
@@ -24,16 +22,34 @@ export interface ProposeOptions extends CallOptions {
 
 const places = { ...call, key: 'idempotency-key', wait: '?wait', traceparent: 'traceparent' } as const
 
-export async function propose(caller: Caller, command: unknown, options?: ProposeOptions): Promise<unknown> {
-  const keyed = { ...options, key: idempotencyKey(options?.key) }
-  const body =
-    command instanceof Uint8Array
-      ? ([new Uint8Array(command), 'application/octet-stream'] as const)
-      : [jsonOf(caller.json, command)]
-  return await caller.call('propose', 'POST /v1/commands', keyed, places, ...body)
-}
+const batchTarget = 'POST /v1/commands/batch'
 
-type Result = Applied | Committed | SidecarError
+export function createPropose(caller: Caller): (command: unknown, options?: ProposeOptions) => Promise<never> {
+  const gatherings = {
+    applied: new Gathering(writeTogether(caller, batchTarget)),
+    committed: new Gathering(writeTogether(caller, batchTarget, { wait: 'committed' })),
+  }
+  return async (command, options) => {
+    if (command instanceof Uint8Array)
+      return await caller.write<never, ProposeOptions>(
+        'propose',
+        'POST /v1/commands',
+        options,
+        places,
+        new Uint8Array(command),
+        'application/octet-stream',
+      )
+    const line = jsonOf(caller.json, command)
+    const alone = (left: CallOptions) =>
+      caller.write<never, ProposeOptions>('propose', 'POST /v1/commands', { ...options, ...left }, places, line)
+    if (options !== undefined) refuseUnknown('propose', options, places)
+    const gathering: Gathering | undefined = gatherings[options?.wait ?? 'applied']
+    // A request has only one key and one trace context.
+    if (gathering === undefined || options?.key !== undefined || options?.traceparent !== undefined)
+      return await alone({})
+    return await gathering.add<never>(line, options, alone)
+  }
+}
 
 /**
  * Resolves with one result per command, in order, or a SidecarError for a command that got none. Rejects when no
@@ -43,58 +59,19 @@ export async function proposeBatch(
   caller: Caller,
   commands: readonly unknown[],
   options?: ProposeOptions,
-): Promise<readonly Result[]> {
-  const keyed = { ...options, key: idempotencyKey(options?.key, maxKeyLength - '/10000'.length) }
+): Promise<readonly unknown[]> {
   const body = commands.map((command) => `${jsonOf(caller.json, command)}\n`).join('')
-  const request = requestOf('proposeBatch', 'POST /v1/commands/batch', keyed, places, body, 'application/x-ndjson')
-  if (commands.length === 0) return []
-  const results: (Result | null)[] = commands.map(() => null)
-  let isAnswered = false
-
-  function update(at: number, later: Result): void {
-    const earlier = results[at] ?? null
-    // A final answer stays, whatever a later attempt reports.
-    if (earlier !== null && !mayBeAnswered(earlier)) return
-    results[at] = later instanceof SidecarError ? afterEarlier(earlier, later) : later
-  }
-
-  try {
-    // Repeats the whole batch, even if only a few commands failed. The sidecar recognizes the others by their keys.
-    await caller.repeat(options, async (attemptMs) => {
-      try {
-        const answer = await caller.attempt(request, attemptMs, options?.signal)
-        for (const [at, result] of readResults(answer, commands.length).entries()) update(at, result)
-        isAnswered = true
-      } catch (error) {
-        if (error instanceof SidecarError) for (const at of results.keys()) update(at, error)
-        throw error
-      }
-      const waiting = results.find(mayBeAnswered)
-      if (waiting !== undefined) throw waiting
+  const send = async (key: string) => {
+    const request = requestOf('proposeBatch', batchTarget, { ...options, key }, places, body, 'application/x-ndjson')
+    const results: unknown[] = commands.map(() => null)
+    if (results.length === 0) return results
+    const { errors, failure } = await sendBatch(caller, request, results.length, options, (at, answer) => {
+      results[at] = answer
     })
-  } catch (error) {
-    if (!(error instanceof SidecarError && isAnswered)) throw error
+    if (failure !== null) throw failure
+    return results.map((result, at) => errors.get(at) ?? result)
   }
-  return results as Result[]
-}
-
-function mayBeAnswered(result: Result | null): result is SidecarError {
-  return result instanceof SidecarError && isTransient(result)
-}
-
-function readResults(answer: unknown, count: number): readonly Result[] {
-  const results = (answer as { readonly results?: readonly (Applied | ProblemResponse)[] } | null)?.results
-  if (results?.length !== count)
-    throw malformed(`The sidecar did not answer with one result for each of ${count} commands`, 200, true)
-  return results.map((line) => ('code' in line ? errorOf(line, 200, true) : line))
-}
-
-/** Creates a key if none is given. */
-export function idempotencyKey(key: string = randomUUID(), maxLength = maxKeyLength): string {
-  if (!/^[!-~]+$/.test(key) || key.length > maxLength) {
-    const wanted = `it has 1 to ${maxLength} visible ASCII characters`
-    throw new TypeError(`Cannot use ${JSON.stringify(key)} as an idempotency key: ${wanted}`)
-  }
-  // A key that begins like a quoted string would be parsed as one, so it is quoted.
-  return key.startsWith('"') ? `"${key.replace(/["\\]/g, '\\$&')}"` : key
+  return await (options?.key === undefined
+    ? caller.keys.use(commands.length, send)
+    : send(idempotencyKey(options.key, maxBatchKeyLength)))
 }

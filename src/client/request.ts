@@ -51,3 +51,13 @@ export function jsonOf(json: Json, value: unknown): string {
   if (text === undefined) throw new TypeError(`Cannot send a ${typeof value}: it has no JSON form`)
   return text
 }
+
+/** The header for a key that the application has chosen. */
+export function idempotencyKey(key: string, maxLength = 255): string {
+  if (!/^[!-~]+$/.test(key) || key.length > maxLength) {
+    const wanted = `it has 1 to ${maxLength} visible ASCII characters`
+    throw new TypeError(`Cannot use ${JSON.stringify(key)} as an idempotency key: ${wanted}`)
+  }
+  // A key that begins like a quoted string would be parsed as one, so it is quoted.
+  return key.startsWith('"') ? `"${key.replace(/["\\]/g, '\\$&')}"` : key
+}

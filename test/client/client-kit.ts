@@ -5,6 +5,7 @@ import type { TestContext } from 'node:test'
 import { type Client, type ClientOptions, createClient, SidecarError } from '../../src/client/client.ts'
 import { type Answers, type FakeAnswer, type FakeSidecar, startFakeSidecar } from '../cli/fake-sidecar.ts'
 
+export const numberedKey = /^~[\w-]{16}\.\d+\.\d+$/
 export const place = { index: 42, term: 3, timestamp: '2026-11-23T05:00:00.123Z' }
 export const applied = { ...place, result: { ok: true } }
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { SidecarError } from '../../src/client/client.ts'
 import { startFakeSidecar } from '../cli/fake-sidecar.ts'
-import { applied, connect, failure, keysOf, noLeader, ok, place, problem, scene } from './client-kit.ts'
+import { applied, connect, failure, keysOf, noLeader, numberedKey, ok, place, problem, scene } from './client-kit.ts'
 
 const unknown = { outcome: 'unknown' }
 const notApplied = { outcome: 'not_applied' }
@@ -41,7 +41,7 @@ test('each call has a new idempotency key unless the caller gives one, and can h
   await client.propose(1)
   await client.propose(1, { key: 'order-7', traceparent, minIndex: 40 })
   const [first, second, third] = sidecar.requests.map((request) => request.headers)
-  assert.match(String(first?.['idempotency-key']), /^[0-9a-f-]{36}$/)
+  assert.match(String(first?.['idempotency-key']), numberedKey)
   assert.notEqual(first?.['idempotency-key'], second?.['idempotency-key'])
   assert.deepEqual(
     [third?.['idempotency-key'], third?.traceparent, third?.['raft-min-index'], first?.traceparent],

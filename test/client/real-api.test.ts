@@ -7,7 +7,7 @@ import { type Client, CompactedError, ConditionFailedError, SidecarError } from 
 import { ProposalError, SkipError, TransferError } from '../../src/errors.ts'
 import { appliedAt } from '../api/fake-node.ts'
 import { type RunningApi, startApi } from '../api/running-api.ts'
-import { connect, failure } from './client-kit.ts'
+import { connect, failure, numberedKey } from './client-kit.ts'
 
 const timestamp = '2026-11-23T05:00:00.123Z'
 
@@ -38,7 +38,7 @@ test('all attempts of a proposal have its idempotency key and its trace context'
   )
   await client.propose(Uint8Array.of(0, 255), { wait: 'committed' })
   const { kind, key, payload } = node.proposals.at(-1)?.command ?? assert.fail()
-  assert.deepEqual([kind, key?.length, [...payload]], ['bytes', 36, [0, 255]])
+  assert.deepEqual([kind, numberedKey.test(key ?? ''), [...payload]], ['bytes', true, [0, 255]])
 })
 
 test('each command of a batch has its own idempotency key and its own result', async (t) => {
@@ -117,7 +117,7 @@ test('the client lists keys over several pages, and reports failed conditions', 
     assert(error instanceof ConditionFailedError)
     assert.deepEqual([error.modifiedIndex, error.outcome, error.committed], [7, 'committed', { index: 42, term: 3 }])
   }
-  assert.ok(node.proposals.every(({ command }) => command.key?.length === 36))
+  assert.ok(node.proposals.every(({ command }) => numberedKey.test(command.key ?? '')))
 })
 
 test('a watch of keys returns the current items first, and then their changes', async (t) => {

@@ -1,0 +1,35 @@
+// Idempotency keys of the form ~CLIENT.NUMBER.FLOOR. The floor is the oldest request in progress, so the cluster can
+// forget all earlier ones. To a sidecar of 0.4, they are ordinary keys.
+
+import { randomBytes } from 'node:crypto'
+
+/**
+ * One request that hangs holds the floor down. After this many later requests or commands, the client continues under a
+ * new name.
+ */
+const maxRequests = 1000
+const maxCommands = 20_000
+
+export class NumberedKeys {
+  #series = newSeries()
+
+  /** Runs a request of so many commands with a new key. When `request` has ended, the key must not be sent again. */
+  async use<Answer>(commands: number, request: (key: string) => Promise<Answer>): Promise<Answer> {
+    const series = this.#series
+    const number = ++series.number
+    series.open.set(number, series.commands)
+    series.commands += commands
+    const [[floor, commandsBefore] = [0, 0]] = series.open
+    if (number - floor >= maxRequests || series.commands - commandsBefore >= maxCommands) this.#series = newSeries()
+    try {
+      return await request(`~${series.client}.${number}.${floor}`)
+    } finally {
+      series.open.delete(number)
+    }
+  }
+}
+
+/** `open` has the requests in progress, oldest first, each with the number of commands before it. */
+function newSeries() {
+  return { client: randomBytes(12).toString('base64url'), number: 0, commands: 0, open: new Map<number, number>() }
+}

@@ -1,0 +1,137 @@
+// Transactions. Writes of keys, and adding and finishing jobs, travel together with them.
+
+import type { TransactionResponse } from '../api/transactions.ts'
+import { writeTogether } from './batch.ts'
+import type { Caller, CallOptions } from './caller.ts'
+import { type Alone, Gathering } from './gathering.ts'
+import { refuseUnknown } from './refuse-unknown.ts'
+import { call, jsonOf } from './request.ts'
+
+export type { TransactionResponse }
+
+/** Milliseconds, or a text such as `30s`, `10m` or `1h30m`. */
+export type Duration = number | string
+
+export type Condition =
+  /** `modifiedIndex` is 0 for a key that must not exist. */
+  { readonly key: string; readonly modifiedIndex: number } | { readonly lock: string; readonly fencingToken: number }
+
+export interface JobOptions {
+  /** While a job with this id exists, and for 24 hours after its end, adding it again adds nothing. */
+  readonly id?: string
+  readonly delay?: Duration
+  readonly at?: Date | string
+  /** Jobs of one group run one at a time, in the order of adding. */
+  readonly group?: string
+  /** Higher ones start first. Default: 0. */
+  readonly priority?: number
+}
+
+export type TransactionChange =
+  /** `session` is the id of a session. */
+  | { readonly set: string; readonly value: unknown; readonly ttl?: Duration; readonly session?: string }
+  | { readonly delete: string }
+  /** The key lives for at least this long from now on, without a new version. */
+  | { readonly extend: string; readonly ttl: Duration }
+  /** `addJob` is the queue. */
+  | ({ readonly addJob: string; readonly data: unknown } & JobOptions)
+  | {
+      readonly finishJob: string
+      readonly token: number
+      readonly queue?: string
+      readonly result?: unknown
+      readonly error?: string
+      readonly retryIn?: Duration
+      readonly release?: true
+    }
+
+export interface Transaction {
+  readonly if?: readonly Condition[]
+  /** At most 128. */
+  readonly then: readonly TransactionChange[]
+}
+
+export interface TransactionOptions extends CallOptions {
+  /** Like `key` of `propose`. Default: a new key. */
+  readonly idempotencyKey?: string
+}
+
+const places = { ...call, idempotencyKey: 'idempotency-key' } as const
+/** The cluster version that offers transactions. */
+const neededVersion = 6
+const askAgainMs = 1000
+
+export class Transactions {
+  readonly #caller: Caller
+  readonly #gathering: Gathering
+  #isOffered = false
+  #asked = { atMs: Number.NEGATIVE_INFINITY, answer: Promise.resolve() }
+
+  constructor(caller: Caller) {
+    const together = writeTogether(caller, 'POST /v1/transactions/batch')
+    this.#caller = caller
+    this.#gathering = new Gathering(async (calls, timeoutMs) => {
+      if (!this.#isOffered) await this.#askVersion()
+      return this.#isOffered ? await together(calls, timeoutMs) : calls
+    })
+  }
+
+  async run(transaction: Transaction, options?: TransactionOptions): Promise<TransactionResponse> {
+    refuseUnknown('transaction', options, places)
+    return await this.send(
+      jsonOf(this.#caller.json, { ...transaction, then: transaction.then?.map(changeOf) }),
+      options,
+    )
+  }
+
+  /** `line` is the JSON of a transaction. */
+  send(line: string, options?: TransactionOptions): Promise<TransactionResponse> {
+    return this.gather(line, options, (left) =>
+      this.#caller.write('transaction', 'POST /v1/transactions', { ...options, ...left }, places, line),
+    )
+  }
+
+  /**
+   * For a short form that has a route of its own. Resolves with the answer of that route, or with that of the
+   * transaction.
+   */
+  gather<Answer = never>(
+    line: string,
+    options: TransactionOptions | undefined,
+    alone: Alone,
+  ): Promise<Answer | TransactionResponse> {
+    return options?.idempotencyKey === undefined
+      ? this.#gathering.add(line, options, alone)
+      : (alone({}) as Promise<Answer>)
+  }
+
+  /**
+   * Keys must also work during an upgrade. Trying a batch would not do: after a lost answer, its writes could not go
+   * another way.
+   */
+  #askVersion(): Promise<void> {
+    if (performance.now() - this.#asked.atMs < askAgainMs) return this.#asked.answer
+    const signal = AbortSignal.timeout(askAgainMs)
+    const answer = this.#caller
+      .callOnce<{ readonly clusterVersion: number }>('status', 'GET /v1/status', { signal })
+      .then(({ clusterVersion }) => {
+        this.#isOffered ||= Number(clusterVersion) >= neededVersion
+      })
+      .catch(() => {})
+    this.#asked = { atMs: performance.now(), answer }
+    return answer
+  }
+}
+
+export function durationText(duration: Duration): string {
+  return typeof duration === 'number' ? `${Math.ceil(duration)}ms` : duration
+}
+
+/** The change as the API takes it. */
+export function changeOf(change: TransactionChange): object {
+  if ('ttl' in change && typeof change.ttl === 'number') return { ...change, ttl: durationText(change.ttl) }
+  if ('delay' in change && typeof change.delay === 'number') return { ...change, delay: durationText(change.delay) }
+  if ('retryIn' in change && typeof change.retryIn === 'number')
+    return { ...change, retryIn: durationText(change.retryIn) }
+  return change
+}
