@@ -348,7 +348,7 @@ describe('the defaults', () => {
         MAX_CLOCK_DRIFT_PPM: '100000',
         MAX_COMMAND_BYTES: '1MiB',
         MAX_IDEMPOTENCY_KEYS: '250000',
-        MAX_STORE_BYTES: '1073741824',
+        MAX_STORE_BYTES: '1GiB',
       },
       serviceManager: { notifySocket: null, watchdogMs: null, logsToJournal: false },
       warnings: [],

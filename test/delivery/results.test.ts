@@ -55,6 +55,7 @@ test('results are dropped when their keys have expired', async () => {
 
 test('the oldest results are dropped when they take more than 64 MiB', async () => {
   const { log, clock, delivery } = await setUpAt(0)
+  log.keyedIndexes = () => new Set(Array.from({ length: 20_000 }, (_, at) => at + 1))
   const resultJson = JSON.stringify('x'.repeat(4094))
   delivery.learn(Array.from({ length: 17_000 }, (_, i) => ({ index: i + 2, resultJson })))
   log.append(keyed(1))
@@ -149,4 +150,17 @@ for (const [name, text, problem] of [
 
 test('an empty application part means that the snapshot has no application state', async () => {
   assert.equal(await decodePart(inPieces(Buffer.alloc(0), 1)), null)
+})
+
+test('results whose numbered keys are retired are dropped from the middle, after enough have gathered', async () => {
+  const { log, clock, delivery } = await setUpAt(0)
+  log.keyedIndexes = () => new Set([1, 1500])
+  log.append(...Array.from({ length: 2048 }, (_, at) => keyed(at + 1)))
+  const answers = () => [1, 2, 1500, 1501].map((index) => delivery.answerTo(index).type)
+  delivery.commit(2047)
+  await clock.advance(100)
+  assert.deepEqual(answers(), ['known', 'known', 'known', 'known'])
+  delivery.commit(2048)
+  await clock.advance(100)
+  assert.deepEqual(answers(), ['known', 'unknown', 'known', 'unknown'])
 })

@@ -62,7 +62,11 @@ test('the cluster version rises only when every member is connected and supports
   assert.equal(kit.node.store.version, 5)
   versions.set('n3', 6)
   await kit.advanceAnswered(1000, 'n2', 'n3')
-  assert.deepEqual(duties(kit), ['{"op":"version","version":5}', '{"op":"version","version":6}'])
+  assert.deepEqual(duties(kit), [
+    '{"op":"version","version":5}',
+    '{"op":"version","version":6}',
+    '{"op":"limit-bytes","maxBytes":1073741824}',
+  ])
   assert.equal(kit.node.status().clusterVersion, 6)
 })
 
