@@ -4,20 +4,17 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ConditionFailedError } from '../../src/client/client.ts'
 import { NumberedKeys } from '../../src/client/numbered-keys.ts'
-import type { FakeSidecar } from '../cli/fake-sidecar.ts'
+import type { FakeSidecar, Request } from '../cli/fake-sidecar.ts'
 import { until } from '../until.ts'
 import { failure, keysOf, ok, place, problem, scene } from './client-kit.ts'
 
 const result = (value: unknown) => ({ ...place, result: value })
-const pathOf = ({ url }: { readonly url: string }) => url.split('?')[0]
-const pathsOf = ({ requests }: FakeSidecar) => requests.map(pathOf)
+const pathsOf = ({ requests }: FakeSidecar) => requests.map(({ path }) => path)
 
 /** Answers each command with itself. */
-function echo(request: { readonly url: string; readonly body: unknown }) {
-  const results = String(request.body)
-    .split('\n')
-    .map((line) => result(JSON.parse(line)))
-  return ok(pathOf(request) === '/v1/commands' ? results[0] : { results })
+function echo(request: Request) {
+  const results = request.body.split('\n').map((line) => result(JSON.parse(line)))
+  return ok(request.path === '/v1/commands' ? results[0] : { results })
 }
 
 test('calls of one turn share requests of at most 1,000, and each gets its own result', async (t) => {
@@ -62,7 +59,7 @@ test('a skipped command fails with the status of a single call, and is not sent 
 
 test('one invalid command fails alone', async (t) => {
   const refused = problem(413, 'command-too-large', { outcome: 'not_applied' })
-  const { client } = await scene(t, (request) => (String(request.body).includes('bad') ? refused : echo(request)))
+  const { client } = await scene(t, (request) => (request.body.includes('bad') ? refused : echo(request)))
   const [error, answer] = await Promise.all([failure(client.propose('bad')), client.propose('good')])
   assert.deepEqual([error.code, error.outcome, answer.result], ['command-too-large', 'not_applied', 'good'])
 })
@@ -78,9 +75,7 @@ test('calls that may have taken effect are never sent with another key', async (
 })
 
 test('calls that hang do not hold back later ones, and a signal ends only its own call', async (t) => {
-  const { client, sidecar } = await scene(t, (request) =>
-    String(request.body).includes('hang') ? null : echo(request),
-  )
+  const { client, sidecar } = await scene(t, (request) => (request.body.includes('hang') ? () => {} : echo(request)))
   const abort = new AbortController()
   const hanging: Promise<unknown>[] = []
   for (const count of [1, 2]) {
@@ -115,7 +110,7 @@ test('writes of keys share a batch of transactions, and get the answers of their
 
 test('writes and reads of keys use their own routes while the cluster is too old for batches', async (t) => {
   const { client, sidecar } = await scene(t, (request) =>
-    pathOf(request) === '/v1/reads' ? problem(404, 'not-found') : ok({ clusterVersion: 5 }),
+    request.path === '/v1/reads' ? problem(404, 'not-found') : ok({ clusterVersion: 5 }),
   )
   await Promise.all([client.kv.set('a', 1), client.kv.set('b', 1), client.kv.get('c'), client.kv.get('d')])
   assert.deepEqual(pathsOf(sidecar).sort(), ['/v1/kv/a', '/v1/kv/b', '/v1/kv/c', '/v1/kv/d', '/v1/reads', '/v1/status'])
