@@ -22,6 +22,7 @@ import { beginCall, waitForMinIndex } from './reads.ts'
 import { type AddRoute, eventStream, json } from './route.ts'
 import { CommittedResponse, closed, LastEventId, orNull, Page, Timeout, WaitQuery } from './schemas.ts'
 import {
+  keyReused,
   maxPageLength,
   pageOf,
   ReadQuery,
@@ -339,7 +340,8 @@ function answerResult(
     throw nothingChanged(result.code, detail, applied)
   }
   if (result.code === 'store-full' || result.code === 'session-ended') throw refusalOf(result.code, applied)
-  if (result.code !== 'condition-failed') throw new Error(`The store answered a write with ${JSON.stringify(result)}`)
+  if (result.code !== 'condition-failed')
+    throw applied.duplicate ? keyReused() : new Error(`The store answered a write with ${JSON.stringify(result)}`)
   const { modifiedIndex } = result
   if (modifiedIndex > 0) reply.header('etag', etagOf(modifiedIndex))
   const state = modifiedIndex === 0 ? 'does not exist' : `was modified at ${modifiedIndex}`

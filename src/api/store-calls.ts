@@ -230,7 +230,8 @@ export function subjectsOf({ changes }: Transaction): readonly string[] {
   const subjects: string[] = []
   for (const change of changes) {
     if ('key' in change) subjects.push(`key ${change.key}`)
-    else if (change.id !== undefined) subjects.push(`job ${change.queue ?? ''} ${change.id}`)
+    else if (change.op === 'finish') subjects.push(`job ${change.id}`)
+    else if (change.id !== undefined) subjects.push(`job ${change.queue}/${change.id}`)
   }
   return subjects
 }
@@ -238,8 +239,12 @@ export function subjectsOf({ changes }: Transaction): readonly string[] {
 function resultsOf({ result }: AppliedCommand, count: number): readonly TransactionResult[] {
   const { transactions } = Object(result) as { readonly transactions?: readonly TransactionResult[] }
   if (transactions?.length === count) return transactions
-  // The store does not compare the commands of numbered keys.
-  throw new Refusal('idempotency-key-reused', 'The Idempotency-Key belongs to another request: use a new key.')
+  throw keyReused()
+}
+
+/** For a result that does not fit its request. The store does not compare the commands of numbered keys. */
+export function keyReused(): Refusal {
+  return new Refusal('idempotency-key-reused', 'The Idempotency-Key belongs to another request: use a new key.')
 }
 
 /** Quotes in values take twice the space here, and a message between nodes has a limit. */
@@ -270,7 +275,8 @@ const reasons: Readonly<Record<RefusalCode, string>> = {
 }
 
 export function refusalOf(code: RefusalCode, applied: CommittedCommand | null): Refusal {
-  if (!Object.hasOwn(reasons, code)) throw new Error(`The store refused a change with ${code}`)
+  if (!Object.hasOwn(reasons, code))
+    throw applied?.duplicate ? keyReused() : new Error(`The store refused a change with ${code}`)
   const detail = `Nothing was changed, because ${reasons[code]}.`
   return applied === null ? new Refusal(code, detail) : nothingChanged(code, detail, applied)
 }

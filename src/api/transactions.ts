@@ -226,7 +226,7 @@ function transactionOf(body: Buffer, what: string): Transaction {
   if (twice)
     throw new Refusal(
       'invalid-command',
-      `${what} changes the ${twice.slice(0, 3)} ${quoted(twice.slice(4).trim())} twice: change it once.`,
+      `${what} changes the ${twice.slice(0, 3)} ${quoted(twice.slice(4))} twice: change it once.`,
     )
   return { conditions, changes }
 }

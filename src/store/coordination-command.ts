@@ -44,7 +44,13 @@ export function isPlainName(value: unknown): value is string {
 
 /** A snapshot and a stream of events hold each text on one line. Its syntax is checked where it enters the cluster. */
 export function jsonText(value: unknown): value is string {
-  return typeof value === 'string' && value !== '' && !value.includes('\n') && !value.includes('\r')
+  return (
+    typeof value === 'string' &&
+    value !== '' &&
+    !value.includes('\n') &&
+    !value.includes('\r') &&
+    !/\p{Surrogate}/u.test(value)
+  )
 }
 
 const Condition = either(

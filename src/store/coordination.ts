@@ -41,6 +41,7 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
       return { ok: true, transactions: command.list.map((transaction) => transact(tables, transaction)) }
     case 'sweep':
       tables.freeEnded(budget)
+      tables.dropResults(budget)
       for (const queue of queues.all()) if (queue.isDue(now)) queues.change(queue.name)
       return done
     case 'limit-bytes':
@@ -127,7 +128,7 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
       const schedule = schedules.advance(command)
       if (schedule?.job && command.dueMs !== null) {
         const { queue, group, priority } = schedule.job
-        queues.add({ queue, group, priority, json: schedule.json, id: `${schedule.name}@${command.dueMs}` }, now)
+        queues.add({ queue, group, priority, json: schedule.json, id: `${schedule.name}@${command.dueMs}` }, now, false)
       }
       return done
     }

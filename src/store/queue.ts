@@ -132,7 +132,8 @@ export class Queue {
   }
 
   #backoffMs(attempts: number): number {
-    return doubled(this.#settings.minBackoffMs, Math.max(attempts - 1, 0), this.#settings.maxBackoffMs)
+    const { minBackoffMs, maxBackoffMs } = this.#settings
+    return doubled(minBackoffMs, Math.max(attempts - 1, 0), Math.max(minBackoffMs, maxBackoffMs))
   }
 
   /** Takes a running job from its worker. */

@@ -68,7 +68,11 @@ export class Queues {
     this.#changed.clear()
   }
 
-  add(added: Omit<AddJob, 'op'>, now: Now): { readonly id: string; readonly existed: boolean } {
+  add(
+    added: Omit<AddJob, 'op'>,
+    now: Now,
+    isNamed = added.id !== undefined,
+  ): { readonly id: string; readonly existed: boolean } {
     const { group = null, priority = 0, delayMs = 0, json } = added
     const queue = this.change(added.queue)
     if (added.id !== undefined && queue.jobs.get(added.id) !== undefined) return { id: added.id, existed: true }
@@ -77,7 +81,7 @@ export class Queues {
     let id = added.id ?? [now.timestampMs, sequence].join('-')
     while (queue.jobs.get(id) !== undefined) id = [now.timestampMs, ++this.sequence].join('-')
     const atMs = Math.max(added.atMs ?? 0, now.timestampMs + delayMs)
-    const identity = { id, isNamed: added.id !== undefined, sequence, group, priority }
+    const identity = { id, isNamed, sequence, group, priority }
     queue.add(jobWith(identity, atMs > now.timestampMs ? 'delayed' : 'waiting', atMs, noRuns, json))
     return { id, existed: false }
   }

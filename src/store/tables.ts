@@ -4,13 +4,19 @@
 import { Changes } from './changes.ts'
 import type { Budget, Now } from './coordination-command.ts'
 import { IdempotencyTable } from './idempotency-table.ts'
+import type { Job } from './job.ts'
 import { type KeyValue, KeyValues, type Lifetime } from './key-values.ts'
 import { Locks } from './locks.ts'
 import { NumberedKeys } from './numbered-keys.ts'
+import type { Queue } from './queue.ts'
 import { Queues } from './queues.ts'
 import { Schedules } from './schedules.ts'
 import { Sessions } from './sessions.ts'
 import { Skips } from './skips.ts'
+
+const crowdedShare = 0.75
+/** A client that waits for a result needs a moment to read it. */
+const minResultMs = 1000
 
 export class Tables {
   readonly idempotencyKeys = new IdempotencyTable()
@@ -91,7 +97,9 @@ export class Tables {
   isDue(time: Omit<Now, 'index'>): boolean {
     if (this.sessions.firstEnded !== undefined || this.values.firstExpired(time.clusterTimeMs) !== undefined)
       return true
-    return this.queues.all().some((queue) => queue.isDue(time))
+    return this.queues
+      .all()
+      .some((queue) => queue.isDue(time) || this.#crowdingResult(queue, time.clusterTimeMs) !== undefined)
   }
 
   /** Whether something ends at a cluster time. */
@@ -120,6 +128,23 @@ export class Tables {
         this.sessions.forget(session)
       }
     }
+  }
+
+  /** Deletes old results early when room is short, so that they never keep new jobs and keys out. */
+  dropResults(budget: Budget): void {
+    for (const queue of this.queues.all()) {
+      for (; budget.left > 0; budget.left--) {
+        const job = this.#crowdingResult(queue, this.now.clusterTimeMs)
+        if (job === undefined) break
+        this.queues.change(queue.name).remove(job, this.now)
+      }
+    }
+  }
+
+  #crowdingResult({ jobs }: Queue, clusterTimeMs: number): Job | undefined {
+    const job = jobs.results.first
+    if (job === undefined || clusterTimeMs - job.runs.clusterTimeMs < minResultMs) return undefined
+    return this.sizeBytes > this.maxBytes * crowdedShare ? job : undefined
   }
 
   expireKeys(budget: Budget): void {

@@ -25,6 +25,9 @@ export interface TransactionRefusal {
 
 export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 
+/** A full store must still let jobs end. Only long results that exceed its limit by this much are refused. */
+const resultReserveBytes = 128 * 1024 * 1024
+
 export function transact(tables: Tables, { conditions, changes }: Transaction): TransactionResult {
   const refusal = failedCondition(tables, conditions ?? []) ?? refusedChange(tables, changes)
   return refusal ?? changes.map((change) => carryOut(tables, change))
@@ -66,9 +69,10 @@ function growthOf(tables: Tables, change: TransactionChange): number | RefusalCo
       if (change.id !== undefined && queues.get(change.queue)?.jobs.get(change.id) !== undefined) return 0
       return jobOverheadBytes + Buffer.byteLength(change.json)
     case 'finish': {
-      // The result does not count, because a full store must still let jobs end.
       const found = queues.findRunning(change)
-      return typeof found === 'string' ? found : 0
+      if (typeof found === 'string') return found
+      const grows = (change.json?.length ?? 0) > found.job.json.length + jobOverheadBytes
+      return grows && tables.sizeBytes > tables.maxBytes + resultReserveBytes ? 'store-full' : 0
     }
     default:
       return change satisfies never
