@@ -9,9 +9,13 @@ export type { CommandResponse } from '../api/commands.ts'
 export type { KvDeletePrefixResponse, KvDeleteResponse, KvSetResponse } from '../api/kv.ts'
 export type { KvItem } from '../api/kv-stream.ts'
 export type { LeaderResponse } from '../api/leader.ts'
+export type { LockResponse as LockInfo } from '../api/locks.ts'
 export type { MemberResponse as Member, MembershipResponse } from '../api/members.ts'
+export type { QueueResponse as QueueInfo } from '../api/queues.ts'
 export type { BarrierResponse } from '../api/reads.ts'
+export type { ScheduleResponse as ScheduleInfo } from '../api/schedules.ts'
 export type { CommittedResponse, CommittedResponse as Committed, SnapshotResponse } from '../api/schemas.ts'
+export type { SessionResponse as SessionInfo } from '../api/sessions.ts'
 export type { SkipResponse } from '../api/skip.ts'
 export type { StatusResponse as Status } from '../api/status.ts'
 export type { Outcome } from '../errors.ts'
@@ -32,6 +36,20 @@ export interface LoggedCommand {
   readonly command: unknown
   /** Whether the cluster has agreed to skip this command. */
   readonly skipped: boolean
+  /** Present only if a schedule has proposed the command. `due` is its due time in ISO 8601. */
+  readonly schedule?: { readonly name: string; readonly due: string }
+}
+
+/** A job, as its handler gets it. */
+export interface Job<Data = unknown> {
+  readonly queue: string
+  readonly id: string
+  readonly data: Data
+  /** From 1. */
+  readonly attempt: number
+  readonly group: string | null
+  /** A fencing token: it grows with every attempt of the job. */
+  readonly token: number
 }
 
 type EventOf<All> = { readonly [Type in keyof All]: { readonly type: Type; readonly data: All[Type] } }[keyof All]

@@ -8,6 +8,7 @@ import { exactJson, type Json } from './exact-json.ts'
 import { type Fetch, type Send, sendOver } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
 import { NumberedKeys } from './numbered-keys.ts'
+import type { OnError } from './reports.ts'
 import { type ApiRequest, type Body, idempotencyKey, once, type Places, requestOf } from './request.ts'
 import { isTransient, Retries } from './retries.ts'
 
@@ -32,6 +33,13 @@ export interface ClientOptions {
    * a number would round it. Give `JSON` to get rounded numbers instead.
    */
   readonly json?: Json
+  /** Describes this process in listings of sessions, locks and jobs. Default: its host and its pid. */
+  readonly label?: string
+  /**
+   * Gets the errors that no call can reject with, such as a failed attempt of a job, or a lost session. By default,
+   * they are printed on standard error.
+   */
+  readonly onError?: OnError
 }
 
 export interface CallOptions {
@@ -203,6 +211,7 @@ export class Caller {
     timeoutMs: number,
     signal: AbortSignal | undefined,
     opened: (response: Response) => void,
+    idleMs = idleTimeoutMs,
   ): AsyncGenerator<Uint8Array, void, undefined> {
     const limited = new LimitedSignal(this.#closing.signal, signal)
     try {
@@ -213,11 +222,11 @@ export class Caller {
       // The time that the reader needs for a part does not count as idle.
       limited.unlimit()
       yield new Uint8Array()
-      limited.limit(idleTimeoutMs)
+      limited.limit(idleMs)
       for await (const part of partsOf(response)) {
         limited.unlimit()
         yield part
-        limited.limit(idleTimeoutMs)
+        limited.limit(idleMs)
       }
     } catch (cause) {
       throw this.#failure(cause, signal, false)

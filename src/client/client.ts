@@ -16,7 +16,8 @@ import type {
 } from './answers.ts'
 import { type Backup, openBackup, type Snapshot, type SnapshotOptions, snapshotTimeoutMs } from './backup.ts'
 import { Caller, type CallOptions, type ClientOptions, nowTimeoutMs, type OnceOptions, problemOf } from './caller.ts'
-import { CompactedError, ConditionFailedError, SidecarError } from './error.ts'
+import { type Coordination, createCoordination } from './coordination.ts'
+import { CompactedError, ConditionFailedError, JobError, SidecarError } from './error.ts'
 import { createKeyValue, type KeyValue } from './key-value.ts'
 import { createPropose, type ProposeOptions, proposeBatch } from './proposals.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
@@ -25,9 +26,16 @@ import { type Transaction, type TransactionOptions, type TransactionResponse, Tr
 import { type EventsOptions, type WatchOptions, watchCommands, watchEvents } from './watch.ts'
 
 export * from './answers.ts'
+export type { JobContext, JobHandler } from './attempt.ts'
+export type { Schedule } from './coordination.ts'
 export type { Json } from './exact-json.ts'
 export type { Fetch } from './http.ts'
 export type { KeyValue, ListOptions, ReadOptions, SetOptions, WriteOptions } from './key-value.ts'
+export type { HeldLock, LockOptions } from './locks.ts'
+export type { PageOptions } from './pages.ts'
+export type { AddedJob, AddOptions, JobInfo, JobState, Queue, QueueSettings } from './queue.ts'
+export type { OnError } from './reports.ts'
+export type { CurrentSession } from './session.ts'
 export type {
   Condition,
   Duration,
@@ -37,6 +45,7 @@ export type {
   TransactionOptions,
   TransactionResponse,
 } from './transactions.ts'
+export type { Worker, WorkOptions } from './workers.ts'
 export type {
   Backup,
   CallOptions,
@@ -47,7 +56,7 @@ export type {
   SnapshotOptions,
   WatchOptions,
 }
-export { CompactedError, ConditionFailedError, SidecarError }
+export { CompactedError, ConditionFailedError, JobError, SidecarError }
 
 /** The default of `timeoutMs` is 5,000. */
 export type NowOptions = OnceOptions
@@ -76,7 +85,7 @@ export interface AddMemberOptions extends MembershipOptions {
  * Calls are repeated until their deadline if the failure may be transient. Calls for the current state (`leader`,
  * `status`, …) are sent only once.
  */
-export interface Client {
+export interface Client extends Coordination {
   /**
    * Proposes a Uint8Array as opaque bytes, anything else as JSON. It takes effect exactly once, however often it is
    * sent. Rejects with SidecarError. The answer may be late: if the result is a lease, it may already have ended. Count
@@ -147,17 +156,16 @@ export interface Client {
   openBackup(options?: SnapshotOptions): Promise<Backup>
   /** `detail` has one line per check. */
   ready(options?: NowOptions): Promise<{ readonly ready: boolean; readonly detail: string }>
-  /** Ends calls in progress with the SidecarError `client-closed`. */
-  close(): Promise<void>
 }
 
 const clusterEvents = ['leader', 'membership', 'snapshot', 'health'] as const
 const membership = { ...call, dryRun: '?dryRun' } as const
 
 export function createClient(options: ClientOptions = {}): Client {
-  const known = { url: true, token: true, fetch: true, retryUnreachable: true, json: true } as const
+  const known = { url: true, token: true, fetch: true, retryUnreachable: true, json: true, label: true, onError: true }
   const caller = new Caller(refuseUnknown('createClient', options, known))
   const transactions = new Transactions(caller)
+  const { session, calls } = createCoordination(caller, transactions, options)
 
   async function leader(name: string, options?: NowOptions): Promise<LeaderResponse | null> {
     try {
@@ -175,10 +183,11 @@ export function createClient(options: ClientOptions = {}): Client {
   }
 
   return {
+    ...calls,
     propose: createPropose(caller),
     proposeBatch: (commands: readonly unknown[], options?: ProposeOptions) =>
       proposeBatch(caller, commands, options) as Promise<never>,
-    kv: createKeyValue(caller, transactions, { id: () => Promise.reject(new TypeError('This client has no session')) }),
+    kv: createKeyValue(caller, transactions, session),
     transaction: (transaction, options) => transactions.run(transaction, options),
     barrier: (options) => caller.call('barrier', 'GET /v1/barrier', options, { ...call, mode: '?mode' }),
     leader: (options) => leader('leader', options),
@@ -219,7 +228,6 @@ export function createClient(options: ClientOptions = {}): Client {
       if (answer.status !== 200 && !answer.text.startsWith('[')) throw problemOf(answer)
       return { ready: answer.status === 200, detail: answer.text }
     },
-    close: async () => caller.close(),
   }
 }
 

@@ -16,7 +16,7 @@ interface Details {
 export class SidecarError extends Error {
   /**
    * The sidecar's stable code (`no-leader`, `commit-timeout`, …), or the client's own: `unreachable`, `no-answer`,
-   * `malformed-answer`, `client-closed`.
+   * `malformed-answer`, `client-closed`, `lock-lost`, `job-failed`, …
    */
   readonly code: string
   /** What became of the command, over all attempts. Null when nothing was proposed. */
@@ -63,6 +63,31 @@ export class ConditionFailedError extends SidecarError {
     this.name = 'ConditionFailedError'
     this.modifiedIndex = modifiedIndex
   }
+}
+
+/** A handler of jobs throws it to choose the pause before the next attempt. */
+export class JobError extends Error {
+  /** Milliseconds, a text such as `10m`, or `never`. Default: the back-off of the queue. */
+  readonly retryIn: number | string | undefined
+
+  constructor(message: string, options: { readonly retryIn?: number | string; readonly cause?: unknown } = {}) {
+    super(message, options)
+    this.name = 'JobError'
+    this.retryIn = options.retryIn
+  }
+}
+
+/** An error that is not the answer to a request. */
+export function ownError(code: string, message: string): SidecarError {
+  return new SidecarError(message, { code, outcome: null, status: 0 })
+}
+
+export function closedError(): SidecarError {
+  return ownError('client-closed', 'The client is closed')
+}
+
+export function hasCode(error: unknown, code: string): boolean {
+  return error instanceof SidecarError && error.code === code
 }
 
 /**

@@ -4,10 +4,11 @@
 
 import type { Caller } from './caller.ts'
 import { errorOf, malformed, parse, SidecarError } from './error.ts'
+import type { Send } from './http.ts'
 import type { ApiRequest } from './request.ts'
 import { Retries } from './retries.ts'
 
-const openTimeoutMs = 15_000
+export const openTimeoutMs = 15_000
 /** Larger than any command, including its base64 encoding and the other fields. */
 const maxEventChars = 32 * 1024 * 1024
 
@@ -28,10 +29,7 @@ export async function* subscribe(
     // The last connection ended before an event had an id, so the sidecar starts from the beginning.
     let startsAgain = hasYielded && sent['last-event-id'] === undefined
     try {
-      const parts = caller.stream({ ...request, headers: sent }, openTimeoutMs, signal, ({ status, headers }) => {
-        if (!headers.get('content-type')?.startsWith('text/event-stream'))
-          throw malformed('The sidecar did not answer with a stream of events', status, false)
-      })
+      const parts = caller.stream({ ...request, headers: sent }, openTimeoutMs, signal, requireEvents)
       for await (const { type, id, data } of readEvents(parts)) {
         if (id !== '') sent['last-event-id'] = id
         if (data === '') continue
@@ -63,23 +61,48 @@ export interface ServerEvent {
   readonly data: string
 }
 
-/** Only complete events count: if the connection cuts off an event, neither the event nor its id is used. */
+export function requireEvents({ status, headers }: Awaited<ReturnType<Send>>): void {
+  if (!headers.get('content-type')?.startsWith('text/event-stream'))
+    throw malformed('The sidecar did not answer with a stream of events', status, false)
+}
+
 export async function* readEvents(parts: AsyncIterable<Uint8Array>): AsyncGenerator<ServerEvent, void, undefined> {
-  const decoder = new TextDecoder()
-  let rest = ''
-  let id = ''
-  for await (const part of parts) {
-    const events = (rest + decoder.decode(part, { stream: true })).replaceAll('\r\n', '\n').split('\n\n')
-    rest = events.pop() ?? ''
-    if (rest.length > maxEventChars) throw new Error('An event is longer than 32 MiB')
-    for (const event of events) {
-      const fields: Record<string, string[]> = {}
-      for (const line of event.split('\n')) {
-        const [, name = '', value = ''] = /^([^:]*):? ?(.*)$/s.exec(line) ?? []
-        fields[name] = [...(fields[name] ?? []), value]
-      }
-      id = fields.id?.at(-1) ?? id
-      yield { type: fields.event?.at(-1) ?? 'message', id, data: fields.data?.join('\n') ?? '' }
+  const parser = new EventParser()
+  for await (const part of parts) yield* parser.read(part)
+}
+
+/** Only complete events count: if the connection cuts off an event, neither the event nor its id is used. */
+export class EventParser {
+  readonly #decoder = new TextDecoder()
+  /** The beginning of an incomplete line. */
+  #rest = ''
+  #type = 'message'
+  #id = ''
+  #data: string | null = null
+
+  /** Returns the events that this part completes. */
+  read(part: Uint8Array): readonly ServerEvent[] {
+    const events: ServerEvent[] = []
+    const lines = this.#decoder.decode(part, { stream: true }).split('\n')
+    lines[0] = this.#rest + lines[0]
+    this.#rest = lines.pop() ?? ''
+    for (const line of lines) {
+      if (line === '' || line === '\r') {
+        events.push({ type: this.#type, id: this.#id, data: this.#data ?? '' })
+        this.#type = 'message'
+        this.#data = null
+      } else this.#readField(line.endsWith('\r') ? line.slice(0, -1) : line)
     }
+    if (this.#rest.length + (this.#data?.length ?? 0) > maxEventChars) throw new Error('An event is longer than 32 MiB')
+    return events
+  }
+
+  #readField(line: string): void {
+    const colon = line.indexOf(':')
+    const name = colon === -1 ? line : line.slice(0, colon)
+    const value = line.slice(name.length + (line[name.length + 1] === ' ' ? 2 : 1))
+    if (name === 'data') this.#data = this.#data === null ? value : `${this.#data}\n${value}`
+    else if (name === 'event') this.#type = value
+    else if (name === 'id') this.#id = value
   }
 }

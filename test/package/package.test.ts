@@ -104,7 +104,7 @@ test('the installation of a clone in another project builds the package, and its
 
 test('the client contains no package, and stays small', () => {
   const sizeBytes = files.find(({ path }) => path === 'dist/client.cjs')?.size ?? Number.POSITIVE_INFINITY
-  assert(sizeBytes < 20_000, `dist/client.cjs has ${sizeBytes} bytes`)
+  assert(sizeBytes < 50_000, `dist/client.cjs has ${sizeBytes} bytes`)
 })
 
 test('the installation needs no other package', async () => {

@@ -17,6 +17,8 @@ export interface CommandMeta {
   readonly key: string | null
   /** The trace context of the proposer, if it gave one. */
   readonly traceparent: string | null
+  /** Present only if a schedule has proposed the command. `due` is its due time in ISO 8601. */
+  readonly schedule?: { readonly name: string; readonly due: string }
 }
 
 export interface DeliveredCommand extends CommandMeta {
@@ -44,12 +46,12 @@ export function readBatch(body: unknown): Batch {
 }
 
 function readCommand(value: unknown): DeliveredCommand {
-  const { index, term, timestamp, key, traceparent, command, bytes } = objectOf(value, 'A command')
+  const { index, term, timestamp, key, traceparent, schedule, command, bytes } = objectOf(value, 'A command')
   if (!isIndex(index) || !isIndex(term)) throw new Refusal(400, 'A command has no index or no term')
   if (typeof timestamp !== 'string') throw new Refusal(400, `Command ${index} has no timestamp`)
   const timestampMs = Date.parse(timestamp)
   if (Number.isNaN(timestampMs)) throw new Refusal(400, `The timestamp of command ${index} is not a date`)
-  return {
+  const read = {
     index,
     term,
     timestamp,
@@ -58,6 +60,9 @@ function readCommand(value: unknown): DeliveredCommand {
     traceparent: typeof traceparent === 'string' ? traceparent : null,
     command: typeof bytes === 'string' ? Buffer.from(bytes, 'base64') : command,
   }
+  if (schedule === undefined) return read
+  const { name, due } = Object(schedule)
+  return typeof name === 'string' && typeof due === 'string' ? { ...read, schedule: { name, due } } : read
 }
 
 export function objectOf(value: unknown, what: string): Readonly<Record<string, unknown>> {

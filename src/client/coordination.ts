@@ -1,0 +1,105 @@
+// The calls for locks, queues and schedules, around the one session of a client.
+
+import type { ScheduleRequest } from '../api/schedules.ts'
+import type { LockInfo, QueueInfo, ScheduleInfo, SessionInfo } from './answers.ts'
+import { type Caller, type CallOptions, type ClientOptions, nowTimeoutMs, type OnceOptions } from './caller.ts'
+import type { ReadOptions } from './key-value.ts'
+import { type HeldLock, type LockOptions, Locks, lockPath } from './locks.ts'
+import { itemsOf, type PageOptions, paged, read } from './pages.ts'
+import { createQueues, type Queue } from './queue.ts'
+import { refuseUnknown } from './refuse-unknown.ts'
+import { reporterOf } from './reports.ts'
+import { call, jsonOf, once } from './request.ts'
+import { type CurrentSession, Session } from './session.ts'
+import { type Duration, durationText, type Transactions } from './transactions.ts'
+import { within } from './waiting.ts'
+import { Workers } from './workers.ts'
+
+/** Give one of `cron`, `every` and `at`, and one of `command` and `job`. */
+export type Schedule = Omit<ScheduleRequest, 'every' | 'at'> & {
+  readonly every?: Duration
+  readonly at?: Date | string
+}
+
+export interface Coordination {
+  /** A queue needs no declaration, and this call sends nothing. */
+  queue<Data = unknown, Result = unknown>(name: string): Queue<Data, Result>
+  queues(options?: ReadOptions): Promise<readonly QueueInfo[]>
+  /**
+   * Waits in line, runs the work while no other holder has the lock, and releases it. Resolves with the result of the
+   * work. Work that asks for its own lock again waits indefinitely.
+   */
+  lock<Result>(name: string, work: (held: HeldLock) => Result | Promise<Result>, options?: LockOptions): Promise<Result>
+  /** The locks that are held, by name. */
+  locks(options?: PageOptions & { readonly prefix?: string }): AsyncIterable<LockInfo>
+  /** Takes the lock from its holder, whose signal aborts. */
+  revokeLock(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
+  /** With the same timing as before, the due times stay. So every instance can set its schedules at each start. */
+  schedule(
+    name: string,
+    schedule: Schedule,
+    options?: CallOptions,
+  ): Promise<{ readonly name: string; readonly existed: boolean; readonly next: string | null }>
+  unschedule(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
+  schedules(options?: PageOptions): AsyncIterable<ScheduleInfo>
+  /** The session of this client. Opens one if necessary. */
+  session(options?: OnceOptions): Promise<CurrentSession>
+  /** The sessions of the cluster, oldest first. */
+  sessions(options?: ReadOptions): Promise<readonly SessionInfo[]>
+  /**
+   * Releases running jobs, aborts the work under locks, and ends the session when that work has stopped. Ends calls in
+   * progress with the SidecarError `client-closed`. To let jobs finish, call `stop` of their workers first.
+   */
+  close(): Promise<void>
+}
+
+export function createCoordination(
+  caller: Caller,
+  transactions: Transactions,
+  { label, onError }: ClientOptions,
+): { readonly session: Session; readonly calls: Coordination } {
+  const report = reporterOf(onError)
+  const session = new Session(caller, label, report)
+  const locks = new Locks(session, report)
+  const workers = new Workers(session, transactions, caller.json, report)
+  const schedulePath = (name: string) => `/v1/schedules/${encodeURIComponent(name)}`
+  let closed: Promise<void> | undefined
+
+  async function list<Item>(name: 'queues' | 'sessions', options?: ReadOptions): Promise<readonly Item[]> {
+    const answer: Record<typeof name, readonly Item[]> = await caller.call(name, `GET /v1/${name}`, options, read)
+    return answer[name]
+  }
+
+  async function close(): Promise<void> {
+    if (session.isIdle) caller.close()
+    // Workers come first, because a job within its grace may need a lock.
+    await workers.close()
+    const ended = locks.close().then(async () => {
+      await session.close()
+      caller.close()
+    })
+    // Work that ignores its signal, or that waits for this call, keeps its lock until it returns.
+    await within(ended, nowTimeoutMs)
+  }
+
+  const calls: Coordination = {
+    queue: createQueues(caller, transactions, workers) as Coordination['queue'],
+    queues: (options) => list('queues', options),
+    lock: (name, work, options) => locks.run(name, work, options),
+    locks: (options) => itemsOf(caller, 'locks', 'locks', 'GET /v1/locks', options, { ...paged, prefix: '?prefix' }),
+    revokeLock: (name, options) => caller.write('revokeLock', `DELETE ${lockPath(name)}`, options, call),
+    async schedule(name, { every, ...schedule }, options) {
+      const body = jsonOf(caller.json, every === undefined ? schedule : { ...schedule, every: durationText(every) })
+      return await caller.write('schedule', `PUT ${schedulePath(name)}`, options, call, body)
+    },
+    unschedule: (name, options) => caller.write('unschedule', `DELETE ${schedulePath(name)}`, options, call),
+    schedules: (options) => itemsOf(caller, 'schedules', 'schedules', 'GET /v1/schedules', options, paged),
+    session: async (options) => await session.current(refuseUnknown('session', options, once)),
+    sessions: (options) => list('sessions', options),
+    close() {
+      closed ??= close()
+      return closed
+    },
+  }
+  return { session, calls }
+}
