@@ -27,7 +27,7 @@ export class Rollout {
 
   /** The newest cluster version that the node supports in the process that starts now. */
   versionOf(id: NodeId): number {
-    if (!this.#isActive) return previous
+    if (!this.#isActive) return next
     const installed = this.#versions.get(id)
     const others = [...this.#versions].filter(([other]) => other !== id).map(([, version]) => version)
     const isFirst = !others.includes(next)

@@ -253,12 +253,12 @@ export class Machine {
     const { identity } = storage
     const node: RaftNode = new RaftNode({
       id: identity.nodeId,
-      version: 5,
+      version: 6,
       release: '0',
       settings: {},
       storage,
       transport: new Links({
-        ...{ world, wires, random: this.#random, machine, owner, address, cluster: this.cluster, version: 5 },
+        ...{ world, wires, random: this.#random, machine, owner, address, cluster: this.cluster, version: 6 },
         identity: {
           ...{ id: identity.nodeId, cluster: clusterName, foundingDigest: identity.foundingDigest },
           ...{ appUrl: null, hasApplication: this.database !== null },

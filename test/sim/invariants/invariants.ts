@@ -41,7 +41,7 @@ export interface Place {
 
 export class Invariants {
   readonly #truth: Truth
-  readonly #store = new ReferenceStore()
+  readonly #store: ReferenceStore
   readonly #log: CommittedLog
   readonly #promises: Promises
   readonly #saves: Saves
@@ -54,6 +54,7 @@ export class Invariants {
 
   constructor(world: World, { founding, application, leases }: InvariantsOptions) {
     this.#truth = new Truth(world, founding, leases)
+    this.#store = new ReferenceStore(world)
     this.#keys = new Keys(world, this.#store)
     this.#log = new CommittedLog(this.#truth, this.#keys, this.#store, application !== null)
     this.#promises = new Promises(this.#truth, this.#log)

@@ -1,4 +1,4 @@
-// The expected key-value data of the store and of the simulated application: a second, naive implementation. Results
+// The expected key-value data of the simulated application. Results
 // are compared by meaning, not by wording. States are compared by a digest that does not depend on the order of their
 // items.
 
@@ -52,11 +52,6 @@ export class ReferenceItems {
     this.#items.delete(key)
     this.#digest = (this.#digest - hash(key, old) + digestLimit) % digestLimit
     return true
-  }
-
-  /** Returns the number of keys that began with the prefix. */
-  removeAll(prefix: string): number {
-    return [...this.#items.keys()].filter((key) => key.startsWith(prefix) && this.remove(key)).length
   }
 
   /** Applies a command of the simulated application, which only supports JSON. */

@@ -1,9 +1,18 @@
 // The expected content of the built-in store at each index: a second, naive implementation. It keeps the lines of a
 // snapshot, and compares them by a digest that does not depend on their order.
+//
+// A production store, the witness, applies the same log without any restart or snapshot. The model checks it after each
+// entry. The rows of sessions, locks, schedules and queues on every node must equal those of the witness.
 
 import { crc32 } from 'node:zlib'
 import type { Entry } from '../../../src/raft/entry.ts'
-import { ReferenceItems } from './reference-items.ts'
+import type { CoordinationCommand } from '../../../src/store/coordination-command.ts'
+import { copyRows, encodeRows } from '../../../src/store/snapshot-rows.ts'
+import { Store, type StoreResult } from '../../../src/store/store.ts'
+import { Tables } from '../../../src/store/tables.ts'
+import type { Findings } from '../model/findings.ts'
+import { Model } from '../model/model.ts'
+import { ModelNumberedKeys } from '../model/numbered-keys.ts'
 
 /** An idempotency key and the first command that used it. */
 export interface KeyedEntry {
@@ -17,7 +26,7 @@ interface Keyed extends KeyedEntry {
 
 interface Fields {
   readonly op: string
-  readonly key?: string
+  readonly key: string
   readonly prefix: string
   readonly ifModifiedIndex?: number
   readonly index: number
@@ -36,7 +45,11 @@ export function digestOf(kind: string, payload: Uint8Array): string {
 }
 
 export class ReferenceStore {
-  readonly #values = new ReferenceItems()
+  readonly model: Model
+  readonly #findings: Findings
+  readonly #numberedKeys: ModelNumberedKeys
+  readonly #witnessTables = new Tables(0)
+  readonly #witness = new Store(digestOf, this.#witnessTables)
   /** Entries with a live key by index, in the order of the log. */
   readonly #keys = new Map<number, Keyed>()
   readonly #newest = new Map<string, Keyed>()
@@ -44,14 +57,17 @@ export class ReferenceStore {
   readonly #held = new Map<number, { readonly at: number; readonly line: string }>()
   /** Digest of the lines of idempotency keys. It is updated incrementally, because most lines are of this kind. */
   #keysDigest = 0
-  #clusterTimeMs = 0
   #maxKeys = 250_000
-  #version = 0
   /** Whether any key has expired, by its age or by the limit. */
   hasExpired = false
 
-  get values(): ReferenceItems {
-    return this.#values
+  constructor(findings: Findings) {
+    this.#findings = {
+      violated: (invariant, message) => findings.violated(invariant, `entry ${this.model.now.index}: ${message}`),
+      reached: (situation) => findings.reached(situation),
+    }
+    this.model = new Model(this.#findings)
+    this.#numberedKeys = new ModelNumberedKeys(this.#findings)
   }
 
   find(key: string): KeyedEntry | null {
@@ -60,19 +76,33 @@ export class ReferenceStore {
 
   /** Returns the result of the store, or null when the entry is not a store command. */
   apply(entry: Entry): Record<string, unknown> | null {
-    const { index, kind, key, term, timestampMs, clusterTimeMs, payload } = entry
-    this.#clusterTimeMs = clusterTimeMs
-    const result = kind === 'store' ? this.#execute(entry) : null
-    if (key !== null) {
-      const fields = [key, index, term, timestampMs, clusterTimeMs, digestOf(kind, payload)]
-      const line = `k ${JSON.stringify(fields)}\t${result === null ? '' : JSON.stringify(result)}`
-      const keyed = { key, entry, line }
-      this.#keys.set(index, keyed)
-      this.#newest.set(key, keyed)
-      this.#keysDigest += crc32(line)
-    }
+    const { index, kind, key, origin, timestampMs, clusterTimeMs, payload } = entry
+    const { model } = this
+    Object.assign(model.now, { index, clusterTimeMs, timestampMs: model.version < 6 ? 0 : timestampMs })
+    const found = this.#witness.apply(entry)
+    const result = kind === 'store' ? this.#execute(entry, found) : null
+    if (origin === 0 && key?.startsWith('schedule/')) {
+      const [, name = '', due, through] = key.split('/')
+      model.schedules.due({ name, dueMs: Number(due), throughMs: Number(through) }, Buffer.from(payload).toString())
+    } else if (key !== null) this.#remember(key, entry, result === null ? '' : JSON.stringify(result))
     this.#expire()
+    model.compare(this.#witness)
     return result
+  }
+
+  #remember(key: string, entry: Entry, resultJson: string): void {
+    const { index, kind, term, timestampMs, clusterTimeMs, payload } = entry
+    const isNumbered = this.model.version >= 6 && key.startsWith('~')
+    const fields = [key, index, term, timestampMs, clusterTimeMs, isNumbered ? kind : digestOf(kind, payload)]
+    const line = `k ${JSON.stringify(fields)}\t${resultJson}`
+    if (isNumbered) {
+      this.#numberedKeys.add(key, line, resultJson, clusterTimeMs)
+      return
+    }
+    const keyed = { key, entry, line }
+    this.#keys.set(index, keyed)
+    this.#newest.set(key, keyed)
+    this.#keysDigest += crc32(line)
   }
 
   get digest(): number {
@@ -84,21 +114,26 @@ export class ReferenceStore {
   }
 
   #fewLines(): string[] {
-    const head = { clusterTimeMs: this.#clusterTimeMs, maxKeys: this.#maxKeys, version: this.#version }
+    const { now, version, maxBytes, values } = this.model
+    const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: this.#witness.queues.sequence }
+    const head = { clusterTimeMs: now.clusterTimeMs, maxKeys: this.#maxKeys, version, ...(version < 6 ? {} : newer) }
+    const rows = version < 6 ? [] : [...encodeRows(copyRows(this.#witnessTables))]
     return [
       `raft-sidecar-store 1 ${JSON.stringify(head)}`,
       ...[...this.#skipped].map(([index, reason]) => `s ${JSON.stringify([index, reason])}`),
       ...[...this.#held.values()].map(({ line }) => line),
-      ...[...this.#values.all].map(([key, { valueJson, createdIndex, modifiedIndex }]) => {
-        return `i ${JSON.stringify([key, createdIndex, modifiedIndex])}\t${valueJson}`
-      }),
+      ...this.#numberedKeys.lines,
+      ...rows.map((row) => row.slice(0, -1)),
+      ...values.lines,
     ]
   }
 
   #expire(): void {
+    const isExpired = (usedMs: number, count: number) =>
+      this.model.now.clusterTimeMs - usedMs >= (count > this.#maxKeys ? minuteMs : dayMs)
+    this.#numberedKeys.expire(isExpired)
     for (const [index, keyed] of this.#keys) {
-      const ageMs = this.#clusterTimeMs - keyed.entry.clusterTimeMs
-      if (ageMs < dayMs && (this.#keys.size <= this.#maxKeys || ageMs < minuteMs)) return
+      if (!isExpired(keyed.entry.clusterTimeMs, this.#keys.size)) return
       this.hasExpired = true
       this.#keys.delete(index)
       this.#keysDigest -= crc32(keyed.line)
@@ -106,16 +141,21 @@ export class ReferenceStore {
     }
   }
 
-  #execute({ index: at, term, clusterTimeMs, payload }: Entry): Record<string, unknown> {
+  #execute({ index: at, term, clusterTimeMs, payload }: Entry, found: StoreResult | null): Record<string, unknown> {
     const [head = '', ...value] = Buffer.from(payload).toString().split('\n')
     const { op, key, prefix, ifModifiedIndex, index, heldAt, reason, maxKeys, version } = JSON.parse(head) as Fields
+    const { model } = this
+    const { values } = model
+    if (ifModifiedIndex !== undefined && ifModifiedIndex !== values.versionOf(key))
+      return { ok: false, code: 'condition-failed', modifiedIndex: values.versionOf(key) }
     switch (op) {
       case 'set':
-        return this.#values.execute({ op, key, ifModifiedIndex, valueJson: value.join('\n') }, at)
+        if (!model.hasRoom(values.growthOf(key, value.join(' ')))) return { ok: false, code: 'store-full' }
+        return { ok: true, ...values.set(key, value.join(' ')) }
       case 'delete':
-        return this.#values.execute({ op, key, ifModifiedIndex }, at)
+        return { ok: true, existed: values.delete(key) }
       case 'delete-prefix':
-        return { ok: true, deleted: this.#values.removeAll(prefix) }
+        return { ok: true, deleted: values.deleteAll(prefix) }
       case 'hold':
         if (this.#skipped.has(index)) return { ok: false, code: 'not-held' }
         this.#held.set(index, { at, line: `h ${JSON.stringify([index, at, term, clusterTimeMs])}` })
@@ -131,10 +171,12 @@ export class ReferenceStore {
         this.#maxKeys = maxKeys
         return { ok: true }
       case 'version':
-        this.#version = version
+        if (model.version === 5 && version > 5) this.#findings.reached('version raised from 5')
+        model.version = Math.max(model.version, version)
         return { ok: true }
       default:
-        return { ok: false, code: 'invalid-command' }
+        if (model.version < 6) this.#findings.violated('new entries wait for their version', head)
+        return model.execute(JSON.parse(head) as CoordinationCommand, found)
     }
   }
 }

@@ -19,7 +19,7 @@ export class Stores {
   check(id: NodeId, does: string, index: number, text: string): void {
     const committed = this.#log.at(index)
     if (index === 0 || committed?.storeDigest === digestOfText(text)) return
-    const reference = new ReferenceStore()
+    const reference = new ReferenceStore({ violated: () => {}, reached: () => {} })
     for (let at = 1; at <= index; at++) {
       const entry = this.#log.at(at)?.entry
       if (entry !== undefined) reference.apply(entry)

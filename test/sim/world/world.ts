@@ -1,6 +1,7 @@
 // Virtual time. The events of one queue run one at a time, each followed by all promise reactions that it made ready.
 // Nothing else runs code, so a seed always gives the same history.
 
+import type { Situation, SituationCounts } from '../model/findings.ts'
 import { drain } from './drain.ts'
 import { EventQueue } from './event-queue.ts'
 import { Random } from './random.ts'
@@ -60,6 +61,7 @@ export class World {
   suspendedMs = 0
   events = 0
   violation: Violation | null = null
+  readonly situations: SituationCounts = {}
   readonly #queue = new EventQueue<ScheduledEvent>()
   #soon: ScheduledEvent[] = []
   #soonHead = 0
@@ -109,6 +111,10 @@ export class World {
     if (this.violation !== null) return
     this.violation = { invariant, message, atMs: this.nowMs, event: this.events }
     this.tell('', `VIOLATED ${invariant}: ${message}`)
+  }
+
+  reached(situation: Situation): void {
+    this.situations[situation] = (this.situations[situation] ?? 0) + 1
   }
 
   tell(who: string, what: string): void {

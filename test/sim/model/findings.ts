@@ -1,0 +1,52 @@
+// What models and clients report: broken rules, and the situations that a history has reached. A check proves nothing
+// unless its situation occurs, so a test demands each of them.
+
+export const situations = [
+  'version raised from 5',
+  'transaction applied',
+  'condition failed',
+  'stale fencing token refused',
+  'store full',
+  'key expired',
+  'key extended',
+  'key ended with its session',
+  'silent member lost its sessions',
+  'member returned while its sessions were ending',
+  'session ended by its node',
+  'session resumed with a lock',
+  'session resumed with a job',
+  'ping answered',
+  'lock passed on',
+  'lock lost in doubt',
+  'lock revoked',
+  'lock freed by its node',
+  'due command',
+  'due job',
+  'due times missed',
+  'schedule deleted',
+  'job done',
+  'job failed',
+  'job released',
+  'job lost',
+  'job timed-out',
+  'job cancelled',
+  'job retried by hand',
+  'finish repeated',
+  'stale finish refused',
+  'job waited for its group',
+  'slots used up',
+  'concurrency used up',
+  'rate used up',
+  'numbered request repeated',
+  'numbered batch',
+  'late copy refused',
+  'snapshot with locks and jobs installed',
+] as const
+
+export type Situation = (typeof situations)[number]
+export type SituationCounts = Partial<Record<Situation, number>>
+
+export interface Findings {
+  violated(invariant: string, message: string): void
+  reached(situation: Situation): void
+}

@@ -1,0 +1,51 @@
+// The expected records of clients that number their requests. Unlike the store, the model also remembers the keys below
+// the floor, so it notices every key that enters the log twice.
+
+import type { Findings } from './findings.ts'
+
+interface ClientRecord {
+  floor: number
+  usedMs: number
+  readonly keys: Set<string>
+  kept: readonly { readonly number: number; readonly line: string; readonly weight: number }[]
+}
+
+export class ModelNumberedKeys {
+  readonly #findings: Findings
+  /** In the order of their last use. */
+  readonly #records = new Map<string, ClientRecord>()
+
+  constructor(findings: Findings) {
+    this.#findings = findings
+  }
+
+  get lines(): readonly string[] {
+    return [...this.#records].flatMap(([client, { floor, usedMs, kept }]) => [
+      `n ${JSON.stringify([client, floor, usedMs])}`,
+      ...kept.map(({ line }) => line),
+    ])
+  }
+
+  /** `line` is the line of the command in a snapshot. */
+  add(key: string, line: string, resultJson: string, clusterTimeMs: number): void {
+    const [client = '', number, floor] = key.slice(1).split(/[./]/)
+    const record = this.#records.get(client) ?? { floor: 0, usedMs: 0, keys: new Set(), kept: [] }
+    if (record.keys.has(key)) this.#findings.violated('a numbered key takes effect once', `${key} is in the log again`)
+    record.keys.add(key)
+    record.floor = Math.max(record.floor, Number(floor))
+    record.usedMs = clusterTimeMs
+    const command = { number: Number(number), line, weight: 1 + Math.floor(resultJson.length / 256) }
+    record.kept = [...record.kept, command].filter((each) => each.number >= record.floor)
+    this.#records.delete(client)
+    this.#records.set(client, record)
+  }
+
+  expire(isExpired: (usedMs: number, totalWeight: number) => boolean): void {
+    for (const [client, { usedMs }] of this.#records) {
+      const commands = [...this.#records.values()].flatMap(({ kept }) => kept)
+      const totalWeight = commands.reduce((sum, { weight }) => sum + weight, this.#records.size)
+      if (!isExpired(usedMs, totalWeight)) return
+      this.#records.delete(client)
+    }
+  }
+}

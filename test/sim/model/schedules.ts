@@ -1,0 +1,82 @@
+// The expected due times, from a calendar of its own. Each entry of a schedule must carry exactly the next one.
+
+import type { CoordinationCommand, Now } from '../../../src/store/coordination-command.ts'
+import type { Due } from '../../../src/store/schedules.ts'
+import type { Findings } from './findings.ts'
+
+type Definition = Extract<CoordinationCommand, { readonly op: 'schedule' }>
+
+interface Schedule extends Definition {
+  nextMs: number
+}
+
+const maxLateMs = 60_000
+
+export class ModelSchedules {
+  readonly all = new Map<string, Schedule>()
+  readonly #findings: Findings
+  readonly #now: Now
+
+  constructor(findings: Findings, now: Now) {
+    this.#findings = findings
+    this.#now = now
+  }
+
+  get sizeBytes(): number {
+    return [...this.all.values()].reduce((sum, schedule) => sum + bytesOf(schedule), 0)
+  }
+
+  growthOf(definition: Definition): number {
+    return bytesOf(definition) - bytesOf(this.all.get(definition.name))
+  }
+
+  /** Returns whether the schedule existed. */
+  define(definition: Definition): boolean {
+    const { name, timing } = definition
+    const { timestampMs } = this.#now
+    const old = this.all.get(name)
+    const periodMs = periodOf(definition)
+    const fromMs = timing.kind === 'cron' ? timestampMs - (timestampMs % periodMs) : timestampMs
+    const firstMs = timing.kind === 'at' ? timing.atMs : fromMs + periodMs
+    const isSame = old !== undefined && JSON.stringify(old.timing) === JSON.stringify(timing)
+    this.all.set(name, { ...definition, nextMs: isSame ? old.nextMs : firstMs })
+    return old !== undefined
+  }
+
+  /** `command` is the text of a due command, and otherwise null. */
+  due(due: Due, command: string | null): Schedule | undefined {
+    const { name, dueMs, throughMs } = due
+    const schedule = this.all.get(name)
+    if (schedule === undefined) {
+      this.#findings.violated('a deleted schedule never runs', `${name} runs for ${dueMs}`)
+      return undefined
+    }
+    const problem = this.#problemOf(schedule, due, command)
+    if (problem !== null) this.#findings.violated('each due time runs once', `${JSON.stringify(due)} ${problem}`)
+    if (throughMs !== dueMs) this.#findings.reached('due times missed')
+    else this.#findings.reached(command === null ? 'due job' : 'due command')
+    const periodMs = periodOf(schedule)
+    schedule.nextMs += (Math.floor((throughMs - schedule.nextMs) / periodMs) + 1) * periodMs
+    return schedule
+  }
+
+  #problemOf({ nextMs, missed, job, json }: Schedule, { dueMs, throughMs }: Due, command: string | null) {
+    const lateMs = this.#now.timestampMs - throughMs
+    if ((dueMs ?? nextMs) !== nextMs || throughMs < nextMs) return `is not the next due time, ${nextMs}`
+    if (lateMs < 0) return `is ${-lateMs} ms early`
+    if (dueMs !== null && command !== (job === null ? json : null)) return 'belongs to an earlier definition'
+    if (throughMs === dueMs) return null
+    if (lateMs <= maxLateMs) return `drops due times that are only ${lateMs} ms late`
+    return (dueMs === null) === (missed === 'skip') ? null : `does not follow "${missed}"`
+  }
+}
+
+/** The cron expressions of the clients only name a step of seconds that divides a minute. */
+function periodOf({ timing }: Definition): number {
+  if (timing.kind === 'at') return Number.POSITIVE_INFINITY
+  return timing.kind === 'every' ? timing.everyMs : Number.parseInt(timing.cron.slice(2), 10) * 1000
+}
+
+function bytesOf(schedule: Definition | undefined): number {
+  return schedule === undefined ? 0 : 512 + schedule.json.length
+}
