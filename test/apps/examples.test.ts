@@ -28,7 +28,7 @@ interface Example {
   readonly change: (service: ServiceProcess, key?: string) => Promise<Answer>
   /** How often the change took effect. */
   readonly effects: (service: ServiceProcess) => Promise<unknown>
-  /** An application with the same helper, which rejects the command `13`. */
+  /** An application with the same helper, which rejects the command `13`, and returns the schedule of others. */
   readonly startRejecting: Example['start']
   /** Arguments that start `keysProgram` in this language. The URL of the sidecar follows. */
   readonly keys: () => Promise<readonly [string, ...string[]]>
@@ -149,6 +149,20 @@ function keepsTheContract({ commands, start, change, effects, startRejecting, ke
     assert.deepEqual(await sidecar.deliver(0), { status: 422, body: { index: 2, reason: 'this release is too old' } })
   })
 
+  it('tells the application which schedule has proposed a command', async (t) => {
+    const { hooks } = await startRejecting(t, {})
+    const schedule = { name: 'nightly', due: '2027-01-31T03:00:00.000Z' }
+    const body = JSON.stringify({
+      after: 0,
+      commands: [
+        { index: 1, schedule, command: 1 },
+        { index: 2, command: 2 },
+      ],
+    })
+    const response = await fetch(`${hooks}/apply`, { method: 'POST', body })
+    assert.deepEqual(await response.json(), { results: ['nightly 2027-01-31', null] })
+  })
+
   it('answers the requests in progress after SIGTERM, and then ends', async (t) => {
     const { sidecar, service } = await startBeside(t, { start })
     sidecar.leaderless = true
@@ -207,6 +221,7 @@ from raft_sidecar import App, Problem
 def apply(database, command, entry):
     if command == 13:
         raise Problem(422, reason="this release is too old")
+    return "{name} {due:.10}".format(**entry["schedule"]) if "schedule" in entry else None
 App(os.path.join(sys.argv[2], "database"), "", apply).serve(0, None)`
       const folders = [join(import.meta.dirname, 'python'), await temporaryDirectory(t)] as const
       return await ServiceProcess.start(t, ['python3', '-c', program, ...folders], options)
@@ -319,6 +334,9 @@ func main() {
 	Serve(0, NewApp(map[string]int{}, func(_ map[string]int, command Command) any {
 		if string(command.Command) == "13" {
 			return Rejection("this release is too old")
+		}
+		if command.Schedule != nil {
+			return command.Schedule.Name + command.Schedule.Due.Format(" 2006-01-02")
 		}
 		return nil
 	}, ""))

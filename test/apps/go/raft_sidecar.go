@@ -1,5 +1,5 @@
-// Copy this file. App keeps the state of an application in memory, the same on every node: limiter.go shows its use.
-// Sidecar alone proposes commands, and reads, writes and watches the keys that every node keeps.
+// Copy this file. Sidecar offers jobs, locks, schedules, keys and commands.
+// App also keeps the state of an application in memory, the same on every node: limiter.go shows its use.
 // It needs Go 1.19. An App needs a raft-sidecar with APP_URL=http://127.0.0.1:PORT/raft. The environment variables
 // API_TOKEN and APP_SECRET are the same as for the sidecar.
 package main
@@ -13,6 +13,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -26,8 +27,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
+	_ "unsafe" // for go:linkname
 )
 
 // Command is a committed command. Its timestamp is the same on every node, and never goes back.
@@ -35,6 +38,10 @@ type Command struct {
 	Index     int64
 	Timestamp time.Time
 	Command   json.RawMessage
+	Schedule  *struct { // nil unless a schedule has proposed the command
+		Name string
+		Due  time.Time
+	}
 }
 
 // Rejection is a result that rejects a command. Delivery stops until the application accepts it, or an operator skips it.
@@ -64,13 +71,15 @@ func (app *App[State]) Read(read func(State)) {
 
 // Sidecar repeats every call for up to 30 seconds while it may succeed. It then returns a *Problem.
 type Sidecar struct {
-	url    string
-	client http.Client
+	Pings    atomic.Bool // Set it when a proxy is between this process and the sidecar.
+	url      string
+	client   http.Client
+	counters chan keyCounter // those that no call uses now
 }
 
 func NewSidecar(url string) *Sidecar {
-	client := http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
-	return &Sidecar{strings.TrimSuffix(url, "/"), client}
+	client := http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
+	return &Sidecar{url: strings.TrimSuffix(url, "/"), client: client, counters: make(chan keyCounter, 1024)}
 }
 
 // Propose stores what apply returned in result. All attempts have the same key, so the command takes effect once.
@@ -99,7 +108,7 @@ const AnyIndex = -1
 func (sidecar *Sidecar) Get(key string) (*Item, error) {
 	item := &Item{}
 	err := sidecar.call("GET", pathOf(key), nil, nil, item)
-	if problem, isProblem := err.(*Problem); isProblem && problem.Code == "key-not-found" {
+	if CodeOf(err) == "key-not-found" {
 		return nil, nil
 	}
 	return item, err
@@ -110,6 +119,13 @@ func (sidecar *Sidecar) Get(key string) (*Item, error) {
 func (sidecar *Sidecar) Set(key string, value any, ifIndex int64) (int64, error) {
 	var answer Item
 	err := sidecar.write("PUT", pathOf(key), value, ifIndex, "", &answer)
+	return answer.ModifiedIndex, err
+}
+
+// SetWithTTL is like Set, but the key expires after ttl.
+func (sidecar *Sidecar) SetWithTTL(key string, value any, ifIndex int64, ttl time.Duration) (int64, error) {
+	var answer Item
+	err := sidecar.write("PUT", pathOf(key)+"?ttl="+durationText(ttl), value, ifIndex, "", &answer)
 	return answer.ModifiedIndex, err
 }
 
@@ -146,16 +162,13 @@ func (sidecar *Sidecar) Watch(ctx context.Context, prefix string, changed func(m
 	watch := watch{changed: changed}
 	for wait := 50 * time.Millisecond; ctx.Err() == nil; {
 		hasEvents, err := watch.connect(ctx, sidecar, "/v1/kv?"+url.Values{"prefix": {prefix}}.Encode())
-		if problem, isProblem := err.(*Problem); isProblem && problem.isFinal() {
-			return problem
+		if isFinal(err) {
+			return err
 		}
 		if hasEvents {
 			wait = 50 * time.Millisecond
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		sleepWithin(ctx, wait)
 		if wait < time.Second {
 			wait *= 2
 		}
@@ -183,35 +196,12 @@ func (watch *watch) connect(ctx context.Context, sidecar *Sidecar, path string) 
 	if watch.lastID != "" {
 		header.Set("Last-Event-ID", watch.lastID)
 	}
-	request, err := sidecar.request(ctx, "GET", path, header, nil)
-	if err != nil {
-		return false, err
-	}
-	response, err := (&http.Client{Transport: sidecar.client.Transport}).Do(request)
-	if err != nil {
-		return false, err
-	}
-	defer response.Body.Close()
-	reader := bufio.NewReader(response.Body)
-	if response.StatusCode != 200 {
-		problem := &Problem{Status: response.StatusCode}
-		json.NewDecoder(reader).Decode(problem)
-		return false, problem
-	}
-	for event := map[string]string{}; ; {
-		line, err := reader.ReadString('\n')
-		if err != nil {
-			return hasEvents, err
-		}
+	err = sidecar.stream(ctx, "GET", path, header, func(event map[string]string) {
 		idle.Reset(time.Minute)
-		if line = strings.TrimRight(line, "\r\n"); line != "" {
-			name, value, _ := strings.Cut(line, ":")
-			event[name] = strings.TrimPrefix(value, " ")
-			continue
-		}
+		hasEvents = true
 		watch.take(event)
-		event, hasEvents = map[string]string{}, true
-	}
+	})
+	return hasEvents, err
 }
 
 func (watch *watch) take(event map[string]string) {
@@ -223,7 +213,7 @@ func (watch *watch) take(event map[string]string) {
 	switch event["event"] {
 	case "set":
 		watch.items[item.Key] = item
-	case "deleted":
+	case "deleted", "expired":
 		delete(watch.items, item.Key)
 	case "synced":
 		watch.isComplete = true
@@ -241,25 +231,509 @@ func (watch *watch) take(event map[string]string) {
 	}
 }
 
+// Condition has the form of the HTTP API: {"key": "a", "modifiedIndex": 7} or {"lock": "a", "fencingToken": 9}.
+type Condition map[string]any
+
+// Change has the form of the HTTP API, such as {"set": "a", "value": 1} or {"addJob": "mails", "data": 1}.
+type Change map[string]any
+
+// TransactionResult has one result for each change, if the conditions held.
+type TransactionResult struct {
+	Succeeded bool
+	Index     int64
+	Results   []struct {
+		ModifiedIndex int64
+		ID            string
+		Existed       bool
+	}
+}
+
+// Transaction makes all changes if all conditions hold, and otherwise none.
+func (sidecar *Sidecar) Transaction(conditions []Condition, changes ...Change) (result TransactionResult, err error) {
+	body := map[string]any{"if": append([]Condition{}, conditions...), "then": append([]Change{}, changes...)}
+	err = sidecar.write("POST", "/v1/transactions", body, AnyIndex, "", &result)
+	return result, err
+}
+
+// Schedule needs one of Cron, Every and At, and one of Command and Job.
+type Schedule struct {
+	Cron     string         `json:"cron,omitempty"`
+	Timezone string         `json:"timezone,omitempty"`
+	Every    string         `json:"every,omitempty"` // such as "90s"
+	At       *time.Time     `json:"at,omitempty"`
+	Missed   string         `json:"missed,omitempty"` // "run-once" or "skip"
+	Command  any            `json:"command,omitempty"`
+	Job      map[string]any `json:"job,omitempty"` // such as {"queue": "chores", "data": 1}
+}
+
+// Schedule keeps the due times if the timing is the same as before. So every instance can call it at its start.
+func (sidecar *Sidecar) Schedule(name string, schedule Schedule) error {
+	return sidecar.write("PUT", "/v1/schedules/"+url.PathEscape(name), schedule, AnyIndex, "", &struct{}{})
+}
+
+// Unschedule returns whether the schedule existed.
+func (sidecar *Sidecar) Unschedule(name string) (bool, error) {
+	var answer struct{ Existed bool }
+	err := sidecar.write("DELETE", "/v1/schedules/"+url.PathEscape(name), nil, AnyIndex, "", &answer)
+	return answer.Existed, err
+}
+
+// JobOptions may be empty.
+type JobOptions struct {
+	ID       string // An id that is in use adds nothing.
+	Group    string // Jobs of one group run one at a time, in order.
+	Delay    time.Duration
+	At       time.Time
+	Priority int
+}
+
+// AddJob returns the id of the job.
+func (sidecar *Sidecar) AddJob(queue string, data any, options JobOptions) (string, error) {
+	query := url.Values{"priority": {strconv.Itoa(options.Priority)}}
+	if options.ID != "" {
+		query.Set("id", options.ID)
+	}
+	if options.Group != "" {
+		query.Set("group", options.Group)
+	}
+	if options.Delay > 0 {
+		query.Set("delay", durationText(options.Delay))
+	}
+	if !options.At.IsZero() {
+		query.Set("at", options.At.Format(time.RFC3339Nano))
+	}
+	var answer struct{ ID string }
+	err := sidecar.write("POST", "/v1/jobs/"+url.PathEscape(queue)+"?"+query.Encode(), data, AnyIndex, "", &answer)
+	return answer.ID, err
+}
+
+// Job is one attempt of a job. Attempt counts from 1.
+type Job struct {
+	jobAttempt
+	Queue, Group string
+	Attempt      int
+	Data         json.RawMessage
+	changes      []Change
+}
+
+type jobAttempt struct {
+	ID    string
+	Token int64
+}
+
+// OnFinish adds changes that take effect in one step with the result, and not if the attempt fails.
+func (job *Job) OnFinish(changes ...Change) { job.changes = append(job.changes, changes...) }
+
+// JobError fails an attempt, and chooses the pause before the next one. With Forever, there is no next one.
+type JobError struct {
+	Message string
+	RetryIn time.Duration
+}
+
+func (err *JobError) Error() string { return err.Message }
+
+// Forever is a duration without an end.
+const Forever time.Duration = 1<<63 - 1
+
+// JobHandler returns the result. An error or a panic fails the attempt. The context ends when the job is cancelled.
+type JobHandler func(context.Context, *Job) (any, error)
+
+// Work runs up to slots jobs at a time, until the context ends. Jobs that then still run after grace are cancelled,
+// and go back without losing an attempt. It returns an error only when the sidecar refuses.
+func (sidecar *Sidecar) Work(ctx context.Context, queue string, slots int, grace time.Duration, handle JobHandler) error {
+	path := "/v1/jobs/" + url.PathEscape(queue) + "/work"
+	// A cancelled job keeps its slot until its handler returns, also when the next session has begun.
+	usedSlots := make(chan struct{}, slots)
+	for ctx.Err() == nil {
+		session := sidecar.openSession(path, url.Values{"slots": {strconv.Itoa(slots)}})
+		err := session.work(ctx, path, grace, func(jobCtx context.Context, job *Job) {
+			select {
+			case usedSlots <- struct{}{}:
+				defer func() { <-usedSlots }()
+				if ctx.Err() == nil && jobCtx.Err() == nil {
+					sidecar.runJob(jobCtx, job, handle)
+				}
+			case <-jobCtx.Done():
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (session *sidecarSession) work(ctx context.Context, path string, grace time.Duration, run func(context.Context, *Job)) error {
+	defer session.close()
+	all, cancelAll := context.WithCancel(context.Background())
+	defer cancelAll()
+	running, known := map[jobAttempt]context.CancelFunc{}, map[jobAttempt]bool{}
+	stop, finished := ctx.Done(), make(chan jobAttempt)
+	var graceOver, giveUp <-chan time.Time
+	for ctx.Err() == nil || len(running) > 0 {
+		select {
+		case <-stop:
+			stop, graceOver = nil, time.After(grace)
+			go session.try("POST", path+"?slots=0&session="+session.id())
+		case <-graceOver:
+			cancelAll()
+			giveUp = time.After(2 * time.Second) // The jobs get a moment to stop before another worker starts them.
+		case <-giveUp:
+			return nil
+		case attempt := <-finished:
+			delete(running, attempt)
+		case event := <-session.events:
+			switch attempt := event.jobAttempt; {
+			case event.name == "job" && !known[attempt]:
+				jobCtx, cancel := context.WithCancel(all)
+				running[attempt] = cancel
+				go func() {
+					defer cancel()
+					run(jobCtx, &event.Job)
+					select {
+					case finished <- attempt:
+					case <-session.ctx.Done():
+					}
+				}()
+			case event.name == "interrupted": // The next stream repeats these jobs, even one that finishes meanwhile.
+				known = map[jobAttempt]bool{}
+				for attempt := range running {
+					known[attempt] = true
+				}
+			case event.name == "synced":
+				kept := map[jobAttempt]bool{}
+				for _, attempt := range event.Jobs {
+					kept[attempt] = true
+				}
+				for attempt, cancel := range running {
+					if !kept[attempt] {
+						cancel()
+					}
+				}
+			case event.name == "cancelled" && running[attempt] != nil:
+				running[attempt]()
+			case event.name == "ended":
+				return event.refusal
+			}
+		}
+	}
+	return nil
+}
+
+func (sidecar *Sidecar) runJob(ctx context.Context, job *Job, handle JobHandler) {
+	var err error
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("panic: %v\n%s", reason, debug.Stack())
+		}
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		log.Printf("Attempt %d of the job %q in %s has failed: %q", job.Attempt, job.ID, job.Queue, err)
+		failure := Change{"error": fmt.Sprintf("%.4000v", err)}
+		if chosen := (*JobError)(nil); errors.As(err, &chosen) {
+			failure["retryIn"] = durationText(chosen.RetryIn)
+		}
+		if refusal := sidecar.finish(ctx, job, failure); refusal != nil {
+			sidecar.finish(ctx, job, Change{"error": fmt.Sprintf("%.4000v (%v)", err, refusal)})
+		}
+	}()
+	result, err := handle(ctx, job)
+	if err == nil {
+		err = sidecar.finish(ctx, job, Change{"result": result}, job.changes...)
+	}
+}
+
+// finish needs no idempotency key, because the token counts only once.
+func (sidecar *Sidecar) finish(ctx context.Context, job *Job, outcome Change, changes ...Change) error {
+	outcome["finishJob"], outcome["queue"], outcome["token"] = job.ID, job.Queue, job.Token
+	body, err := json.Marshal(map[string]any{"then": append([]Change{outcome}, changes...)})
+	if err != nil {
+		return err
+	}
+	for ctx.Err() == nil {
+		err := sidecar.callWithin(ctx, "POST", "/v1/transactions", nil, body, &struct{}{})
+		if code := CodeOf(err); err == nil || code == "job-finished" || code == "job-passed-on" {
+			break
+		} else if isFinal(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Lock waits in line, and holds the lock until work returns. The context of work ends when the lock is lost: stop at
+// once. The fencing token grows with every holder. The error is that of work or of the context, or has the code
+// "lock-lost", or "lock-held" after wait. That may be 0 or Forever.
+func (sidecar *Sidecar) Lock(ctx context.Context, name string, wait time.Duration, work func(ctx context.Context, fencingToken int64) error) error {
+	path, query := "/v1/locks/"+url.PathEscape(name), url.Values{}
+	if wait <= 0 {
+		query.Set("wait", "0s")
+		wait = 30 * time.Second // The sidecar refuses at once, so this only limits the wait for its answer.
+	}
+	timeout := time.NewTimer(wait)
+	defer timeout.Stop()
+	for {
+		session := sidecar.openSession(path, query)
+		held, lost := make(chan int64), make(chan error, 1)
+		workCtx, cancel := context.WithCancel(ctx)
+		go func() {
+			defer cancel()
+			lost <- session.guardLock(path, held)
+		}()
+		var err error
+		select {
+		case token := <-held:
+			defer session.close()
+			if err := work(workCtx, token); len(lost) == 0 {
+				return err
+			}
+			return &Problem{Status: 409, Code: "lock-lost", Detail: fmt.Sprintf("The lock %q was lost during the work", name)}
+		case err = <-lost: // Without a refusal, only the place in the line was lost.
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-timeout.C:
+			err = &Problem{Status: 409, Code: "lock-held", Detail: fmt.Sprintf("The lock %q was not free in time", name)}
+			if session.id() == "" {
+				err = &Problem{Status: 503, Detail: fmt.Sprintf("The sidecar did not answer in time for the lock %q", name)}
+			}
+		}
+		session.close()
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// guardLock offers the token while the lock is valid. It returns when the lock is lost, even if the sidecar hangs.
+func (session *sidecarSession) guardLock(path string, held chan<- int64) error {
+	var token, untilMs int64
+	wasInterrupted := false
+	// After a pause of this process, the stream must be read first. A single wait could pass during the pause, so the
+	// last half second has several short ones.
+	for waits := 0; waits < 10; {
+		var offer chan<- int64
+		var late <-chan time.Time
+		left := time.Duration(untilMs-monotonicMs()-500) * time.Millisecond
+		if token != 0 && left > 0 {
+			offer, late = held, time.After(left)
+		} else if held == nil {
+			late = time.After(30 * time.Millisecond)
+		}
+		select {
+		case offer <- token:
+			held = nil
+		case <-late:
+			waits++
+		case <-session.ctx.Done():
+			return nil
+		case event := <-session.events:
+			switch event.name {
+			case "alive":
+				untilMs, waits = event.UntilMs, 0
+			case "pong":
+				if event.Ping+event.ValidMs > untilMs {
+					untilMs, waits = event.Ping+event.ValidMs, 0
+				}
+			case "held":
+				token = event.FencingToken
+			case "interrupted":
+				wasInterrupted = true
+			case "synced": // A claim that still waits keeps its place when it is repeated.
+				isMissing := wasInterrupted && len(event.Locks) == 0
+				if isMissing && (token != 0 || session.try("POST", path+"?session="+session.id()) != nil) {
+					return nil
+				}
+			case "lost", "released", "ended":
+				return event.refusal
+			}
+		}
+	}
+	return nil
+}
+
+// sidecarSession is the stream of one lock or one worker. Closing it frees what it holds, so it stays open until the
+// work has stopped.
+type sidecarSession struct {
+	sidecar *Sidecar
+	ctx     context.Context
+	cancel  context.CancelFunc
+	events  chan sessionEvent
+	secret  atomic.Value
+	pings   bool
+}
+
+// sessionEvent has the fields of all events. Besides those of the sidecar, there is "interrupted".
+type sessionEvent struct {
+	Job
+	name                                 string
+	refusal                              error
+	Pings                                bool
+	NowMs                                float64
+	UntilMs, Ping, ValidMs, FencingToken int64
+	Locks                                []struct{}
+	Jobs                                 []jobAttempt
+}
+
+// openSession connects in the background, and continues the session after a restart of the sidecar.
+func (sidecar *Sidecar) openSession(path string, query url.Values) *sidecarSession {
+	session := &sidecarSession{sidecar: sidecar, events: make(chan sessionEvent), pings: sidecar.Pings.Load()}
+	session.ctx, session.cancel = context.WithCancel(context.Background())
+	host, _ := os.Hostname()
+	query.Set("label", fmt.Sprint(host, " pid ", os.Getpid()))
+	go func(target string) {
+		for session.ctx.Err() == nil {
+			if err := session.connect(target); CodeOf(err) == "session-ended" {
+				session.emit(sessionEvent{name: "ended"})
+			} else if isFinal(err) {
+				session.emit(sessionEvent{name: "ended", refusal: err})
+			} else if session.id() != "" {
+				target = "/v1/sessions?session=" + session.id()
+				session.emit(sessionEvent{name: "interrupted"})
+				sleepWithin(session.ctx, 100*time.Millisecond)
+			} else if session.ctx.Err() == nil {
+				log.Printf("Cannot open %s yet: %v", path, err)
+				sleepWithin(session.ctx, time.Second)
+			}
+		}
+	}(path + "?" + query.Encode())
+	return session
+}
+
+func (session *sidecarSession) connect(path string) error {
+	ctx, cancel := context.WithCancel(session.ctx)
+	defer cancel()
+	idle := time.AfterFunc(15*time.Second, cancel)
+	defer idle.Stop()
+	extend := func() {
+		if session.id() != "" && idle.Stop() && session.pings {
+			idle.Reset(3 * time.Second) // Only a session with pings outlives a connection that this side closes.
+		}
+	}
+	extend()
+	beforeMs, header := monotonicMs(), http.Header{"Accept": {"text/event-stream"}}
+	return session.sidecar.stream(ctx, "POST", fmt.Sprint(path, "&pings=", session.pings), header, func(fields map[string]string) {
+		event := sessionEvent{name: fields["event"]}
+		if json.Unmarshal([]byte(fields["data"]), &event) != nil {
+			return
+		}
+		switch event.name {
+		case "session":
+			session.secret.Store(event.ID)
+			if session.pings = event.Pings; session.pings {
+				go session.ping(ctx)
+			} else if nowMs := int64(event.NowMs); nowMs < beforeMs-1000 || nowMs > monotonicMs() {
+				session.sidecar.Pings.Store(true) // The sidecar has another clock, so its "alive" means nothing here.
+				event.name = "ended"
+			}
+		case "replaced":
+			event.name = "ended"
+		}
+		extend()
+		session.emit(event)
+	})
+}
+
+// ping numbers each ping with the time at which it is sent.
+func (session *sidecarSession) ping(ctx context.Context) {
+	for ; ctx.Err() == nil; sleepWithin(ctx, time.Second) {
+		go session.try("POST", fmt.Sprint("/v1/sessions/", session.id(), "/ping?number=", monotonicMs()))
+	}
+}
+
+func (session *sidecarSession) emit(event sessionEvent) {
+	select {
+	case session.events <- event:
+	case <-session.ctx.Done():
+	}
+}
+
+// id is empty until the sidecar has answered.
+func (session *sidecarSession) id() string {
+	id, _ := session.secret.Load().(string)
+	return id
+}
+
+func (session *sidecarSession) try(method, path string) error {
+	ctx, cancel := context.WithTimeout(session.ctx, 5*time.Second)
+	defer cancel()
+	return session.sidecar.callWithin(ctx, method, path, nil, nil, &struct{}{})
+}
+
+func (session *sidecarSession) close() {
+	if session.id() != "" {
+		session.try("DELETE", "/v1/sessions/"+session.id())
+	}
+	session.cancel()
+}
+
+// nanotime reads CLOCK_MONOTONIC, in which the sidecar states how long locks are valid. Package time hides its value.
+//
+//go:linkname nanotime runtime.nanotime
+func nanotime() int64
+
+func monotonicMs() int64 { return nanotime() / 1e6 }
+
+func sleepWithin(ctx context.Context, duration time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(duration):
+	}
+}
+
+func durationText(duration time.Duration) string {
+	if duration == Forever {
+		return "never"
+	}
+	return fmt.Sprint(duration.Milliseconds(), "ms")
+}
+
 // Problem is an error of the sidecar. Unless Outcome is "not_applied", the command may take effect.
 type Problem struct {
 	Status                int
 	Code, Detail, Outcome string
+	Succeeded             *bool // false if the store has refused the change, and otherwise nil
 }
 
 func (problem *Problem) Error() string { return problem.Detail }
 
-func (problem *Problem) isFinal() bool {
-	return problem.Status < 500 && problem.Status != 429 || problem.Code == "result-unknown"
+// CodeOf returns the code of a *Problem, and "" for any other error.
+func CodeOf(err error) string {
+	problem := &Problem{}
+	errors.As(err, &problem)
+	return problem.Code
+}
+
+// isFinal says whether a repeated request would get the same error.
+func isFinal(err error) bool {
+	problem, isProblem := err.(*Problem)
+	return isProblem && (problem.Status < 500 && problem.Status != 429 || problem.Succeeded != nil || problem.Code == "result-unknown")
 }
 
 func pathOf(key string) string { return "/v1/kv/" + url.PathEscape(key) }
 
+// keyCounter numbers idempotency keys. The cluster keeps only its last key, so it serves one call at a time.
+type keyCounter struct {
+	name   [16]byte
+	number int64
+}
+
 func (sidecar *Sidecar) write(method, path string, value any, ifIndex int64, key string, answer any) error {
 	if key == "" {
-		random := make([]byte, 16)
-		rand.Read(random)
-		key = fmt.Sprintf("%x", random)
+		var counter keyCounter
+		select {
+		case counter = <-sidecar.counters:
+		default:
+			rand.Read(counter.name[:])
+		}
+		counter.number++
+		key = fmt.Sprintf("~%x.%d.%[2]d", counter.name, counter.number)
+		defer func() {
+			select {
+			case sidecar.counters <- counter:
+			default:
+			}
+		}()
 	}
 	header := http.Header{"Idempotency-Key": {key}}
 	if ifIndex == 0 {
@@ -274,55 +748,87 @@ func (sidecar *Sidecar) write(method, path string, value any, ifIndex int64, key
 	if err != nil {
 		return err
 	}
-	header.Set("Content-Type", "application/json")
 	return sidecar.call(method, path, header, body, answer)
 }
 
-func (sidecar *Sidecar) request(ctx context.Context, method, path string, header http.Header, body []byte) (*http.Request, error) {
+// request makes one attempt, and passes the body of a successful answer to read.
+func (sidecar *Sidecar) request(ctx context.Context, method, path string, header http.Header, body []byte, read func(io.Reader) error) error {
 	request, err := http.NewRequestWithContext(ctx, method, sidecar.url+path, bytes.NewReader(body))
 	if err != nil {
-		return nil, err
+		return &Problem{Status: 400, Detail: err.Error(), Outcome: "not_applied"}
 	}
 	if header != nil {
-		request.Header = header
+		request.Header = header.Clone()
+	}
+	if body != nil {
+		request.Header.Set("Content-Type", "application/json")
 	}
 	if token := os.Getenv("API_TOKEN"); token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
 	}
-	return request, nil
+	response, err := sidecar.client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode < 300 {
+		return read(response.Body)
+	}
+	problem := &Problem{Status: response.StatusCode, Detail: response.Status, Outcome: "unknown"}
+	json.NewDecoder(response.Body).Decode(problem)
+	return problem
+}
+
+// stream passes on the fields of each complete server-sent event, until the connection ends.
+func (sidecar *Sidecar) stream(ctx context.Context, method, path string, header http.Header, take func(map[string]string)) error {
+	return sidecar.request(ctx, method, path, header, nil, func(body io.Reader) error {
+		for reader, event := bufio.NewReader(body), map[string]string{}; ; {
+			line, err := reader.ReadString('\n')
+			if err != nil {
+				return err
+			}
+			if line = strings.TrimRight(line, "\r\n"); line != "" {
+				name, value, _ := strings.Cut(line, ":")
+				event[name] = strings.TrimPrefix(value, " ")
+				continue
+			}
+			take(event)
+			event = map[string]string{}
+		}
+	})
 }
 
 func (sidecar *Sidecar) call(method, path string, header http.Header, body []byte, answer any) error {
+	return sidecar.callWithin(context.Background(), method, path, header, body, answer)
+}
+
+func (sidecar *Sidecar) callWithin(ctx context.Context, method, path string, header http.Header, body []byte, answer any) error {
 	outcome := "not_applied"
 	for start, wait := time.Now(), 50*time.Millisecond; ; {
-		request, err := sidecar.request(context.Background(), method, path, header, body)
-		if err != nil {
+		var text []byte
+		attempt, cancel := context.WithTimeout(ctx, 15*time.Second)
+		err := sidecar.request(attempt, method, path, header, body, func(body io.Reader) (err error) {
+			text, err = io.ReadAll(body)
 			return err
-		}
-		problem := &Problem{Status: 503, Outcome: "unknown"}
-		response, err := sidecar.client.Do(request)
+		})
+		cancel()
 		if err == nil {
-			var text []byte
-			text, err = io.ReadAll(response.Body)
-			response.Body.Close()
-			if err == nil && response.StatusCode == 200 {
-				decoder := json.NewDecoder(bytes.NewReader(text))
-				decoder.UseNumber()
-				return decoder.Decode(answer)
-			}
-			json.Unmarshal(text, problem)
+			decoder := json.NewDecoder(bytes.NewReader(text))
+			decoder.UseNumber()
+			return decoder.Decode(answer)
 		}
-		if err != nil {
-			problem.Detail = "The sidecar did not answer: " + err.Error()
+		problem, isProblem := err.(*Problem)
+		if !isProblem {
+			problem = &Problem{Status: 503, Detail: "The sidecar did not answer: " + err.Error(), Outcome: "unknown"}
 		}
 		if problem.Outcome == "not_applied" {
 			problem.Outcome = outcome // An earlier attempt may be in the log, although this one was refused.
 		}
 		outcome = problem.Outcome
-		if problem.isFinal() || time.Since(start)+wait > 30*time.Second {
+		if isFinal(problem) || ctx.Err() != nil || time.Since(start)+wait > 30*time.Second {
 			return problem
 		}
-		time.Sleep(wait)
+		sleepWithin(ctx, wait)
 		if wait < time.Second {
 			wait *= 2
 		}

@@ -1,5 +1,5 @@
-"""Copy this file. `App` keeps the SQLite database of an application the same on every node: inventory.py shows its use.
-`Sidecar` alone proposes commands, and reads, writes and watches the keys that every node keeps.
+"""Copy this file. `Sidecar` offers jobs, locks, schedules, keys and commands.
+`App` also keeps the SQLite database of an application the same on every node: inventory.py shows its use.
 
 It needs Python 3.10. An `App` needs a raft-sidecar with APP_URL=http://127.0.0.1:PORT/raft. The environment variables
 API_TOKEN and APP_SECRET are the same as for the sidecar.
@@ -12,18 +12,22 @@ import http.client
 import http.server
 import io
 import json
+import logging
 import os
 import shutil
 import signal
+import socket
 import sqlite3
 import tempfile
 import threading
 import time
 import traceback
 import urllib.parse
+import weakref
 
 
 MAX_BODY_BYTES = 32 * 1024 * 1024  # No batch of a sidecar is larger.
+logger = logging.getLogger("raft_sidecar")
 
 
 class Problem(Exception):
@@ -33,12 +37,22 @@ class Problem(Exception):
         super().__init__(status, body)
         self.status, self.body = status, body
 
+    @property
+    def is_final(self):
+        """Whether a repeated request would get the same answer."""
+        is_in_log = self.body.get("succeeded") is False or self.body.get("code") == "result-unknown"
+        return is_in_log or (self.status < 500 and self.status != 429)
+
 
 class Sidecar:
-    """Every call is repeated for up to 30 seconds while it may succeed. It then raises Problem."""
+    """Every call is repeated for up to 30 seconds while it may succeed. It then raises Problem.
 
-    def __init__(self, url="http://127.0.0.1:4001"):
-        self._address = url.removeprefix("http://").rstrip("/")
+    Threads and forked processes may share it. A duration is a number of seconds. Set `pings` when a proxy is between
+    this process and the sidecar.
+    """
+
+    def __init__(self, url="http://127.0.0.1:4001", pings=False):
+        self._address, self._pings, self._counters = url.removeprefix("http://").rstrip("/"), pings, {}
         token = os.environ.get("API_TOKEN")
         self._headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
 
@@ -53,28 +67,28 @@ class Sidecar:
     def get(self, key):
         """Returns an item such as {"key": "a", "value": 1, "modifiedIndex": 7}, or None."""
         try:
-            return self._call("GET", path_of(key))
+            return self._call("GET", path_of("kv", key))
         except Problem as problem:
             if problem.body.get("code") == "key-not-found":
                 return None
             raise
 
-    def set(self, key, value, if_index=None):
+    def set(self, key, value, if_index=None, ttl=None):
         """Returns the new `modifiedIndex`. With `if_index`, the key must have that one, or not exist if it is 0.
 
-        Otherwise nothing changes, and Problem has the status 412.
+        Otherwise nothing changes, and Problem has the status 412. The key expires after `ttl`.
         """
-        return self._write("PUT", path_of(key), value, condition(if_index))["modifiedIndex"]
+        return self._write("PUT", path_of("kv", key, ttl=duration(ttl)), value, condition(if_index))["modifiedIndex"]
 
     def delete(self, key, if_index=None):
         """Returns whether the key existed."""
-        return self._write("DELETE", path_of(key), None, condition(if_index))["existed"]
+        return self._write("DELETE", path_of("kv", key), None, condition(if_index))["existed"]
 
     def list(self, prefix=""):
         """Yields all items whose keys begin with the prefix, in order."""
         after = ""
         while after is not None:
-            page = self._call("GET", f"/v1/kv?{urllib.parse.urlencode({'prefix': prefix, 'after': after})}")
+            page = self._call("GET", path_of("kv", prefix=prefix, after=after))
             yield from page["items"]
             after = page["next"]
 
@@ -88,65 +102,377 @@ class Sidecar:
             if last_id is None:
                 items, is_complete = {}, False
             headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last_id} if last_id else {})}
-            connection = http.client.HTTPConnection(self._address, timeout=60)
             try:
-                path = f"/v1/kv?{urllib.parse.urlencode({'prefix': prefix})}"
-                connection.request("GET", path, None, {**self._headers, **headers})
-                response = connection.getresponse()
-                if response.status != 200:
-                    raise Problem(response.status, **loads(response.read()))
-                for event in events_of(response):
-                    wait, name, data = 0.05, event.get("event"), loads(event.get("data"))
-                    last_id = event.get("id", last_id)
-                    if name == "set":
-                        items[data["key"]] = data
-                    elif name == "deleted":
-                        items.pop(data["key"], None)
-                    elif name == "synced":
-                        is_complete = True
-                    elif name == "reset":  # The sidecar no longer knows what has changed, and sends everything again.
-                        items, is_complete, last_id = {}, False, None
-                    if name and is_complete:
-                        yield dict(items)
+                with self._request("GET", path_of("kv", prefix=prefix), None, headers, 60) as response:
+                    for event in events_of(response):
+                        wait, name, data = 0.05, event.get("event"), loads(event.get("data"))
+                        last_id = event.get("id", last_id)
+                        if name == "set":
+                            items[data["key"]] = data
+                        elif name in ("deleted", "expired"):
+                            items.pop(data["key"], None)
+                        elif name == "synced":
+                            is_complete = True
+                        elif name == "reset":  # The sidecar no longer knows what has changed, and sends everything.
+                            items, is_complete, last_id = {}, False, None
+                        if name and is_complete:
+                            yield dict(items)
             except Problem as problem:
-                if problem.status < 500 and problem.status != 429:
+                if problem.is_final:
                     raise
-            except (OSError, http.client.HTTPException, ValueError):
-                pass
-            finally:
-                connection.close()
             time.sleep(wait)
             wait = min(2 * wait, 2)
 
-    def _write(self, method, path, value, headers, key=None):
-        body = None if method == "DELETE" else json.dumps(value)
-        return self._call(method, path, body, {**headers, "Idempotency-Key": key or os.urandom(16).hex()})
+    def transaction(self, *changes, only_if=()):
+        """Makes all changes or none. Returns {"succeeded": whether the conditions held, "index": 9, "results": […]}.
 
-    def _call(self, method, path, body=None, headers={}):
-        deadline, wait, outcome = time.monotonic() + 30, 0.05, "not_applied"
+        Changes and conditions are those of the HTTP API: {"set": "a", "value": 1}, {"key": "a", "modifiedIndex": 7}.
+        """
+        return self._write("POST", "/v1/transactions", {"if": only_if, "then": changes})
+
+    def schedule(self, name, *, every=None, at=None, **fields):
+        """Give `cron` (with `timezone`), `every` or `at`, and `command` or `job={"queue": "chores", "data": 1}`."""
+        self._write("PUT", path_of("schedules", name), {**given(every=duration(every), at=iso_time(at)), **fields})
+
+    def unschedule(self, name):
+        """Returns whether the schedule existed."""
+        return self._write("DELETE", path_of("schedules", name), None)["existed"]
+
+    def add_job(self, queue, data, *, id=None, delay=None, at=None, group=None, priority=None):
+        """Returns the id. An `id` that is in use adds nothing. Jobs of one `group` run one at a time, in order."""
+        path = path_of("jobs", queue, id=id, delay=duration(delay), at=iso_time(at), group=group, priority=priority)
+        return self._write("POST", path, data)["id"]
+
+    def work(self, queue, handle, *, slots=1, stop=None, grace=25):
+        """Calls `handle(job)` in up to `slots` threads. It returns the result, or fails the attempt with an exception.
+
+        It takes jobs until the threading.Event `stop` is set. Without one, call it in the main thread: SIGTERM and
+        SIGINT stop it. Jobs that still run after `grace` are cancelled, and go back without losing an attempt.
+        """
+        with contextlib.ExitStack() as stack:
+            if stop is None:
+                stop = threading.Event()
+                for number in (signal.SIGINT, signal.SIGTERM):
+                    stack.callback(signal.signal, number, signal.signal(number, lambda *_: in_thread(stop.set)))
+            # A cancelled job keeps its slot until its function returns, also when the next session has begun.
+            free_slots = threading.Semaphore(slots)
+            while not stop.is_set():
+                with contextlib.closing(Worker(self, handle, free_slots, stop)) as worker:
+                    if worker.open("jobs", queue, "work", slots=slots):
+                        worker.serve(queue, grace)
+
+    @contextlib.contextmanager
+    def lock(self, name, wait=None):
+        """Waits in line, and holds the Lock during the `with` block. Stop the work as soon as `lock.lost` is set.
+
+        Problem has the code "lock-held" after `wait`, and "lock-lost" after a block during which the lock was lost.
+        """
+        deadline = time.monotonic() + (float("inf") if wait is None else wait)
         while True:
-            connection = http.client.HTTPConnection(self._address, timeout=15)
+            with contextlib.closing(Lock(self, name)) as lock:
+                if not lock.open("locks", name, wait="0s" if wait == 0 else None, deadline=deadline):
+                    continue
+                # Without a wait, the sidecar has granted the lock already, and only its confirmation is missing.
+                if lock.acquire(time.monotonic() + 10 if wait == 0 else deadline):
+                    yield lock
+                    if lock.lost.is_set():
+                        raise Problem(409, code="lock-lost", detail=f"The lock {name!r} was lost during the work")
+                    return
+
+    def _write(self, method, path, value, headers={}, key=None):
+        body = None if method == "DELETE" else json.dumps(value)
+        # The cluster keeps only the last key of each counter, so a counter serves one call of one process at a time.
+        counters = self._counters.setdefault(os.getpid(), [])
+        try:
+            name, number = counters.pop()
+        except IndexError:
+            name, number = os.urandom(16).hex(), 1
+        try:
+            return self._call(method, path, body, {**headers, "Idempotency-Key": key or f"~{name}.{number}.{number}"})
+        finally:
+            counters.append((name, number + 1))
+
+    def _call(self, method, path, body=None, headers={}, patience=30):
+        deadline, wait, outcome = time.monotonic() + patience, 0.05, "not_applied"
+        while True:
             try:
-                connection.request(method, path, body, {**self._headers, **headers})
-                response = connection.getresponse()
-                status, answer = response.status, loads(response.read())
-            except (OSError, http.client.HTTPException, ValueError) as error:
-                status, answer = 503, {"detail": f"The sidecar at {self._address} did not answer: {error!r}", "outcome": "unknown"}
-            finally:
-                connection.close()
-            if status == 200:
-                return answer
-            # An earlier attempt may be in the log, although this one was refused.
-            outcome = outcome if answer.get("outcome") == "not_applied" else answer.get("outcome")
-            is_final = (status < 500 and status != 429) or answer.get("code") == "result-unknown"
-            if is_final or time.monotonic() + wait > deadline:
-                raise Problem(status, **{**answer, "outcome": outcome})
+                with self._request(method, path, body, headers, min(patience, 15)) as response:
+                    return loads(response.read())
+            except Problem as problem:
+                # An earlier attempt may be in the log, although this one was refused.
+                outcome = outcome if problem.body.get("outcome") == "not_applied" else problem.body.get("outcome")
+                if problem.is_final or time.monotonic() + wait > deadline:
+                    problem.body["outcome"] = outcome
+                    raise
             time.sleep(wait)
             wait = min(2 * wait, 2)
 
+    def _try(self, method, path, patience):
+        with contextlib.suppress(Problem):
+            return self._call(method, path, patience=patience)
 
-def path_of(key):
-    return f"/v1/kv/{urllib.parse.quote(key, safe='')}"
+    @contextlib.contextmanager
+    def _request(self, method, path, body, headers, timeout):
+        """Makes one attempt. Every failure becomes a Problem, also while the response is read."""
+        try:
+            with contextlib.closing(http.client.HTTPConnection(self._address, timeout=timeout)) as connection:
+                connection.connect()
+                sockets.add(own_socket := connection.sock)
+                connection.request(method, path, body, {**self._headers, **headers})
+                with connection.getresponse() as response:
+                    if response.status >= 300:
+                        raise Problem(response.status, **(loads(response.read()) or {}))
+                    response.socket = own_socket
+                    yield response
+        except (OSError, http.client.HTTPException, ValueError) as error:
+            detail = f"The sidecar at {self._address} did not answer: {error!r}"
+            raise Problem(503, detail=detail, outcome="unknown") from None
+
+
+class Session:
+    """The stream of one lock or one worker. Closing it frees what it holds, so it stays open until the work stops."""
+
+    def __init__(self, sidecar):
+        self._sidecar, self._pid, self._pings = sidecar, os.getpid(), sidecar._pings
+        self._id, self._is_over = None, False
+
+    def open(self, *parts, deadline=float("inf"), **query):
+        """Returns False if the caller must try again with a new session."""
+        before, label = time.monotonic(), f"{socket.gethostname()} pid {self._pid}"
+        self._events = self._connect(15, *parts, label=label, **query)
+        try:
+            _, session = next(self._events)
+        except Problem as problem:
+            if problem.is_final or time.monotonic() > deadline:
+                raise
+            logger.warning("Cannot open %s yet: %s", "/".join(parts), problem.body.get("detail"))
+            time.sleep(1)
+            return False
+        if not self._pings and not before - 1 <= session["nowMs"] / 1000 <= time.monotonic():
+            self._sidecar._pings = True  # The sidecar has another clock, so its `alive` means nothing here.
+            return False
+        in_thread(self._follow)
+        return True
+
+    def close(self):
+        if self._id and not self._is_over and self._pid == os.getpid():
+            self._sidecar._try("DELETE", path_of("sessions", self._id), 5)
+        self._is_over = True
+
+    def _follow(self):
+        """Passes on the events, and continues the session after a restart of the sidecar."""
+        try:
+            while not self._is_over:
+                try:
+                    for name, data in self._events:
+                        if self._is_over or name in ("ended", "replaced"):
+                            return
+                        self._take(name, data)
+                except Problem as problem:
+                    if problem.is_final:
+                        return
+                self._take("interrupted", None)
+                time.sleep(0.1)
+                self._events = self._connect(self._timeout(), "sessions", session=self._id)
+        finally:
+            self._is_over = True
+            self._take("ended", None)
+            self._events.close()
+
+    def _timeout(self):
+        """Only a session with pings outlives a connection that this side closes."""
+        return 3 if self._pings else None
+
+    def _connect(self, timeout, *parts, **query):
+        path = path_of(*parts, **query, pings="true" if self._pings else None)
+        with self._sidecar._request("POST", path, None, {"Accept": "text/event-stream"}, timeout) as response:
+            for event in events_of(response):
+                name, data = event.get("event"), loads(event.get("data"))
+                if name == "session":
+                    self._id, self._pings = data["id"], data["pings"]
+                    response.socket.settimeout(self._timeout())
+                    if self._pings:
+                        in_thread(self._ping, response)
+                if name:
+                    yield name, data
+            raise ConnectionError("The stream has ended")
+
+    def _ping(self, response):
+        """The number of a ping is the time at which it was sent."""
+        while not (self._is_over or response.closed):
+            self._sidecar._try("POST", path_of("sessions", self._id, "ping", number=int(time.monotonic() * 1000)), 2)
+            time.sleep(1)
+
+
+class Lock(Session):
+    """`lost` is a threading.Event. `fencing_token` grows with every holder. A transaction can require `condition`."""
+
+    def __init__(self, sidecar, name):
+        super().__init__(sidecar)
+        self.name, self.fencing_token, self.lost = name, None, threading.Event()
+        self._until, self._was_interrupted, self._decided = 0, False, threading.Event()
+
+    @property
+    def condition(self):
+        return {"lock": self.name, "fencingToken": self.fencing_token}
+
+    def acquire(self, deadline):
+        """Returns False if the place in the line was lost."""
+        if not self._decided.wait(min(deadline - time.monotonic(), threading.TIMEOUT_MAX)):
+            raise Problem(409, code="lock-held", detail=f"The lock {self.name!r} was not free in time")
+        in_thread(self._guard)
+        return not self.lost.is_set()
+
+    def _guard(self):
+        """Ends the lock in time, even if the sidecar hangs."""
+        until = None
+        while until != self._until:
+            until = self._until
+            self.lost.wait(until - 0.5 - time.monotonic())
+            # After a pause of this process, the stream must be read first. A single wait could pass during the pause.
+            for _ in range(10):
+                self.lost.wait(0.03)
+        self.lost.set()
+
+    def _take(self, name, data):
+        if name == "alive":
+            self._until = data["untilMs"] / 1000
+        elif name == "pong":
+            self._until = max(self._until, (data["ping"] + data["validMs"]) / 1000)
+        elif name == "held":
+            self.fencing_token = data["fencingToken"]
+        elif name == "interrupted":
+            self._was_interrupted = True
+        elif name == "synced" and self._was_interrupted and not data["locks"]:
+            # A claim that still waits keeps its place when it is repeated.
+            if self.fencing_token or not self._sidecar._try("POST", path_of("locks", self.name, session=self._id), 5):
+                self.lost.set()
+        elif name in ("lost", "released", "ended"):
+            self.lost.set()
+        if self.lost.is_set() or (self.fencing_token and time.monotonic() < self._until):
+            self._decided.set()
+
+
+class Job:
+    """`attempt` counts from 1. `cancelled` is a threading.Event: when it is set, the result is no longer wanted."""
+
+    def __init__(self, queue, id, token, attempt, group, data, **_):
+        self.queue, self.id, self.token, self.attempt, self.group, self.data = queue, id, token, attempt, group, data
+        self.cancelled, self._changes = threading.Event(), []
+
+    def on_finish(self, *changes):
+        """These changes of a transaction take effect in one step with the result, and not if the attempt fails."""
+        self._changes += changes
+
+
+class JobError(Exception):
+    """Fails an attempt, and chooses the pause before the next one: a duration, or "never"."""
+
+    def __init__(self, message, retry_in=None):
+        super().__init__(message)
+        self.retry_in = duration(retry_in)
+
+
+class Worker(Session):
+    def __init__(self, sidecar, handle, free_slots, stop):
+        super().__init__(sidecar)
+        self._handle, self._free_slots, self._stop = handle, free_slots, stop
+        self._running, self._known = {}, {}
+
+    def serve(self, queue, grace):
+        while not self._stop.wait(0.1):
+            if self._is_over:
+                return
+        in_thread(self._sidecar._try, "POST", path_of("jobs", queue, "work", session=self._id, slots=0), 5)
+        for seconds in (grace, 2):  # Cancelled jobs get a moment to stop before another worker starts them.
+            deadline = time.monotonic() + seconds
+            while self._running and time.monotonic() < deadline:
+                time.sleep(0.01)
+            self._cancel(self._running.copy())
+
+    def _take(self, name, data):
+        if name == "job" and attempt_of(data) not in self._known:
+            job = self._running[attempt_of(data)] = Job(**data)
+            in_thread(self._run, job)
+        elif name == "interrupted":  # The next stream repeats these jobs, even one that finishes in the meantime.
+            self._known = self._running.copy()
+        elif name == "synced":
+            self._cancel(self._known.keys() - map(attempt_of, data["jobs"]))
+        elif name == "cancelled":
+            self._cancel([attempt_of(data)])
+        elif name == "ended":
+            self._cancel(self._running.copy())
+
+    def _cancel(self, attempts):
+        for job in filter(None, map(self._running.get, attempts)):
+            job.cancelled.set()
+
+    def _run(self, job):
+        try:
+            with self._free_slots:
+                if self._stop.is_set() or job.cancelled.is_set():
+                    return
+                result = self._handle(job)
+            self._finish(job, *job._changes, result=result)
+        except BaseException as error:  # After sys.exit() in this thread, the job would otherwise stay running.
+            logger.exception("Attempt %d of the job %r in %s has failed", job.attempt, job.id, job.queue)
+            text = f"{type(error).__name__}: {error}"[:4000]
+            try:
+                self._finish(job, error=text, retryIn=error.retry_in if isinstance(error, JobError) else None)
+            except Problem as problem:
+                self._finish(job, error=f"{text} ({problem.body.get('detail')})")
+        finally:
+            del self._running[job.id, job.token]
+
+    def _finish(self, job, *changes, **outcome):
+        """The token counts only once, so this needs no idempotency key."""
+        finish = given(finishJob=job.id, queue=job.queue, token=job.token, **outcome)
+        while not job.cancelled.is_set():
+            try:
+                self._sidecar._call("POST", "/v1/transactions", json.dumps({"then": [finish, *changes]}), patience=15)
+                return
+            except Problem as problem:
+                if problem.body.get("code") in ("job-finished", "job-passed-on"):
+                    return
+                if problem.is_final:
+                    raise
+
+
+def close_inherited_sockets():
+    """A forked child would otherwise keep the locks and jobs of its parent after the parent's death."""
+    for inherited in sockets:
+        with contextlib.suppress(OSError):
+            os.close(inherited.detach())
+
+
+sockets = weakref.WeakSet()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=close_inherited_sockets)
+
+
+def in_thread(function, *arguments):
+    threading.Thread(target=function, args=arguments, daemon=True).start()
+
+
+def attempt_of(event):
+    return event["id"], event["token"]
+
+
+def given(**fields):
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def duration(value):
+    return f"{value:.3f}s" if isinstance(value, (int, float)) else value
+
+
+def iso_time(value):
+    return value.isoformat() if hasattr(value, "isoformat") else value
+
+
+def path_of(*parts, **query):
+    path = "/".join(urllib.parse.quote(part, safe="") for part in parts)
+    return f"/v1/{path}?{urllib.parse.urlencode(given(**query))}".removesuffix("?")
 
 
 def condition(if_index):
@@ -173,6 +499,7 @@ class App(Sidecar):
     Its result goes to the client that proposed the command. Problem(422, reason="…") rejects the command. After that, or
     after any other exception, no node gets further commands until the application accepts it, or an operator skips it.
     So return a result for an invalid command. `schema` runs often: use IF NOT EXISTS.
+    For the command of a schedule, `entry["schedule"]` has its `name` and the time at which it was `due`.
     """
 
     def __init__(self, path, schema, apply, sidecar="http://127.0.0.1:4001"):
