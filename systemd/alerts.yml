@@ -17,8 +17,9 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'No node{{ with $labels.cluster }} of {{ . }}{{ end }} answers, so writes and reads fail. Run `systemctl status raft-sidecar@NAME` on each machine.'
+      # The problems that this rule leaves out have their own rules below.
       - alert: RaftSidecarProblem
-        expr: raft_sidecar_problem{severity="warning"} == 1
+        expr: raft_sidecar_problem{severity="warning",name!~"store-full|queue-.*|group-blocked|jobs-failed"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -41,3 +42,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The disk of {{ $labels.instance }} will be full within four hours. Run `df -h` there.'
+      # Every node has the same store, so these rules alert once for a cluster.
+      - alert: RaftSidecarStoreFull
+        expr: max by (job, cluster) (raft_sidecar_problem{name="store-full"}) == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: 'The store is full, so new keys and jobs are refused. Delete some, or raise MAX_STORE_BYTES.'
+      # The reason is not a label of the alert, because each change of it would start the five minutes again.
+      - alert: RaftSidecarQueueStuck
+        expr: max by (job, cluster, queue) (raft_sidecar_queue_stuck) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Jobs wait too long in the queue {{ $labels.queue }}. Run `raft-sidecar why`.'
+      - alert: RaftSidecarJobsFailed
+        expr: max by (job, cluster, queue) (raft_sidecar_queue_jobs{state="failed"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The queue {{ $labels.queue }} has failed jobs. Run `raft-sidecar jobs {{ $labels.queue }} --state failed`.'

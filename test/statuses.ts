@@ -2,7 +2,15 @@
 // Only this file lists every field, so a new field needs a default here and no change in other tests.
 
 import { describe, type StatusResponse } from '../src/api/status.ts'
-import type { ApplicationStatus, DiskStatus, MemberReport, MemberStatus, NodeStatus } from '../src/node/contract.ts'
+import type {
+  ApplicationStatus,
+  DiskStatus,
+  MemberReport,
+  MemberStatus,
+  NodeStatus,
+  QueueStatus,
+  StoreStatus,
+} from '../src/node/contract.ts'
 import { type DiagnosisSettings, findProblems } from '../src/node/diagnosis.ts'
 
 export const sinceMs = Date.parse('2026-11-23T05:00:00.123Z')
@@ -22,6 +30,45 @@ export const application: ApplicationStatus = {
   blocked: null,
   warning: null,
   rejected: null,
+}
+
+export const store: StoreStatus = {
+  keys: 12,
+  sizeBytes: 4096,
+  maxBytes: GiB,
+  sessions: 0,
+  locks: { held: 0, awaited: 0 },
+  schedules: { count: 0, overdue: null, unreadable: null },
+  queues: [],
+}
+
+export function queue(name: string, change: Partial<QueueStatus> = {}): QueueStatus {
+  return {
+    name,
+    waiting: 0,
+    delayed: 0,
+    running: 0,
+    failed: 0,
+    oldestWaitingMs: null,
+    workers: 2,
+    slots: 8,
+    paused: false,
+    waitReason: null,
+    isStuck: false,
+    isFailing: false,
+    totals: { added: 90, done: 70, failed: 3, retried: 5 },
+    ...change,
+  }
+}
+
+/** What a queue shows when its jobs wait without a worker. */
+export const withoutWorkers: Partial<QueueStatus> = {
+  waiting: 17,
+  oldestWaitingMs: 252_000,
+  workers: 0,
+  slots: 0,
+  waitReason: 'no-workers',
+  isStuck: true,
 }
 
 export function report(change: Partial<MemberReport> = {}): MemberReport {
@@ -56,11 +103,13 @@ export function nodeStatus(change: Partial<NodeStatus> = {}): NodeStatus {
     role: 'follower',
     term: 3,
     clusterVersion: 5,
+    upgradeWaitsFor: [],
     leader: { id: 'n2', term: 3, self: false, appUrl: null },
     holdsQuorum: false,
     commitIndex: 41,
     storeIndex: 41,
     storeLagMs: 20,
+    store,
     application: null,
     lastIndex: 42,
     durableIndex: 42,

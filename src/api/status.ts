@@ -21,11 +21,13 @@ import {
   SnapshotOrNone,
   WaitQuery,
 } from './schemas.ts'
+import { StoreResponse } from './status-store.ts'
 
 export const ProblemResponse = Type.Object({
   name: Type.Enum(problemNames),
   severity: Type.Enum(['critical', 'warning'], {
-    description: '`critical`: writes through this node fail or get no answer. `warning`: they succeed',
+    description:
+      '`critical`: writes through this node fail or get no answer. `warning`: they succeed, within the limits of the store',
   }),
   member: orNull(Type.String(), 'The other member that the problem is about, if it is about one'),
   since: Type.String({ format: 'date-time', description: 'When the problem began, or when this node first saw it' }),
@@ -67,6 +69,11 @@ export const StatusResponse = Type.Object(
       description:
         'Version of the formats that the cluster uses. It rises when every member runs a release that supports the next version',
     }),
+    upgradeWaitsFor: Type.Optional(
+      Type.Array(Type.Object({ id: Type.String(), reason: Type.Enum(['older-release', 'unreachable']) }), {
+        description: 'The members that keep the cluster version below that of this release',
+      }),
+    ),
     leader: LeaderOrNone,
     holdsQuorum: Type.Boolean(),
     commitIndex: Type.Integer(),
@@ -75,6 +82,7 @@ export const StatusResponse = Type.Object(
       Type.Number(),
       'For how long the store has lacked a committed entry; null until it has everything that was committed when this node found its leader',
     ),
+    store: Type.Optional(StoreResponse),
     application: ApplicationOrNone,
     lastIndex: Type.Integer(),
     durableIndex: Type.Integer(),
@@ -113,9 +121,11 @@ export function describe(
   status: NodeStatus,
   problems: readonly KnownProblem[],
 ): Omit<StatusResponse, 'cluster' | 'version'> {
-  const { members, configuration, ...rest } = status
+  const { members, configuration, store, upgradeWaitsFor, ...rest } = status
   return {
     ...rest,
+    upgradeWaitsFor: [...upgradeWaitsFor],
+    store: { ...store, queues: [...store.queues] },
     members: members.map(memberOf),
     configuration: { members: [...configuration.members] },
     acceptsWrites: !problems.some((problem) => problem.severity === 'critical'),

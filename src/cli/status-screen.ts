@@ -1,4 +1,5 @@
-// The answer of `status` and `why` as text: whether writes succeed, what is wrong, the members, and this node.
+// The answer of `status` and `why` as text: whether writes succeed, what is wrong, the queues, the members, and this
+// node.
 
 import type { Member, Status } from '../client/client.ts'
 import { age } from './member-table.ts'
@@ -8,12 +9,24 @@ import { columns, printable } from './terminal.ts'
 const screen = { columns: 80, lines: 24 }
 /** Width of the severity in front of each problem. */
 const margin = 10
+const maxQueues = { status: 5, why: 30 }
 
-/** Fits the screen with up to seven members. Problems that have no room are only counted. */
+type Queue = NonNullable<Status['store']>['queues'][number]
+
+/** Fits the screen with up to seven members. Problems and queues that have no room are only counted. */
 export function statusScreen(status: Status, nowMs: number): string {
-  const below = ['', ...memberReports(status, nowMs), '', ...nodeLines(status)]
+  const queues = status.store?.queues ?? []
+  // Queues take the room of the indexes, which `why` still shows.
+  const facts = [...nodeFacts(status), ...(queues.length > 0 ? [] : logFacts(status)), ...storeFacts(status)]
+  const below = ['', ...memberReports(status, nowMs), '', ...columns(facts)]
   // Two lines above the problems, one that counts the rest, and the prompt of the shell.
   let room = screen.lines - below.length - 4
+  const [worst] = status.problems
+  const roomForQueues = room - (worst === undefined ? 0 : problemLines(worst, nowMs).length)
+  // The table has an empty line, a heading, and a line that counts the rest.
+  const rows = queues.length <= roomForQueues - 2 ? queues.length : Math.max(roomForQueues - 3, 0)
+  const table = queueLines(queues, Math.min(rows, maxQueues.status))
+  room -= table.length
   const shown: string[] = []
   let hidden = 0
   for (const [at, problem] of status.problems.entries()) {
@@ -23,27 +36,33 @@ export function statusScreen(status: Status, nowMs: number): string {
     else hidden++
   }
   if (hidden > 0) shown.push(`${' '.repeat(margin)}and ${hidden} more: run \`raft-sidecar why\``)
-  return text([headline(status), '', ...(shown.length > 0 ? shown : [status.diagnosis]), ...below])
+  return text([headline(status), '', ...(shown.length > 0 ? shown : [status.diagnosis]), ...table, ...below])
 }
 
 /** Every problem in full, and what this node knows about itself. */
 export function whyScreen(status: Status, nowMs: number): string {
-  const problems = status.problems.flatMap((problem) => [...problemLines(problem, nowMs), ''])
-  const more = [
+  const problems = status.problems.flatMap((problem) => ['', ...problemLines(problem, nowMs)])
+  const facts = [
+    ...nodeFacts(status),
+    ...logFacts(status),
+    ...storeFacts(status),
     ['Durable', `through entry ${status.durableIndex} of ${status.lastIndex}`],
     ['Store', `has applied ${status.storeIndex} of ${status.commitIndex} committed entries`],
-    ['Waiting', `${status.pendingProposals} ${status.pendingProposals === 1 ? 'proposal' : 'proposals'}`],
+    ['Waiting', counted(status.pendingProposals, 'proposal')],
   ]
-  const found = problems.length > 0 ? problems : [status.diagnosis, '']
-  return text([headline(status), '', ...found, ...memberReports(status, nowMs), '', ...nodeLines(status, more)])
+  const found = problems.length > 0 ? problems : ['', status.diagnosis]
+  const table = queueLines(status.store?.queues ?? [], maxQueues.why)
+  return text([headline(status), ...found, ...table, '', ...memberReports(status, nowMs), '', ...columns(facts)])
 }
 
 function text(lines: readonly string[]): string {
   return printable(`${lines.join('\n')}\n`)
 }
 
-function headline({ cluster, id, acceptsWrites }: Status): string {
-  return acceptsWrites ? `Cluster ${cluster} accepts writes.` : `Writes to cluster ${cluster} through ${id} fail.`
+function headline({ cluster, id, acceptsWrites, problems }: Status): string {
+  if (!acceptsWrites) return `Writes to cluster ${cluster} through ${id} fail.`
+  const isFull = problems.some(({ name }) => name === 'store-full')
+  return isFull ? `Cluster ${cluster} accepts no new keys or jobs.` : `Cluster ${cluster} accepts writes.`
 }
 
 function problemLines({ severity, since, what, next }: Status['problems'][number], nowMs: number): readonly string[] {
@@ -66,6 +85,26 @@ function wrapped(sentence: string, width: number): readonly string[] {
     } else line = line === '' ? word : `${line} ${word}`
   }
   return [...lines, line]
+}
+
+/** The first queues, which are those that need attention. */
+function queueLines(queues: readonly Queue[], maxRows: number): readonly string[] {
+  const rows = queues.slice(0, maxRows).map((queue) => {
+    const { name, waiting, oldestWaitingMs, delayed, running, failed, workers } = queue
+    const oldest = oldestWaitingMs === null ? '-' : duration(Math.floor(oldestWaitingMs / 1000))
+    return [name, queueState(queue), waiting, oldest, delayed, running, failed, workers].map(String)
+  })
+  const heading = ['QUEUE', 'STATE', 'WAITING', 'OLDEST', 'DELAYED', 'RUNNING', 'FAILED', 'WORKERS']
+  const table = rows.length === 0 ? [] : ['', ...columns([heading, ...rows])]
+  if (rows.length === queues.length) return table
+  return [...table, `${counted(queues.length - rows.length, 'queue')} not shown: run \`raft-sidecar queues\``]
+}
+
+function queueState({ isStuck, waitReason, isFailing, failed, paused }: Queue): string {
+  const reason = paused ? 'paused' : (waitReason?.replace('-', ' ') ?? 'ok')
+  if (isStuck) return reason.toUpperCase()
+  if (isFailing) return 'JOBS FAIL'
+  return failed > 0 ? 'FAILED JOBS' : reason
 }
 
 /** The members side by side, with what each says about itself. */
@@ -118,18 +157,38 @@ function size(bytes: number): string {
   return `${left < 10 ? left.toFixed(1) : Math.round(left)} ${units[0]}`
 }
 
-function nodeLines(status: Status, more: readonly (readonly string[])[] = []): readonly string[] {
+type Facts = readonly (readonly string[])[]
+
+function nodeFacts(status: Status): Facts {
   const { leader, cluster, clusterVersion, id, role, uptimeMs, version } = status
   const led = leader === null ? 'none' : `${leader.id}${leader.appUrl === null ? '' : `, ${leader.appUrl}`}`
-  return columns([
+  return [
     ['Cluster', `${cluster}, version ${clusterVersion}`],
     ['Node', `${id}, ${role}, up ${duration(Math.floor(uptimeMs / 1000))}, release ${version}`],
     ['Leader', `${led} (term ${status.term})`],
+  ]
+}
+
+function logFacts(status: Status): Facts {
+  return [
     ['Log', `${status.firstIndex} to ${status.lastIndex}, committed through ${status.commitIndex}`],
     ['Application', applicationOf(status)],
     ['Snapshot', snapshotOf(status)],
-    ...more,
-  ])
+  ]
+}
+
+function storeFacts({ store }: Status): Facts {
+  // A node of release 0.4 does not report its store.
+  if (store === undefined) return []
+  const { keys, sizeBytes, maxBytes, schedules, sessions, locks } = store
+  const used = size(sizeBytes) + (maxBytes === null ? '' : ` of ${size(maxBytes)}`)
+  const data = ['Data', `${used}, ${counted(keys, 'key')}, ${counted(schedules.count, 'schedule')}`]
+  if (sessions === 0) return [data]
+  return [data, ['Sessions', `${sessions}, with ${counted(locks.held, 'lock')} held and ${locks.awaited} awaited`]]
+}
+
+function counted(count: number, thing: string): string {
+  return `${count} ${thing}${count === 1 ? '' : 's'}`
 }
 
 function applicationOf({ application, commitIndex }: Status): string {

@@ -7,6 +7,7 @@ import type { CommandKind, EntryId } from '../raft/entry.ts'
 import type { RoleName } from '../raft/work.ts'
 import type { CoordinationResult } from '../store/coordination.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
+import type { WaitReason } from './problems/problem.ts'
 
 /** What a client proposes: a command of the application, or a change of the store. */
 export type ProposalKind = CommandKind | 'store'
@@ -254,6 +255,8 @@ export interface NodeStatus {
   readonly term: number
   /** Version of the formats that every member supports, from the log. 0 until the first leader has written it. */
   readonly clusterVersion: number
+  /** The members that keep the cluster version below that of this release. */
+  readonly upgradeWaitsFor: readonly { readonly id: string; readonly reason: 'older-release' | 'unreachable' }[]
   readonly leader: LeaderView | null
   /** This node leads, and a quorum has confirmed it within the last election timeout. */
   readonly holdsQuorum: boolean
@@ -265,6 +268,7 @@ export interface NodeStatus {
    * store has everything that was committed when this node found its leader.
    */
   readonly storeLagMs: number | null
+  readonly store: StoreStatus
   /** Null without an application. */
   readonly application: ApplicationStatus | null
   readonly lastIndex: number
@@ -281,6 +285,48 @@ export interface NodeStatus {
   /** Null or absent when none is known. */
   readonly otherCluster?: OtherCluster | null
   readonly uptimeMs: number
+}
+
+export interface StoreStatus {
+  readonly keys: number
+  /** Approximate memory of keys, jobs and schedules. */
+  readonly sizeBytes: number
+  /** Null until the log has set a limit. */
+  readonly maxBytes: number | null
+  readonly sessions: number
+  /** `awaited` counts the claims that wait in line. */
+  readonly locks: { readonly held: number; readonly awaited: number }
+  readonly schedules: SchedulesStatus
+  /** Those that need attention come first. */
+  readonly queues: readonly QueueStatus[]
+}
+
+export interface SchedulesStatus {
+  readonly count: number
+  /** Schedules that are more than a minute late, and the one that is most overdue. */
+  readonly overdue: { readonly count: number; readonly name: string; readonly lateMs: number } | null
+  /** Schedules whose timing this machine cannot read, and the first of them. */
+  readonly unreadable: { readonly count: number; readonly name: string; readonly reason: string } | null
+}
+
+export interface QueueStatus {
+  readonly name: string
+  readonly waiting: number
+  readonly delayed: number
+  readonly running: number
+  readonly failed: number
+  /** For how long the oldest waiting job has waited. */
+  readonly oldestWaitingMs: number | null
+  readonly workers: number
+  readonly slots: number
+  readonly paused: boolean
+  /** Why the oldest waiting job does not start. */
+  readonly waitReason: WaitReason | null
+  /** A job has waited for a minute, or waits while the queue is paused or has no worker. */
+  readonly isStuck: boolean
+  /** The next delayed job, or the oldest running one, has failed several times. */
+  readonly isFailing: boolean
+  readonly totals: Readonly<Record<'added' | 'done' | 'failed' | 'retried', number>>
 }
 
 export interface ApplicationStatus {

@@ -7,8 +7,17 @@ import { clusterProblems, notAMember } from './problems/cluster.ts'
 import { memberProblems } from './problems/members.ts'
 import { diskProblems, logProblems } from './problems/own-node.ts'
 import { type FoundProblem, type Problem, problemNames, warning } from './problems/problem.ts'
+import { queueProblems } from './problems/queues.ts'
+import { storeProblems } from './problems/store.ts'
 
-export { type Problem, type ProblemName, problemNames, type ReadyCheck, readyChecks } from './problems/problem.ts'
+export {
+  type Problem,
+  type ProblemName,
+  problemNames,
+  type ReadyCheck,
+  readyChecks,
+  waitReasons,
+} from './problems/problem.ts'
 
 export interface KnownProblem extends Problem {
   /** When the problem began, or when this node first saw it. */
@@ -21,6 +30,8 @@ export interface DiagnosisSettings {
   readonly allowsInsecurePeers: boolean
   /** URL at which this node reaches its application. Null without an application. */
   readonly appUrl: string | null
+  /** The size to which the heap of this process may grow. */
+  readonly heapLimitBytes?: number
 }
 
 /** Remembers since when each problem exists. */
@@ -65,6 +76,8 @@ export function findProblems(status: NodeStatus, settings: DiagnosisSettings): r
     ...logProblems(status),
     ...(application === null ? [] : applicationProblems('The application', application, commitIndex, settings.appUrl)),
     ...memberProblems(status),
+    ...storeProblems(status, settings.heapLimitBytes),
+    ...queueProblems(status.store.queues),
   ]
   if (settings.allowsInsecurePeers) {
     const next = 'Once every node uses TLS, remove PEER_INSECURE=true from each.'

@@ -2,15 +2,24 @@
 
 import { type Member, nodeName, withNames } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
-import type { ApplicationStatus, MemberProgress, MemberReport, MemberStatus, NodeStatus } from './contract.ts'
+import type {
+  ApplicationStatus,
+  MemberProgress,
+  MemberReport,
+  MemberStatus,
+  NodeStatus,
+  StoreStatus,
+} from './contract.ts'
 import type { Core } from './core.ts'
 import type { DiskWatch } from './disk-watch.ts'
 import type { Lags } from './lag.ts'
 import type { MemberReports } from './member-reports.ts'
 import type { ReportedMember } from './peer-messages.ts'
 import type { Proposals } from './proposals.ts'
+import { describeQueues } from './queue-status.ts'
 import type { Readers } from './readers.ts'
 import type { Rivals } from './rivals.ts'
+import { ScheduleWatch } from './schedule-watch.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 import { lackOfSnapshots } from './snapshot-taker.ts'
 import type { Snapshots } from './snapshots.ts'
@@ -35,6 +44,7 @@ interface Neighbours {
 export class Status {
   readonly #core: Core
   readonly #neighbours: Neighbours
+  readonly #scheduleWatch = new ScheduleWatch()
   /** Since when each other member is reachable, or is not. */
   #reachability: ReadonlyMap<NodeId, { readonly connected: boolean; readonly sinceMs: number }> = new Map()
   #toldMs = Number.NEGATIVE_INFINITY
@@ -57,11 +67,13 @@ export class Status {
       role: isLearner ? 'learner' : raft.role.name,
       term: raft.currentTerm,
       clusterVersion: store.version,
+      upgradeWaitsFor: this.#upgradeWaitsFor(),
       leader: this.#core.leader(),
       holdsQuorum: this.#core.holdsQuorum(),
       commitIndex: raft.commitIndex,
       storeIndex: store.appliedIndex,
       storeLagMs: readers.isCaughtUp ? lags.ofStore(store.appliedIndex, nowMs) : null,
+      store: this.#store(nowMs),
       application: this.#application(nowMs),
       lastIndex: raft.log.lastIndex,
       durableIndex: raft.log.durableIndex,
@@ -112,6 +124,31 @@ export class Status {
         return [id, before?.connected === connected ? before : { connected, sinceMs: unixMs }]
       }),
     )
+  }
+
+  #store(nowMs: number): StoreStatus {
+    const { size, sizeBytes, maxBytes, sessions, locks, schedules, queues } = this.#core.store
+    const unixMs = this.#core.unixMs()
+    return {
+      keys: size,
+      sizeBytes,
+      maxBytes: maxBytes === Number.MAX_SAFE_INTEGER ? null : maxBytes,
+      sessions: sessions.size,
+      locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
+      schedules: this.#scheduleWatch.describe(schedules, nowMs, unixMs),
+      queues: describeQueues(queues.all(), unixMs),
+    }
+  }
+
+  #upgradeWaitsFor(): NodeStatus['upgradeWaitsFor'] {
+    const { store, members, options } = this.#core
+    if (store.version >= options.version) return []
+    return members.flatMap(({ id }) => {
+      const peer = options.transport.peers().find((each) => each.id === id)
+      const version = peer?.connected ? peer.version : null
+      if (id === options.id || (version ?? 0) >= options.version) return []
+      return [{ id: nodeName(id), reason: version === null ? 'unreachable' : 'older-release' }]
+    })
   }
 
   #ownReport(nowMs: number): MemberReport {

@@ -6,6 +6,7 @@ import type { MemberStatus, Node, NodeStatus, ProposalCounters } from '../node/c
 import type { Problem } from '../node/diagnosis.ts'
 import type { DeliveryOutcome, NodeEvent } from '../node/ports.ts'
 import type { LostLeader } from '../raft/work.ts'
+import { addStoreMetrics } from './store-metrics.ts'
 
 export interface Metrics {
   /** The result of one scrape. */
@@ -40,6 +41,7 @@ type Reading = (status: NodeStatus) => number
 
 const gauges: readonly (readonly [name: string, help: string, read: Reading])[] = [
   ['term', 'Current term.', (status) => status.term],
+  ['cluster_version', 'Version of the formats that the cluster uses.', (status) => status.clusterVersion],
   [
     'holds_quorum',
     '1 when this node leads and a quorum has recently confirmed it.',
@@ -173,6 +175,8 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
     },
   })
 
+  const showStore = addStoreMetrics(registry)
+
   const leaderChanges = new Counter({
     name: 'raft_sidecar_leader_changes_total',
     help: 'Changes of the leader that this node has seen, by the reason why the previous leader was lost.',
@@ -230,6 +234,7 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
     async render() {
       status = node().status()
       counters = node().counters()
+      showStore(status.store)
       return { contentType: registry.contentType, body: await registry.metrics() }
     },
 

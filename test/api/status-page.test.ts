@@ -6,6 +6,7 @@ import { after, type TestContext, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import type { ApiOptions } from '../../src/api/options.ts'
 import type { NodeStatus } from '../../src/node/contract.ts'
+import { queue, store, withoutWorkers } from '../statuses.ts'
 import { openBrowser, skip } from './browser.ts'
 import { fullDisk } from './problems.ts'
 import { type RunningApi, startApi } from './running-api.ts'
@@ -85,7 +86,7 @@ test('the page says that all is well, and shows the members, the last minutes an
   await page.getByText('Commit latency: 2 ms').waitFor()
   await page.getByText('Application delay: 0.4 s').waitFor()
   assert.match(String(await page.locator('.events li').first().textContent()), /n1 leads in term 3$/)
-  assert.equal(await page.locator('dl div').count(), 10)
+  assert.equal(await page.locator('dl div').count(), 16)
 })
 
 test('the page shows a new problem, and how long it has existed', { skip }, async (t) => {
@@ -99,6 +100,17 @@ test('the page shows a new problem, and how long it has existed', { skip }, asyn
   await page.getByText('Critical for 4 min: The disk of n1 is full.').waitFor()
   await page.getByText('Free some space.').waitFor()
   assert.equal(await page.title(), '(!) n1 of orders')
+})
+
+test('the page shows which queue is stuck and why, and only counts most of 1,000 queues', { skip }, async (t) => {
+  const { node, page } = await open(t)
+  const queues = [queue('mails', withoutWorkers), ...Array.from({ length: 999 }, (_, n) => queue(`q${n}`))]
+  const status = { ...node.status(), store: { ...store, queues } }
+  node.status = () => status
+  await page.getByText('The cluster accepts writes, but the queue mails is stuck.').waitFor()
+  const cells = await page.locator('#queues tbody tr').first().locator('th, td').allTextContents()
+  assert.deepEqual(cells, ['▲ mails', 'stuck: no workers', '17', '4 min', '0', '0', '0', '70', '0'])
+  await page.getByText('And 980 more').waitFor()
 })
 
 test('the page shows data from other nodes as text', { skip }, async (t) => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { statusScreen, whyScreen } from '../../src/cli/status-screen.ts'
-import { application, disk, member, report, sinceMs, statusOf } from '../statuses.ts'
+import { application, disk, member, queue, report, sinceMs, statusOf, store, withoutWorkers } from '../statuses.ts'
 
 const down = { reachable: false, leader: false }
 const nowMs = sinceMs + 252_000
@@ -39,6 +39,7 @@ Leader       n1, http://10.0.0.1:8080 (term 3)
 Log          1 to 42, committed through 41
 Application  none
 Snapshot     through entry 30, 1234 bytes
+Data         4.0 KiB of 1.0 GiB, 12 keys, 0 schedules
 `,
     )
   })
@@ -52,6 +53,42 @@ Snapshot     through entry 30, 1234 bytes
       [],
     )
     assert.ok(lines.some((line) => /^ +and [1-6] more: run `raft-sidecar why`$/.test(line)))
+  })
+
+  it('the status screen shows which queue is stuck and why', () => {
+    const queues = [queue('mails', withoutWorkers), queue('bills', { running: 3, delayed: 4 })]
+    const screen = statusScreen(
+      statusOf({ store: { ...store, queues, sessions: 3, locks: { held: 1, awaited: 2 } } }),
+      nowMs,
+    )
+    const table = `
+QUEUE  STATE       WAITING  OLDEST  DELAYED  RUNNING  FAILED  WORKERS
+mails  NO WORKERS  17       4m 12s  0        0        0       0
+bills  ok          0        -       4        3        0       2
+`
+    assert.ok(screen.includes(table), screen)
+    assert.match(screen, /^Sessions +3, with 1 lock held and 2 awaited$/m)
+  })
+
+  it('the status screen of 1,000 stuck queues fits the terminal', () => {
+    const queues = Array.from({ length: 1000 }, (_, n) => queue(`q${n}`, { ...withoutWorkers, failed: 1 }))
+    for (const length of [3, 5, 7]) {
+      const members = Array.from({ length }, (_, n) => member(`n${n + 1}`))
+      const screen = statusScreen(statusOf({ members, store: { ...store, queues, sessions: 1 } }), nowMs)
+      assert.ok(screen.split('\n').length <= 24, screen)
+      assert.match(screen, /^\d+ queues not shown: run `raft-sidecar queues`$/m)
+    }
+  })
+
+  it('the status screen does not promise writes while the store is full', () => {
+    const status = statusOf({ store: { ...store, maxBytes: store.sizeBytes } })
+    assert.match(statusScreen(status, nowMs), /^Cluster orders accepts no new keys or jobs\./)
+  })
+
+  it('both screens show a node of release 0.4, which does not report its store', () => {
+    const { store: _store, upgradeWaitsFor: _members, ...old } = statusOf()
+    for (const show of [statusScreen, whyScreen])
+      assert.equal(show(old, nowMs), show(statusOf(), nowMs).replace(/^Data .*\n/m, ''))
   })
 
   it('the status screen has no control characters', () => {

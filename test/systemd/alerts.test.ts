@@ -26,6 +26,15 @@ describe('Prometheus', { skip }, () => {
 
   it('every problem of the diagnosis raises an alert', async (t) => {
     const labels = (name: string) => ({ job: 'raft-sidecar', instance: 'n1', name })
+    // alerts.test.yml tests the rules of these warnings.
+    const withOwnRule = [
+      'store-full',
+      'queue-without-workers',
+      'queue-paused',
+      'queue-behind',
+      'group-blocked',
+      'jobs-failed',
+    ]
     const severities = [
       ['critical', 'RaftSidecarWritesFail', (name: string) => `Writes through n1 fail: ${name}.`],
       ['warning', 'RaftSidecarProblem', (name: string) => `n1 reports ${name}.`],
@@ -40,10 +49,12 @@ describe('Prometheus', { skip }, () => {
         {
           eval_time: '6m',
           alertname,
-          exp_alerts: problemNames.map((name) => ({
-            exp_labels: { ...labels(name), severity },
-            exp_annotations: { summary: `${summary(name)} Run \`raft-sidecar why\` there.` },
-          })),
+          exp_alerts: problemNames
+            .filter((name) => severity === 'critical' || !withOwnRule.includes(name))
+            .map((name) => ({
+              exp_labels: { ...labels(name), severity },
+              exp_annotations: { summary: `${summary(name)} Run \`raft-sidecar why\` there.` },
+            })),
         },
       ],
     }))

@@ -108,3 +108,42 @@ tests:
           - exp_labels: { job: raft-sidecar, instance: n1, severity: warning }
             exp_annotations:
               summary: "The disk of n1 will be full within four hours. Run `df -h` there."
+  - name: a full store, a stuck queue and failed jobs alert once for a cluster, also when the reason changes
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="store-full",severity="warning",member=""}
+        values: 1x6
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n2",name="store-full",severity="warning",member=""}
+        values: 1x6
+      - series: raft_sidecar_queue_stuck{job="raft-sidecar",instance="n1",queue="mails",reason="slots-busy"}
+        values: 1 1 1 stale
+      - series: raft_sidecar_queue_stuck{job="raft-sidecar",instance="n1",queue="mails",reason="no-workers"}
+        values: _ _ _ 1 1 1
+      - series: raft_sidecar_queue_jobs{job="raft-sidecar",instance="n1",queue="mails",state="failed"}
+        values: 0x6
+      - series: raft_sidecar_queue_jobs{job="raft-sidecar",instance="n1",queue="mails",state="waiting"}
+        values: 9x6
+      - series: raft_sidecar_queue_jobs{job="raft-sidecar",instance="n1",queue="bills",state="failed"}
+        values: 2x6
+      - series: raft_sidecar_queue_jobs{job="raft-sidecar",instance="n2",queue="bills",state="failed"}
+        values: 2x6
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: RaftSidecarStoreFull
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, severity: critical }
+            exp_annotations:
+              summary: "The store is full, so new keys and jobs are refused. Delete some, or raise MAX_STORE_BYTES."
+      - { eval_time: 4m, alertname: RaftSidecarQueueStuck, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: RaftSidecarQueueStuck
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, queue: mails, severity: warning }
+            exp_annotations:
+              summary: "Jobs wait too long in the queue mails. Run `raft-sidecar why`."
+      - eval_time: 5m
+        alertname: RaftSidecarJobsFailed
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, queue: bills, severity: warning }
+            exp_annotations:
+              summary: "The queue bills has failed jobs. Run `raft-sidecar jobs bills --state failed`."

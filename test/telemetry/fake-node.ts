@@ -1,7 +1,7 @@
 // The status and the counters of a node for the tests in this folder.
 
 import type { ProposalCounters } from '../../src/node/contract.ts'
-import { application, member, nodeStatus } from '../statuses.ts'
+import { application, member, nodeStatus, queue, store, withoutWorkers } from '../statuses.ts'
 
 export const status = nodeStatus({
   role: 'leader',
@@ -14,6 +14,12 @@ export const status = nodeStatus({
     member('n3', { reachable: false, clockAheadMs: null, matchIndex: 2, lag: 40, lagMs: 0 }),
   ],
   snapshot: { index: 30, term: 1, sizeBytes: 4096 },
+  store: {
+    ...store,
+    sessions: 4,
+    locks: { held: 1, awaited: 2 },
+    queues: [queue('mails', { ...withoutWorkers, failed: 3 }), queue('bills', { paused: true })],
+  },
   pendingProposals: 2,
   uptimeMs: 1000,
 })

@@ -32,6 +32,18 @@ describe('metrics', () => {
     ['raft_sidecar_application_lag_seconds', 1.5],
     ['raft_sidecar_member_clock_ahead_seconds n1', 0.25],
     ['raft_sidecar_first_index', 1],
+    ['raft_sidecar_store_keys', 12],
+    ['raft_sidecar_store_bytes', 4096],
+    ['raft_sidecar_store_limit_bytes', 1024 ** 3],
+    ['raft_sidecar_sessions', 4],
+    ['raft_sidecar_locks_held', 1],
+    ['raft_sidecar_locks_awaited', 2],
+    ['raft_sidecar_queue_jobs mails waiting', 17],
+    ['raft_sidecar_queue_jobs mails failed', 3],
+    ['raft_sidecar_queue_oldest_waiting_seconds mails', 252],
+    ['raft_sidecar_queue_stuck mails no-workers', 1],
+    ['raft_sidecar_queue_workers bills', 2],
+    ['raft_sidecar_queue_paused bills', 1],
     ['raft_sidecar_last_index', 42],
     ['raft_sidecar_durable_index', 42],
     ['raft_sidecar_snapshot_bytes', 4096],
@@ -46,6 +58,15 @@ describe('metrics', () => {
     ['raft_sidecar_proposals_total too-many-proposals', 3],
     [`raft_sidecar_build_info 0.1.0 ${process.version}`, 1],
   ]
+  it('a scrape does not add to the totals of a queue, and a queue that is gone leaves the metrics', async () => {
+    let current = status
+    const metrics = metricsOf(() => current)
+    await metrics.render()
+    assert.equal((await values(metrics)).get('raft_sidecar_queue_events_total mails done'), 70)
+    current = { ...status, store: { ...status.store, queues: [] } }
+    assert.doesNotMatch((await metrics.render()).body, /mails/)
+  })
+
   it('the metrics show the state of the node', async () => {
     const shown = await values(metricsOf())
     for (const [name, value] of expected) assert.equal(shown.get(name), value, name)

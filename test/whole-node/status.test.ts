@@ -186,3 +186,13 @@ test('the observer gets events for leaders, peers, saves, commits and applied co
     { type: 'applied', commands: 1 },
   ])
 })
+
+test('the status names the members that hold the cluster version back', async () => {
+  const kit = await leader({ version: 6, learners: ['n4'] })
+  kit.transport.versions.set('n2', 6).set('n3', 5)
+  kit.transport.connected.delete('n4')
+  assert.deepEqual(kit.node.status().upgradeWaitsFor, [
+    { id: 'n3', reason: 'older-release' },
+    { id: 'n4', reason: 'unreachable' },
+  ])
+})

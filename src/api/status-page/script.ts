@@ -69,9 +69,8 @@ export const script = `'use strict'
       element('div', {}, element('dt', {}, name), element('dd', {}, String(value)))))
   }
 
-  const columns = ['Member', 'Role', 'Log', 'Disk', 'Application', 'Release']
+  const memberColumns = ['Member', 'Role', 'Log', 'Disk', 'Application', 'Release']
 
-  /** Each cell is a text, or a level and a text. A single cell takes the whole row. */
   function cellsOf(member, commitIndex) {
     const { report, since } = member
     const role = member.leader ? 'leader' : member.role === 'voter' ? 'follower' : member.role
@@ -105,14 +104,91 @@ export const script = `'use strict'
     return lagMs < 1000 || appliedIndex >= commitIndex ? 'up to date' : ['warning', duration(lagMs) + ' behind']
   }
 
-  function rowOf(member, commitIndex) {
-    const cells = cellsOf(member, commitIndex).map((cell) => typeof cell === 'string' ? ['', cell] : cell)
+  function memberRow(member, commitIndex) {
+    return rowOf(memberColumns, member.id, (member.self ? 'this node, ' : '') + member.peerAddress, cellsOf(member, commitIndex))
+  }
+
+  /** Each cell is a text, or a level and a text. A single cell takes the whole row. */
+  function rowOf(columns, name, note, given) {
+    const cells = given.map((cell) => typeof cell === 'string' ? ['', cell] : cell)
     const level = ['critical', 'warning'].find((each) => cells.some(([found]) => found === each)) ?? 'good'
     const values = cells.map(([found, text], at) =>
       element('td', { class: found, 'data-name': columns[at + 1], ...(cells.length === 1 ? { colspan: columns.length - 1 } : {}) }, text))
-    const note = (member.self ? 'this node, ' : '') + member.peerAddress
     return element('tr', { class: level },
-      element('th', { scope: 'row' }, symbols[level] + ' ' + member.id, element('small', {}, note)), ...values)
+      element('th', { scope: 'row' }, symbols[level] + ' ' + name, element('small', {}, note)), ...values)
+  }
+
+  function tableOf(id, columns, rows) {
+    return element('table', { id },
+      element('thead', {}, element('tr', {}, ...columns.map((name) => element('th', { scope: 'col' }, name)))),
+      element('tbody', {}, ...rows))
+  }
+
+  const queueColumns = ['Queue', 'State', 'Waiting', 'Oldest', 'Delayed', 'Running', 'Failed', 'Done', 'Workers']
+  const maxQueues = 20
+  const waitReasons = {
+    paused: 'paused',
+    'no-workers': 'no workers',
+    'group-failing': 'a failing job blocks its group',
+    'group-order': 'jobs wait for their group',
+    concurrency: 'at its concurrency limit',
+    'slots-busy': 'all slots are busy',
+    'rate-limit': 'at its rate limit',
+  }
+
+  function stateOf({ isStuck, isFailing, waitReason, paused, failed, running }) {
+    if (isStuck) return ['warning', 'stuck: ' + waitReasons[waitReason]]
+    if (isFailing) return ['warning', 'a job keeps failing']
+    if (failed > 0) return ['warning', 'has failed jobs']
+    return paused ? 'paused' : waitReasons[waitReason] ?? (running > 0 ? 'working' : 'idle')
+  }
+
+  function queueRow(queue) {
+    const { name, waiting, oldestWaitingMs, delayed, running, slots, failed, totals, workers } = queue
+    return rowOf(queueColumns, name, '', [
+      stateOf(queue),
+      count(waiting),
+      [queue.isStuck ? 'warning' : '', oldestWaitingMs === null ? '-' : duration(oldestWaitingMs)],
+      count(delayed),
+      count(running) + (slots === 0 ? '' : ' of ' + count(slots)),
+      [failed > 0 ? 'warning' : '', count(failed)],
+      count(totals.done),
+      count(workers),
+    ])
+  }
+
+  /** The sidecar puts the queues that need attention first. */
+  function queuesOf(queues) {
+    if (queues.length === 0) return []
+    const rest = queues.length <= maxQueues ? '' : 'And ' + (queues.length - maxQueues) + ' more: run \\u0060raft-sidecar queues\\u0060.'
+    return [
+      element('h2', {}, 'Queues'),
+      tableOf('queues', queueColumns, queues.slice(0, maxQueues).map(queueRow)),
+      element('p', {}, ...withCommands(rest)),
+    ]
+  }
+
+  function storeOf({ keys, sizeBytes, maxBytes, sessions, locks, schedules }) {
+    return [element('h2', {}, 'Store'), facts([
+      ['Size', size(sizeBytes) + (maxBytes === null ? '' : ' of ' + size(maxBytes))],
+      ['Keys', count(keys)],
+      ['Sessions', count(sessions)],
+      ['Locks held', count(locks.held)],
+      ['Locks awaited', count(locks.awaited)],
+      ['Schedules', count(schedules.count) + (schedules.overdue === null ? '' : ' (' + count(schedules.overdue.count) + ' overdue)')],
+    ])]
+  }
+
+  function count(value) {
+    return value.toLocaleString('en')
+  }
+
+  function headlineOf({ acceptsWrites, problems }, queues) {
+    if (!acceptsWrites) return 'Writes through this node fail.'
+    if (problems.some(({ name }) => name === 'store-full')) return 'The cluster accepts no new keys or jobs.'
+    const stuck = queues.filter(({ isStuck }) => isStuck)
+    if (stuck.length === 0) return 'The cluster accepts writes.'
+    return 'The cluster accepts writes, but ' + (stuck.length === 1 ? 'the queue ' + stuck[0].name + ' is' : stuck.length + ' queues are') + ' stuck.'
   }
 
   /** A curve over the last minutes. Null values are gaps. */
@@ -169,15 +245,17 @@ export const script = `'use strict'
     const [worst, ...others] = status.problems
     document.title = (worst === undefined ? '' : '(!) ') + status.id + ' of ' + status.cluster
     byId('title').textContent = status.id + ' of ' + status.cluster
-    const headline = status.acceptsWrites ? 'The cluster accepts writes.' : 'Writes through this node fail.'
+    // Through a load balancer, a node of release 0.4 may answer, which does not report its store.
+    const queues = status.store?.queues ?? []
+    const headline = headlineOf(status, queues)
     if (worst === undefined) say('good', headline, status.diagnosis)
     else say(worst.severity, headline, worst.what, worst.next, worst.since)
     byId('content').replaceChildren(
+      ...queuesOf(queues),
       element('ul', { class: 'problems' }, ...others.map(problemOf)),
       element('h2', {}, 'Members'),
-      element('table', {},
-        element('thead', {}, element('tr', {}, ...columns.map((name) => element('th', { scope: 'col' }, name)))),
-        element('tbody', {}, ...status.members.map((member) => rowOf(member, status.commitIndex)))))
+      tableOf('members', memberColumns, status.members.map((member) => memberRow(member, status.commitIndex))),
+      ...(status.store === undefined ? [] : storeOf(status.store)))
     byId('node').replaceChildren(
       element('h2', {}, 'This node'),
       facts([

@@ -20,25 +20,54 @@ export const problemNames = [
   'application-hung',
   'store-loading',
   'catching-up',
+  'store-full',
   'member-unreachable',
   'member-refused',
   'disk-nearly-full',
+  'memory-low',
+  'store-nearly-full',
   'application-behind',
   'member-behind',
+  'queue-without-workers',
+  'queue-paused',
+  'group-blocked',
+  'queue-behind',
+  'schedule-overdue',
+  'schedule-unreadable',
+  'limit-reached',
   'disk-slow',
   'clock-wrong',
   'log-grows',
   'application-incomplete',
+  'jobs-failed',
+  'jobs-failing',
   'versions-differ',
+  'upgrade-pending',
   'settings-differ',
   'insecure-peers',
 ] as const
 export type ProblemName = (typeof problemNames)[number]
 
+/**
+ * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
+ * is not due.
+ */
+export const waitReasons = [
+  'paused',
+  'no-workers',
+  'group-failing',
+  'group-order',
+  'concurrency',
+  'slots-busy',
+  'rate-limit',
+] as const
+export type WaitReason = (typeof waitReasons)[number]
+
 export interface Problem {
   readonly name: ProblemName
   /**
-   * `critical`: writes through this node fail or get no answer. `warning`: they succeed, but something needs attention.
+   * `critical`: writes through this node fail or get no answer. `warning`: the node works, but something needs
+   * attention.
    */
   readonly severity: 'critical' | 'warning'
   /** The other member that the problem is about. Null when it is about this node or the whole cluster. */

@@ -1,0 +1,49 @@
+// The store as GET /v1/status shows it.
+
+import { Type } from 'typebox'
+import { waitReasons } from '../node/diagnosis.ts'
+import { orNull } from './schemas.ts'
+
+const QueueStatus = Type.Object({
+  name: Type.String(),
+  waiting: Type.Integer(),
+  delayed: Type.Integer({ description: 'Not due yet, or pausing after a failed attempt' }),
+  running: Type.Integer(),
+  failed: Type.Integer({ description: 'Without any attempt left' }),
+  oldestWaitingMs: orNull(Type.Integer(), 'For how long the oldest waiting job has waited'),
+  workers: Type.Integer(),
+  slots: Type.Integer(),
+  paused: Type.Boolean(),
+  waitReason: orNull(Type.Enum(waitReasons), 'Why the oldest waiting job does not start'),
+  isStuck: Type.Boolean({
+    description: 'A job has waited for a minute, or waits while the queue is paused or has no worker',
+  }),
+  isFailing: Type.Boolean({ description: 'The next delayed job, or the oldest running one, has failed three times' }),
+  totals: Type.Object(
+    { added: Type.Integer(), done: Type.Integer(), failed: Type.Integer(), retried: Type.Integer() },
+    { description: 'Jobs since the queue exists. `retried` counts failed attempts after which another one follows' },
+  ),
+})
+
+export const StoreResponse = Type.Object(
+  {
+    keys: Type.Integer(),
+    sizeBytes: Type.Integer({ description: 'Approximate memory of keys, jobs and schedules' }),
+    maxBytes: orNull(Type.Integer(), 'MAX_STORE_BYTES of the leader; null before cluster version 6'),
+    sessions: Type.Integer(),
+    locks: Type.Object({ held: Type.Integer(), awaited: Type.Integer({ description: 'Claims that wait in line' }) }),
+    schedules: Type.Object({
+      count: Type.Integer(),
+      overdue: orNull(
+        Type.Object({ count: Type.Integer(), name: Type.String(), lateMs: Type.Integer() }),
+        'Schedules that are more than a minute late, and the one that is most overdue',
+      ),
+      unreadable: orNull(
+        Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
+        'Schedules whose timing this machine cannot read, and the first of them',
+      ),
+    }),
+    queues: Type.Array(QueueStatus, { description: 'Those that need attention come first' }),
+  },
+  { description: 'The store on this node. Release 0.4 does not report it' },
+)

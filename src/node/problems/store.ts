@@ -1,0 +1,101 @@
+// The limits of the store, its schedules, and the cluster version that they need. These problems are warnings and fail
+// no check of /readyz, because their remedy is often a restart of one node after the other.
+
+import { coordinationVersion, limits } from '../../store/coordination-command.ts'
+import type { NodeStatus, StoreStatus } from '../contract.ts'
+import { type FoundProblem, list, plural, warning } from './problem.ts'
+
+const nearlyFull = 0.9
+/** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
+const leftoverBytes = { least: 512, most: 1024 * 1024 }
+
+export function storeProblems(status: NodeStatus, heapLimitBytes = Number.POSITIVE_INFINITY): readonly FoundProblem[] {
+  return [
+    ...sizeProblems(status.store),
+    ...memoryProblems(status, heapLimitBytes),
+    ...countProblems(status.store),
+    ...scheduleProblems(status),
+    ...versionProblems(status),
+  ]
+}
+
+function isFull({ sizeBytes, maxBytes }: StoreStatus): boolean {
+  if (maxBytes === null) return false
+  return maxBytes - sizeBytes < Math.min(Math.max(maxBytes / 100, leftoverBytes.least), leftoverBytes.most)
+}
+
+function sizeProblems(store: StoreStatus): readonly FoundProblem[] {
+  const { sizeBytes, maxBytes } = store
+  const next = 'Delete keys or jobs, or raise MAX_STORE_BYTES on every member.'
+  if (isFull(store)) {
+    const what = 'The store is full: new keys, jobs and schedules are refused. Deletes and workers continue.'
+    return [warning('store-full', what, next)]
+  }
+  if (maxBytes === null || sizeBytes < nearlyFull * maxBytes) return []
+  const what = `The store is ${Math.floor((100 * sizeBytes) / maxBytes)} % full. When it is full, new keys and jobs are refused.`
+  return [warning('store-nearly-full', what, next)]
+}
+
+/** On a small machine, the heap is full before the store is. */
+function memoryProblems({ id, store }: NodeStatus, heapLimitBytes: number): readonly FoundProblem[] {
+  if (2 * store.sizeBytes <= heapLimitBytes) return []
+  const what = `The store takes more than half of the heap of ${id}, so the process may run out of memory.`
+  const next = 'Delete keys or jobs and lower MAX_STORE_BYTES, or raise --max-old-space-size in NODE_OPTIONS.'
+  return [warning('memory-low', what, next)]
+}
+
+function countProblems({ queues, schedules, sessions, locks }: StoreStatus): readonly FoundProblem[] {
+  const counts = [
+    [queues.length, limits.queues, 'queues'],
+    [schedules.count, limits.schedules, 'schedules'],
+    [sessions, limits.sessions, 'sessions'],
+    [locks.held + locks.awaited, limits.claims, 'held or awaited locks'],
+  ] as const
+  const reached = counts.filter(([count, limit]) => count >= limit).map(([, limit, what]) => `${limit} ${what}`)
+  if (reached.length === 0) return []
+  const what = `The cluster has ${list(reached)}, and refuses more.`
+  return [warning('limit-reached', what, 'Remove those that you do not need.')]
+}
+
+function scheduleProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { id, leader, store } = status
+  const { overdue, unreadable } = store.schedules
+  const problems: FoundProblem[] = []
+  if (overdue !== null && isCurrent(status)) {
+    const what = `The schedule ${overdue.name} is more than a minute overdue.${others(overdue.count)}`
+    const next =
+      isFull(store) || store.queues.length >= limits.queues
+        ? 'Make room for its job in the store.'
+        : `The leader runs the schedules: check the load of ${leader?.id}, and run \`raft-sidecar why\` there.`
+    problems.push({ ...warning('schedule-overdue', what, next), ageMs: overdue.lateMs })
+  }
+  if (unreadable !== null) {
+    const { name, count, reason } = unreadable
+    const what = `${id} cannot read the schedule ${name}, so it does not run while ${id} leads.${others(count)} ${reason}.`
+    const next = `Change the schedule, or upgrade Node.js on ${id} for newer time zones.`
+    problems.push(warning('schedule-unreadable', what, next))
+  }
+  return problems
+}
+
+function others(count: number): string {
+  return count === 1 ? '' : ` This also affects ${plural(count - 1, 'more schedule', 'more schedules')}.`
+}
+
+/** When no member holds the version back, the leader raises it within a moment. */
+function versionProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { clusterVersion, upgradeWaitsFor } = status
+  if (clusterVersion >= coordinationVersion || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
+  const causes = upgradeWaitsFor.map(({ id, reason }) =>
+    reason === 'unreachable' ? `${id} is not reachable` : `${id} runs an older release`,
+  )
+  const need = `Jobs, locks, schedules, transactions and expiring keys need cluster version ${coordinationVersion}.`
+  const what = `${need} The cluster stays at ${clusterVersion}, because ${list(causes)}.`
+  const next = `Start this release on ${list(upgradeWaitsFor.map(({ id }) => id))}.`
+  return [warning('upgrade-pending', what, next)]
+}
+
+/** Otherwise the store may be outdated, and another problem says so. */
+function isCurrent({ leader, storeLagMs }: NodeStatus): boolean {
+  return leader !== null && storeLagMs !== null
+}

@@ -1,0 +1,150 @@
+// What the status says about the store, its queues and its schedules.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { NodeStatus, StoreStatus } from '../../src/node/contract.ts'
+import { findProblems, sentencesOf } from '../../src/node/diagnosis.ts'
+import { describeQueues } from '../../src/node/queue-status.ts'
+import { ScheduleWatch } from '../../src/node/schedule-watch.ts'
+import type { SomeQueueSettings, Timing } from '../../src/store/coordination-command.ts'
+import { Schedules } from '../../src/store/schedules.ts'
+import { Tables } from '../../src/store/tables.ts'
+import { nodeStatus, queue, settings, sinceMs, store, withoutWorkers } from '../statuses.ts'
+
+const minuteMs = 60_000
+const now = { index: 5, clusterTimeMs: 0, timestampMs: sinceMs }
+
+/** One line for each problem. Also asserts that the node stays ready. */
+function problemsOf(change: Partial<StoreStatus>, ofNode: Partial<NodeStatus> = {}): string {
+  const status = nodeStatus({ store: { ...store, ...change }, ...ofNode })
+  const problems = findProblems(status, { ...settings, heapLimitBytes: 1_000_000 })
+  for (const { severity, fails } of problems) assert.deepEqual([severity, fails], ['warning', []])
+  return problems.map((problem) => `${problem.name}: ${sentencesOf(problem)}`).join('\n')
+}
+
+interface Setup extends SomeQueueSettings {
+  readonly slots?: number
+  readonly group?: string
+  /** Failed attempts of the first job. */
+  readonly failures?: number
+}
+
+/** The status of an idle queue and of a queue with two jobs, some time after they were added. */
+function queuesAfter(ms: number, { slots = 9, group, failures = 0, ...changed }: Setup) {
+  const { sessions, queues } = new Tables(0)
+  sessions.add({ id: 'secret', number: 1, member: 'n1', run: 1, beginning: 0, label: null, state: 'open' })
+  queues.change('idle').configure({ paused: true })
+  const mails = queues.change('mails')
+  mails.configure(changed)
+  mails.workers.setSlots('secret', slots)
+  for (const id of ['secret-1', 'secret-2']) queues.add({ queue: 'mails', id, group, json: '"secret"' }, now)
+  mails.advance(now, { left: 100 })
+  for (let left = failures; left > 0; left--) {
+    const job = mails.jobs.get('secret-1') ?? assert.fail()
+    const retryInMs = left === 1 ? 10 * minuteMs : 0
+    mails.finish(
+      job,
+      { op: 'finish', id: job.id, token: now.index, outcome: 'failed', error: 'secret', retryInMs },
+      now,
+    )
+    mails.advance(now, { left: 100 })
+  }
+  return describeQueues(queues.all(), sinceMs + ms)
+}
+
+const troubles: Readonly<Record<string, readonly [Setup, afterMs: number, RegExp]>> = {
+  'has no worker': [{ slots: 0 }, 0, /^queue-without-workers: .*`raft-sidecar work mails -- COMMAND`\.$/],
+  'is paused': [{ paused: true }, 0, /^queue-paused: .*`raft-sidecar queue mails --resume`\.$/],
+  'has no free slot': [{ slots: 1 }, minuteMs, /^queue-behind: .*its only slot is busy.*$/],
+  'is at its concurrency': [{ concurrency: 1 }, minuteMs, /^queue-behind: .*its concurrency.*$/],
+  'is at its rate': [{ rate: { jobs: 1, perMs: 10 * minuteMs } }, minuteMs, /^queue-behind: .*its rate.*$/],
+  'has a slow job in a group': [{ group: 'secret' }, minuteMs, /^queue-behind: .*an earlier job of their group.*$/],
+  'has a failing job in a group': [{ group: 'secret', failures: 1 }, minuteMs, /^group-blocked: .*--state delayed.*$/],
+  'has a job that keeps failing': [{ failures: 3 }, 0, /^jobs-failing: .*--state delayed.*$/],
+  'has a failed job': [
+    { attempts: 1, failures: 1 },
+    0,
+    /^jobs-failed: .*1 failed job\..*jobs mails --state failed.*retry mails --all`\.$/,
+  ],
+}
+for (const [trouble, [setup, afterMs, expected]] of Object.entries(troubles)) {
+  test(`the status says that a queue ${trouble}, lists it first, and shows nothing of its jobs`, () => {
+    const queues = queuesAfter(afterMs, setup)
+    assert.match(problemsOf({ queues }), expected)
+    assert.equal(queues[0]?.name, 'mails')
+    assert.doesNotMatch(JSON.stringify(queues), /secret/)
+    if (afterMs > 0) assert.equal(problemsOf({ queues: queuesAfter(afterMs - 1, setup) }), '')
+  })
+}
+
+test('a long job and a job that has failed twice are not a problem', () => {
+  assert.equal(problemsOf({ queues: queuesAfter(5 * minuteMs, { failures: 2 }) }), '')
+})
+
+test('1,000 queues with the same problem are one problem, and reach the limit', () => {
+  const queues = Array.from({ length: 1000 }, (_, n) => queue(`q${n}`, withoutWorkers))
+  assert.match(
+    problemsOf({ queues }),
+    /^.* q0, .* affects q1, q2 and 997 more queues\..*\nlimit-reached: .*1000 queues.*$/,
+  )
+})
+
+test('the status warns before the store or the heap is full', () => {
+  assert.equal(problemsOf({ sizeBytes: 89_999, maxBytes: 100_000 }), '')
+  assert.match(problemsOf({ sizeBytes: 90_000, maxBytes: 100_000 }), /^store-nearly-full: The store is 90 % full/)
+  for (const sizeBytes of [99_500, 200_000])
+    assert.match(problemsOf({ sizeBytes, maxBytes: 100_000 }), /^store-full: .*$/)
+  assert.equal(problemsOf({ sizeBytes: 500_000, maxBytes: null }), '')
+  assert.match(problemsOf({ sizeBytes: 500_001 }), /^memory-low: /)
+})
+
+test('the status names the members that keep the cluster version too low', () => {
+  const upgradeWaitsFor = [
+    { id: 'n2', reason: 'older-release' },
+    { id: 'n3', reason: 'unreachable' },
+  ] as const
+  assert.match(
+    problemsOf({}, { clusterVersion: 5, upgradeWaitsFor }),
+    /^upgrade-pending: .*stays at 5, because n2 runs an older release and n3 is not reachable\./,
+  )
+  assert.equal(problemsOf({}, { clusterVersion: 6, upgradeWaitsFor }), '')
+})
+
+const hourly = { kind: 'cron', cron: '0 * * * *', timezone: 'Europe/Berlin' } as const
+
+function schedulesOf(...timings: readonly Timing[]): Schedules {
+  const schedules = new Schedules()
+  for (const [at, timing] of timings.entries())
+    schedules.define({ name: `s${at}`, timing, missed: 'run-once', job: null, json: '1' }, now)
+  return schedules
+}
+
+test('a schedule is overdue from a minute after its due time until it has run', () => {
+  const schedules = schedulesOf(hourly, { kind: 'every', everyMs: 30 * minuteMs }, { kind: 'at', atMs: 1000 })
+  const watch = new ScheduleWatch()
+  const after = (minutes: number) =>
+    problemsOf({ schedules: watch.describe(schedules, minutes * minuteMs, sinceMs + minutes * minuteMs) })
+  assert.equal(after(1), '')
+  assert.match(after(2), /^schedule-overdue: The schedule s2 is more than a minute overdue\. The leader/)
+  assert.match(after(62), /The schedule s2 .* 2 more schedules/)
+  const throughMs = sinceMs + 62 * minuteMs
+  for (const { name } of schedules.all()) schedules.advance({ name, dueMs: throughMs, throughMs })
+  assert.equal(after(64), '')
+})
+
+test('the status names a schedule whose time zone this machine does not know', () => {
+  const schedules = new ScheduleWatch().describe(schedulesOf(hourly, { ...hourly, timezone: 'Mars/Gale' }), 0, sinceMs)
+  assert.match(
+    problemsOf({ schedules }),
+    /^schedule-unreadable: n1 cannot read the schedule s1, .*"Mars\/Gale" is unknown/,
+  )
+})
+
+test('the status looks at only ten calendars in a second, and reaches all of them', () => {
+  const schedules = schedulesOf(...Array.from({ length: 25 }, () => hourly))
+  const watch = new ScheduleWatch()
+  const found = [0, 999, 1000, 2000].map(
+    (nowMs) => watch.describe(schedules, nowMs, sinceMs + 62 * minuteMs).overdue?.count,
+  )
+  assert.deepEqual(found, [10, 10, 20, 25])
+})
