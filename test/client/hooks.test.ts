@@ -20,7 +20,8 @@ for (const [name, serve] of servers) {
         },
       })
       assert.equal(await positionOf(served), 0)
-      const first = await deliver(served, 0, [2], { key: 'k', traceparent: '00-a', later: 1 })
+      const schedule = { name: 'nightly', due: timestamp }
+      const first = await deliver(served, 0, [2], { key: 'k', traceparent: '00-a', schedule, later: 1 })
       assert.deepEqual([first.status, first.json], [200, { results: [{ at: 2 }] }])
       assert.equal(first.headers['content-length'], '{"results":[{"at":2}]}'.length.toString())
       const second = await deliver(served, 2, [3, 7], { command: undefined, bytes: 'AP8=' })
@@ -28,7 +29,7 @@ for (const [name, serve] of servers) {
       assert.equal(await positionOf(served), 7)
       const meta = { term: 3, timestamp, timestampMs: Date.parse(timestamp), key: null, traceparent: null }
       assert.deepEqual(seen, [
-        [2, { ...meta, index: 2, key: 'k', traceparent: '00-a' }],
+        [2, { ...meta, index: 2, key: 'k', traceparent: '00-a', schedule }],
         [Buffer.from([0, 255]), { ...meta, index: 3 }],
         [Buffer.from([0, 255]), { ...meta, index: 7 }],
       ])
