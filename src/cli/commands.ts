@@ -1,16 +1,16 @@
 // The commands that call the sidecar: the request that each one sends, and the text that it prints.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Client, KeyEvent, Leader, LoggedCommand, WriteOptions } from '../client/client.ts'
+import type { Client, KeyEvent, Leader, LoggedCommand, Transaction, WriteOptions } from '../client/client.ts'
 import { messageOf } from '../errors.ts'
 import { cliExitCodes } from './exit-codes.ts'
 import { CliFailure, serviceAdvice, usageError } from './failure.ts'
-import { parseJson } from './input.ts'
+import { given, parseDocument, parseValue } from './input.ts'
 import { memberTable } from './member-table.ts'
 import { jsonOf } from './number-text.ts'
 import type { Printed } from './sidecar-call.ts'
 import { statusScreen, whyScreen } from './status-screen.ts'
-import { columns } from './terminal.ts'
+import { columns, oneLine } from './terminal.ts'
 
 export interface TimeoutOption {
   /** In milliseconds. */
@@ -25,6 +25,10 @@ export interface ProposeOptions extends TimeoutOption {
 export interface ConditionOptions extends TimeoutOption {
   readonly ifMatch?: number
   readonly ifNoneMatch?: boolean
+}
+
+export interface SetOptions extends ConditionOptions {
+  readonly ttl?: string
 }
 
 export interface DeleteOptions extends ConditionOptions {
@@ -194,10 +198,27 @@ export async function getKey(client: Client, key: string, options: ReadOptions):
   return { json: item, text: jsonOf(item.value) }
 }
 
-export async function setKey(client: Client, key: string, value: string, options: ConditionOptions): Promise<Printed> {
-  const parsed = parseJson(value)
-  const response = await client.kv.set(key, parsed === undefined ? value : parsed, writeOptions(options))
-  return { json: response, text: `Set ${key} at index ${response.modifiedIndex}` }
+export async function setKey(client: Client, key: string, value: string, options: SetOptions): Promise<Printed> {
+  const { ttl } = options
+  const response = await client.kv.set(key, parseValue(value), { ...writeOptions(options), ...given({ ttl }) })
+  const expiry = ttl === undefined ? '' : `; it expires in ${ttl}`
+  return { json: response, text: `Set ${key} at index ${response.modifiedIndex}${expiry}` }
+}
+
+export async function transact(client: Client, text: string, { timeout }: TimeoutOption): Promise<Printed> {
+  // The sidecar checks all else.
+  const transaction: Transaction = Object(parseDocument(text, 'The transaction'))
+  if (!Array.isArray(transaction.then) || transaction.then.some((change) => change !== Object(change)))
+    throw usageError(
+      'The transaction needs a list of objects in "then": `raft-sidecar transaction --help` has examples',
+    )
+  const answer = await client.transaction(transaction, { timeoutMs: timeout })
+  const { index, results, failed } = answer
+  if (failed === undefined) return { json: answer, text: `Applied at index ${index}: ${jsonOf(results)}` }
+  const condition = oneLine(jsonOf(transaction.if?.[failed.condition]))
+  const found = failed.modifiedIndex === undefined ? '' : `: the key has the modifiedIndex ${failed.modifiedIndex}`
+  const message = `Nothing was changed, because the condition ${condition} does not hold${found}`
+  return { json: answer, failure: new CliFailure(cliExitCodes.conditionFailed, 'condition-failed', message) }
 }
 
 export async function deleteKeys(client: Client, key: string | undefined, options: DeleteOptions): Promise<Printed> {
@@ -216,7 +237,7 @@ async function deleteKey(client: Client, key: string, options: ConditionOptions)
 }
 
 function noKey(key: string): CliFailure {
-  return new CliFailure(cliExitCodes.keyNotFound, 'key-not-found', `The key ${JSON.stringify(key)} does not exist`)
+  return new CliFailure(cliExitCodes.notFound, 'key-not-found', `The key ${JSON.stringify(key)} does not exist`)
 }
 
 function place({ index, term }: { readonly index: number; readonly term: number }): string {

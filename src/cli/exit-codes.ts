@@ -7,10 +7,16 @@ export const cliExitCodes = {
   refused: 1,
   usage: 2,
   unknownOutcome: 3,
-  keyNotFound: 4,
+  notFound: 4,
   unreachable: 5,
   appliesLater: 6,
   conditionFailed: 7,
+  lockHeld: 8,
+  lockLost: 9,
+  jobFailed: 10,
+  /** These two are the codes of a shell. */
+  cannotRun: 126,
+  programNotFound: 127,
 } as const
 
 export type CliExitCode = (typeof cliExitCodes)[keyof typeof cliExitCodes]
@@ -21,12 +27,18 @@ Exit codes:
   1   the sidecar refused the request, and nothing was changed (status: writes fail, or the node is not ready in time)
   2   the command line is wrong
   3   unknown outcome: the command may still be committed
-  4   the key does not exist
+  4   the key, job or schedule does not exist, or the lock is not held
   5   the sidecar cannot be reached
   6   the command is committed, but this node has not applied it yet, or its result is lost
-  7   --if-match or --if-none-match did not hold, and nothing was changed
+  7   --if-match, --if-none-match or a condition of a transaction did not hold, and nothing was changed
+  8   the lock was not free within --wait, so the program did not run
+  9   the lock was lost, so the program was ended
+  10  the job that enqueue --wait waited for has failed or was cancelled
   65  the data directory or the backup is damaged, or belongs to another node or cluster
   74  a file cannot be read or written, or the output cannot
   75  another process holds the data directory
   78  a setting is wrong
+  126 the program of lock or work cannot be started
+  127 the program of lock or work does not exist
+The command lock otherwise exits with the code of its program.
 The command run also exits with 69 when it cannot listen on an address, 70 after a bug, and 77 when the cluster has removed this node.`

@@ -75,18 +75,33 @@ function localFailure(error: unknown): readonly [exitCode: number, code: string,
   return [exitCodes.software, 'internal-error', `This is a bug in raft-sidecar: ${message}`]
 }
 
-/** The command is in the log, but has no effect on any node. */
-function isWithoutEffect(code: string): boolean {
-  return code === 'command-skipped' || code === 'too-many-matches'
+/** Errors that explain themselves. Their command may be in the log, but has no effect on any node. */
+const finalErrors: Readonly<Record<string, CliExitCode>> = {
+  'condition-failed': cliExitCodes.conditionFailed,
+  'job-ambiguous': cliExitCodes.refused,
+  'job-cancelled': cliExitCodes.jobFailed,
+  'job-failed': cliExitCodes.jobFailed,
+  'job-finished': cliExitCodes.refused,
+  'job-not-failed': cliExitCodes.refused,
+  'job-not-found': cliExitCodes.notFound,
+  'job-passed-on': cliExitCodes.refused,
+  'key-not-found': cliExitCodes.notFound,
+  'lock-held': cliExitCodes.lockHeld,
+  'session-ended': cliExitCodes.refused,
+  'store-full': cliExitCodes.refused,
+  'too-many-locks': cliExitCodes.refused,
+  'too-many-matches': cliExitCodes.refused,
+  'too-many-queues': cliExitCodes.refused,
+  'too-many-schedules': cliExitCodes.refused,
+  'too-many-sessions': cliExitCodes.refused,
 }
 
 function exitCodeOf({ code, outcome, status }: SidecarError): CliExitCode {
-  if (code === 'condition-failed') return cliExitCodes.conditionFailed
-  if (isWithoutEffect(code)) return cliExitCodes.refused
+  if (code === 'command-skipped') return cliExitCodes.refused
+  if (Object.hasOwn(finalErrors, code)) return finalErrors[code] as CliExitCode
   if (outcome === 'unknown') return cliExitCodes.unknownOutcome
   if (outcome === 'committed') return cliExitCodes.appliesLater
-  if (status === 0) return cliExitCodes.unreachable
-  return code === 'key-not-found' ? cliExitCodes.keyNotFound : cliExitCodes.refused
+  return status === 0 ? cliExitCodes.unreachable : cliExitCodes.refused
 }
 
 export function serviceAdvice(instance: string): string {
@@ -95,15 +110,16 @@ export function serviceAdvice(instance: string): string {
 
 function messageOf(error: SidecarError, { api, instance }: Place): string {
   const { code, outcome, status, message, cause, committed } = error
+  const text = message.replace(/\.$/, '')
+  if (Object.hasOwn(finalErrors, code)) return text
   if (status === 0) {
     const reason = cause instanceof Error && 'code' in cause ? ` (${cause.code})` : ''
     const help = instance === null ? 'is it running, and is --api right?' : serviceAdvice(instance)
     const advice = outcome === 'unknown' ? 'the command may still be committed' : help
-    return `Cannot reach the sidecar at ${api}: ${message}${reason}; ${advice}`
+    return `Cannot reach the sidecar${api === null ? '' : ` at ${api}`}: ${message}${reason}; ${advice}`
   }
-  const text = message.replace(/\.$/, '')
   if (outcome === 'unknown') return `${text}; the command may still be committed`
-  if (committed !== null && code !== 'condition-failed' && code !== 'too-many-matches') {
+  if (committed !== null) {
     const will = code === 'apply-pending' ? ', and will be applied' : ''
     return `${text}; it is committed at index ${committed.index}, term ${committed.term}${will}`
   }

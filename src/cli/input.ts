@@ -8,8 +8,11 @@ import { CliFailure, usageError } from './failure.ts'
 import { json } from './number-text.ts'
 
 /** Largest valid value of MAX_COMMAND_BYTES. */
-const maxInputBytes = 16 * 1024 * 1024
+const commandLimit = { bytes: 16 * 1024 * 1024, text: '16 MiB, the limit for a command' }
+/** All lines stay in memory, so that they can be checked before the first one is sent. */
+const linesLimit = { bytes: 256 * 1024 * 1024, text: '256 MiB: split it' }
 const maxTokenBytes = 65_536
+const unitsMs = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /** The JSON value that the text holds; undefined when it is not JSON. */
 export function parseJson(text: string): unknown {
@@ -22,6 +25,34 @@ export function parseJson(text: string): unknown {
   }
 }
 
+/** Text that is not JSON is a string. */
+export function parseValue(text: string): unknown {
+  const value = parseJson(text)
+  return value === undefined ? text : value
+}
+
+/** `what` is the subject of the error. */
+export function parseDocument(text: string, what: string, advice = 'quote it for the shell'): unknown {
+  try {
+    JSON.parse(text)
+  } catch (error) {
+    throw usageError(`${what} is not JSON (${messageOf(error)}): ${advice}`)
+  }
+  return json.parse(text)
+}
+
+/** The data of a job. A mistyped object must not become a string, which would fail much later in a worker. */
+export function parseData(text: string, what: string): unknown {
+  if (!/^\s*[[{]/.test(text)) return parseValue(text)
+  return parseDocument(text, what, 'correct it, or write it as a JSON string if it is text')
+}
+
+/** The options that the user has given. */
+export function given<Options extends object>(options: Options) {
+  const entries = Object.entries(options).filter(([, value]) => value !== undefined)
+  return Object.fromEntries(entries) as { [Name in keyof Options]?: Exclude<Options[Name], undefined> }
+}
+
 export function parseCommand(text: string): unknown {
   const value = parseJson(text)
   if (value === undefined)
@@ -30,13 +61,17 @@ export function parseCommand(text: string): unknown {
 }
 
 /** `-` is standard input. */
-export async function readBytes(path: string, stdin: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+export async function readBytes(
+  path: string,
+  stdin: AsyncIterable<Uint8Array>,
+  limit = commandLimit,
+): Promise<Uint8Array> {
   const chunks: Uint8Array[] = []
   let sizeBytes = 0
   try {
     for await (const chunk of path === '-' ? stdin : createReadStream(path)) {
       sizeBytes += chunk.length
-      if (sizeBytes > maxInputBytes) throw usageError(`${nameOf(path)} is larger than 16 MiB, the limit for a command`)
+      if (sizeBytes > limit.bytes) throw usageError(`${nameOf(path)} is larger than ${limit.text}`)
       chunks.push(chunk)
     }
   } catch (error) {
@@ -50,8 +85,17 @@ export async function readBytes(path: string, stdin: AsyncIterable<Uint8Array>):
 export async function readText(argument: string, stdin: AsyncIterable<Uint8Array>): Promise<string> {
   if (argument !== '-') return argument
   const bytes = Buffer.from(await readBytes('-', stdin))
-  if (!isUtf8(bytes)) throw usageError('Standard input is not UTF-8 text: send it with `propose --bytes-file -`')
-  return bytes.toString()
+  if (!isUtf8(bytes))
+    throw usageError('Standard input is not UTF-8 text: convert it, or send a command with `propose --bytes-file -`')
+  return bytes.toString().replace(/^\uFEFF/, '')
+}
+
+/** `-` is standard input. */
+export async function readLines(path: string, stdin: AsyncIterable<Uint8Array>): Promise<readonly string[]> {
+  const bytes = await readBytes(path, stdin, linesLimit)
+  if (!isUtf8(bytes) || bytes.includes(0)) throw usageError(`${nameOf(path)} is not UTF-8 text: convert it to UTF-8`)
+  // Files that were joined have a byte order mark each.
+  return new TextDecoder().decode(bytes).split(/(?:\r\n?|\n)\uFEFF?/)
 }
 
 /** `-` is standard input. */
@@ -68,25 +112,51 @@ export async function readToken(path: string, stdin: AsyncIterable<Uint8Array>):
 export const parseTimeoutMs = duration(100, 60_000, 'Give 100ms to 60s, such as 500ms or 5s.')
 /** How long to wait for a node that may have to load a snapshot. */
 export const parseWaitMs = duration(0, 3_600_000, 'Give at most 60m, such as 30s or 5m.')
+/** A timer of Node lasts at most 24 days. */
+export const parseDurationMs = duration(
+  0,
+  24 * unitsMs.d,
+  'Give a number with ms, s, m, h or d, such as 30s; at most 24d.',
+)
 export const parseIndex = wholeNumber(1, 'Give the index of an entry, from 1 on.')
 /** An index after which to begin. 0 begins with the first entry. */
 export const parseAfter = wholeNumber(0, 'Give the index of an entry, or 0.')
 export const parseCount = wholeNumber(1, 'Give a number from 1 on.')
+export const parseSlots = wholeNumber(1, 'Give a number from 1 to 10000.', 10_000)
+export const parsePriority = wholeNumber(Number.MIN_SAFE_INTEGER, 'Give a whole number.')
+
+export function parseLimit(text: string): number | 'none' {
+  return text === 'none' ? text : wholeNumber(1, 'Give a number from 1 on, or none.')(text)
+}
+
+export function parseName(text: string): string {
+  if (text === '') throw new InvalidArgumentError('It is empty: check the variables of your script.')
+  return text
+}
+
+export function parseUrl(text: string): URL {
+  if (/^https?:\/\//i.test(text) && URL.canParse(text)) return new URL(text)
+  throw new InvalidArgumentError('Give a URL that begins with http:// or https://.')
+}
 
 /** Returns a parser for commander, whose error gives this advice. */
 function duration(minimumMs: number, maximumMs: number, advice: string) {
   return (text: string): number => {
-    const [, digits, unit = ''] = /^([0-9]{1,6})(ms|s|m)$/.exec(text) ?? []
-    const durationMs = Number(digits) * ({ ms: 1, s: 1_000, m: 60_000 }[unit] ?? 0)
-    if (durationMs >= minimumMs && durationMs <= maximumMs) return durationMs
+    let durationMs = 0
+    const rest = text.replace(/(\d+(?:\.\d+)?) ?(ms|s|m|h|d)/g, (_, number, unit: keyof typeof unitsMs) => {
+      durationMs += Math.round(Number(number) * unitsMs[unit])
+      return ''
+    })
+    const isDuration = text === '0' || (rest !== text && rest.trim() === '')
+    if (isDuration && durationMs >= minimumMs && durationMs <= maximumMs) return durationMs
     throw new InvalidArgumentError(advice)
   }
 }
 
 /** The same for a whole number. */
-function wholeNumber(minimum: number, advice: string) {
+function wholeNumber(minimum: number, advice: string, maximum = Number.MAX_SAFE_INTEGER) {
   return (text: string): number => {
-    if (/^[0-9]{1,15}$/.test(text) && Number(text) >= minimum) return Number(text)
+    if (/^-?[0-9]{1,15}$/.test(text) && Number(text) >= minimum && Number(text) <= maximum) return Number(text)
     throw new InvalidArgumentError(advice)
   }
 }

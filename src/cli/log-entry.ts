@@ -1,5 +1,6 @@
-// Formats an entry of the log on one line, as text or as JSON.
+// Formats an entry of the log on one line, as text or as JSON. The secret ids of sessions are never shown.
 
+import { createHash } from 'node:crypto'
 import type { Inspection } from '../storage/inspect-directory.ts'
 
 export type LogEntry = ReturnType<Inspection['entries']> extends AsyncGenerator<infer Each> ? Each : never
@@ -37,7 +38,7 @@ export function entryJson(entry: LogEntry): string {
 
 /** If a command of the store sets a value, the value begins on its second line. */
 function textsOf({ kind, payload }: LogEntry): Readonly<Record<string, string>> {
-  const text = utf8(payload)
+  const text = readable(kind, payload)
   const end = kind === 'store' ? text.indexOf('\n') : -1
   if (end !== -1) return { store: text.slice(0, end), value: onOneLine(text.slice(end + 1)) }
   return { [kind === 'json' ? 'command' : kind]: onOneLine(text) }
@@ -46,7 +47,28 @@ function textsOf({ kind, payload }: LogEntry): Readonly<Record<string, string>> 
 /** Null when the entry has no text. */
 function textOf({ kind, payload }: LogEntry): string | null {
   if (kind === 'noop' || kind === 'bytes') return null
-  return onOneLine(utf8(payload))
+  return onOneLine(readable(kind, payload))
+}
+
+/**
+ * A command of the store holds the JSON of users as a string, which is shown without its escapes. A digest replaces the
+ * id of a session, so that its entries can still be followed.
+ */
+function readable(kind: LogEntry['kind'], payload: Uint8Array): string {
+  const text = utf8(payload)
+  // A command with a second line sets a plain value, and has neither.
+  if (kind !== 'store' || text.includes('\n') || !isJson(text)) return text
+  return readableJson(JSON.parse(text))
+}
+
+function readableJson(value: unknown, name = ''): string {
+  if (typeof value === 'string' && name === 'json' && isJson(value)) return value
+  if (typeof value === 'string' && name === 'session')
+    return `"#${createHash('sha256').update(value).digest('hex').slice(0, 8)}"`
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value)
+  if (Array.isArray(value)) return `[${value.map((item) => readableJson(item)).join(',')}]`
+  const fields = Object.entries(value).map(([key, field]) => `${JSON.stringify(key)}:${readableJson(field, key)}`)
+  return `{${fields.join(',')}}`
 }
 
 function utf8(payload: Uint8Array): string {

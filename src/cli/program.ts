@@ -6,12 +6,12 @@ import type { Client } from '../client/client.ts'
 import { newPeerSecret } from '../config/config.ts'
 import { addBackup, downloadBackup, takeSnapshot } from './backup.ts'
 import {
-  type ConditionOptions,
   deleteKeys,
   getKey,
   listKeys,
   type ProposeOptions,
   propose,
+  type SetOptions,
   type StatusOptions,
   setKey,
   showLeader,
@@ -19,11 +19,14 @@ import {
   showStatus,
   showWhy,
   skip,
+  type TimeoutOption,
+  transact,
   transfer,
   watchCommands,
   watchKeys,
 } from './commands.ts'
 import { bashCompletion } from './completion.ts'
+import { addJobCommands, addLockCommands, addScheduleCommands, examples } from './coordination-program.ts'
 import type { CliEnvironment } from './environment.ts'
 import { cliExitCodes, exitCodeHelp } from './exit-codes.ts'
 import { usageError } from './failure.ts'
@@ -113,14 +116,23 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
   // Commander passes the arguments of a command, then its options, then the command itself.
   const optionsIn = (given: readonly unknown[]) => given.at(-2) as CommonOptions
   const call =
-    <Given extends unknown[]>(work: (client: Client, ...given: Given) => Answer) =>
+    <Given extends unknown[]>(work: (client: Client, ...given: Given) => Answer, survivesRestarts = false) =>
     async (...given: unknown[]) =>
-      done(await callSidecar(environment, optionsIn(given), (client) => work(client, ...(given as Given))))
+      done(
+        await callSidecar(
+          environment,
+          optionsIn(given),
+          (client) => work(client, ...(given as Given)),
+          survivesRestarts,
+        ),
+      )
   /** For a command that needs no sidecar. Its module is loaded only when it runs. */
   const here =
     <Given extends unknown[]>(load: () => Promise<(...given: Given) => Answer>) =>
     async (...given: unknown[]) =>
       done(await runHere(environment, optionsIn(given), async () => (await load())(...(given as Given))))
+
+  program.commandsGroup('Cluster:')
 
   program
     .command('run')
@@ -173,6 +185,16 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .argument('<id>')
     .action(call(changeMember('demoteMember')))
 
+  const builders = { command, timed, call }
+  program.commandsGroup('Jobs and schedules:')
+  addJobCommands(builders, environment)
+  addScheduleCommands(builders)
+
+  program.commandsGroup('Locks:')
+  addLockCommands(builders)
+
+  program.commandsGroup('Commands of the application:')
+
   timed('propose', 'propose one command, and wait until this node has applied it')
     .argument('[json]', 'the command, any JSON value, or - for standard input')
     .option('--bytes-file <path>', 'propose the content of this file as opaque bytes; - is standard input')
@@ -204,6 +226,8 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .option('--force', 'skip the command even if an application has applied it or a member does not answer')
     .action(call(skip))
 
+  program.commandsGroup('Keys:')
+
   timed('get', 'print the value of a key, as JSON')
     .argument('<key>')
     .option('--local', 'read the state of this node, which may lack recent writes')
@@ -222,6 +246,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .action(call(watchKeys))
 
   conditional('set', 'set a key')
+    .option('--ttl <duration>', 'the key expires after this time, such as 30s or 7d')
     .option('--if-none-match', 'write only if the key does not exist; otherwise exit with code 7')
     .argument('<key>')
     .argument(
@@ -229,7 +254,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       'a JSON value; any other text is stored as a string: 5 is a number, five and \'"5"\' are strings; - is standard input',
     )
     .action(
-      call(async (client, key: string, value: string, options: ConditionOptions) =>
+      call(async (client, key: string, value: string, options: SetOptions) =>
         setKey(client, key, await readText(value, environment.stdin), options),
       ),
     )
@@ -238,6 +263,23 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .option('--prefix <prefix>', 'delete all keys that begin with this, at most 10,000')
     .argument('[key]')
     .action(call(deleteKeys))
+
+  timed('transaction', 'change several keys and add jobs in one step; exit code 7 when a condition does not hold')
+    .argument('<json>', 'conditions in "if" and changes in "then", or - for standard input')
+    .addHelpText(
+      'after',
+      examples(
+        `transaction '{"if":[{"key":"a","modifiedIndex":0}],"then":[{"set":"a","value":1},{"delete":"b"}]}'`,
+        `transaction '{"if":[{"lock":"nightly","fencingToken":97}],"then":[{"addJob":"mails","data":"done"}]}'`,
+      ),
+    )
+    .action(
+      call(async (client, json: string, options: TimeoutOption) =>
+        transact(client, await readText(json, environment.stdin), options),
+      ),
+    )
+
+  program.commandsGroup('Backups and tools:').helpCommand(true)
 
   command('snapshot', 'take a snapshot on the node, or download one as a backup')
     .argument('[file]', 'file for the backup; it is created only after every checksum is verified')

@@ -32,12 +32,12 @@ interface Target {
 export type Answer = Printed | Promise<Printed> | AsyncIterable<Printed>
 
 /**
- * Prints `json` with --json, otherwise `text`. A string in `json` is JSON already. `failure` or `exitCode` is set when
- * there is an answer to print, but the command failed.
+ * Prints `json` with --json, otherwise `text`, unless it is missing. A string in `json` is JSON already. `failure` or
+ * `exitCode` is set when there is an answer to print, but the command failed.
  */
 export interface Printed {
-  readonly json: unknown
-  readonly text: string
+  readonly json?: unknown
+  readonly text?: string
   readonly failure?: Error
   /** Replaces 0 when the printed answer already explains the failure. */
   readonly exitCode?: number
@@ -48,11 +48,15 @@ export interface Printed {
 /** Moves the cursor to the top left corner, and clears the screen. */
 const clearScreen = '\u001b[H\u001b[2J'
 
-/** Prints the answer, or each item of a stream as it arrives. */
+/**
+ * Prints the answer, or each item of a stream as it arrives. With `survivesRestarts`, the sidecar must only be
+ * reachable at the beginning.
+ */
 export async function callSidecar(
   environment: CliEnvironment,
   options: CommonOptions,
   call: (client: Client) => Answer,
+  survivesRestarts: boolean,
 ): Promise<number> {
   const { instance = null } = options
   let place: Place = { api: options.api ?? null, instance }
@@ -60,8 +64,16 @@ export async function callSidecar(
   try {
     const { api, token, node } = await targetOf(environment, options)
     place = { api, instance }
+    const onError = (error: unknown) => void printFailure(environment, options, error, place)
+    client = createClient({
+      url: api,
+      onError,
+      retryUnreachable: survivesRestarts,
+      json,
+      ...(token === null ? {} : { token }),
+    })
     // A user should see immediately that no sidecar runs, so the command does not wait for one.
-    client = createClient({ url: api, retryUnreachable: false, json, ...(token === null ? {} : { token }) })
+    if (survivesRestarts) await client.ready()
     if (node !== undefined) client = await onlyFrom(client, node, place)
     return await print(environment, options, call(client))
   } catch (error) {
@@ -117,8 +129,9 @@ async function print(environment: CliEnvironment, options: OutputOptions, answer
   for await (const printed of Symbol.asyncIterator in answer ? answer : [answer]) {
     const { text, failure, replaces = false } = printed
     const line = typeof printed.json === 'string' ? printed.json : jsonOf(printed.json)
-    const screen = `${replaces ? clearScreen : ''}${printable(withLineEnd(text))}`
-    await environment.stdout(options.json ? `${line}\n` : screen)
+    const screen = `${replaces ? clearScreen : ''}${printable(withLineEnd(text ?? ''))}`
+    if ((options.json ? printed.json : text) !== undefined)
+      await environment.stdout(options.json ? `${line}\n` : screen)
     if (failure !== undefined) throw failure
     exitCode = printed.exitCode ?? cliExitCodes.ok
   }

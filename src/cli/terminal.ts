@@ -12,3 +12,13 @@ export function columns(rows: readonly (readonly string[])[]): string[] {
 export function printable(text: string): string {
   return text.replace(/[^\P{Cc}\n]/gu, '\u{fffd}')
 }
+
+/** Escapes control characters, so that a user's text cannot imitate another row. A longer text loses its middle. */
+export function oneLine(text: string, maxLength = Number.POSITIVE_INFINITY): string {
+  const short = text.length > maxLength ? `${text.slice(0, maxLength / 2)}…${text.slice(-maxLength / 2)}` : text
+  return short.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (character) =>
+    character < ' '
+      ? JSON.stringify(character).slice(1, -1)
+      : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+}

@@ -1,0 +1,218 @@
+// The options and the help of the commands for jobs, locks and schedules.
+
+import { type Command, Option } from 'commander'
+import type { Client } from '../client/client.ts'
+import { type EnqueueOptions, enqueue } from './enqueue.ts'
+import type { CliEnvironment } from './environment.ts'
+import { parseCount, parseDurationMs, parseLimit, parseName, parsePriority, parseSlots, parseUrl } from './input.ts'
+import { listLocks, listSessions, runLocked, unlock } from './locks.ts'
+import { cancel, jobStates, listJobs, listQueues, retry, showJob, showQueue } from './queues.ts'
+import { listSchedules, setSchedule, unschedule } from './schedules.ts'
+import type { Answer } from './sidecar-call.ts'
+import { type WorkOptions, work } from './work.ts'
+
+/** How program.ts declares a command that calls the sidecar. */
+export interface Builders {
+  command(usage: string, description: string): Command
+  /** Also adds --timeout. */
+  timed(usage: string, description: string, seconds?: number): Command
+  call<Given extends unknown[]>(
+    work: (client: Client, ...given: Given) => Answer,
+    survivesRestarts?: boolean,
+  ): (...given: unknown[]) => Promise<void>
+}
+
+const groupHelp = 'jobs of one group run one at a time, in the order of adding'
+const priorityHelp = 'jobs with a higher number start first (default: 0)'
+const timeHelp = 'with its zone, such as 2027-01-31T03:00:00Z'
+const dashesHint = '(put -- before the program, so that it gets its own options)'
+
+export function examples(...lines: readonly string[]): string {
+  return `\nExamples:\n${lines.map((line) => `  raft-sidecar ${line}`).join('\n')}`
+}
+
+export function addJobCommands({ command, timed, call }: Builders, environment: CliEnvironment): void {
+  timed('enqueue', 'add a job to a queue, or many, and print the id of each', 30)
+    .argument('<queue>', 'name of the queue', parseName)
+    .argument('[data]', 'a JSON value; any other text is a string; - is standard input')
+    .addOption(
+      new Option('--lines <path>', 'add one job for each line of this file; - is standard input').conflicts([
+        'id',
+        'wait',
+      ]),
+    )
+    .option('--id <id>', 'add nothing if a job with this id exists, or has ended within 24 hours')
+    .option('--delay <duration>', 'start after this time, such as 10m')
+    .addOption(new Option('--at <time>', `start at this time, ${timeHelp}`).conflicts('delay'))
+    .option('--group <name>', groupHelp)
+    .option('--priority <number>', priorityHelp, parsePriority)
+    .option('--wait', 'wait until the job has ended, and print its result; exit code 10 if it failed or was cancelled')
+    .addHelpText(
+      'after',
+      examples(
+        `enqueue mails '{"to":"user@example.com"}' --delay 10m --group customer-7`,
+        'enqueue thumbnails photo.jpg --wait',
+        'enqueue mails --lines mails.ndjson',
+      ),
+    )
+    .action(
+      call(
+        (client, queue: string, data: string | undefined, options: EnqueueOptions) =>
+          enqueue(client, queue, data, options, environment),
+        true,
+      ),
+    )
+
+  command('work', 'run a program, or call a URL, for each job of a queue, until you interrupt it')
+    .usage('[options] <queue> (-- <program...> | --post <url>)')
+    .argument('<queue>', 'name of the queue', parseName)
+    .argument('[program...]', 'the program and its arguments')
+    .option('--slots <count>', 'number of jobs at a time', parseSlots, 1)
+    .option('--post <url>', 'send the data of each job to this URL', parseUrl)
+    .addOption(new Option('--raw', 'give data that is a string to the program without its quotes').conflicts('post'))
+    .addOption(
+      new Option('--grace <duration>', 'after SIGTERM or Ctrl-C, how long jobs may run before they are given back')
+        .argParser(parseDurationMs)
+        .default(25_000, '25s'),
+    )
+    .showHelpAfterError(dashesHint)
+    .addHelpText(
+      'after',
+      `
+The program gets the data as one line of JSON on standard input, and the variables
+RAFT_JOB_ID, RAFT_JOB_QUEUE, RAFT_JOB_ATTEMPT, RAFT_JOB_GROUP and RAFT_JOB_TOKEN.
+Exit code 0 finishes the job, and standard output is its result. Any other code
+fails the attempt, and the end of standard error is its error.
+
+The URL gets the data as a JSON body, and headers such as raft-job-id. A status of
+2xx finishes the job, and the body is its result. Any other status fails the
+attempt, and Retry-After sets the pause before the next one.
+${examples(
+  'work mails --slots 4 -- ./send-mail.sh',
+  `work archives --raw -- sh -c 'read -r file && gzip -- "$file"'`,
+  'work mails --post http://127.0.0.1:8080/mail',
+)}`,
+    )
+    .action(
+      call(
+        (client, queue: string, program: string[], options: WorkOptions) =>
+          work(client, queue, program, options, environment),
+        true,
+      ),
+    )
+
+  timed('queues', 'show all queues, with their numbers of jobs and workers').action(call(listQueues))
+
+  timed('queue', 'show a queue, change its settings, or pause it')
+    .argument('<name>', 'name of the queue', parseName)
+    .option('--pause', 'start no more jobs; running jobs continue')
+    .addOption(new Option('--resume', 'start jobs again').conflicts('pause'))
+    .option('--attempts <count>', 'attempts of each job', parseCount)
+    .option('--min-backoff <duration>', 'pause after the first failed attempt; it doubles after each further one')
+    .option('--max-backoff <duration>', 'longest pause between two attempts')
+    .option('--max-run <duration>', 'an attempt that takes longer has failed')
+    .option('--keep-results <duration>', 'how long jobs stay when they are done or cancelled')
+    .option('--max-results <count>', 'how many of those jobs stay', parseCount)
+    .option('--max-failed <count>', 'how many failed jobs stay', parseCount)
+    .option('--concurrency <count>', 'limit on running jobs over all workers, or none', parseLimit)
+    .option('--rate <count/period>', 'limit on starts, such as 100/1m, or none')
+    .addHelpText('after', examples('queue mails --attempts 3 --rate 100/1m', 'queue mails --pause'))
+    .action(call(showQueue))
+
+  timed('jobs', 'show the jobs of a queue, with their attempts and errors')
+    .argument('<queue>', 'name of the queue', parseName)
+    .addOption(new Option('--state <state>', 'only jobs in this state').choices(jobStates))
+    .addHelpText('after', examples('jobs mails --state failed'))
+    .action(call(listJobs))
+
+  timed('job', 'show one job, with its data or result and the whole error of each attempt')
+    .argument('<queue>', 'name of the queue', parseName)
+    .argument('<id>', 'id of the job', parseName)
+    .action(call(showJob))
+
+  timed('retry', 'give a failed job all its attempts again', 30)
+    .argument('<queue>', 'name of the queue', parseName)
+    .argument('[id]', 'id of the job', parseName)
+    .option('--all', 'all failed jobs of the queue')
+    .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all'))
+    .action(call(retry))
+
+  timed('cancel', 'cancel a job, or delete one that has ended', 30)
+    .argument('<queue>', 'name of the queue', parseName)
+    .argument('[id]', 'id of the job', parseName)
+    .addOption(new Option('--state <state>', 'all jobs in this state').choices(jobStates))
+    .addHelpText('after', examples('cancel mails welcome-7', 'cancel mails --state waiting'))
+    .action(call(cancel))
+}
+
+export function addScheduleCommands({ timed, call }: Builders): void {
+  timed('schedule', 'add a job, or propose a command, once for each due time')
+    .argument('<name>', 'a schedule of this name is replaced', parseName)
+    .option('--cron <fields>', 'minute, hour, day, month and weekday, in quotes')
+    .addOption(new Option('--timezone <zone>', 'time zone of --cron (default: UTC)').conflicts(['every', 'at']))
+    .addOption(new Option('--every <duration>', 'an interval, such as 5m').conflicts('cron'))
+    .addOption(new Option('--at <time>', `a single time, ${timeHelp}`).conflicts(['cron', 'every']))
+    .addOption(
+      new Option('--missed <rule>', 'for due times that are more than 60 s late')
+        .choices(['run-once', 'skip'])
+        .default('run-once'),
+    )
+    .option('--queue <name>', 'add a job to this queue')
+    .option('--data <data>', 'data of the job: a JSON value; any other text is a string (default: null)')
+    .option('--group <name>', groupHelp)
+    .option('--priority <number>', priorityHelp, parsePriority)
+    .addOption(
+      new Option('--propose <json>', 'propose this command to the application').conflicts([
+        'queue',
+        'data',
+        'group',
+        'priority',
+      ]),
+    )
+    .addHelpText(
+      'after',
+      examples(
+        `schedule clean-up --cron '0 3 * * *' --timezone Europe/Berlin --queue chores --data clean-up`,
+        `schedule tick --every 10s --propose '{"type":"tick"}'`,
+      ),
+    )
+    .action(call(setSchedule))
+
+  timed('schedules', 'show all schedules, with their next and last due times').action(call(listSchedules))
+
+  timed('unschedule', 'delete a schedule; the jobs that it has added stay')
+    .argument('<name>', 'name of the schedule', parseName)
+    .action(call(unschedule))
+}
+
+export function addLockCommands({ command, timed, call }: Builders): void {
+  command('lock', 'wait for a lock of the cluster, and hold it while a program runs')
+    .usage('[options] <name> -- <program...>')
+    .argument('<name>', 'name of the lock', parseName)
+    .argument('<program...>', 'the program and its arguments')
+    .option(
+      '--wait <duration>',
+      'exit with code 8 if the lock is not free within this time, such as 0s or 5m (default: wait indefinitely)',
+      parseDurationMs,
+    )
+    .showHelpAfterError(dashesHint)
+    .addHelpText(
+      'after',
+      `
+The program gets the standard streams, signals, and the variables RAFT_LOCK and
+RAFT_FENCING_TOKEN. Its exit code is that of this command. When the lock is lost,
+the program and its children get SIGTERM, then SIGKILL, and the exit code is 9.
+${examples('lock migrations -- ./migrate.sh', 'lock nightly --wait 0s -- ./report.sh --full')}`,
+    )
+    .action(call(runLocked, true))
+
+  timed('locks', 'show the locks that are held, with their holders')
+    .argument('[prefix]', 'only names that begin with this')
+    .action(call(listLocks))
+
+  timed('unlock', 'take a lock from its holder, which must stop its work')
+    .argument('<name>', 'name of the lock', parseName)
+    .action(call(unlock))
+
+  timed('sessions', 'show the processes that use locks or take jobs').action(call(listSessions))
+}

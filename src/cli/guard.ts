@@ -1,0 +1,100 @@
+// Ends the programs of `lock` and `work` when this process dies, even by SIGKILL. The guard is a shell with a copy of
+// the session's socket. So the sidecar sees the stream close, and frees locks and jobs, only after the programs.
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { ClientRequest } from 'node:http'
+import type { Socket } from 'node:net'
+
+/**
+ * Each line of the input lists the pids of all programs. The input ends when this process dies. The second loop finds
+ * their children in the same way as `groupsOf` in guarded-program.ts.
+ */
+const script = `trap '' HUP INT QUIT TERM USR1 USR2
+pids=
+while read -r line; do pids=$line; done
+for pid in $pids; do kill -s KILL -- "-$pid"; done
+while [ -n "$pids" ]; do
+  found=
+  for file in /proc/[0-9]*/stat; do
+    read -r line < "$file" || continue
+    set -- \${line##*) }
+    case " $pids " in *" $4 "*) kill -s KILL -- "-$3"; [ "$1" = Z ] || found=yes ;; esac
+  done
+  [ -n "$found" ] || break
+  sleep 0.05
+done`
+
+const requests = 'http.client.request.start'
+/** A machine that cannot start a process now must not be kept busy with attempts. */
+const restartMs = 100
+
+/** Create it before the client opens its session. */
+export class Guard {
+  readonly #pids = new Set<number>()
+  #socket: Socket | null = null
+  #shell: ChildProcess | null = null
+  #isClosed = false
+
+  constructor() {
+    subscribe(requests, this.#onRequest)
+  }
+
+  /** `pid` leads a Unix session. Returns false when no guard runs, so the program must not begin. */
+  add(pid: number): boolean {
+    this.#pids.add(pid)
+    this.#tell()
+    return this.#shell !== null
+  }
+
+  delete(pid: number): void {
+    this.#pids.delete(pid)
+    this.#tell()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    unsubscribe(requests, this.#onRequest)
+    this.#shell?.stdin?.end()
+  }
+
+  /** After a restart of the sidecar, the session has another socket. The guard gets it before the request is sent. */
+  readonly #onRequest = (message: unknown): void => {
+    const { method, path, socket } = (message as { readonly request: ClientRequest }).request
+    if (method !== 'POST' || path.split('?')[0] !== '/v1/sessions' || socket === null) return
+    const share = () => {
+      this.#socket = socket
+      this.#replaceShell()
+    }
+    if (socket.connecting) socket.prependOnceListener('connect', share)
+    else share()
+  }
+
+  #replaceShell(): void {
+    if (this.#isClosed) return
+    const socket = this.#socket?.destroyed === false ? this.#socket : null
+    // Detached, so that a signal to the process group of this process does not reach it.
+    const shell = spawn('/bin/sh', ['-c', script, 'guard'], {
+      stdio: ['pipe', 'ignore', 'ignore', socket ?? 'ignore'],
+      detached: true,
+    })
+    // Node pauses a socket that it shares.
+    socket?.resume()
+    shell.on('error', () => setTimeout(() => this.#replaceShell(), restartMs).unref())
+    if (shell.pid === undefined) return
+    shell.stdin?.on('error', () => {})
+    shell.once('exit', () => {
+      if (this.#shell !== shell) return
+      this.#shell = null
+      this.#replaceShell()
+    })
+    const previous = this.#shell
+    this.#shell = shell
+    this.#tell()
+    previous?.kill('SIGKILL')
+  }
+
+  #tell(): void {
+    this.#shell?.stdin?.write(`${[...this.#pids].join(' ')}\n`)
+  }
+}
