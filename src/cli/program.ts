@@ -84,6 +84,8 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .description('A Raft node in a small process beside each instance of an application.')
     .version(environment.version)
     .configureOutput({ writeOut: (text) => environment.stdout(text), writeErr: (text) => environment.stderr(text) })
+    // With their arguments, the names leave no room for the descriptions on a terminal of 80 columns.
+    .configureHelp({ subcommandTerm: (command) => command.name() })
     .addHelpText('after', exitCodeHelp)
     .exitOverride()
 

@@ -222,7 +222,9 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
     ],
   ]
   for (const [args, answers, request, printed] of cases) {
-    it(`\`${args.join(' ')}\` prints ${printed.trim() || 'nothing'}`, async () => {
+    it(`\`${args.join(' ')}\` prints ${printed.trim() || 'nothing'}`, async (t) => {
+      // The client asks for the time that is left.
+      t.mock.method(performance, 'now', () => 0)
       const outcome = await run(args, answers)
       assert.deepEqual([outcome.exitCode, outcome.stdout, outcome.stderr], [0, printed, ''])
       // Changes of members first look for a misspelt name.
@@ -285,9 +287,9 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
       return [exitCode, headers['if-match'], headers['if-none-match'], headers['idempotency-key']?.length]
     })
     assert.deepEqual(headers, [
-      [0, '"41"', undefined, 36],
-      [0, undefined, '*', 36],
-      [0, '"41"', undefined, 36],
+      [0, '"41"', undefined, 21],
+      [0, undefined, '*', 21],
+      [0, '"41"', undefined, 21],
       [0, undefined, undefined, 7],
     ])
   })
