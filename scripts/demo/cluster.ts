@@ -12,9 +12,6 @@ export interface Machine {
   readonly application: ChildPlan
 }
 
-/** How long a worker may keep a task. It is short, so that the demo shows how the tasks of a dead node come back. */
-const leaseMs = 3000
-const workers = 2
 const founders = 3
 
 /** Plans the machines. The last one is a spare, which joins the cluster when it is started. */
@@ -28,7 +25,7 @@ export async function planMachines(folder: string): Promise<Machine[]> {
     const apiUrl = `http://${address(at * 4 + 1)}`
     const appUrl = `http://${address(at * 4 + 2)}`
     const ownPorts = { port: ports[at * 4 + 2], 'hook-port': ports[at * 4 + 3] }
-    const options = { name: id, ...ownPorts, sidecar: apiUrl, folder, workers, 'lease-ms': leaseMs }
+    const options = { name: id, ...ownPorts, sidecar: apiUrl, folder }
     const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)])
     return {
       id,

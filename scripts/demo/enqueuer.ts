@@ -1,5 +1,5 @@
 // Sends tasks at a steady rate to the applications in turn. A task that is not acknowledged goes to the next
-// application, until one acknowledges it. The id of a task is the idempotency key of its command, so no task is
+// application, until one acknowledges it. The id of a task is the id of its job, so no task is
 // enqueued twice.
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -8,6 +8,7 @@ import type { NewTask } from './files.ts'
 import { postJson } from './http.ts'
 
 interface Acknowledgement {
+  readonly path: string
   /** When the acknowledged request was sent, and when it was answered. */
   readonly sentMs: number
   readonly answeredMs: number
@@ -63,12 +64,12 @@ export class Enqueuer {
     for (let attempt = 0; ; attempt++) {
       const sentMs = performance.now()
       const url = this.#machines[(turn + attempt) % this.#machines.length]?.appUrl
-      const answer = await postJson<{ readonly duplicate?: boolean }>(`${url}/tasks`, task, requestTimeoutMs)
+      const answer = await postJson<{ readonly existed: boolean }>(`${url}/tasks`, task, requestTimeoutMs)
       if (answer !== null) {
-        this.acknowledged.set(task.id, { sentMs, answeredMs: performance.now() })
+        this.acknowledged.set(task.id, { path: task.path, sentMs, answeredMs: performance.now() })
         if (attempt === 0) return
         this.repeated++
-        if (answer.duplicate === true) this.duplicates++
+        if (answer.existed) this.duplicates++
         return
       }
       await sleep(pauseMs)

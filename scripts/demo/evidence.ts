@@ -1,22 +1,40 @@
-// Collects the input of the proofs: the histories of the applications, and new digests of the files.
+// Collects the input of the proofs: the state of each machine, the logs of the workers, and new digests of the files.
 
 import { createHash } from 'node:crypto'
-import { stat } from 'node:fs/promises'
+import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Task } from '../../test/apps/task-queue/queue.ts'
-import { fileDigest } from '../../test/apps/task-queue/worker.ts'
 import type { Machine } from './cluster.ts'
 import { getJson } from './http.ts'
-import type { NodeHistory } from './proofs.ts'
+import type { NodeHistory, Task } from './proofs.ts'
+
+interface Page {
+  readonly jobs: readonly Task[]
+  readonly next: string | null
+}
 
 const timeoutMs = 10_000
 
-export async function historyOf({ id, appUrl }: Machine): Promise<NodeHistory> {
-  type History = { readonly position: number; readonly tasks: readonly Task[] }
-  const history = await getJson<History>(`${appUrl}/history`, timeoutMs)
-  if (history === null) throw new Error(`The application of ${id} did not return its history`)
-  const digest = createHash('sha256').update(JSON.stringify(history.tasks)).digest('hex')
-  return { node: id, digest, ...history }
+export async function historyOf({ id, apiUrl, appUrl }: Machine): Promise<NodeHistory> {
+  const catalog = await getJson<{ readonly position: number }>(`${appUrl}/catalog`, timeoutMs)
+  if (catalog === null) throw new Error(`The application of ${id} did not return its catalog`)
+  const tasks: Task[] = []
+  for (let after: string | null = ''; after !== null; ) {
+    const page: Page | null = await getJson(`${apiUrl}/v1/jobs/files?limit=1000${after}`, timeoutMs)
+    if (page === null) throw new Error(`The sidecar of ${id} did not return its jobs`)
+    tasks.push(...page.jobs)
+    after = page.next && `&after=${page.next}`
+  }
+  return { node: id, position: catalog.position, digest: sha256(JSON.stringify([catalog, tasks])), tasks }
+}
+
+/** Tokens by the id of their task. They come from the logs, because a killed worker cannot be asked. */
+export async function runsIn(logFiles: readonly string[]): Promise<Map<string, readonly number[]>> {
+  const runs = new Map<string, readonly number[]>()
+  for (const file of logFiles) {
+    for (const [, id = '', token] of (await readFile(file, 'utf8')).matchAll(/^Started (\S+) with token (\d+)$/gm))
+      runs.set(id, [...(runs.get(id) ?? []), Number(token)])
+  }
+  return runs
 }
 
 /** Digests by path. Null for a file that was changed or removed after `sinceMs`. */
@@ -32,10 +50,14 @@ export async function digestsOf(
 
 async function digestUnlessChanged(file: string, sinceMs: number): Promise<string | null> {
   try {
-    const digest = await fileDigest(file)
+    const digest = sha256(await readFile(file))
     const { ctimeMs } = await stat(file)
     return ctimeMs >= sinceMs ? null : digest
   } catch {
     return null
   }
+}
+
+function sha256(content: string | Uint8Array): string {
+  return createHash('sha256').update(content).digest('hex')
 }

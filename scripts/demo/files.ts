@@ -1,6 +1,6 @@
 // Finds the files below a folder, and makes tasks of them.
 
-import { lstat, opendir } from 'node:fs/promises'
+import { access, constants, lstat, opendir } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 
 export interface NewTask {
@@ -10,10 +10,10 @@ export interface NewTask {
 }
 
 const skipped = new Set(['node_modules', '.git'])
-/** A worker must be able to hash a file well within its lease. */
+/** A worker holds the files of its running tasks in memory. */
 const largestBytes = 16 * 1024 * 1024
 
-/** At most `limit` regular files, in the order of their paths. */
+/** At most `limit` readable files, in the order of their paths. */
 export async function filesBelow(folder: string, limit: number): Promise<string[]> {
   const files: string[] = []
   const directories = [folder]
@@ -25,10 +25,20 @@ export async function filesBelow(folder: string, limit: number): Promise<string[
     for await (const entry of await opendir(directory)) {
       const path = join(directory, entry.name)
       if (entry.isDirectory() && !skipped.has(entry.name)) directories.push(path)
-      if (entry.isFile() && (await lstat(path)).size <= largestBytes) files.push(relative(folder, path))
+      if (entry.isFile() && (await canHash(path))) files.push(relative(folder, path))
     }
   }
   return files.sort().slice(0, limit)
+}
+
+/** The task of an unreadable file would be tried again for minutes. */
+async function canHash(path: string): Promise<boolean> {
+  try {
+    await access(path, constants.R_OK)
+    return (await lstat(path)).size <= largestBytes
+  } catch {
+    return false
+  }
 }
 
 /** Repeats the files until there are enough tasks. */

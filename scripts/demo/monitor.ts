@@ -1,22 +1,19 @@
 // Polls the state of the sidecars and applications.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { QueueStatus, StoreStatus } from '../../src/node/contract.ts'
 import type { Machine } from './cluster.ts'
 import { getJson } from './http.ts'
 
 export interface SidecarView {
   readonly role: string
   readonly term: number
-  readonly commitIndex: number
-  readonly storeIndex: number
+  readonly store: StoreStatus
   readonly leader: { readonly id: string } | null
 }
 
 export interface ApplicationView {
   readonly position: number
-  readonly queued: number
-  readonly leased: number
-  readonly done: number
 }
 
 export interface MachineView {
@@ -24,6 +21,8 @@ export interface MachineView {
   /** Null while the process does not answer. */
   readonly sidecar: SidecarView | null
   readonly application: ApplicationView | null
+  /** The queue as this sidecar has it. */
+  readonly queue: QueueStatus | null
 }
 
 const intervalMs = 200
@@ -57,9 +56,9 @@ export class Monitor {
     return leaders[0] ?? null
   }
 
-  /** Number of finished tasks, according to the most advanced application. */
+  /** Number of finished tasks, according to the most advanced sidecar. */
   done(): number {
-    return Math.max(0, ...this.views.map(({ application }) => application?.done ?? 0))
+    return Math.max(0, ...this.views.map(({ queue }) => queue?.totals.done ?? 0))
   }
 
   async #look(): Promise<void> {
@@ -67,9 +66,9 @@ export class Monitor {
       this.#machines.map(async ({ id, apiUrl, appUrl }) => {
         const [sidecar, application] = await Promise.all([
           getJson<SidecarView>(`${apiUrl}/v1/status`),
-          getJson<ApplicationView>(`${appUrl}/stats`),
+          getJson<ApplicationView>(`${appUrl}/catalog`),
         ])
-        return { id, sidecar, application }
+        return { id, sidecar, application, queue: sidecar?.store.queues[0] ?? null }
       }),
     )
     this.#onView(this.views)

@@ -1,19 +1,32 @@
-// Checks at the end of the demo that the cluster kept its promises, based on the applications' histories of every task.
+// Checks at the end of the demo that the cluster kept its promises. It compares what each node keeps with what the
+// client was told, and with what the workers have logged.
 
-import type { Task } from '../../test/apps/task-queue/queue.ts'
+/** A job, as a sidecar lists it. */
+export interface Task {
+  readonly id: string
+  readonly state: string
+  /** Started attempts, without those that were released. */
+  readonly attempts: number
+  /** The attempts that have ended. */
+  readonly history: readonly { readonly outcome: string }[]
+  readonly result?: { readonly digest: string; readonly original: string; readonly token: number }
+}
 
 export interface NodeHistory {
   readonly node: string
-  /** Log index of the state, and a digest of all its tasks. */
+  /** Log index of the application's catalog. */
   readonly position: number
+  /** Digest of that catalog and of the tasks. */
   readonly digest: string
   readonly tasks: readonly Task[]
 }
 
 export interface Evidence {
-  /** Ids of the tasks whose enqueueing was acknowledged. */
-  readonly acknowledged: ReadonlySet<string>
+  /** Paths of the tasks whose enqueueing was acknowledged, by id. */
+  readonly acknowledged: ReadonlyMap<string, string>
   readonly nodeHistories: readonly NodeHistory[]
+  /** The token of each run that a worker has started, by the id of its task. */
+  readonly runs: ReadonlyMap<string, readonly number[]>
   /** Digests of the files, computed again at the end, by path. Null for a file that changed meanwhile. */
   readonly digests: ReadonlyMap<string, string | null>
 }
@@ -27,7 +40,7 @@ export function judge(evidence: Evidence): Verdict[] {
   return [
     allDone(evidence),
     noneInvented(evidence),
-    onceUnderAValidLease(evidence),
+    onceWithTheNewestToken(evidence),
     noOverlap(evidence),
     right(evidence),
     equal(evidence),
@@ -36,63 +49,49 @@ export function judge(evidence: Evidence): Verdict[] {
 
 function allDone({ acknowledged, nodeHistories }: Evidence): Verdict {
   const missing = nodeHistories.flatMap(({ node, tasks }) => {
-    const done = new Set(tasks.filter((task) => task.completions.length > 0).map((task) => task.id))
-    return [...acknowledged].filter((id) => !done.has(id)).map((id) => `${id} on ${node}`)
+    const done = new Set(tasks.filter((task) => task.state === 'done').map((task) => task.id))
+    return [...acknowledged.keys()].filter((id) => !done.has(id)).map((id) => `${id} on ${node}`)
   })
   return verdict(
     missing,
-    `each of ${acknowledged.size} acknowledged tasks is done, on every application: none is lost`,
+    `each of ${acknowledged.size} acknowledged tasks is done, on every node: none is lost`,
     'not done',
   )
 }
 
 function noneInvented({ acknowledged, nodeHistories }: Evidence): Verdict {
-  const foreign = nodeHistories.flatMap(({ node, tasks }) =>
-    tasks.filter((task) => !acknowledged.has(task.id)).map((task) => `${task.id} on ${node}`),
-  )
-  return verdict(foreign, 'no application holds a task that was not acknowledged', 'never acknowledged')
+  const foreign = tasksThatFail(nodeHistories, ({ id }) => acknowledged.has(id))
+  return verdict(foreign, 'no node holds a task that was not acknowledged', 'never acknowledged')
 }
 
-function onceUnderAValidLease({ nodeHistories }: Evidence): Verdict {
-  const wrong = nodeHistories.flatMap(({ node, tasks }) =>
-    tasks.filter((task) => !isDoneProperly(task)).map((task) => `${task.id} on ${node}`),
-  )
-  return verdict(wrong, 'each was done once, under the lease that was valid at that time', 'done otherwise')
+function onceWithTheNewestToken({ nodeHistories, runs }: Evidence): Verdict {
+  const wrong = tasksThatFail(nodeHistories, ({ id, history, result }) => {
+    const isOnlyLastDone = history.findIndex(({ outcome }) => outcome === 'done') === history.length - 1
+    return isOnlyLastDone && result?.token === Math.max(...(runs.get(id) ?? []))
+  })
+  return verdict(wrong, 'each was finished once, by the worker with its newest token', 'done otherwise')
 }
 
-function isDoneProperly({ leases, completions }: Task): boolean {
-  const [completion] = completions
-  if (completion === undefined || completions.length > 1) return false
-  const lease = leases.find(({ leaseId }) => leaseId === completion.leaseId)
-  return (
-    lease !== undefined && lease === leases.at(-1) && lease.fromMs <= completion.atMs && completion.atMs < lease.untilMs
-  )
+/** Each run needs an attempt of its own, and the cluster must have ended every attempt that it began. */
+function noOverlap({ nodeHistories, runs }: Evidence): Verdict {
+  const overlapping = tasksThatFail(nodeHistories, ({ id, attempts, history }) => {
+    const tokens = runs.get(id) ?? []
+    const ended = history.filter(({ outcome }) => outcome !== 'released').length
+    return new Set(tokens).size === tokens.length && tokens.length <= history.length && attempts === ended
+  })
+  const again = nodeHistories[0]?.tasks.filter(({ history }) => history.length > 1).length
+  const counts = `${[...runs.values()].flat().length} runs, ${again} tasks taken back`
+  return verdict(overlapping, `no task ran again unless the cluster took it back: ${counts}`, 'overlapping')
 }
 
-function noOverlap({ nodeHistories }: Evidence): Verdict {
-  const overlapping = nodeHistories.flatMap(({ node, tasks }) =>
-    tasks.filter((task) => hasOverlap(task.leases)).map((task) => `${task.id} on ${node}`),
-  )
-  const leases = nodeHistories[0]?.tasks.map((task) => task.leases.length) ?? []
-  const given = leases.reduce((sum, count) => sum + count, 0)
-  const again = leases.filter((count) => count > 1).length
-  return verdict(
-    overlapping,
-    `no task had two leases at once: ${given} leases, ${again} tasks leased more than once`,
-    'overlapping',
-  )
-}
-
-function hasOverlap(leases: Task['leases']): boolean {
-  return leases.some((lease, at) =>
-    leases.slice(at + 1).some((later) => later.fromMs < lease.untilMs && lease.fromMs < later.untilMs),
-  )
-}
-
-function right({ nodeHistories, digests }: Evidence): Verdict {
-  const wrong = nodeHistories.flatMap(({ node, tasks }) =>
-    tasks.filter((task) => !isRight(task, digests)).map((task) => `${task.path} as ${task.id} on ${node}`),
-  )
+function right({ acknowledged, nodeHistories, digests }: Evidence): Verdict {
+  const hasDigest = (path: string, digest: string) => digests.get(path) === null || digests.get(path) === digest
+  const wrong = tasksThatFail(nodeHistories, ({ id, result }) => {
+    const path = acknowledged.get(id)
+    // The first two proofs report these tasks.
+    if (path === undefined || result === undefined) return true
+    return hasDigest(path, result.digest) && hasDigest(result.original, result.digest)
+  })
   const changed = [...digests.values()].filter((digest) => digest === null).length
   const except = changed === 0 ? '' : ` (${changed} that changed meanwhile left out)`
   return verdict(
@@ -100,11 +99,6 @@ function right({ nodeHistories, digests }: Evidence): Verdict {
     `the results are the SHA-256 of ${digests.size - changed} files, hashed again just now${except}`,
     'wrong',
   )
-}
-
-function isRight({ path, completions }: Task, digests: ReadonlyMap<string, string | null>): boolean {
-  const expected = digests.get(path)
-  return expected === null || (expected !== undefined && completions.every(({ result }) => result === expected))
 }
 
 function equal({ nodeHistories }: Evidence): Verdict {
@@ -116,6 +110,12 @@ function equal({ nodeHistories }: Evidence): Verdict {
   return states.size === 1 && histories.size === 1
     ? { holds: true, sentence: `the ${nodeHistories.length} states are equal: ${listing}` }
     : { holds: false, sentence: `the states differ: ${listing}` }
+}
+
+function tasksThatFail(nodeHistories: readonly NodeHistory[], check: (task: Task) => boolean): readonly string[] {
+  return nodeHistories.flatMap(({ node, tasks }) =>
+    tasks.filter((task) => !check(task)).map(({ id }) => `${id} on ${node}`),
+  )
 }
 
 function verdict(violations: readonly string[], sentence: string, problem: string): Verdict {

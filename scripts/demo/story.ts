@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Children } from './children.ts'
 import { type Machine, planMachines, startAll } from './cluster.ts'
 import { Enqueuer } from './enqueuer.ts'
-import { digestsOf, historyOf } from './evidence.ts'
+import { digestsOf, historyOf, runsIn } from './evidence.ts'
 import { filesBelow, tasksOf } from './files.ts'
 import { deleteJson, getJson } from './http.ts'
 import { Monitor } from './monitor.ts'
@@ -52,9 +52,9 @@ export async function tellStory(options: Options, screen: Screen, shutdown: Shut
 
   startAll(machines, children)
   screen.event('three sidecars and three applications are starting')
-  await monitor.until('a leader, and an answer of every process', startTimeoutMs, () => {
+  await monitor.until('a leader, three workers, and an answer of every process', startTimeoutMs, () => {
     const answering = monitor.views.every(({ sidecar, application }) => sidecar !== null && application !== null)
-    return answering && monitor.leader() !== null
+    return answering && monitor.leader()?.queue?.workers === machines.length
   })
   screen.event(`${leaderOf(monitor)}; tasks arrive, ${options.rate} a second`)
 
@@ -77,7 +77,7 @@ export async function tellStory(options: Options, screen: Screen, shutdown: Shut
   await monitor.until('every task to be done and the three applications to be at one index', timeoutMs, () => {
     if (enqueuer.acknowledged.size < tasks.length) return false
     const positions = new Set(monitor.views.map(({ application }) => application?.position))
-    return positions.size === 1 && monitor.views.every(({ application }) => application?.done === tasks.length)
+    return positions.size === 1 && monitor.views.every(({ queue }) => queue?.totals.done === tasks.length)
   })
   screen.event('everything is done, and the three applications are at one index')
   screen.say(
@@ -86,7 +86,10 @@ export async function tellStory(options: Options, screen: Screen, shutdown: Shut
   screen.release()
 
   const verdicts = judge({
-    acknowledged: new Set(enqueuer.acknowledged.keys()),
+    acknowledged: new Map([...enqueuer.acknowledged].map(([id, { path }]) => [id, path])),
+    runs: await runsIn(
+      [...new Set([...machines, victim])].map(({ application }) => children.logFile(application.name)),
+    ),
     nodeHistories: await Promise.all(machines.map(historyOf)),
     digests: await digestsOf(options.folder, files, sinceMs),
   })
@@ -102,16 +105,16 @@ export async function tellStory(options: Options, screen: Screen, shutdown: Shut
 
 /** Waits until the other nodes have elected a leader and accept commands again. */
 async function outage(killedMs: number, monitor: Monitor, enqueuer: Enqueuer, screen: Screen): Promise<void> {
-  await monitor.until('a command to be acknowledged again', workTimeoutMs, () => {
+  await monitor.until('a task to be acknowledged again', workTimeoutMs, () => {
     return enqueuer.firstAcknowledgedAfter(killedMs) !== null && monitor.leader() !== null
   })
   const lostMs = enqueuer.firstAcknowledgedAfter(killedMs) ?? 0
-  screen.event(`the next command was acknowledged ${(lostMs / 1000).toFixed(2)} s after the kill; ${leaderOf(monitor)}`)
+  screen.event(`the next task was acknowledged ${(lostMs / 1000).toFixed(2)} s after the kill; ${leaderOf(monitor)}`)
   await monitor.until('the end of the outage', workTimeoutMs, () => performance.now() >= killedMs + deadForMs)
 }
 
 async function comeback({ id, sidecar }: Machine, children: Children, monitor: Monitor, screen: Screen): Promise<void> {
-  const missed = monitor.leader()?.sidecar?.commitIndex ?? 0
+  const missed = monitor.leader()?.application?.position ?? 0
   children.start(sidecar)
   screen.event(`the sidecar of ${id} was started again`)
   await monitor.until(`${id} to catch up`, startTimeoutMs, () => {
@@ -149,6 +152,10 @@ async function replacement(
   if (removal === null) throw new Error(`Cannot remove ${dead} from the cluster`)
   const { before, after } = removal.tolerance
   screen.event(`${dead} was removed: the cluster survives ${after} more failure, and survived ${before} before`)
+  await monitor.until(`the end of the session of ${dead}`, workTimeoutMs, () => {
+    return monitor.leader()?.queue?.workers === machines.length
+  })
+  screen.event(`the session of ${dead} has ended, and its tasks go to the other workers`)
 }
 
 function leaderOf(monitor: Monitor): string {
@@ -166,13 +173,14 @@ async function keep(
   shutdown.keepDirectory(directory)
   const [one, two, three] = machines
   screen.say(`
-The cluster stays up until Ctrl-C. Its data and logs are in ${directory} and stay there. Try:
+The cluster stays up until Ctrl-C. Its data and logs are in ${directory} and stay there.
+The status page at ${one?.apiUrl}/ shows the queue. Try:
 
   curl -s ${one?.apiUrl}/v1/status
   curl -s ${two?.apiUrl}/v1/leader
   curl -s ${three?.apiUrl}/v1/barrier
   curl -s ${one?.appUrl}/tasks -H 'content-type: application/json' -d '${JSON.stringify({ id: 'mine', path })}'
-  curl -s ${two?.appUrl}/stats
+  curl -s ${two?.apiUrl}/v1/queues
   curl -s ${three?.appUrl}/tasks/mine
   curl -s ${one?.apiUrl}/metrics`)
   for (;;) await sleep(60_000)

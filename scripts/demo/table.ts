@@ -13,34 +13,36 @@ const barWidth = 40
 export function table(views: readonly MachineView[], progress: Progress): string[] {
   return [
     '',
-    '       sidecar                             application',
-    'node   role          term  commit   store    index  queued  leased    done',
+    '       sidecar                  queue                            application',
+    'node   role               term  waiting running    done workers  index',
     ...views.map(row),
     '',
     `${bar(progress)}  ${progress.acknowledged} acknowledged, ${progress.done} done of ${progress.tasks}`,
   ]
 }
 
-/** The same content in one line. */
+/** The queue and the roles in one line. */
 export function summary(views: readonly MachineView[], progress: Progress): string {
-  const nodes = views.map(({ id, sidecar, application }) => {
-    const role = sidecar === null ? 'no answer' : `${sidecar.role}, term ${sidecar.term}`
-    return `${id} ${role}, index ${application?.position ?? '?'}`
-  })
-  return `${progress.acknowledged} acknowledged, ${progress.done} done of ${progress.tasks} | ${nodes.join(' | ')}`
+  const nodes = views.map(({ id, sidecar }) => `${id} ${sidecar?.role ?? 'no answer'}`)
+  const {
+    waiting = 0,
+    running = 0,
+    workers = 0,
+  } = views.find(({ queue }) => queue?.totals.done === progress.done)?.queue ?? {}
+  const jobs = `${waiting} waiting, ${running} running on ${workers} workers, ${progress.done} done of ${progress.tasks}`
+  return `queue: ${jobs} | ${nodes.join(', ')}`
 }
 
-function row({ id, sidecar, application }: MachineView): string {
+function row({ id, sidecar, queue, application }: MachineView): string {
   return [
     id.padEnd(6),
     (sidecar?.role ?? 'no answer').padEnd(12),
-    cell(sidecar?.term, 5),
-    cell(sidecar?.commitIndex, 7),
-    cell(sidecar?.storeIndex, 7),
-    cell(application?.position, 8),
-    cell(application?.queued, 7),
-    cell(application?.leased, 7),
-    cell(application?.done, 7),
+    cell(sidecar?.term, 10),
+    cell(queue?.waiting, 8),
+    cell(queue?.running, 7),
+    cell(queue?.totals.done, 7),
+    cell(queue?.workers, 7),
+    ` ${application?.position ?? '-'}`,
   ].join(' ')
 }
 

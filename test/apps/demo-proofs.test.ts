@@ -1,23 +1,20 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type Evidence, judge, type NodeHistory } from '../../scripts/demo/proofs.ts'
-import type { Task } from './task-queue/queue.ts'
+import { type Evidence, judge, type NodeHistory, type Task } from '../../scripts/demo/proofs.ts'
 
-function lease(leaseId: string, fromMs: number, untilMs: number): Task['leases'][number] {
-  return { leaseId, worker: 'w', fromMs, untilMs }
-}
-
-const a: Task = {
-  id: 'a',
-  path: 'a.txt',
-  leases: [lease('a#1', 0, 100), lease('a#2', 100, 200)],
-  completions: [{ leaseId: 'a#2', atMs: 150, result: 'A' }],
-}
+const [lost, done] = [{ outcome: 'lost' }, { outcome: 'done' }]
+const result = { digest: 'A', original: 'a.txt', token: 7 }
+const a: Task = { id: 'a', state: 'done', attempts: 2, history: [lost, done], result }
 const b: Task = {
   id: 'b',
-  path: 'b.txt',
-  leases: [lease('b#1', 0, 100)],
-  completions: [{ leaseId: 'b#1', atMs: 0, result: 'B' }],
+  state: 'done',
+  attempts: 1,
+  history: [done],
+  result: { digest: 'B', original: 'b.txt', token: 4 },
+}
+
+function runsOfA(...tokens: readonly number[]): Pick<Evidence, 'runs'> {
+  return { runs: new Map(Object.entries({ a: tokens, b: [4] })) }
 }
 
 function evidence(
@@ -27,7 +24,8 @@ function evidence(
 ): Evidence {
   const testimony: NodeHistory = { node: 'n', position: 9, digest: 'd', tasks: [a, b], ...everywhere }
   return {
-    acknowledged: new Set(['a', 'b']),
+    acknowledged: new Map(Object.entries({ a: 'a.txt', b: 'b.txt' })),
+    ...runsOfA(3, 7),
     nodeHistories: [
       { ...testimony, node: 'n1', ...first },
       { ...testimony, node: 'n2' },
@@ -54,55 +52,37 @@ function withTask(task: Partial<Task>): Evidence {
 const everywhere = (what: string) => `${what} on n1, ${what} on n2, ${what} on n3`
 
 describe('the proofs of the demo', () => {
-  it('hold for a run in which a task was leased again after its first lease had run out', () => {
+  it('hold for a run in which a task ran again after its first worker was lost', () => {
     assert.deepEqual(failures(evidence()), [])
   })
 
   const lies: Readonly<Record<string, readonly [Evidence, readonly string[]]>> = {
     'an acknowledged task that is gone everywhere': [evidence({}, { tasks: [b] }), [`not done: ${everywhere('a')}`]],
-    'an acknowledged task that is not done': [
-      withTask({ completions: [] }),
-      [`not done: ${everywhere('a')}`, `done otherwise: ${everywhere('a')}`],
-    ],
+    'an acknowledged task that is not done': [withTask({ state: 'failed' }), [`not done: ${everywhere('a')}`]],
     'a task that was never acknowledged': [
-      evidence({}, {}, { acknowledged: new Set(['b']) }),
+      evidence({}, {}, { acknowledged: new Map([['b', 'b.txt']]) }),
       [`never acknowledged: ${everywhere('a')}`],
     ],
-    'a task that was done twice': [
-      withTask({ completions: [...a.completions, { leaseId: 'a#2', atMs: 160, result: 'A' }] }),
+    'a task that was done twice': [withTask({ history: [done, done] }), [`done otherwise: ${everywhere('a')}`]],
+    'a result with an earlier token': [
+      withTask({ result: { ...result, token: 3 } }),
       [`done otherwise: ${everywhere('a')}`],
     ],
-    'a completion under an earlier lease': [
-      withTask({ completions: [{ leaseId: 'a#1', atMs: 50, result: 'A' }] }),
-      [`done otherwise: ${everywhere('a')}`],
+    'a result without a run': [evidence({}, {}, runsOfA()), [`done otherwise: ${everywhere('a')}`]],
+    'two runs with one token': [evidence({}, {}, runsOfA(7, 7)), [`overlapping: ${everywhere('a')}`]],
+    'more runs than attempts': [evidence({}, {}, runsOfA(3, 5, 7)), [`overlapping: ${everywhere('a')}`]],
+    'an attempt that never ended': [withTask({ attempts: 3 }), [`overlapping: ${everywhere('a')}`]],
+    'the result of another file': [
+      withTask({ result: { ...result, digest: 'B', original: 'b.txt' } }),
+      [`wrong: ${everywhere('a')}`],
     ],
-    'a completion at the very end of its lease': [
-      withTask({ completions: [{ leaseId: 'a#2', atMs: 200, result: 'A' }] }),
-      [`done otherwise: ${everywhere('a')}`],
-    ],
-    'a completion before its lease': [
-      withTask({ completions: [{ leaseId: 'a#2', atMs: 99, result: 'A' }] }),
-      [`done otherwise: ${everywhere('a')}`],
-    ],
-    'a completion without a lease': [
-      withTask({ completions: [{ leaseId: 'a#3', atMs: 150, result: 'A' }] }),
-      [`done otherwise: ${everywhere('a')}`],
-    ],
-    'two leases at once': [
-      withTask({ leases: [lease('a#1', 0, 101), lease('a#2', 100, 200)] }),
-      [`overlapping: ${everywhere('a')}`],
-    ],
-    'a lease within an earlier one that is not its neighbour': [
-      withTask({ leases: [lease('a#0', 0, 300), lease('a#1', 300, 310), lease('a#2', 100, 200)] }),
-      [`overlapping: ${everywhere('a')}`],
-    ],
-    'a wrong result': [
-      withTask({ completions: [{ leaseId: 'a#2', atMs: 150, result: 'unreadable: ENOENT' }] }),
-      ['wrong: a.txt as a on n1, a.txt as a on n2, a.txt as a on n3'],
+    'an original with other content': [
+      withTask({ result: { ...result, original: 'b.txt' } }),
+      [`wrong: ${everywhere('a')}`],
     ],
     'a file that was never hashed again': [
       evidence({}, {}, { digests: new Map([['b.txt', 'B']]) }),
-      ['wrong: a.txt as a on n1, a.txt as a on n2, a.txt as a on n3'],
+      [`wrong: ${everywhere('a')}`],
     ],
     'a state at another index': [
       evidence({ position: 8 }),
@@ -113,7 +93,7 @@ describe('the proofs of the demo', () => {
       ['the states differ: n1 at 9 with e, n2 at 9 with d, n3 at 9 with d'],
     ],
     'a history that differs below an equal digest': [
-      evidence({ tasks: [{ ...a, leases: [lease('a#1', 0, 99), lease('a#2', 100, 200)] }, b] }),
+      evidence({ tasks: [{ ...a, history: [{ outcome: 'failed' }, done] }, b] }),
       ['the states differ: n1 at 9 with d, n2 at 9 with d, n3 at 9 with d'],
     ],
   }

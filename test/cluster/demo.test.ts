@@ -69,6 +69,7 @@ describe('the demo', { timeout: 180_000 }, () => {
     assert.match(run.output(), /the leader, was killed with SIGKILL/)
     assert.equal(run.output().match(/^PROVED /gm)?.length, 6, run.output())
     assert.doesNotMatch(run.output(), /FAILED/)
+    assert.match(run.output(), /queue: \d+ waiting, \d+ running on 3 workers/)
     assert.deepEqual(await processesOf(run.temporary), [])
     assert.deepEqual(await directoriesOf(run.temporary), [])
   })
@@ -77,6 +78,7 @@ describe('the demo', { timeout: 180_000 }, () => {
     const run = await start(t, '--replace', '--tasks', '100', '--rate', '50')
     assert.equal(await run.exitCode(), 0, run.output())
     assert.match(run.output(), /n4 has caught up, and votes\n.*was removed: the cluster survives 1 more failure/)
+    assert.match(run.output(), /runs, [1-9]\d* tasks taken back/)
     assert.equal(run.output().match(/^PROVED /gm)?.length, 6, run.output())
   })
 

@@ -1,52 +1,50 @@
-// The hooks for the sidecar and the API for clients. The queue is in memory, and the sidecar restores it.
+// A service that hashes files. Every instance accepts tasks and works on them, and the sidecars keep the queue.
 
+import { createHash } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { join, resolve, sep } from 'node:path'
 import { fastify } from 'fastify'
 import { type Static, Type } from 'typebox'
-import { type Client, SidecarError } from '../../../src/client/client.ts'
-import { createHooks } from '../../../src/client/hooks.ts'
-import { type Answer, Queue, type Task } from './queue.ts'
+import { createClient, JobError } from '../../../src/client/client.ts'
+import { createCatalog } from './catalog.ts'
 
-const NewTask = Type.Object({ id: Type.String({ pattern: '^[!-~]{1,200}$' }), path: Type.String({ minLength: 1 }) })
+const Task = Type.Object({ id: Type.String({ pattern: '^[\\w-]{1,100}$' }), path: Type.String({ minLength: 1 }) })
+type Options = Readonly<Record<'name' | 'sidecar' | 'folder' | 'port' | 'hook-port', string>>
 
-export function createService(sidecar: Client, secret: string | undefined) {
-  let queue = new Queue()
-  let position = 0
-  const hooks = createHooks({
-    apply(command, { index, timestampMs }) {
-      position = index
-      return queue.apply(command, timestampMs)
+export async function startService({ name, sidecar: url, folder, ...ports }: Options) {
+  const catalog = createCatalog(process.env.APP_SECRET)
+  await catalog.hooks.listen(Number(ports['hook-port']))
+
+  const raft = createClient({ url, label: name })
+  const worker = raft.queue<string>('files').work(
+    async ({ id, data: path, token }) => {
+      console.log(`Started ${id} with token ${token}`)
+      const file = resolve(folder, path)
+      if (!file.startsWith(join(resolve(folder), sep))) throw new JobError('Outside the folder', { retryIn: 'never' })
+      const content = await readFile(file)
+      const digest = createHash('sha256').update(content).digest('hex')
+      const { result: original } = await raft.propose<string>({ digest, path })
+      return { digest, original, token }
     },
-    position: () => position,
-    snapshot: () => [...queue.tasks.values()],
-    async restore(state, index) {
-      queue = new Queue(await state.json<Task[]>())
-      position = index
-    },
-    ...(secret === undefined ? {} : { secret }),
-  })
-  // Requests in progress wait for results of `apply`. So the hooks have their own server, which closes last.
-  const http = fastify()
-  http.addHook('onClose', () => hooks.close())
-  // An idle client would delay the end.
-  http.addHook('onResponse', async () => http.server.listening || http.server.closeIdleConnections())
+    { slots: 32, stopOnSignals: false },
+  )
 
-  // The id is the idempotency key, so a task is enqueued once. After the short time-out, try another instance.
-  http.post<{ Body: Static<typeof NewTask> }>('/tasks', { schema: { body: NewTask } }, async ({ body }) => {
-    const command = { op: 'enqueue', id: body.id, path: body.path }
-    const { result, duplicate } = await sidecar.propose<Answer>(command, { key: body.id, timeoutMs: 2000 })
-    return { ...result, duplicate }
+  // Requests do not wait for a sidecar that restarts: their clients try another instance, with the same id.
+  const impatient = createClient({ url, retryUnreachable: false })
+  const files = impatient.queue<string>('files')
+  const http = fastify({ forceCloseConnections: true })
+  http.post<{ Body: Static<typeof Task> }>('/tasks', { schema: { body: Task } }, async ({ body }) => {
+    return await files.add(body.path, { id: body.id, timeoutMs: 2000 })
   })
-  // Linearizable on every instance: after the barrier, the queue holds every acknowledged command.
   http.get<{ Params: { id: string } }>('/tasks/:id', async ({ params }, reply) => {
-    await sidecar.barrier({ timeoutMs: 2000 })
-    return queue.tasks.get(params.id) ?? reply.code(404).send({ reason: 'there is no such task' })
+    return (await files.get(params.id)) ?? reply.code(404).send({ reason: 'There is no such task' })
   })
-  // The state of this instance, which may be behind.
-  http.get('/stats', () => ({ position, ...queue.stats(Date.now()) }))
-  http.get('/history', () => ({ position, tasks: [...queue.tasks.values()] }))
-  http.setErrorHandler((error, _request, reply) => {
-    if (!(error instanceof SidecarError)) return reply.send(error)
-    return reply.code(error.status === 422 ? 422 : 503).send({ code: error.code, reason: error.message })
-  })
-  return { http, hooks, queue: () => queue }
+  http.get('/catalog', catalog.state)
+  await http.listen({ host: '127.0.0.1', port: Number(ports.port) })
+
+  // Running jobs wait for results of `apply`, so the hooks close last.
+  return async function stop() {
+    await Promise.all([http.close(), worker.stop()])
+    await Promise.all([impatient.close(), raft.close(), catalog.hooks.close()])
+  }
 }
