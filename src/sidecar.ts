@@ -3,6 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
+import { getHeapStatistics } from 'node:v8'
 import { type Api, createApi } from './api/server.ts'
 import { type Config, formatAddress, loadConfig } from './config/config.ts'
 import { withReachableListeners } from './config/own-name.ts'
@@ -158,7 +159,8 @@ async function assemble(
     const activity = new Activity()
     const allowsInsecurePeers = config.peerInsecure && config.peerCredentials !== null
     const { appUrl } = config
-    const diagnosis = new Diagnosis(() => node.status(), { allowsInsecurePeers, appUrl }, systemClock.unixMs)
+    const diagnosisSettings = { allowsInsecurePeers, appUrl, heapLimitBytes: getHeapStatistics().heap_size_limit }
+    const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
     const metrics = createMetrics({ version, node: () => node, problems: () => diagnosis.problems() })
     const node: RaftNode = new RaftNode({
       id: identity.nodeId,

@@ -36,6 +36,7 @@ export const store: StoreStatus = {
   keys: 12,
   sizeBytes: 4096,
   maxBytes: GiB,
+  timeAheadMs: 0,
   sessions: 0,
   locks: { held: 0, awaited: 0 },
   schedules: { count: 0, overdue: null, unreadable: null },
@@ -125,7 +126,11 @@ export function nodeStatus(change: Partial<NodeStatus> = {}): NodeStatus {
   }
 }
 
-export const settings: DiagnosisSettings = { allowsInsecurePeers: false, appUrl: 'http://127.0.0.1:8080' }
+export const settings: DiagnosisSettings = {
+  allowsInsecurePeers: false,
+  appUrl: 'http://127.0.0.1:8080',
+  heapLimitBytes: 4 * GiB,
+}
 
 export function statusOf(change: Partial<NodeStatus> = {}): StatusResponse {
   const status = nodeStatus(change)

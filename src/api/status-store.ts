@@ -30,6 +30,9 @@ export const StoreResponse = Type.Object(
     keys: Type.Integer(),
     sizeBytes: Type.Integer({ description: 'Approximate memory of keys, jobs and schedules' }),
     maxBytes: orNull(Type.Integer(), 'MAX_STORE_BYTES of the leader; null before cluster version 6'),
+    timeAheadMs: Type.Integer({
+      description: "How far the newest timestamp of the log is ahead of the quorum's clock",
+    }),
     sessions: Type.Integer(),
     locks: Type.Object({ held: Type.Integer(), awaited: Type.Integer({ description: 'Claims that wait in line' }) }),
     schedules: Type.Object({

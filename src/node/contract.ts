@@ -293,6 +293,8 @@ export interface StoreStatus {
   readonly sizeBytes: number
   /** Null until the log has set a limit. */
   readonly maxBytes: number | null
+  /** How far the newest timestamp of the log is ahead of the quorum's clock. */
+  readonly timeAheadMs: number
   readonly sessions: number
   /** `awaited` counts the claims that wait in line. */
   readonly locks: { readonly held: number; readonly awaited: number }

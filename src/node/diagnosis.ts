@@ -31,7 +31,7 @@ export interface DiagnosisSettings {
   /** URL at which this node reaches its application. Null without an application. */
   readonly appUrl: string | null
   /** The size to which the heap of this process may grow. */
-  readonly heapLimitBytes?: number
+  readonly heapLimitBytes: number
 }
 
 /** Remembers since when each problem exists. */

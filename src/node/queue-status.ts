@@ -7,7 +7,7 @@ import type { QueueStatus } from './contract.ts'
 import type { WaitReason } from './problems/problem.ts'
 
 /** A shorter wait is the ordinary work of a queue. */
-const stuckAfterMs = 60_000
+export const stuckAfterMs = 60_000
 /** Fewer failed attempts are the ordinary work of retries. */
 export const failingAfterAttempts = 3
 

@@ -127,12 +127,13 @@ export class Status {
   }
 
   #store(nowMs: number): StoreStatus {
-    const { size, sizeBytes, maxBytes, sessions, locks, schedules, queues } = this.#core.store
+    const { size, sizeBytes, maxBytes, now, sessions, locks, schedules, queues } = this.#core.store
     const unixMs = this.#core.unixMs()
     return {
       keys: size,
       sizeBytes,
       maxBytes: maxBytes === Number.MAX_SAFE_INTEGER ? null : maxBytes,
+      timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),
       sessions: sessions.size,
       locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
       schedules: this.#scheduleWatch.describe(schedules, nowMs, unixMs),

@@ -6,7 +6,7 @@ import type { MemberStatus, Node, NodeStatus, ProposalCounters } from '../node/c
 import type { Problem } from '../node/diagnosis.ts'
 import type { DeliveryOutcome, NodeEvent } from '../node/ports.ts'
 import type { LostLeader } from '../raft/work.ts'
-import { addStoreMetrics } from './store-metrics.ts'
+import { storeMetrics } from './store-metrics.ts'
 
 export interface Metrics {
   /** The result of one scrape. */
@@ -175,8 +175,6 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
     },
   })
 
-  const showStore = addStoreMetrics(registry)
-
   const leaderChanges = new Counter({
     name: 'raft_sidecar_leader_changes_total',
     help: 'Changes of the leader that this node has seen, by the reason why the previous leader was lost.',
@@ -234,8 +232,7 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
     async render() {
       status = node().status()
       counters = node().counters()
-      showStore(status.store)
-      return { contentType: registry.contentType, body: await registry.metrics() }
+      return { contentType: registry.contentType, body: (await registry.metrics()) + storeMetrics(status.store) }
     },
 
     observe(event) {

@@ -1,7 +1,7 @@
 // Metrics of the store and its queues. Every node reports the same values, so queries take their `max`, not their
 // `sum`.
+// The text is written here, because prom-client blocks the node for too long with the series of 1,000 queues.
 
-import { Counter, Gauge, type Registry } from 'prom-client'
 import type { QueueStatus, StoreStatus } from '../node/contract.ts'
 
 type Readings<Source> = readonly (readonly [name: string, help: string, read: (source: Source) => number])[]
@@ -29,33 +29,32 @@ const queueGauges: Readings<QueueStatus> = [
 ]
 
 const states = ['waiting', 'delayed', 'running', 'failed'] as const
+const events = ['added', 'done', 'failed', 'retried'] as const
 
-/** Returns the function that updates the metrics before a scrape. */
-export function addStoreMetrics(registry: Registry): (store: StoreStatus) => void {
-  const registers = [registry]
-  const gauge = (name: string, help: string, ...labelNames: string[]) =>
-    new Gauge({ name: `raft_sidecar_${name}`, help, labelNames, registers })
-  const ofStore = storeGauges.map(([name, help, read]) => ({ metric: gauge(name, help), read }))
-  const ofQueue = queueGauges.map(([name, help, read]) => ({ metric: gauge(name, help, 'queue'), read }))
-  const jobs = gauge('queue_jobs', 'Jobs of the queue by state.', 'queue', 'state')
-  const stuck = gauge('queue_stuck', '1 for each queue that the status shows as stuck.', 'queue', 'reason')
-  const events = new Counter({
-    name: 'raft_sidecar_queue_events_total',
-    help: 'Jobs that were added, were done, have failed, or were retried after a failed attempt.',
-    labelNames: ['queue', 'event'],
-    registers,
-  })
+export function storeMetrics(store: StoreStatus): string {
+  // The name of a queue needs no escapes, because the store accepts only plain names.
+  const perQueue = (samples: (queue: QueueStatus, label: string) => readonly string[]) =>
+    store.queues.flatMap((queue) => samples(queue, `queue="${queue.name}"`))
+  const jobs = perQueue((queue, label) => states.map((state) => `{${label},state="${state}"} ${queue[state]}`))
+  const totals = perQueue((queue, label) => events.map((event) => `{${label},event="${event}"} ${queue.totals[event]}`))
+  const stuck = perQueue(({ isStuck, waitReason }, label) => (isStuck ? [`{${label},reason="${waitReason}"} 1`] : []))
+  return [
+    ...storeGauges.map(([name, help, read]) => family(name, help, [` ${read(store)}`])),
+    ...queueGauges.map(([name, help, read]) =>
+      family(
+        name,
+        help,
+        perQueue((queue, label) => [`{${label}} ${read(queue)}`]),
+      ),
+    ),
+    family('queue_jobs', 'Jobs of the queue by state.', jobs),
+    family('queue_stuck', '1 for each queue that the status shows as stuck.', stuck),
+    family('queue_events_total', 'Jobs that were added, were done, have failed, or were retried.', totals, 'counter'),
+  ].join('')
+}
 
-  return (store) => {
-    for (const { metric, read } of ofStore) metric.set(read(store))
-    // A queue that no longer exists must leave the metrics.
-    for (const metric of [jobs, stuck, events, ...ofQueue.map((each) => each.metric)]) metric.reset()
-    for (const status of store.queues) {
-      const { name: queue, isStuck, waitReason: reason, totals } = status
-      for (const { metric, read } of ofQueue) metric.set({ queue }, read(status))
-      for (const state of states) jobs.set({ queue, state }, status[state])
-      for (const [event, total] of Object.entries(totals)) events.inc({ queue, event }, total)
-      if (isStuck && reason !== null) stuck.set({ queue, reason }, 1)
-    }
-  }
+/** Each sample is what follows the name on its line. */
+function family(shortName: string, help: string, samples: readonly string[], type = 'gauge'): string {
+  const name = `raft_sidecar_${shortName}`
+  return `\n# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${samples.map((sample) => `${name}${sample}\n`).join('')}`
 }

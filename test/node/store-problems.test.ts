@@ -110,6 +110,12 @@ test('the status names the members that keep the cluster version too low', () =>
   assert.equal(problemsOf({}, { clusterVersion: 6, upgradeWaitsFor }), '')
 })
 
+test('the status says when jobs wait because the clocks were set back', () => {
+  const queues = [queue('mails')]
+  assert.equal(problemsOf({ queues, timeAheadMs: minuteMs }), '')
+  assert.match(problemsOf({ queues, timeAheadMs: 90 * minuteMs }), /^time-ahead: .* 90 minutes ahead/)
+})
+
 const hourly = { kind: 'cron', cron: '0 * * * *', timezone: 'Europe/Berlin' } as const
 
 function schedulesOf(...timings: readonly Timing[]): Schedules {

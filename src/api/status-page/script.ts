@@ -250,9 +250,9 @@ export const script = `'use strict'
     const headline = headlineOf(status, queues)
     if (worst === undefined) say('good', headline, status.diagnosis)
     else say(worst.severity, headline, worst.what, worst.next, worst.since)
+    const problems = element('ul', { class: 'problems' }, ...others.map(problemOf))
     byId('content').replaceChildren(
-      ...queuesOf(queues),
-      element('ul', { class: 'problems' }, ...others.map(problemOf)),
+      ...(status.acceptsWrites && queues[0]?.isStuck ? [...queuesOf(queues), problems] : [problems, ...queuesOf(queues)]),
       element('h2', {}, 'Members'),
       tableOf('members', memberColumns, status.members.map((member) => memberRow(member, status.commitIndex))),
       ...(status.store === undefined ? [] : storeOf(status.store)))

@@ -52,7 +52,7 @@ input, button { font: inherit; padding: .3rem .5rem; max-width: 100% }
   td { display: grid; grid-template-columns: 6.5rem 1fr }
   #queues tr { display: grid; grid-template-columns: 1fr 1fr }
   #queues th, #queues th + td { grid-column: 1 / -1 }
-  #queues td { grid-template-columns: 4.5rem 1fr }
+  #queues td { grid-template-columns: 5rem 1fr }
   td::before { content: attr(data-name); color: var(--faint); font-weight: 400 }
 }
 `

@@ -32,6 +32,7 @@ export const problemNames = [
   'queue-paused',
   'group-blocked',
   'queue-behind',
+  'time-ahead',
   'schedule-overdue',
   'schedule-unreadable',
   'limit-reached',

@@ -2,7 +2,7 @@
 // of /readyz: every node has the same queues, so all nodes would be taken out of service together.
 
 import type { QueueStatus } from '../contract.ts'
-import { failingAfterAttempts } from '../queue-status.ts'
+import { failingAfterAttempts, stuckAfterMs } from '../queue-status.ts'
 import { type FoundProblem, list, type ProblemName, plural, type WaitReason, warning } from './problem.ts'
 
 type Describe = (queue: QueueStatus) => FoundProblem
@@ -90,7 +90,8 @@ function oneProblem(
 }
 
 function longWait(name: ProblemName, queue: string, cause: string, next: string): FoundProblem {
-  return warning(name, `Jobs wait in the queue ${queue} for over a minute, because ${cause}.`, next)
+  const what = `Jobs in the queue ${queue} have waited for over a minute, because ${cause}.`
+  return { ...warning(name, what, next), ageMs: stuckAfterMs }
 }
 
 function failedJobs({ name, failed }: QueueStatus): FoundProblem {

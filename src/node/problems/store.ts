@@ -6,14 +6,16 @@ import type { NodeStatus, StoreStatus } from '../contract.ts'
 import { type FoundProblem, list, plural, warning } from './problem.ts'
 
 const nearlyFull = 0.9
+const maxTimeAheadMs = 60_000
 /** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
 const leftoverBytes = { least: 512, most: 1024 * 1024 }
 
-export function storeProblems(status: NodeStatus, heapLimitBytes = Number.POSITIVE_INFINITY): readonly FoundProblem[] {
+export function storeProblems(status: NodeStatus, heapLimitBytes: number): readonly FoundProblem[] {
   return [
     ...sizeProblems(status.store),
     ...memoryProblems(status, heapLimitBytes),
     ...countProblems(status.store),
+    ...timeProblems(status),
     ...scheduleProblems(status),
     ...versionProblems(status),
   ]
@@ -55,6 +57,15 @@ function countProblems({ queues, schedules, sessions, locks }: StoreStatus): rea
   if (reached.length === 0) return []
   const what = `The cluster has ${list(reached)}, and refuses more.`
   return [warning('limit-reached', what, 'Remove those that you do not need.')]
+}
+
+/** The time of the store never goes back, so it stands still after the clocks of a majority were set back. */
+function timeProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { timeAheadMs, queues, schedules } = status.store
+  if (timeAheadMs <= maxTimeAheadMs || queues.length + schedules.count === 0 || !isCurrent(status)) return []
+  const ahead = plural(Math.round(timeAheadMs / 60_000), 'minute', 'minutes')
+  const what = `The time of the log is ${ahead} ahead of the clocks. Delayed jobs, retries and schedules wait that much longer.`
+  return [warning('time-ahead', what, 'To check the clocks, run `timedatectl` on every member.')]
 }
 
 function scheduleProblems(status: NodeStatus): readonly FoundProblem[] {
