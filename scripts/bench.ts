@@ -6,30 +6,55 @@ import { writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { basename, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { applicationCases, measureApplication } from './bench/application.ts'
+import { pin } from './bench/cores.ts'
 import { measureFailOver } from './bench/fail-over.ts'
+import { measureBacklog, measureQueues } from './bench/jobs.ts'
+import { installedQueues } from './bench/other-queues.ts'
 import { measureRecovery } from './bench/recovery.ts'
 import { differences, distributions, summarize, table } from './bench/report.ts'
 import type { Measurement } from './bench/rounds.ts'
+import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
 import { floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
 import { loads, measureThroughput } from './bench/throughput.ts'
 import { project } from './build/compile.ts'
 
 interface Part {
-  /** One line that explains the columns of the table. */
+  /** Explains the columns of the table. */
   readonly columns: string
   readonly measure: (systems: readonly System[]) => Promise<Measurement[]>
 }
 
 const usage = `npm run bench -- [OPTIONS]
   --against DIR     another checkout of raft-sidecar with its packages installed; it is built first
-  --without NAMES   leaves out floor, etcd or both: --without floor,etcd
-  --part PART       throughput (default), fail-over, log or snapshots
-  --rounds N        default 12, or 50 for fail-over; four times as many halve the noise
+  --without NAMES   leaves out some of floor, etcd, bullmq and pg-boss: --without floor,etcd
+  --part PART       throughput (default), jobs, store, fail-over, log or snapshots
+  --rounds N        default 12, 6 where there are cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
-Only for --part throughput:
-  --load KIND       commands (default), keys, reads or batches
-  --clients N,N,…   default 1,64,256
-  --seconds N       length of one measurement, default 1
+  --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
+Only for --part throughput, jobs and store:
+  --load KIND       for throughput: application (one process with the client library), or plain connections that
+                    send commands (default), keys, reads or batches
+  --clients N,N,…   calls at a time: default 1,64,256, or 256 for an application, or 64 for jobs and watches
+  --seconds N       length of one measurement, default 1, or 2 where there are cases
+  --profile DIR     writes CPU profiles of nodes and clients from 5 more seconds, and lists the costliest functions
+  --case NAMES      some of the cases below; default: all
+  --warm-up N       seconds of load before the first round of a case, default 4
+  --size N          replaces the first number in the description of a case
+  --packages DIR    the directory of "npm install --prefix DIR bullmq@5 pg-boss@10"
+Cases of --load application, beside the Go client of etcd:
+  propose, follower   propose through the leader, or through a follower
+  hooks               propose through the leader, with an application on every node
+  set, set-follower   kv.set
+  get, get-follower   kv.get, linearizable
+  connections         writes of keys over plain connections instead of the client library
+Cases of --part jobs:
+  speed               from adding to done, and to the start on an idle queue, beside BullMQ and pg-boss
+  backlog             1,000,000 waiting jobs beside 1,000: memory, and the cost of adding and taking one more
+Cases of --part store:
+  expiry              1,000,000 expiring keys, of which none is due
+  locks               10,000 idle locks, ten in each session
+  watches             1,000 watches of one prefix, with writes outside it and inside it
 Only for --part log and snapshots:
   --writes N        default 500,000 commands of 128 bytes, or 100,000 keys of 1 KiB`
 
@@ -42,8 +67,14 @@ const { values: options } = parseArgs({
     rounds: { type: 'string' },
     json: { type: 'string' },
     load: { type: 'string', default: 'commands' },
-    clients: { type: 'string', default: '1,64,256' },
-    seconds: { type: 'string', default: '1' },
+    clients: { type: 'string' },
+    seconds: { type: 'string' },
+    pin: { type: 'string' },
+    profile: { type: 'string' },
+    case: { type: 'string' },
+    size: { type: 'string' },
+    packages: { type: 'string' },
+    'warm-up': { type: 'string', default: '4' },
     writes: { type: 'string' },
   },
 })
@@ -51,19 +82,55 @@ if (options.help) {
   console.log(usage)
   process.exit()
 }
-const rounds = positive(options.rounds ?? (options.part === 'fail-over' ? '50' : '12'))
-const throughput = {
-  kind: loads.find((kind) => kind === options.load) ?? refuse(`--load ${options.load}`),
-  clients: options.clients.split(',').map(positive),
-  seconds: positive(options.seconds),
-  rounds,
-}
+const part = options.part === 'throughput' && options.load === 'application' ? 'application' : options.part
+const hasCases = ['application', 'jobs', 'store'].includes(part)
+if (options.case !== undefined && !hasCases) refuse('--case without --load application, --part jobs or --part store')
+const rounds = positive(options.rounds ?? (part === 'fail-over' ? '50' : hasCases ? '6' : '12'))
+const seconds = positive(options.seconds ?? (hasCases ? '2' : '1'))
+const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive(options['warm-up']) * 1000 }
+const clients = (options.clients ?? (part === 'application' ? '256' : hasCases ? '64' : '1,64,256'))
+  .split(',')
+  .map(positive)
+const size = options.size === undefined ? null : Math.ceil(positive(options.size))
+const without = options.without.split(',')
+const cores = options.pin === undefined ? undefined : pinLoad(options.pin)
+const ours: System = { ...sidecar('working tree', project), cores, profiles: pathOf(options.profile) }
 const recoveryColumns =
   'join, restart: time until the node has caught up. p99: writes of 8 clients during the snapshot and the join. peak: memory of the leader.'
 const parts: Readonly<Record<string, Part>> = {
   throughput: {
     columns: 'µs: CPU time of one node per command. MiB: memory of one node.',
-    measure: (systems) => measureThroughput(systems, throughput),
+    measure(systems) {
+      const kind = loads.find((kind) => kind === options.load) ?? refuse(`--load ${options.load}`)
+      return measureThroughput(systems, { kind, clients, seconds, rounds })
+    },
+  },
+  application: {
+    columns: 'µs: CPU time of one process per call. MiB: memory of the largest node, from the first round to the last.',
+    measure: (systems) =>
+      measureCases(Object.keys(applicationCases) as (keyof typeof applicationCases)[], (name) =>
+        measureApplication(systems, name, clients, turns),
+      ),
+  },
+  jobs: {
+    columns: 'done/s: from the first add to the last stored result. µs: CPU time of one process per job.',
+    measure: (systems) =>
+      measureCases(['speed', 'backlog'], (name) => {
+        const [slots = 0, ...more] = clients
+        if (more.length > 0) refuse('several numbers of --clients for jobs')
+        if (name === 'backlog') return measureBacklog(ours, size ?? 1_000_000, slots, turns)
+        return measureQueues(systems, installedQueues(pathOf(options.packages), without), slots, turns)
+      }),
+  },
+  store: {
+    columns: `CPU %: share of one core. new entries: growth of the log. events %: changes that one watch got as events; after
+a reset, it got the current items instead. lag: time from the end of the load until all watches have a last write.`,
+    measure: () =>
+      measureCases(['expiry', 'locks', 'watches'], (name) => {
+        if (name === 'expiry') return measureExpiry(ours, size ?? 1_000_000, turns)
+        if (name === 'locks') return measureLocks(ours, size ?? 10_000, turns)
+        return measureWatches(ours, size ?? 1_000, clients, turns)
+      }),
   },
   'fail-over': {
     columns:
@@ -79,32 +146,56 @@ const parts: Readonly<Record<string, Part>> = {
     measure: (systems) => measureRecovery(systems, 'snapshots', positive(options.writes ?? '100000'), rounds),
   },
 }
-const { columns, measure } = parts[options.part] ?? refuse(`--part ${options.part}`)
+const { columns, measure } = parts[part] ?? refuse(`--part ${options.part}`)
 // The exit handlers of the clusters end their processes.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1))
 
-const systems: System[] = [sidecar('working tree', project)]
+const systems: System[] = [ours]
 const other = options.against === undefined ? null : buildCheckout(resolve(options.against))
 if (other !== null) systems.push(other)
-const without = options.without.split(',')
 if (!without.includes('floor')) systems.push(floor)
-if (!without.includes('etcd')) {
+if (!without.includes('etcd') && part !== 'jobs' && part !== 'store') {
   const etcd = installedEtcd()
   if (etcd === null) console.log('etcd is left out because it is not installed: run "apt-get install etcd-server"')
   else systems.push(etcd)
 }
 
-const measurements = await measure(systems)
+const measurements = await measure(systems.map((system) => ({ ...system, cores })))
 const names = systems.map(({ name }) => name)
-const results = summarize(measurements, names)
+const results = [...new Set(measurements.map((one) => one.case))].flatMap((name) => {
+  const own = measurements.filter((one) => one.case === name)
+  return summarize(own, [...new Set([...names, ...own.map(({ system }) => system)])])
+})
 if (options.part === 'fail-over') console.log(`${distributions(measurements, names)}\n\n${columns}`)
-else console.log(`${table(results)}\n\nMedians ± noise. ratio: working tree ÷ the system above it.\n${columns}`)
+else console.log(`${table(results)}\n\nMedians ± noise. ratio: the first line ÷ the line above it.\n${columns}`)
 if (other !== null) console.log(differences(results, other.name))
 if (options.json !== undefined) {
   const machine = { node: process.version, cpu: cpus()[0]?.model, cores: cpus().length }
   const commits = [project, options.against ?? project].map(commitOf)
   const report = { date: new Date(), machine, commits, options, results, measurements }
   writeFileSync(options.json, JSON.stringify(report, null, 2))
+}
+
+async function measureCases<Name extends string>(
+  known: readonly Name[],
+  measure: (name: Name) => Promise<Measurement[]>,
+): Promise<Measurement[]> {
+  const chosen = options.case?.split(',').map((name) => known.find((each) => each === name) ?? refuse(`--case ${name}`))
+  const measurements: Measurement[] = []
+  for (const name of chosen ?? known) measurements.push(...(await measure(name)))
+  return measurements
+}
+
+/** Pins this process, and with it the programs that it starts. Returns the cores of the nodes. */
+function pinLoad(text: string): string[] {
+  const lists = text.split('/')
+  // Trying each list shows that its cores exist. The last one stays.
+  if (lists.length === 4 && lists.every((cores) => pin(process.pid, cores))) return lists.slice(0, 3)
+  return refuse(`--pin ${text}: it needs taskset, and four lists of cores that this machine has`)
+}
+
+function pathOf(given: string | undefined): string | undefined {
+  return given === undefined ? undefined : resolve(given)
 }
 
 function commitOf(directory: string): string {

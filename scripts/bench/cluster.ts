@@ -5,9 +5,13 @@ import { once } from 'node:events'
 import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../test/until.ts'
 import { freePorts } from '../demo/ports.ts'
 import { accepts } from './connection.ts'
+import { onCores, pin } from './cores.ts'
+import { cpuMs, memoryMiB } from './process-usage.ts'
+import { profilerEnv } from './profiles.ts'
 import { type Kind, type Node, perRequest, type Request, type System } from './systems.ts'
 
 export class Cluster {
@@ -17,6 +21,8 @@ export class Cluster {
   readonly #env: Readonly<Record<string, string>>
   readonly #processes = new Map<Node, ChildProcess>()
   readonly #close = () => this.close()
+  /** The leader for which the nodes were last pinned. */
+  #pinnedFor: Node | null = null
 
   private constructor(system: System, ports: readonly number[], env: Readonly<Record<string, string>>) {
     this.system = system
@@ -46,13 +52,14 @@ export class Cluster {
     return cluster
   }
 
-  start(node: Node): void {
+  start(node: Node, settings: Readonly<Record<string, string>> = {}): void {
     const { program, args, env } = this.system.launch(node, this.nodes)
     mkdirSync(node.directory, { recursive: true })
     const logPath = join(this.#directory, `${node.name}.log`)
     const log = openSync(logPath, 'a')
-    const child = spawn(program, args, {
-      env: { PATH: process.env.PATH, ...env, ...this.#env },
+    this.#pinnedFor = null
+    const child = spawn(...onCores(this.system.cores?.[this.nodes.indexOf(node)], [program, ...args]), {
+      env: { PATH: process.env.PATH, ...env, ...this.#env, ...settings, ...profilerEnv(this.system.profiles) },
       stdio: ['ignore', log, log],
     })
     closeSync(log)
@@ -81,10 +88,39 @@ export class Cluster {
   }
 
   async leader(): Promise<Node> {
-    return await until(`a leader of ${this.system.name}`, async () => {
+    const leader = await until(`a leader of ${this.system.name}`, async () => {
       for (const node of this.#processes.keys()) if (await this.system.isLeader(node)) return node
       return null
     })
+    if (leader !== this.#pinnedFor) this.#pin(leader)
+    return leader
+  }
+
+  #pin(leader: Node): void {
+    this.#pinnedFor = leader
+    for (const [at, node] of [...new Set([leader, ...this.#processes.keys()])].entries()) {
+      const cores = this.system.cores?.[at]
+      if (cores !== undefined && !pin(this.pid(node), cores)) throw new Error(`Cannot pin ${node.name} to ${cores}`)
+    }
+  }
+
+  async follower(): Promise<Node> {
+    return this.nodes[(await this.leader()) === this.nodes[0] ? 1 : 0]
+  }
+
+  /** Waits for the work that a load left, such as snapshots. It gives up after 20 s, and the figures show the rest. */
+  async settle(): Promise<void> {
+    await this.leader()
+    const spentMs = () => this.nodes.reduce((sum, node) => sum + cpuMs(this.pid(node)), 0)
+    for (let step = 0; step < 100; step++) {
+      const beforeMs = spentMs()
+      await pause(200)
+      if (spentMs() - beforeMs <= 10) return
+    }
+  }
+
+  largestMiB(when: 'now' | 'peak'): number {
+    return Math.max(...this.nodes.map((node) => memoryMiB(this.pid(node))[when]))
   }
 
   get name(): string {

@@ -1,5 +1,6 @@
 // A closed-loop load: each client sends its next request when the answer to the last one has arrived.
 
+import { setTimeout as pause } from 'node:timers/promises'
 import { Connection } from './connection.ts'
 import { percentile } from './statistics.ts'
 
@@ -47,15 +48,7 @@ export class Load {
 
   /** What was served since `begin`. */
   served(): Served {
-    const elapsedMs = performance.now() - this.#beganMs
-    const sorted = Float64Array.from(this.#latenciesMs).sort()
-    return {
-      requests: sorted.length,
-      perSecond: (sorted.length / elapsedMs) * 1000,
-      p50Ms: percentile(sorted, 0.5),
-      p99Ms: percentile(sorted, 0.99),
-      longestMs: percentile(sorted, 1),
-    }
+    return servedOf(this.#latenciesMs, performance.now() - this.#beganMs)
   }
 
   /** Waits until all requests are answered. Rejects when one failed. */
@@ -66,5 +59,49 @@ export class Load {
   async stop(): Promise<void> {
     this.#isStopping = true
     await this.end()
+  }
+}
+
+export async function loadFor(
+  port: number,
+  clients: number,
+  request: (number: number) => string,
+  forMs: number,
+): Promise<Served> {
+  const load = new Load(port, clients, request)
+  await pause(forMs)
+  await load.stop()
+  return load.served()
+}
+
+/** The same load for the calls of a library. `call` gets the number of the call, counted from 0. */
+export async function repeatCalls(
+  callers: number,
+  forMs: number,
+  call: (number: number) => Promise<unknown>,
+): Promise<Served> {
+  const latenciesMs: number[] = []
+  const beganMs = performance.now()
+  let number = 0
+  const run = async () => {
+    for (let calledMs = performance.now(); calledMs < beganMs + forMs; ) {
+      await call(number++)
+      const nowMs = performance.now()
+      latenciesMs.push(nowMs - calledMs)
+      calledMs = nowMs
+    }
+  }
+  await Promise.all(Array.from({ length: callers }, run))
+  return servedOf(latenciesMs, performance.now() - beganMs)
+}
+
+export function servedOf(latenciesMs: readonly number[], elapsedMs: number): Served {
+  const sorted = new Float64Array(latenciesMs).sort()
+  return {
+    requests: sorted.length,
+    perSecond: (sorted.length / elapsedMs) * 1000,
+    p50Ms: percentile(sorted, 0.5),
+    p99Ms: percentile(sorted, 0.99),
+    longestMs: percentile(sorted, 1),
   }
 }

@@ -14,14 +14,15 @@ export interface Result {
 const nameWidth = 16
 const figureWidth = 14
 
-export function summarize(measurements: readonly Measurement[], systems: readonly string[]): Result[] {
+/** Each case is compared with the first of `names` that took part in it. */
+export function summarize(measurements: readonly Measurement[], names: readonly string[]): Result[] {
   const results: Result[] = []
   for (const name of new Set(measurements.map((measurement) => measurement.case))) {
     const ofSystem = (system?: string) => measurements.filter((one) => one.case === name && one.system === system)
+    const systems = names.filter((system) => ofSystem(system).length > 0)
     const reference = new Map(ofSystem(systems[0]).map(({ round, figures }) => [round, figures]))
     for (const system of systems) {
       const own = ofSystem(system)
-      if (own.length === 0) continue
       const pairs = own.flatMap(({ round, figures }) => {
         const ours = reference.get(round)
         return ours === undefined || system === systems[0] ? [] : [divide(ours, figures)]
@@ -56,14 +57,15 @@ export function table(results: readonly Result[]): string {
 }
 
 function row(name: string, cells: readonly string[]): string {
-  return name.slice(0, nameWidth - 1).padEnd(nameWidth) + cells.map((cell) => cell.padStart(figureWidth)).join('')
+  return name.slice(0, nameWidth).padEnd(nameWidth) + cells.map((cell) => cell.padStart(figureWidth)).join('')
 }
 
 function textOf({ median, low, high }: Estimate): string {
+  if (!Number.isFinite(median)) return '-'
   const digits = median >= 100 ? 0 : median >= 10 ? 1 : 2
   const text = (value: number) =>
     value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
-  return Number.isNaN(low) ? text(median) : `${text(median)} ±${text((high - low) / 2)}`
+  return !Number.isFinite(high - low) ? text(median) : `${text(median)} ±${text((high - low) / 2)}`
 }
 
 /** One block per case and figure, with one line per system. Used for waits, because clients notice the longest ones. */

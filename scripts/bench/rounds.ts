@@ -13,6 +13,14 @@ export interface Measurement {
   readonly figures: Figures
 }
 
+export interface Turns {
+  readonly rounds: number
+  /** Length of one measurement. */
+  readonly forMs: number
+  /** Length of the load before the first round, in which V8 optimises the code. */
+  readonly warmUpMs: number
+}
+
 /** Reverses the order after each round, so that a machine that keeps getting slower favours no system. */
 export async function measureInTurn<T extends { readonly name: string }, C>(
   systems: readonly T[],

@@ -26,6 +26,12 @@ export type Request = (key: number, bytes: number) => string
 
 export interface System {
   readonly name: string
+  /** Directory of raft-sidecar with its built client. Other systems have none. */
+  readonly checkout?: string
+  /** Cores of the leader and of each follower. By default, the nodes are not pinned. */
+  readonly cores?: readonly string[] | undefined
+  /** Directory for CPU profiles. By default, none are taken. */
+  readonly profiles?: string | undefined
   /** How to start one of the nodes. */
   launch(node: Node, nodes: readonly Node[]): { program: string; args: readonly string[]; env: Record<string, string> }
   isLeader(node: Node): Promise<boolean>
@@ -42,6 +48,7 @@ export function perRequest(kind: Kind): number {
 export function sidecar(name: string, directory: string): System {
   return {
     name,
+    checkout: directory,
     launch: (node, nodes) => ({
       program: process.execPath,
       args: [join(directory, 'dist/main.js'), 'run'],

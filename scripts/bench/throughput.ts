@@ -5,8 +5,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../test/until.ts'
 import { Cluster } from './cluster.ts'
 import { Interrupted } from './connection.ts'
-import { Load } from './load.ts'
+import { Load, type Served } from './load.ts'
 import { cpuMs, memoryMiB } from './process-usage.ts'
+import { profile } from './profiles.ts'
 import { type Figures, type Measurement, measureInTurn } from './rounds.ts'
 import { type Kind, type Node, perRequest, type System } from './systems.ts'
 
@@ -19,8 +20,8 @@ export interface ThroughputOptions {
   readonly rounds: number
 }
 
-const commandBytes = 128
-const keys = 10_000
+export const commandBytes = 128
+export const keys = 10_000
 /**
  * Commands that each system gets before the measurement, so that V8 has optimised the code. Until then, a command
  * takes much more CPU time.
@@ -47,14 +48,19 @@ export async function measureThroughput(
       measureLoad(cluster, kind, count, seconds * 1000),
     )
     // One value per run: memory depends on the history of the process, so more rounds would not be independent.
-    return [...loads, ...(await measureInTurn(clusters, new Map([['memory', null]]), 1, memoryOf))]
+    const memory = await measureInTurn(clusters, new Map([['memory', null]]), 1, memoryOf)
+    for (const cluster of clusters) {
+      for (const count of clients)
+        await profile(cluster, `${kind} ${count}`, {}, (forMs) => measureLoad(cluster, kind, count, forMs))
+    }
+    return [...loads, ...memory]
   } finally {
     for (const cluster of clusters) cluster.close()
   }
 }
 
 /** Starts again when it is interrupted, because a busy machine may change its leader. */
-async function send(cluster: Cluster, kind: Kind, count: number): Promise<void> {
+export async function send(cluster: Cluster, kind: Kind, count: number): Promise<void> {
   await until(`${cluster.name} to take ${count} commands without an interruption`, async () => {
     const { apiPort } = await cluster.leader()
     const load = new Load(apiPort, 64, cluster.requests(kind, keys, commandBytes), count / perRequest(kind))
@@ -91,14 +97,37 @@ async function measureLoad(cluster: Cluster, kind: Kind, clients: number, forMs:
   }
 }
 
-async function memoryOf(cluster: Cluster): Promise<Figures> {
+/** Runs a load that the process `client` makes, and that was set up for this leader. */
+export async function measureCalls(
+  cluster: Cluster,
+  leader: Node,
+  client: number,
+  run: () => Promise<Served>,
+): Promise<Figures> {
+  const spentMs = () => ({ ...byRole(cluster, leader, cpuMs), client: cpuMs(client) })
+  await pause(settleMs)
+  const before = spentMs()
+  const { requests, perSecond, p50Ms, p99Ms } = await run()
+  const after = spentMs()
+  if ((await cluster.leader()) !== leader) throw new Interrupted('The leader changed')
+  const cpuUs = (role: keyof typeof after) => ((after[role] - before[role]) * 1000) / requests
+  return {
+    'per second': perSecond,
+    'p50 ms': p50Ms,
+    'p99 ms': p99Ms,
+    'client µs': cpuUs('client'),
+    'leader µs': cpuUs('leader'),
+    'follower µs': cpuUs('follower'),
+  }
+}
+
+export async function memoryOf(cluster: Cluster): Promise<Figures> {
   const { leader, follower } = byRole(cluster, await cluster.leader(), (pid) => memoryMiB(pid).now)
-  const peaks = cluster.nodes.map((node) => memoryMiB(cluster.pid(node)).peak)
-  return { 'leader MiB': leader, 'follower MiB': follower, 'peak MiB': Math.max(...peaks) }
+  return { 'leader MiB': leader, 'follower MiB': follower, 'peak MiB': cluster.largestMiB('peak') }
 }
 
 /** A figure of the leader, and the mean of its followers. */
-function byRole(cluster: Cluster, leader: Node, of: (pid: number) => number) {
+export function byRole(cluster: Cluster, leader: Node, of: (pid: number) => number) {
   const followers = cluster.nodes.filter((node) => node !== leader).map((node) => of(cluster.pid(node)))
   return {
     leader: of(cluster.pid(leader)),

@@ -1,0 +1,142 @@
+// What one application gets: one process with the built client, beside one process with the Go client of etcd.
+
+import { spawnSync } from 'node:child_process'
+import { join } from 'node:path'
+import { compiledDirectory } from '../build/compile.ts'
+import { freePorts } from '../demo/ports.ts'
+import { Cluster } from './cluster.ts'
+import { loadFor, type Served } from './load.ts'
+import { profile } from './profiles.ts'
+import { Program } from './program.ts'
+import type { Application, Calls } from './programs/application.ts'
+import { type Measurement, measureInTurn, type Turns } from './rounds.ts'
+import { inScope, type Own } from './scope.ts'
+import type { Node, System } from './systems.ts'
+import { commandBytes, keys, measureCalls, send } from './throughput.ts'
+
+interface Case {
+  readonly call: Calls['call']
+  readonly through: 'leader' | 'follower'
+  /** Every node delivers to an application, and one of these applications makes the calls. */
+  readonly hasHooks?: true
+  /** Each caller has an HTTP connection instead of the client. etcd keeps its Go client. */
+  readonly hasConnections?: true
+}
+
+export const applicationCases = {
+  propose: { call: 'propose', through: 'leader' },
+  follower: { call: 'propose', through: 'follower' },
+  hooks: { call: 'propose', through: 'leader', hasHooks: true },
+  set: { call: 'set', through: 'leader' },
+  'set-follower': { call: 'set', through: 'follower' },
+  get: { call: 'get', through: 'leader' },
+  'get-follower': { call: 'get', through: 'follower' },
+  connections: { call: 'set', through: 'leader', hasConnections: true },
+} satisfies Record<string, Case>
+
+interface Subject {
+  readonly name: string
+  readonly cluster: Cluster
+  readonly leader: Node
+  /** The process that makes the calls. */
+  readonly pid: number
+  /** Memory of the largest node after each measurement. */
+  readonly sizesMiB: number[]
+  run(callers: number, forMs: number): Promise<Served>
+}
+
+const etcdClient = join(compiledDirectory, 'bench-etcd-client')
+
+export function measureApplication(
+  systems: readonly System[],
+  title: keyof typeof applicationCases,
+  clients: readonly number[],
+  { rounds, forMs, warmUpMs }: Turns,
+): Promise<Measurement[]> {
+  return inScope(async (own) => {
+    const subjects: Subject[] = []
+    for (const system of systems) {
+      const hasClient = system.checkout !== undefined || (system.name === 'etcd' && buildEtcdClient())
+      if (hasClient) subjects.push(await start(own, system, applicationCases[title]))
+    }
+    for (const { run } of subjects) await run(Math.max(...clients), warmUpMs)
+    const cases = new Map(clients.map((count) => [`${title} ${count}`, count]))
+    const loads = await measureInTurn(
+      subjects,
+      cases,
+      rounds,
+      async ({ cluster, leader, pid, run, sizesMiB }, count) => {
+        const figures = await measureCalls(cluster, leader, pid, () => run(count, forMs))
+        sizesMiB.push(cluster.largestMiB('now'))
+        return figures
+      },
+    )
+    const memory = await measureInTurn(
+      subjects,
+      new Map([[`${title} MiB`, null]]),
+      1,
+      async ({ cluster, sizesMiB }) => {
+        const at = (share: number) => sizesMiB[Math.round(share * (sizesMiB.length - 1))] ?? Number.NaN
+        return {
+          first: at(0),
+          '1/4': at(0.25),
+          '1/2': at(0.5),
+          '3/4': at(0.75),
+          last: at(1),
+          peak: cluster.largestMiB('peak'),
+        }
+      },
+    )
+    for (const { cluster, pid, run } of subjects) {
+      const client = pid === process.pid ? {} : { client: pid }
+      for (const [name, count] of cases) await profile(cluster, name, client, (forMs) => run(count, forMs))
+    }
+    return [...loads, ...memory]
+  })
+}
+
+async function start(own: Own, system: System, { call, through, hasHooks, hasConnections }: Case): Promise<Subject> {
+  const { name, checkout } = system
+  const cluster = own(await Cluster.prepare(system))
+  const startClient = async ({ apiPort }: Node) =>
+    own(
+      checkout === undefined
+        ? new Program<Application>(etcdClient, [apiPort])
+        : await Program.start<Application>('application', [checkout, apiPort], system),
+    )
+  const applications = new Map<Node, Program<Application>>()
+  for (const node of cluster.nodes) {
+    if (hasHooks && checkout !== undefined) {
+      const [port = 0] = await freePorts(1)
+      const application = await startClient(node)
+      await application.call('listen', port)
+      applications.set(node, application)
+      cluster.start(node, { APP_URL: `http://127.0.0.1:${port}/raft` })
+    } else cluster.start(node)
+  }
+  if (call === 'get') await send(cluster, 'keys', keys)
+  const subject = { name, cluster, leader: await cluster.leader(), sizesMiB: [] }
+  const node = await cluster[through]()
+  if (hasConnections && checkout !== undefined) {
+    const requests = cluster.requests('keys', keys, commandBytes)
+    return { ...subject, pid: process.pid, run: (callers, forMs) => loadFor(node.apiPort, callers, requests, forMs) }
+  }
+  const client = applications.get(node) ?? (await startClient(node))
+  return {
+    ...subject,
+    pid: client.pid,
+    run: (callers, forMs) => client.call('run', { call, callers, forMs, keys, bytes: commandBytes }),
+  }
+}
+
+/** Uses the sources that Debian installs, and downloads nothing. */
+function buildEtcdClient(): boolean {
+  const env = { ...process.env, GO111MODULE: 'off', GOPATH: '/usr/share/gocode', GOFLAGS: '', CGO_ENABLED: '0' }
+  const source = join(import.meta.dirname, 'programs/etcd-client.go')
+  const { status } = spawnSync('go', ['build', '-o', etcdClient, source], { env, stdio: ['ignore', 2, 2] })
+  if (status !== 0)
+    console.log(
+      'etcd is left out because its Go client cannot be built: run "apt-get install golang-go golang-etcd-server-dev"',
+    )
+  return status === 0
+}
