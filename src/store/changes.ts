@@ -37,7 +37,13 @@ export class Changes {
   /** Changes after this index, in order. Null when some of them are forgotten. */
   after(index: number): readonly Change[] | null {
     if (index < this.#since) return null
-    return this.#changes.slice(this.#changes.findLastIndex((change) => change.index <= index) + 1)
+    let low = 0
+    for (let high = this.#changes.length; low < high; ) {
+      const middle = (low + high) >>> 1
+      if ((this.#changes[middle] as Change).index <= index) low = middle + 1
+      else high = middle
+    }
+    return this.#changes.slice(low)
   }
 
   #forget(): void {

@@ -22,6 +22,14 @@ async function expectEvents(stream: EventSource, expected: readonly string[]): P
   assert.deepEqual((await stream.take(expected.length)).map(brief), expected)
 }
 
+/** A watch without a connection. The function returns its next portion. */
+function watch(t: TestContext, node: FakeNode, prefix: string, lastId: number | null): () => Promise<string> {
+  const left = new AbortController()
+  t.after(() => left.abort())
+  const next = openKeys(node, prefix, lastId)
+  return async () => String(await next(left.signal))
+}
+
 /** The store holds `a/1`, set at 42, and `b`, set at 43. */
 async function startWithKeys(t: TestContext, overrides = {}): Promise<RunningApi> {
   const running = await startApi(t, overrides)
@@ -137,7 +145,7 @@ test('a stream is linearizable unless the request has consistency=local, and ref
 test('entries that do not change the watched keys send no event, but advance the id of the next heartbeat', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const node = new FakeNode()
-  const next = openKeys(node, 'a/', null)
+  const next = watch(t, node, 'a/', null)
   assert.equal(await next(), 'id: 41\nevent: synced\ndata: {"index":41}\n\n')
   let now = performance.now()
   t.mock.method(performance, 'now', () => now)
@@ -146,7 +154,7 @@ test('entries that do not change the watched keys send no event, but advance the
   await new Promise(setImmediate)
   assert.equal(node.waiters.size, 1, 'the stream waits again')
   now += 15_000
-  node.wakeAll()
+  t.mock.timers.tick(15_000)
   assert.equal(await heartbeat, ':\nid: 42\n\n')
 })
 
@@ -195,12 +203,12 @@ test('the store is not read far ahead of a slow client, and the client gets ever
   assert.ok(furthest < 16 * 1024 * 1024, `the stream read ${furthest} bytes ahead of its client`)
 })
 
-test('a client ends with the keys of the store, whatever changes between two portions and wherever it reconnects', async () => {
+test('a client ends with the keys of the store, whatever changes between two portions and wherever it reconnects', async (t) => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new Random(seed)
     const node = new FakeNode()
     const held = new Map<string, number>()
-    let next = openKeys(node, 'a/', null)
+    let next = watch(t, node, 'a/', null)
     let lastId: number | null = null
     let isSynced = false
 
@@ -230,7 +238,7 @@ test('a client ends with the keys of the store, whatever changes between two por
       node.set('a/always', '1')
       await receive()
       if (random.chance(0.9)) continue
-      next = openKeys(node, 'a/', lastId)
+      next = watch(t, node, 'a/', lastId)
       // Without an id, a client has nothing to resume from.
       if (lastId === null) held.clear()
     }
@@ -239,4 +247,81 @@ test('a client ends with the keys of the store, whatever changes between two por
     const expected = [...node.store.list('a/', null)].map(({ key, modifiedIndex }) => [key, modifiedIndex])
     assert.deepEqual([...held].toSorted(), expected.toSorted(), `seed ${seed}`)
   }
+})
+
+test('many watches read each change once to find its prefix, and once to send it', async (t) => {
+  const node = new FakeNode()
+  const open = (prefix: string) => watch(t, node, prefix, 41)()
+  const portions = Array.from({ length: 100 }, () => open('a/'))
+  const other = open('a/other')
+  const { mock } = t.mock.method(node.store, 'changesAfter')
+  node.set('b', '1')
+  await new Promise(setImmediate)
+  assert.deepEqual([node.waiters.size, mock.callCount()], [1, 1])
+  node.set('a/1', '1')
+  for (const text of await Promise.all(portions)) assert.match(text, /^id: 43\nevent: set\n.*\n\n$/)
+  assert.equal(mock.callCount(), 3)
+  node.set('a/other', '1')
+  assert.match(await other, /^id: 44\nevent: set\n.*\n\n$/)
+})
+
+test('watches that take turns get every change once and in order, at any speed of their clients', async (t) => {
+  const random = new Random(1)
+  const node = new FakeNode()
+  const written: number[] = []
+  async function read(pauses: number): Promise<number[]> {
+    const next = watch(t, node, 'a/', 41)
+    let text = ''
+    while (!text.includes('a/last')) {
+      text += await next()
+      for (let count = 0; count < pauses; count++) await new Promise(setImmediate)
+    }
+    return [...text.matchAll(/^id: (\d+)\nevent: set/gm)].map(([, id]) => Number(id))
+  }
+  const readers = Array.from({ length: 40 }, (_, number) => read(number))
+  for (let left = 200; left >= 0; left--) {
+    const key = left === 0 ? 'a/last' : random.pick(['a/1', 'a/2', 'b'])
+    node.set(key, JSON.stringify('x'.repeat(random.pick([1, 2_000]))))
+    if (key !== 'b') written.push(node.store.appliedIndex)
+    if (random.chance(0.3)) await new Promise(setImmediate)
+  }
+  for (const ids of await Promise.all(readers)) assert.deepEqual(ids, written)
+})
+
+test('many watches pause on a busy node while a single one does not, and then get their changes together', async (t) => {
+  const node = new FakeNode()
+  const loop = { idle: 0, active: 0, utilization: 1 }
+  let nowMs = 0
+  t.mock.method(performance, 'eventLoopUtilization', () => ({ ...loop }))
+  t.mock.method(performance, 'now', () => nowMs)
+  const received: string[] = []
+  const portions = Array.from({ length: 40 }, async () => {
+    received.push(await watch(t, node, 'a/', 41)())
+    // The first turn uses up all saved time.
+    if (received.length === 1) nowMs += 100
+  })
+  node.set('a/1', '1')
+  for (let turn = 0; turn < 10; turn++) await new Promise(setImmediate)
+  const single = watch(t, node, 'a/2', 42)()
+  node.set('a/2', '2')
+  await single
+  const early = received.length
+  loop.active += 1_000
+  await Promise.all(portions)
+  assert.equal(early, 16)
+  for (const text of received.slice(early)) assert.deepEqual(text.match(/^id: \d+/gm), ['id: 42', 'id: 43'])
+})
+
+test('a watch that gets reset after another one gets the items of its own time', async (t) => {
+  const node = new FakeNode()
+  for (const index of [42, 43, 44]) {
+    node.set('a/1', '1')
+    assert.match(await watch(t, node, 'a/', 7)(), new RegExp(`^event: reset\ndata: {"index":${index}}`))
+  }
+})
+
+test('all waiting watches end when the node stops', async (t) => {
+  const node = new FakeNode()
+  node.waitCommitted = () => Promise.reject(new ReadError('shutting-down', 'The node stops.'))
+  await Promise.all(['a', 'a', 'bb'].map((prefix) => assert.rejects(watch(t, node, prefix, 41)(), ReadError)))
 })
