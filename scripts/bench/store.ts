@@ -85,9 +85,16 @@ function openSession({ body }: Response, count: (change: number) => void): Promi
   })
 }
 
-async function measureIdle(own: Own, title: string, filled: Cluster, { rounds, forMs }: Turns): Promise<Measurement[]> {
+async function measureIdle(
+  own: Own,
+  title: string,
+  filled: Cluster,
+  { rounds, forMs, warmUpMs }: Turns,
+): Promise<Measurement[]> {
   const clusters = [filled, own(await Cluster.start({ ...filled.system, name: 'empty' }))]
   for (const cluster of clusters) await cluster.settle()
+  // A node that has just started still compiles code, which would make the empty cluster look expensive.
+  await pause(warmUpMs)
   const commitIndex = async (cluster: Cluster) =>
     (await own(builtClient(project, (await cluster.leader()).apiPort)).status()).commitIndex
   const indexes = await Promise.all(clusters.map(commitIndex))
