@@ -5,7 +5,7 @@ import { assert } from './assert.ts'
 import type { EntryId, NodeId } from './entry.ts'
 import { promiseLease } from './lease.ts'
 import type { AppendEntries, InstallSnapshot } from './messages.ts'
-import { becomeFollower, isHardStateDurable, type RaftState, randomElectionTimeoutMs } from './state.ts'
+import { becomeFollower, isHardStateDurable, leaderTimeoutMs, type RaftState } from './state.ts'
 
 /** The message has the current term, because the term rule has already run. */
 export function handleAppendEntries(s: RaftState, message: AppendEntries): void {
@@ -31,7 +31,7 @@ export function followSender(s: RaftState, message: AppendEntries | InstallSnaps
   assert(role.name !== 'leader', () => `${message.from} leads term ${message.term}, and so does this node`)
   if (role.name === 'follower' && role.leader === message.from) {
     role.lastLeaderContactMs = s.nowMs
-    role.electionDeadlineMs = s.nowMs + randomElectionTimeoutMs(s.options)
+    role.electionDeadlineMs = s.nowMs + leaderTimeoutMs(s.options)
     // The refused nodes had lost the leader, but it is alive. So they need no second answer.
     if (role.refusedPreVotes.size > 0) role.refusedPreVotes = new Map()
     role.deferredFor = null

@@ -23,6 +23,7 @@ import {
   preVoteDelayMs,
   type RaftState,
   randomElectionTimeoutMs,
+  spreadMs,
   voters,
 } from './state.ts'
 import { writesOfElection } from './storage.ts'
@@ -40,7 +41,7 @@ export function tickElection(s: RaftState, role: Follower | Precandidate | Candi
 /** Begins with a pre-vote, or waits until this node may vote for itself. */
 function standForElection(s: RaftState, role: Follower | Precandidate | Candidate, reason: string): void {
   if (isBound(s)) {
-    role.electionDeadlineMs = s.boundUntilMs + spreadMs(s)
+    role.electionDeadlineMs = s.boundUntilMs + spreadMs(s.options)
     return
   }
   if (!mayCampaign(s)) {
@@ -317,14 +318,6 @@ export function handlePeerDown(s: RaftState, role: Follower, id: NodeId): void {
  */
 export function handlePeerUp(s: RaftState, role: Follower): void {
   if (role.leader === null && role.deferredFor === null) standForElection(s, role, 'no leader is known')
-}
-
-/**
- * Promises to the same leader end together. So the elections after that are spread over a tenth of the timeout, to
- * avoid split votes.
- */
-function spreadMs(s: RaftState): number {
-  return s.options.electionTimeoutMinMs * (0.01 + 0.09 * s.options.random())
 }
 
 /** A leader or candidate gives up. A follower continues to follow, and to vote. */

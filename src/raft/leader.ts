@@ -21,7 +21,7 @@ import {
 import type { Leader } from './role.ts'
 import { becomeFollower, becomeRole, loseLeader, type RaftState, voters } from './state.ts'
 import { transferIfDiskIsWorse } from './storage.ts'
-import { continueTransfer, expireTransfer } from './transfer.ts'
+import { continueTransfer, expireTransfer, nameSuccessor } from './transfer.ts'
 import type { Input, ProposalRefusal } from './work.ts'
 
 export function becomeLeader(s: RaftState): void {
@@ -56,7 +56,12 @@ export function becomeLeader(s: RaftState): void {
 }
 
 export function tickLeader(s: RaftState, role: Leader): void {
-  if (!heardQuorum(s, role)) {
+  const { electionTimeoutMaxMs, heartbeatIntervalMs } = s.options
+  const silenceMs = quorumSilenceMs(s, role)
+  // Check-quorum (§6.2 of Ongaro's thesis). With a shorter limit, lost packets would depose a leader that its followers
+  // still hear.
+  if (silenceMs > electionTimeoutMaxMs) {
+    nameSuccessor(s, role)
     loseLeader(s, 'no-quorum')
     becomeFollower(s, s.currentTerm, null, 'no quorum answered for an election timeout')
     return
@@ -70,21 +75,20 @@ export function tickLeader(s: RaftState, role: Leader): void {
     announceCommit(s, role, 'all')
     return
   }
-  role.heartbeatDueMs = s.nowMs + s.options.heartbeatIntervalMs
+  // After a heartbeat without an answer, more of them follow, so that a few lost ones do not start an election.
+  const isUnanswered = silenceMs > 1.5 * heartbeatIntervalMs
+  role.heartbeatDueMs = s.nowMs + heartbeatIntervalMs / (isUnanswered ? 3 : 1)
   promoteJoining(s, role)
   startRound(s, role)
   confirmRounds(s, role)
 }
 
-/**
- * Check-quorum (§6.2 of Ongaro's thesis): a leader steps down when no majority has answered for the longest election
- * timeout. With a shorter limit, lost packets would depose a leader that its followers still hear.
- */
-function heardQuorum(s: RaftState, role: Leader): boolean {
+/** For how long no majority has answered. */
+function quorumSilenceMs(s: RaftState, role: Leader): number {
   const contacts = voters(s).map((id) =>
     id === s.options.id ? s.nowMs : (role.progress.get(id)?.lastContactMs ?? Number.NEGATIVE_INFINITY),
   )
-  return s.nowMs - majorityReached(contacts) <= s.options.electionTimeoutMaxMs
+  return s.nowMs - majorityReached(contacts)
 }
 
 export function handlePropose(

@@ -142,6 +142,22 @@ export function randomElectionTimeoutMs(options: RaftOptions): number {
 }
 
 /**
+ * How long a follower waits for the next message of its leader. Voters refuse to replace the leader for the shortest
+ * election timeout. A longer wait would only prevent split votes, which the pre-vote does too (`isPreferred`).
+ */
+export function leaderTimeoutMs(options: RaftOptions): number {
+  return Math.min(options.electionTimeoutMinMs + spreadMs(options), options.electionTimeoutMaxMs)
+}
+
+/**
+ * Followers lose a leader together, and their promises end together. So their elections are spread over a tenth of the
+ * timeout.
+ */
+export function spreadMs({ electionTimeoutMinMs, random }: RaftOptions): number {
+  return electionTimeoutMinMs * (0.01 + 0.09 * random())
+}
+
+/**
  * How long a node waits before it asks for pre-votes. Before the first election there is no leader to wait for, only
  * peers that are still starting.
  */

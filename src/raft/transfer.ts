@@ -1,7 +1,7 @@
 // Leadership transfer (§3.10 of Ongaro's thesis). The leader accepts no more proposals, and waits until the other
 // node's log is as long as its own. Then it tells that node to start an election.
 
-import { isVoter } from './configuration.ts'
+import { isVoter, quorum } from './configuration.ts'
 import type { NodeId } from './entry.ts'
 import type { Progress } from './progress.ts'
 import type { Leader } from './role.ts'
@@ -26,6 +26,31 @@ export function continueTransfer(s: RaftState, role: Leader): void {
   transfer.timeoutNowSent = true
   role.isLeaseGivenUp = true
   s.outbox.send.push({ type: 'TimeoutNow', from: s.options.id, to: transfer.to, term: s.currentTerm })
+}
+
+/**
+ * Call it only when the leader steps down in the same step, which ends its lease. A leader that hears nothing may still
+ * be heard, and its followers would then wait for another election timeout. The successor is the voter that was sent
+ * the most entries, because the others refuse a shorter log. If it cannot win, the usual election follows.
+ */
+export function nameSuccessor(s: RaftState, role: Leader): void {
+  const { id, electionTimeoutMinMs, electionTimeoutMaxMs } = s.options
+  // After a pause of this node, the followers have begun their own election.
+  if (s.nowMs - role.heartbeatDueMs >= electionTimeoutMinMs) return
+  const ids = voters(s)
+  // A voter that fell silent long before the quorum did has probably failed.
+  const sinceMs = s.nowMs - electionTimeoutMaxMs - electionTimeoutMinMs
+  const listeners = [...role.progress]
+    .filter(([to, { lost, lastContactMs }]) => ids.includes(to) && !lost && lastContactMs >= sinceMs)
+    .sort(([, a], [, b]) => b.nextIndex - a.nextIndex || b.lastContactMs - a.lastContactMs)
+  // Without a majority, the election would only raise the term.
+  if (listeners.length < quorum(ids.length)) return
+  // A voter that still answers is probably cut off together with this node.
+  const [to] =
+    listeners.find(
+      ([, { state, lastContactMs }]) => state === 'replicate' && s.nowMs - lastContactMs > electionTimeoutMinMs,
+    ) ?? []
+  if (to !== undefined) s.outbox.send.push({ type: 'TimeoutNow', from: id, to, term: s.currentTerm })
 }
 
 /** The other node did not take over within an election timeout, so this node continues to lead. */

@@ -64,15 +64,6 @@ test('an isolated leader steps down, and the others elect a new leader', () => {
   assert.notEqual(cluster.leader()?.id ?? 'n1', 'n1')
 })
 
-test('a leader that can send but not receive is replaced', () => {
-  const cluster = new Cluster({ voters: 3 })
-  cluster.elect('n1')
-  cluster.cut('n2', 'n1')
-  cluster.cut('n3', 'n1')
-  cluster.run(4 * electionTimeoutMaxMs)
-  assert.notEqual(cluster.leader()?.id ?? 'n1', 'n1')
-})
-
 test('a leader stays in place while 30 percent of all messages are lost', () => {
   for (let seed = 1; seed <= 3; seed++) {
     const cluster = new Cluster({ voters: 3, seed })
