@@ -1,8 +1,10 @@
-// How long clients wait for a write after the leader was killed, after it was stopped for a restart, and after all
-// nodes were started.
+// How long clients wait for a write after the leader was killed, stopped for a restart, paused or cut off, and after
+// all nodes were started.
 
 import { setTimeout as pause } from 'node:timers/promises'
+import { type Cut, Network } from '../../test/cluster/network.ts'
 import { until } from '../../test/until.ts'
+import { freePorts } from '../demo/ports.ts'
 import { Cluster } from './cluster.ts'
 import { accepts, ask, Connection, connects, Interrupted } from './connection.ts'
 import { type Figures, type Measurement, measureInTurn } from './rounds.ts'
@@ -15,23 +17,76 @@ const restMs = 500
 const cases: ReadonlyMap<string, (cluster: Cluster) => Promise<Figures>> = new Map([
   ['leader killed', killLeader],
   ['leader stopped', stopLeader],
+  ['leader paused', pauseLeader],
   ['all started', startAll],
 ])
 
+const cuts: ReadonlyMap<string, Cut['kind']> = new Map([
+  ['leader isolated', 'isolated'],
+  ['leader deaf', 'deaf'],
+])
+
 export async function measureFailOver(systems: readonly System[], rounds: number): Promise<Measurement[]> {
+  // Leave out the floor, which has no elections. It is the only system without reads.
+  const electing = systems.filter(({ requests }) => requests.reads !== undefined)
   const clusters: Cluster[] = []
+  const network = new Network()
   try {
-    // Leave out the floor, which has no elections. It is the only system without reads.
-    for (const system of systems.filter(({ requests }) => requests.reads !== undefined)) {
-      clusters.push(await Cluster.start(system))
-    }
-    return await measureInTurn(clusters, cases, rounds, async (cluster, measure) => {
+    for (const system of electing) clusters.push(await Cluster.start(system))
+    const direct = await measureInTurn(clusters, cases, rounds, async (cluster, measure) => {
       await pause(restMs)
       return await measure(cluster)
     })
+    // Cuts get their own clusters, because a relay would hide that a dead node refuses connections.
+    for (const cluster of clusters.splice(0)) cluster.close()
+    for (const system of electing) clusters.push(await startWithRelays(system, network))
+    const relayed = await measureInTurn(clusters, cuts, rounds, async (cluster, kind) => {
+      await pause(restMs)
+      const cut = (leader: Node) => network.cut({ pid: cluster.pid(leader), port: leader.peerPort, kind })
+      return await disturbLeader(cluster, cut, () => network.heal())
+    })
+    return [...direct, ...relayed]
   } finally {
+    network.close()
     for (const cluster of clusters) cluster.close()
   }
+}
+
+async function startWithRelays(system: System, network: Network): Promise<Cluster> {
+  const ports = await freePorts(3)
+  const cluster = await Cluster.prepare({
+    ...system,
+    launch(node, nodes) {
+      const { env, ...command } = system.launch(node, nodes)
+      const address = `127.0.0.1:${ports[nodes.indexOf(node)]}`
+      return { ...command, env: { ...env, PEER_LISTEN: address, ETCD_LISTEN_PEER_URLS: `http://${address}` } }
+    },
+  })
+  for (const [i, node] of cluster.nodes.entries()) await network.relay(node.peerPort, ports[i] ?? 0)
+  for (const node of cluster.nodes) cluster.start(node)
+  return cluster
+}
+
+function pauseLeader(cluster: Cluster): Promise<Figures> {
+  const send = (signal: NodeJS.Signals) => (leader: Node) => process.kill(cluster.pid(leader), signal)
+  return disturbLeader(cluster, send('SIGSTOP'), send('SIGCONT'))
+}
+
+/** The fault directly follows a write, so no part of a timeout has passed yet. */
+async function disturbLeader(
+  cluster: Cluster,
+  begin: (leader: Node) => void,
+  end: (leader: Node) => void,
+): Promise<Figures> {
+  for (const node of cluster.nodes) await firstWriteMs(cluster, node)
+  const { leader, others } = await rolesOf(cluster)
+  await firstWriteMs(cluster, others[0])
+  begin(leader)
+  // The client gives up quickly, because a system may never answer a write that it has sent to the old leader.
+  const gapMs = await firstWriteMs(cluster, others[0], 100)
+  end(leader)
+  await firstWriteMs(cluster, leader)
+  return { 'first write ms': gapMs }
 }
 
 async function killLeader(cluster: Cluster): Promise<Figures> {
@@ -79,10 +134,10 @@ async function rolesOf(cluster: Cluster): Promise<{ readonly leader: Node; reado
   return { leader, others: leader === first ? [second, third] : [first, leader === second ? third : second] }
 }
 
-async function firstWriteMs(cluster: Cluster, node: Node): Promise<number> {
+async function firstWriteMs(cluster: Cluster, node: Node, timeoutMs = 2_000): Promise<number> {
   const write = cluster.request('keys')(0, 128)
   const startedMs = performance.now()
-  while (!(await accepts(node.apiPort, write, 2_000))) {
+  while (!(await accepts(node.apiPort, write, timeoutMs))) {
     if (performance.now() - startedMs > limitMs) throw new Error(`${cluster.name} has accepted no write for a minute`)
     await pause(5)
   }
