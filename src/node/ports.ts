@@ -88,6 +88,8 @@ export interface StoredSnapshot {
   store(): AsyncIterable<Uint8Array>
   /** The application's state, verified in the same way. Empty when the snapshot does not hold one. */
   application(): AsyncIterable<Uint8Array>
+  /** Reads the whole file again. Rejects with FatalError (dataError) when it is damaged. */
+  verify(): Promise<void>
   close(): Promise<void>
 }
 

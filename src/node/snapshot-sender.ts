@@ -29,7 +29,7 @@ export interface SnapshotSenderOptions {
   readonly onStuck: () => void
   /** Called once, when the follower has received the whole snapshot. */
   readonly onSent: (durationMs: number) => void
-  /** The snapshot could not be read. */
+  /** The snapshot could not be read, or is damaged. */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -50,6 +50,9 @@ export class SnapshotSender {
   /** Whether an offer has no answer yet. No chunks are sent until then. */
   #isOffered = false
   #isReading = false
+  /** Whether the file must be verified before the next chunk. */
+  #isSuspect = false
+  #verifiedMs = Number.NEGATIVE_INFINITY
   #isComplete = false
   #isStopped = false
   /** Time before which the rate limit does not allow the next chunk. */
@@ -105,6 +108,7 @@ export class SnapshotSender {
     const isOurs = ack.term === this.term && ack.lastIncluded.index === lastIncluded.index
     if (this.#isStopped || !isOurs || ack.lastIncluded.term !== lastIncluded.term || ack.offset > sizeBytes) return
     const isSentAgain = this.#isOffered && ack.offset < this.#next
+    if (isSentAgain && ack.offset === 0) this.#suspect()
     if (this.#isOffered) {
       this.#isOffered = false
       this.#next = ack.offset
@@ -124,6 +128,15 @@ export class SnapshotSender {
       this.#options.onSent(this.#options.clock.monotonicMs() - this.#startedMs)
     }
     this.#pump()
+  }
+
+  /**
+   * The follower has kept nothing, which is how it refuses a damaged file. A follower with a full disk may do the same
+   * again and again, so an intact file is trusted for a while.
+   */
+  #suspect(): void {
+    const { clock, patienceMs } = this.#options
+    if (clock.monotonicMs() - this.#verifiedMs >= patienceMs) this.#isSuspect = true
   }
 
   #advance(): void {
@@ -147,6 +160,10 @@ export class SnapshotSender {
 
   #pump(): void {
     if (this.#isStopped || this.#isReading || this.#isOffered || this.#cancelPause !== null) return
+    if (this.#isSuspect) {
+      this.#verify().catch(this.#options.onFailure)
+      return
+    }
     const isWindowFull = this.#next - this.#acknowledged >= windowChunks * this.#chunkBytes
     if (this.#next >= this.file.sizeBytes || isWindowFull) return
     const { clock, bytesPerSecond } = this.#options
@@ -163,15 +180,26 @@ export class SnapshotSender {
     this.#read(bytes, this.#next)
   }
 
+  async #verify(): Promise<void> {
+    const { snapshot, clock } = this.#options
+    await this.#keepOpen(snapshot.verify())
+    this.#isSuspect = false
+    this.#verifiedMs = clock.monotonicMs()
+    this.#pump()
+  }
+
+  /** Keeps the file open until the read has ended. */
+  #keepOpen<T>(reading: Promise<T>): Promise<T> {
+    this.#isReading = true
+    return reading.finally(() => {
+      this.#isReading = false
+      if (this.#isStopped) this.#close()
+    })
+  }
+
   #read(bytes: Buffer, offset: number): void {
     const { snapshot, onFailure } = this.#options
-    this.#isReading = true
-    snapshot
-      .read(bytes, offset)
-      .finally(() => {
-        this.#isReading = false
-        if (this.#isStopped) this.#close()
-      })
+    this.#keepOpen(snapshot.read(bytes, offset))
       .then((count) => {
         if (this.#isStopped) return
         const missing = bytes.length - count

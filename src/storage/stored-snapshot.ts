@@ -18,16 +18,18 @@ export async function verifySnapshot(
   path: string,
   cluster: string | null,
 ): Promise<VerifiedSnapshot> {
+  return await withFile(disk.open(path, 'read'), (file) => verifyFile(file, cluster))
+}
+
+async function verifyFile(file: Pick<ReadOnlyFile, 'read'>, cluster: string | null): Promise<VerifiedSnapshot> {
   const verifier = new SnapshotVerifier(cluster)
-  return await withFile(disk.open(path, 'read'), async (file) => {
-    const buffer = Buffer.allocUnsafeSlow(readBytes)
-    for (let position = 0; ; ) {
-      const count = await file.read(buffer, position)
-      verifier.push(buffer.subarray(0, count))
-      position += count
-      if (count < buffer.length) return verifier.end()
-    }
-  })
+  const buffer = Buffer.allocUnsafeSlow(readBytes)
+  for (let position = 0; ; ) {
+    const count = await file.read(buffer, position)
+    verifier.push(buffer.subarray(0, count))
+    position += count
+    if (count < buffer.length) return verifier.end()
+  }
 }
 
 /** Keeps the file open, so that it can be read to its end even after it was removed. */
@@ -81,6 +83,12 @@ export class OpenSnapshot implements StoredSnapshot {
     }
   }
 
+  async verify(): Promise<void> {
+    await verifyFile(this, null).catch((error: unknown) => {
+      throw this.#asDamage(error, 0)
+    })
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#disk.close()
     return this.#closing
@@ -98,8 +106,11 @@ export class OpenSnapshot implements StoredSnapshot {
     try {
       return decode()
     } catch (error) {
-      if (error instanceof SnapshotFileError) throw damaged(this.#path, error.offset ?? offset, error.problem)
-      throw error
+      throw this.#asDamage(error, offset)
     }
+  }
+
+  #asDamage(error: unknown, offset: number): unknown {
+    return error instanceof SnapshotFileError ? damaged(this.#path, error.offset ?? offset, error.problem) : error
   }
 }

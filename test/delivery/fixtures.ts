@@ -159,6 +159,8 @@ export class FakeSnapshot implements StoredSnapshot {
     throw new Error('Delivery does not need the bytes of the file')
   }
 
+  async verify(): Promise<void> {}
+
   async *store(): AsyncGenerator<Uint8Array> {
     yield* [] as Uint8Array[]
   }

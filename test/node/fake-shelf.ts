@@ -1,7 +1,7 @@
 // The snapshots of a fake disk, in memory. Tests can delay each operation or make it fail.
 
 import { crc32 } from 'node:zlib'
-import { InvalidSnapshotError } from '../../src/errors.ts'
+import { exitCodes, FatalError, InvalidSnapshotError } from '../../src/errors.ts'
 import type { CheckStore, IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../src/node/ports.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
 
@@ -61,6 +61,8 @@ export class FakeShelf {
   }
   /** Number of snapshots that are open now. */
   opened = 0
+  /** Number of times that an open snapshot was verified. */
+  verified = 0
   /** Number of times that a closed snapshot was closed again. */
   closedTwice = 0
   /** Number of bytes that are being appended. */
@@ -140,6 +142,12 @@ export class FakeShelf {
       async *application() {
         const application = applicationOf(newest.bytes)
         if (application.length > 0) yield application
+      },
+      verify: async () => {
+        this.verified += 1
+        await this.gates.read.pass()
+        if (!isOpen) throw new Error('The snapshot is closed')
+        if (checksumOf(newest.bytes) === -1) throw new FatalError(exitCodes.dataError, 'The snapshot is damaged')
       },
       close: async () => {
         if (isOpen) this.opened -= 1

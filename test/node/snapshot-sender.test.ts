@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
-import { chunkBytes, windowBytes } from '../../src/node/snapshot-sender.ts'
+import { chunkBytes, type SnapshotSender, windowBytes } from '../../src/node/snapshot-sender.ts'
 import { bodyOf, metadataAt, patienceMs, repeatAfterMs, SenderBench, settle } from './transfer-kit.ts'
 
 /** A sender with a snapshot of this many chunks, of which the last is not full. */
@@ -303,4 +303,45 @@ test('the sender gives up a follower that answers without progress for too long'
   assert.equal(b.stuck, 0)
   await answerFor(patienceMs, 2 * chunkBytes)
   assert.equal(b.stuck, 1)
+})
+
+/** The follower answers an offer with an empty file. */
+async function startOver(b: SenderBench, sender: SnapshotSender): Promise<void> {
+  sender.offer()
+  sender.acknowledged(b.ack(0))
+  await settle()
+}
+
+test('the sender reports a damaged file after the follower has refused it, and does not send it again', async () => {
+  const b = bench(3)
+  b.shelf.bytes.write('rot', chunkBytes)
+  const sender = await b.begin()
+  await startOver(b, sender)
+  assert.deepEqual([b.chunks.length, b.failures.length], [3, 0])
+  await startOver(b, sender)
+  assert.equal(b.chunks.length, 3)
+  assert(b.failures[0] instanceof FatalError && b.failures[0].exitCode === exitCodes.dataError)
+})
+
+test('the sender sends an intact file again after refusals, and verifies it only now and then', async () => {
+  const b = bench(3)
+  const sender = await b.begin()
+  for (let i = 0; i < 4; i++) await startOver(b, sender)
+  assert.deepEqual([b.chunks.length, b.shelf.verified], [12, 1])
+  await b.advance(patienceMs)
+  await startOver(b, sender)
+  assert.deepEqual([b.shelf.verified, b.failures], [2, []])
+})
+
+test('a sender that is stopped while it verifies closes the file afterwards', async () => {
+  const b = bench(3)
+  const sender = await b.begin()
+  await startOver(b, sender)
+  b.shelf.gates.read.shut()
+  await startOver(b, sender)
+  sender.stop()
+  assert.equal(b.shelf.opened, 1)
+  b.shelf.gates.read.open()
+  await settle()
+  assert.deepEqual([b.shelf.opened, b.shelf.closedTwice, b.failures], [0, 0, []])
 })

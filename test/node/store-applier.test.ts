@@ -38,6 +38,7 @@ async function snapshotAt(index: number, ready: Promise<void> = Promise.resolve(
     },
     read: async () => 0,
     async *application() {},
+    async verify() {},
     async close() {},
   }
 }
