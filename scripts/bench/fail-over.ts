@@ -82,8 +82,16 @@ async function disturbLeader(
   const { leader, others } = await rolesOf(cluster)
   await firstWriteMs(cluster, others[0])
   begin(leader)
-  // The client gives up quickly, because a system may never answer a write that it has sent to the old leader.
-  const gapMs = await firstWriteMs(cluster, others[0], 100)
+  const startedMs = performance.now()
+  const write = cluster.request('keys')(0, 128)
+  let gapMs = Number.POSITIVE_INFINITY
+  // Writes overlap, because a system may never answer one that it has sent to the old leader.
+  await until(`${cluster.name} to accept a write`, () => {
+    void accepts(others[0].apiPort, write).then((isAccepted) => {
+      if (isAccepted) gapMs = Math.min(gapMs, performance.now() - startedMs)
+    })
+    return Number.isFinite(gapMs)
+  })
   end(leader)
   await firstWriteMs(cluster, leader)
   return { 'first write ms': gapMs }
@@ -134,10 +142,10 @@ async function rolesOf(cluster: Cluster): Promise<{ readonly leader: Node; reado
   return { leader, others: leader === first ? [second, third] : [first, leader === second ? third : second] }
 }
 
-async function firstWriteMs(cluster: Cluster, node: Node, timeoutMs = 2_000): Promise<number> {
+async function firstWriteMs(cluster: Cluster, node: Node): Promise<number> {
   const write = cluster.request('keys')(0, 128)
   const startedMs = performance.now()
-  while (!(await accepts(node.apiPort, write, timeoutMs))) {
+  while (!(await accepts(node.apiPort, write, 2_000))) {
     if (performance.now() - startedMs > limitMs) throw new Error(`${cluster.name} has accepted no write for a minute`)
     await pause(5)
   }

@@ -23,6 +23,7 @@ interface Connection {
 export class Network {
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
+  readonly #unjudged: Connection[] = []
   #cut: Cut | null = null
 
   /** Passes connections to `port` on to `nodePort`. */
@@ -35,15 +36,24 @@ export class Network {
       for (const socket of [caller, node]) {
         socket.on('close', () => caller.destroyed && node.destroyed && this.#connections.delete(connection))
       }
-      if (this.#cut !== null) hold([connection], this.#cut)
+      if (this.#cut !== null) this.#judgeLater(connection)
     })
     this.#servers.push(server)
     await once(server.listen(port, '127.0.0.1'), 'listening')
   }
 
+  /**
+   * Nodes dial often during a cut, and a look at /proc is slow. One look for each connection would stall all relays.
+   */
+  #judgeLater(connection: Connection): void {
+    connection.outward.hold()
+    if (this.#unjudged.push(connection) > 1) return
+    setTimeout(() => judge(this.#unjudged.splice(0), this.#cut), 200)
+  }
+
   cut(cut: Cut): void {
     this.#cut = cut
-    hold(this.#connections, cut)
+    judge(this.#connections, cut)
   }
 
   heal(): void {
@@ -85,13 +95,15 @@ class Direction {
   }
 }
 
-function hold(connections: Iterable<Connection>, cut: Cut): void {
+function judge(connections: Iterable<Connection>, cut: Cut | null): void {
+  if (cut === null) return
   const own = connectionsOf(cut.pid)
   for (const { port, callerPort, outward, back } of connections) {
-    if (port !== cut.port && !own.has(`${callerPort}>${port}`)) continue
-    const [heard, said] = port === cut.port ? [outward, back] : [back, outward]
-    heard.hold()
-    if (cut.kind === 'isolated') said.hold()
+    const [isCalled, isCaller] = [port === cut.port, own.has(`${callerPort}>${port}`)]
+    const isIsolated = cut.kind === 'isolated' && (isCalled || isCaller)
+    if (isCaller || isIsolated) back.hold()
+    if (isCalled || isIsolated) outward.hold()
+    else outward.release()
   }
 }
 
@@ -101,6 +113,8 @@ function connectionsOf(pid: number): Set<string> {
   const portOf = (address = '') => Number.parseInt(address.slice(-4), 16)
   const rows = readFileSync(`/proc/${pid}/net/tcp`, 'utf8')
     .split('\n')
+    // State 01 is ESTABLISHED.
+    .filter((line) => line.includes(' 01 '))
     .map((line) => line.trim().split(/ +/))
   return new Set(
     rows.filter((row) => open.has(`socket:[${row[9]}]`)).map((row) => `${portOf(row[1])}>${portOf(row[2])}`),
