@@ -30,6 +30,7 @@ const programs = [
   'scripts/systemd.ts',
   'test/apps/task-queue/main.ts',
   'test/cluster/application/main.ts',
+  'test/cluster/scenarios/actor-process.ts',
   'test/peers/peer-process.ts',
   'test/sim/worker.ts',
   'test/storage/lock-holder.ts',

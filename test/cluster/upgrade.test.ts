@@ -5,11 +5,14 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
-import { spokenVersions } from '../../src/peers/protocol-version.ts'
 import { until } from '../until.ts'
 import { command } from './command.ts'
 import { buildPreviousRelease, whyNoPreviousRelease } from './previous-release.ts'
-import { ClusterProcesses, type SidecarProcess } from './processes.ts'
+import type { ClusterProcesses, SidecarProcess } from './processes.ts'
+import { finishCalls } from './scenarios/calls.ts'
+import { scheduleUnderKills } from './scenarios/schedule.ts'
+import { heldLock, runningJob } from './scenarios/sessions.ts'
+import { Stage } from './scenarios/stage.ts'
 import { missingOn, Workload } from './workload.ts'
 
 /** The leader compacts its log often, so a node that returns needs a snapshot. */
@@ -20,19 +23,24 @@ test('a cluster is upgraded node by node under load, can go back before that, an
 }, async (t) => {
   const previous = await buildPreviousRelease()
   t.after(() => rm(previous.directory, { recursive: true }))
-  const cluster = await ClusterProcesses.start({ size: 3, program: previous.program, env: () => often })
-  t.after(() => cluster.close())
-  await cluster.serve()
+  const stage = await Stage.start({ program: previous.program, env: often })
+  t.after(() => stage.close())
+  const { cluster } = stage
+  const [here, there] = await stage.ranked()
+  // The sidecar of this client changes its release three times.
+  const caller = stage.actor(here, { type: 'caller', lanes: 8, pauseMs: 200 })
+  await caller.said('ready')
   const workload = new Workload(cluster, 'upgrade').start()
 
   await t.test('an upgraded node leads nodes of the previous release, and can go back to that release', async () => {
-    const first = await cluster.leader()
-    const second = cluster.sidecars.find(({ id }) => id !== first.id) as SidecarProcess
+    const first = cluster.get(here.id)
+    const second = cluster.get(there.id)
     await restart(cluster, first)
     await until(`${first.id} to lead`, async () => {
       const leader = await cluster.leader()
       return leader.id === first.id || (await command(leader, 'transfer', first.id)).exitCode === 0 ? true : null
     })
+    await assertUpgradePending(first)
     await restart(cluster, second, previous.program)
     await restart(cluster, first, previous.program)
   })
@@ -40,28 +48,55 @@ test('a cluster is upgraded node by node under load, can go back before that, an
   await t.test('the nodes are upgraded one after another, the leader last', async () => {
     const leader = await cluster.leader()
     const followers = cluster.sidecars.filter(({ id }) => id !== leader.id)
-    for (const sidecar of [...followers, leader]) await restart(cluster, sidecar)
-    for (const { id } of cluster.sidecars) {
-      await until(`${id} to know the new cluster version`, async () =>
-        (await cluster.status(id))?.clusterVersion === spokenVersions.newest ? true : null,
-      )
-    }
+    for (const sidecar of followers) await restart(cluster, sidecar)
+    for (const sidecar of followers) await assertUpgradePending(sidecar)
+    await restart(cluster, leader)
+    await stage.upgraded()
   })
 
+  await workload.acknowledges(50)
   await workload.stop()
+  await finishCalls(stage, caller)
+
+  await t.test('locks, transactions, jobs and schedules work after the upgrade', async () => {
+    await Promise.all([heldLock, runningJob].map(async (begin) => (await begin(stage, here, there)).assertKept()))
+    await scheduleUnderKills(stage, 100, 2, 0)
+  })
+
   for (const { id } of cluster.sidecars) {
     await cluster.caughtUp(id)
     assert.deepEqual(await missingOn(cluster, id, workload.acknowledged, 'local'), [], `on ${id}`)
   }
-  assert.deepEqual(cluster.surprises, [])
+  stage.assertNoCrash()
 })
+
+/** The previous release could not read the entries of these requests. */
+async function assertUpgradePending({ apiUrl }: SidecarProcess): Promise<void> {
+  for (const [method, path, body] of [
+    ['PUT', 'kv/a?ttl=1m', '1'],
+    ['POST', 'transactions', '{"then":[{"set":"a","value":1}]}'],
+    ['POST', 'jobs/mails', '1'],
+    ['PUT', 'queues/mails', '{"paused":true}'],
+    ['PUT', 'schedules/beat', '{"every":"1s","command":1}'],
+    ['POST', 'sessions', null],
+    ['POST', 'locks/reports', null],
+  ] as const) {
+    const headers = body === null ? { accept: 'text/event-stream' } : { 'content-type': 'application/json' }
+    const response = await fetch(`${apiUrl}/v1/${path}`, { method, headers, body })
+    assert.equal(response.status, 503, path)
+    assert.equal(((await response.json()) as { code: string }).code, 'upgrade-pending', path)
+  }
+}
 
 /** Starts the node again, with this release or the given one, when it needs a snapshot of the leader. */
 async function restart(cluster: ClusterProcesses, sidecar: SidecarProcess, program = sidecarProgram): Promise<void> {
   await cluster.kill(sidecar.id, 'SIGTERM')
   const committed = (await cluster.status((await cluster.leader()).id))?.commitIndex ?? 0
   await until('the leader to compact its log', async () => {
-    const { id } = await cluster.leader()
+    const { id, apiUrl } = await cluster.leader()
+    // A large snapshot waits until the log has grown by its size.
+    const filler = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: `"${'x'.repeat(3000)}"` }
+    await Promise.all(Array.from({ length: 10 }, async () => (await fetch(`${apiUrl}/v1/kv/filler`, filler)).text()))
     return ((await cluster.status(id))?.firstIndex ?? 0) > committed + 1 ? true : null
   })
   sidecar.log = []

@@ -1,0 +1,97 @@
+// Jobs are added and run while sidecars and workers are killed. Each is finished exactly once.
+
+import assert from 'node:assert/strict'
+import type { Client } from '../../../src/client/client.ts'
+import { until } from '../../until.ts'
+import type { Actor } from './actor.ts'
+import { patient } from './actor-messages.ts'
+import type { Figure, Stage } from './stage.ts'
+
+const receipts = { queue: 'receipts', every: 10 }
+const part = { type: 'worker', queue: 'many', slots: 32, waits: false, receipts } as const
+
+export async function jobsUnderKills(stage: Stage, jobs: number, kills: number): Promise<Figure[]> {
+  const [{ client }] = stage.nodes
+  const queue = client.queue<number>(part.queue)
+  await queue.configure({ maxResults: 2 * jobs })
+  const workers = new Map(stage.nodes.map((node) => [node, stage.actor(node, part)]))
+  const killed: Actor[] = []
+  const ids: string[] = []
+  let added = 0
+
+  async function addThrough(count: number): Promise<void> {
+    while (added < count) {
+      const number = added++
+      ids[number] = (await queue.add(number, patient)).id
+    }
+  }
+
+  /** Kills a sidecar and a worker in turn. Every second sidecar is the leader. */
+  async function killAt(count: number, kill: number): Promise<void> {
+    const [leader, follower] = await stage.ranked()
+    const node = kill % 4 < 2 ? leader : follower
+    await until(`job ${count} to be added`, () => added >= count)
+    if (kill % 2 === 0) return await stage.restart(node, 'SIGKILL')
+    const worker = workers.get(node) as Actor
+    await worker.kill()
+    killed.push(worker)
+    workers.set(node, stage.actor(node, part))
+  }
+
+  // Each kill has its own share of the jobs, so that it meets work in progress on a machine of any speed.
+  const shares = Math.max(kills, 1)
+  for (let share = 0; share < shares; share++) {
+    for (const worker of workers.values()) await worker.said('ready')
+    const adders = Array.from({ length: 64 }, () => addThrough((jobs * (share + 1)) / shares))
+    await Promise.all([...adders, share < kills && killAt((jobs * (share + 0.3)) / shares, share)])
+  }
+  for (let done = 0; done < jobs; ) {
+    done = await until(`more than ${done} finished jobs`, async () => {
+      const now = (await queue.info()).done
+      return now > done && now
+    })
+  }
+  const { lost, tokens } = await assertFinishedOnce(client, ids)
+  const survivors = [...workers.values()]
+  for (const worker of survivors) await worker.kill()
+  const starts = [...killed, ...survivors].flatMap((worker) => worker.all('started'))
+  assert.equal(new Set(starts.map(({ id, token }) => `${id} ${token}`)).size, starts.length, 'An attempt ran twice')
+  const inVain = (actors: readonly Actor[]) =>
+    actors.flatMap((actor) => actor.all('started')).filter(({ id, token }) => tokens.get(id) !== token).length
+  return [
+    { name: 'jobs, each finished once', value: tokens.size },
+    { name: 'killed sidecars', value: kills - killed.length },
+    { name: 'killed workers', value: killed.length },
+    {
+      name: 'repeated attempts, all because the session of their worker ended',
+      value: lost,
+      atMost: killed.length * part.slots,
+    },
+    { name: '  a killed worker had started them', value: inVain(killed) },
+    { name: '  a surviving worker had started them', value: inVain(survivors), atMost: 0 },
+    { name: '  no worker had reported their start', value: lost - inVain([...killed, ...survivors]) },
+  ]
+}
+
+/** Returns the number of lost attempts, and the token that finished each job. */
+async function assertFinishedOnce(client: Client, ids: readonly string[]) {
+  const tokens = new Map<string, number>()
+  let lost = 0
+  for await (const { id, history, result } of client.queue(part.queue).list({ state: 'done' })) {
+    const { number, token } = result as { number: number; token: number }
+    assert.equal(id, ids[number], `Job ${number} was added twice, or has the result of another job`)
+    assert.match(history.map(({ outcome }) => outcome).join(' '), /^(lost )*done$/)
+    tokens.set(id, token)
+    lost += history.length - 1
+  }
+  const { waiting, delayed, running, failed } = await client.queue(part.queue).info()
+  assert.deepEqual([tokens.size, waiting, delayed, running, failed], [ids.length, 0, 0, 0, 0])
+  const numbers: number[] = []
+  for await (const { data } of client.queue(receipts.queue).list({ state: 'waiting' })) numbers.push(data as number)
+  const wanted = [...ids.keys()].filter((number) => number % receipts.every === 0)
+  assert.deepEqual(
+    numbers.sort((a, b) => a - b),
+    wanted,
+  )
+  return { lost, tokens }
+}

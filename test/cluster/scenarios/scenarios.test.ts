@@ -1,0 +1,48 @@
+// Short forms of the scenarios, on one cluster. Their figures depend on the machine, so they are not checked here.
+
+import { after, afterEach, before, test } from 'node:test'
+import { callUnderKills } from './calls.ts'
+import { jobsUnderKills } from './jobs.ts'
+import { scheduleUnderKills } from './schedule.ts'
+import { blockOwner, cutOffHolder, heldLock, killOwners, restartAll, runningJob } from './sessions.ts'
+import { Stage } from './stage.ts'
+
+let stage: Stage
+
+before(async () => {
+  stage = await Stage.start({ hasRelays: true })
+})
+afterEach(() => stage.assertNoCrash())
+after(() => stage.close())
+
+test('the lock and the job of a killed process pass to another process, with a larger token', async () => {
+  await Promise.all([heldLock, runningJob].map((begin) => killOwners(stage, begin, 1)))
+})
+
+// Both faults must outlast a session, so they share that time.
+test('a holder that is cut off hears "lost" first, while blocked processes keep their lock and job', async () => {
+  const [leader, second, third] = await stage.ranked()
+  const contests = await Promise.all([heldLock(stage, second, third), runningJob(stage, third, second)])
+  await Promise.all([cutOffHolder(stage, leader, second), ...contests.map((contest) => blockOwner(contest, 11_000))])
+})
+
+test('a rolling restart ends no lock and repeats no job', async () => {
+  const [leader, follower] = await stage.ranked()
+  await restartAll(
+    stage,
+    await Promise.all([heldLock(stage, leader, follower), runningJob(stage, follower, leader)]),
+    0,
+  )
+})
+
+test('each due time of a schedule arrives once when the leader is killed', async () => {
+  await scheduleUnderKills(stage, 100, 6, 1)
+})
+
+test('each job is finished once when a sidecar and a worker are killed', async () => {
+  await jobsUnderKills(stage, 1000, 2)
+})
+
+test('calls that travel together take effect once when their sidecar or the leader is killed', async () => {
+  await callUnderKills(stage, 0, 2)
+})

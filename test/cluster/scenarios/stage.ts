@@ -1,0 +1,145 @@
+// Where scenarios run: three sidecars with default timeouts, a state machine for each, and processes with the client.
+
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { freePorts } from '../../../scripts/demo/ports.ts'
+import { type Client, createClient } from '../../../src/client/client.ts'
+import { spokenVersions } from '../../../src/peers/protocol-version.ts'
+import { until } from '../../until.ts'
+import { Network } from '../network.ts'
+import { ClusterProcesses } from '../processes.ts'
+import { Actor } from './actor.ts'
+import type { Part } from './actor-messages.ts'
+import { Tally } from './tally.ts'
+
+/** A scenario asserts what must hold on any machine, and returns what depends on its speed. */
+export interface Figure {
+  readonly name: string
+  readonly value: number | string
+  readonly atMost?: number
+}
+
+export interface StageOptions {
+  /** Peers talk through relays, which `cutOff` needs. */
+  readonly hasRelays?: boolean
+  /** The sidecars begin with this program of another release. */
+  readonly program?: string
+  readonly env?: Readonly<Record<string, string>>
+}
+
+export interface StageNode {
+  readonly id: string
+  readonly client: Client
+  readonly tally: Tally
+}
+
+type Three = readonly [StageNode, StageNode, StageNode]
+
+export class Stage {
+  readonly cluster: ClusterProcesses
+  readonly nodes: Three
+  readonly network = new Network()
+  readonly #actors: Actor[] = []
+  readonly #leave = () => {
+    for (const { id } of this.nodes) this.cluster.signal(id, 'SIGKILL')
+    for (const actor of this.#actors) void actor.kill()
+  }
+
+  private constructor(cluster: ClusterProcesses) {
+    const node = (id: string) => ({ id, client: createClient({ url: cluster.get(id).apiUrl }), tally: new Tally() })
+    this.cluster = cluster
+    this.nodes = [node('n1'), node('n2'), node('n3')]
+    process.once('exit', this.#leave)
+  }
+
+  static async start(options: StageOptions = {}): Promise<Stage> {
+    const stage = new Stage(await ClusterProcesses.prepare({ size: 3 }))
+    try {
+      await stage.#start(options)
+    } catch (error) {
+      await stage.close()
+      throw error
+    }
+    return stage
+  }
+
+  async #start({ hasRelays, program, env }: StageOptions): Promise<void> {
+    const { cluster } = this
+    for (const { id, tally } of this.nodes) {
+      const sidecar = cluster.get(id)
+      const [hooksPort = 0, nodePort = 0] = await freePorts(2)
+      await tally.hooks.listen(hooksPort)
+      if (hasRelays) await this.network.relay(this.#peerPort(id), nodePort)
+      const address = hasRelays ? `127.0.0.1:${nodePort}` : sidecar.peerAddress
+      sidecar.env = { ...sidecar.env, APP_URL: `http://127.0.0.1:${hooksPort}/raft`, PEER_LISTEN: address, ...env }
+      cluster.start(id, program)
+    }
+    await cluster.serve()
+    if (program === undefined) await this.upgraded()
+  }
+
+  async upgraded(): Promise<void> {
+    for (const { id } of this.nodes) {
+      await until(`${id} to know the newest cluster version`, async () => {
+        return (await this.cluster.status(id))?.clusterVersion === spokenVersions.newest
+      })
+    }
+  }
+
+  /** The nodes, leader first. */
+  async ranked(): Promise<Three> {
+    const { id } = await this.cluster.leader()
+    const [a, b, c] = this.nodes
+    if (id === a.id) return [a, b, c]
+    return id === b.id ? [b, c, a] : [c, a, b]
+  }
+
+  actor({ id }: StageNode, part: Part): Actor {
+    const actor = new Actor(this.cluster.get(id).apiUrl, part)
+    this.#actors.push(actor)
+    return actor
+  }
+
+  async restart({ id }: StageNode, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+    await this.cluster.kill(id, signal)
+    this.cluster.start(id)
+    await this.cluster.caughtUp(id)
+  }
+
+  cutOff({ id }: StageNode): void {
+    const pid = this.cluster.get(id).child?.pid ?? assert.fail(`${id} is not running`)
+    this.network.cut({ pid, port: this.#peerPort(id), kind: 'isolated' })
+  }
+
+  #peerPort(id: string): number {
+    return Number(this.cluster.get(id).peerAddress.split(':')[1])
+  }
+
+  assertNoCrash(): void {
+    assert.deepEqual(this.cluster.surprises, [])
+    for (const actor of this.#actors) actor.assertNoCrash()
+  }
+
+  async close(): Promise<void> {
+    await this.#end()
+    await this.cluster.close()
+  }
+
+  /** Ends every process, and returns the directory with the data and the last output of the sidecars. */
+  async abandon(): Promise<string> {
+    await this.#end()
+    const { directory, sidecars } = this.cluster
+    for (const { id, log } of sidecars) await writeFile(join(directory, `${id}.log`), log.join(''))
+    return directory
+  }
+
+  async #end(): Promise<void> {
+    this.network.close()
+    await Promise.all(this.#actors.map((actor) => actor.kill()))
+    await Promise.all(this.nodes.map(({ client }) => client.close()))
+    await this.cluster.end()
+    await Promise.all(this.nodes.map(({ tally }) => tally.hooks.close()))
+    process.off('exit', this.#leave)
+  }
+}
