@@ -70,7 +70,17 @@ export class Sessions {
 
   /** The store has applied more entries. */
   passNotices(): void {
-    for (const notice of this.#core.store.sessions.takeNotices()) this.#local.get(notice.session)?.notice(notice)
+    const { store, raft } = this.#core
+    const others = new Set<string>()
+    for (const notice of store.sessions.takeNotices()) {
+      const local = this.#local.get(notice.session)
+      const member =
+        local === undefined && raft.role.name === 'leader' ? store.sessions.get(notice.session)?.member : undefined
+      if (member !== undefined) others.add(member)
+      local?.notice(notice)
+    }
+    // Otherwise a job or a lock would reach a session on another member only after the next tick.
+    for (const to of others) this.#core.enqueue({ type: 'announceCommit', to })
   }
 
   /** A snapshot has replaced the store, so anything may have changed. */

@@ -31,7 +31,9 @@ export class Progress {
   hasCaughtUp = false
   /** The commit index that the follower was last sent. */
   sentCommitIndex = 0
-  /** The follower waits to hear of the commit of this entry: the no-op, or the newest proposal that it forwarded. */
+  /**
+   * The follower waits to hear of the commit of this entry, such as the no-op or the newest proposal that it forwarded.
+   */
   awaitsCommitOf = 0
   /** Whether the follower's disk has free space. False until its first answer. */
   hasRoom = false

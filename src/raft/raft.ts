@@ -136,6 +136,11 @@ export class Raft {
       case 'readIndex':
         handleReadIndex(s, input.readId)
         return
+      case 'announceCommit': {
+        const progress = s.role.name === 'leader' ? s.role.progress.get(input.to) : undefined
+        if (progress !== undefined) progress.awaitsCommitOf = Math.max(progress.awaitsCommitOf, s.commitIndex)
+        return
+      }
       case 'peerDown':
         this.#peerDown(input.id)
         return

@@ -48,6 +48,8 @@ export type Input =
   | { readonly type: 'readIndex'; readonly readId: number }
   /** The connection to this peer was closed or refused. This does not prove that the peer is down. */
   | { readonly type: 'peerDown'; readonly id: NodeId }
+  /** This follower should learn the commit index now, and not at the next tick. */
+  | { readonly type: 'announceCommit'; readonly to: NodeId }
   | { readonly type: 'peerUp'; readonly id: NodeId }
   /**
    * Transfers leadership to this voter. With null, transfers it to the voter with the longest log. `reason` is a clause
