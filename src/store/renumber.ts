@@ -41,7 +41,9 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
       return encodeSet(command.key, Buffer.from(command.valueJson), moved(ifModifiedIndex), { digest })
     }
     case 'transactions': {
-      const list = command.list.map((transaction) => movedTransaction(transaction, moved))
+      // A client may name any number. One that overflows would make all transactions of the entry invalid.
+      const bounded = (index: number) => Math.min(moved(index), Number.MAX_SAFE_INTEGER)
+      const list = command.list.map((transaction) => movedTransaction(transaction, bounded))
       return encodeStoreCommand({ ...command, list, digest: command.digest ?? digestOf('store', payload) })
     }
     case 'unlock':
