@@ -20,7 +20,9 @@ import { closed, Existed, orNull, Page, Timeout, WaitQuery } from './schemas.ts'
 import { SessionResponse, sessionResponse } from './sessions.ts'
 import { changeProblems, changeStore, PageQuery, pageOf, ReadQuery, readProblems, readStore } from './store-calls.ts'
 
-const State = Type.Enum([...jobStates])
+const State = Type.Enum([...jobStates], {
+  description: 'A delayed job is not due yet. A failed one has no attempt left',
+})
 
 export const JobResponse = Type.Object(
   {

@@ -182,7 +182,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
           Type.Object({ results: Type.Array(Type.Union([Type.Object({ id: Type.String() }), ProblemResponse])) }),
         ),
       },
-      problems: [...changeProblems, 'job-passed-on', 'job-ambiguous', 'batch-too-large'],
+      problems: [...changeProblems, 'job-passed-on', 'job-ambiguous', 'store-full', 'batch-too-large'],
     },
     async (request, reply) => {
       const finishes =

@@ -185,6 +185,12 @@ export function randomId(): string {
  */
 const clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
 
+/**
+ * A busy client needs the confirmations after its unread jobs. But one that reads nothing for days must not fill the
+ * memory. Without further confirmations, its locks only end earlier.
+ */
+const maxStuckConfirmations = 3600
+
 /** Events wait until `begin`, so that the request can still be refused. */
 export class SessionStream implements SessionListener {
   readonly #context: ApiContext
@@ -196,6 +202,7 @@ export class SessionStream implements SessionListener {
   #text = ''
   #hasBegun = false
   #isOver = false
+  #stuckConfirmations = 0
   #stopPinging = () => {}
 
   constructor(context: ApiContext, request: FastifyRequest, reply: FastifyReply) {
@@ -263,9 +270,11 @@ export class SessionStream implements SessionListener {
 
   event(event: SessionEvent): void {
     if (this.#isOver) return
-    // A client that reads nothing for days must not fill the memory. Without these events, its locks only end earlier.
-    const isStuck = this.#response.writableLength > 16 * portionBytes
-    if ((event.type === 'alive' || event.type === 'pong') && isStuck) return
+    if (event.type === 'alive' || event.type === 'pong') {
+      const isStuck = this.#response.writableLength > 16 * portionBytes
+      this.#stuckConfirmations = isStuck ? this.#stuckConfirmations + 1 : 0
+      if (this.#stuckConfirmations > maxStuckConfirmations) return
+    }
     if (event.type === 'pong' && !this.#hasBegun) return
     // The events of one turn share one write.
     if (this.#text === '') queueMicrotask(() => this.#flush())

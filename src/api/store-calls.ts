@@ -3,6 +3,7 @@
 import type { FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
 import { ProposalError } from '../errors.ts'
+import { jsonProblem } from '../json.ts'
 import type { AppliedCommand, CommittedCommand } from '../node/contract.ts'
 import { encodeStoreCommand } from '../store/command.ts'
 import {
@@ -101,6 +102,9 @@ export async function readEachLine<Read>(
   const maxBytes = Math.min(maxBatchBytes, context.maxPendingBytes)
   const tooLarge = () => new Refusal('batch-too-large', `The batch has more than ${maxBytes} bytes: send it in parts.`)
   const body = await readProposal(request, context, maxBytes, tooLarge)
+  // With the default type of curl, the body may also be one JSON text on several lines.
+  if (type === 'form' && body.length <= context.maxCommandBytes && jsonProblem(body) === null)
+    return [read(body, 'The body')]
   const all: Read[] = []
   const lease = context.bodies.hold(body.length)
   try {

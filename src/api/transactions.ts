@@ -283,6 +283,9 @@ export function additionOf(
   const { id, delay, at, group, priority } = options
   if (delay !== undefined && at !== undefined)
     throw new Refusal('invalid-parameter', '`delay` and `at` exclude each other: give one of them.')
+  // HTTP clients drop these from a path, so a retry of this job would retry all jobs.
+  if (id === '.' || id === '..')
+    throw new Refusal('invalid-parameter', `\`id\` is "${id}", which a path cannot hold: choose another id.`)
   return {
     op: 'add',
     queue: queueNameOf(queue),
