@@ -38,6 +38,9 @@ export interface Answered {
   readonly text: string
 }
 
+/** These parameters may hold slashes. */
+const restOfPath = /(?<=^\/v1\/(kv|locks)\/)\{\w+\}/
+
 let reading: Promise<OpenApiDocument> | null = null
 
 /** Returns the OpenAPI document as the API serves it. */
@@ -100,8 +103,9 @@ export async function assertDescribed(answered: Answered): Promise<void> {
 function operationOf(document: OpenApiDocument, method: string, path: string): DescribedOperation | null {
   const pathname = path.replace(/\?.*$/s, '')
   const template = Object.keys(document.paths)
-    .sort((a, b) => Number(a.includes('{')) - Number(b.includes('{')))
-    .find((each) => new RegExp(`^${each.replace('{key}', '.+').replace(/\{[a-z]+\}/g, '[^/]+')}$`).test(pathname))
+    .filter((each) => document.paths[each]?.[method.toLowerCase()] !== undefined)
+    .sort((a, b) => a.split('{').length - b.split('{').length)
+    .find((each) => new RegExp(`^${each.replace(restOfPath, '.+').replace(/\{[a-z]+\}/g, '[^/]+')}$`).test(pathname))
   return (template === undefined ? undefined : document.paths[template]?.[method.toLowerCase()]) ?? null
 }
 

@@ -28,10 +28,12 @@ export async function openEvents(
   port: number,
   path: string,
   headers: Record<string, string> = {},
+  method = 'GET',
 ): Promise<EventSource> {
   const call = request({
     port,
     host: '127.0.0.1',
+    method,
     path,
     headers: { accept: 'text/event-stream', ...headers },
     agent: false,

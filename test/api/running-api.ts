@@ -32,7 +32,7 @@ export interface RunningApi {
 
 export const jsonType = { 'content-type': 'application/json' }
 
-export function apiOptions(node: FakeNode, overrides: Partial<ApiOptions> = {}): ApiOptions {
+export function apiOptions(node: ApiOptions['node'], overrides: Partial<ApiOptions> = {}): ApiOptions {
   return {
     node,
     cluster: 'orders',
@@ -63,7 +63,7 @@ export async function startApi(t: TestContext, overrides: Partial<ApiOptions> = 
   return { api, node, port, send: sender(t, port), sendStatus: sender(t, status) }
 }
 
-function sender(t: TestContext, port: number): Send {
+export function sender(t: TestContext, port: number): Send {
   const pool = new Pool(`http://127.0.0.1:${port}`)
   t.after(() => pool.destroy())
   return async (method, path, { headers = {}, body } = {}) => {

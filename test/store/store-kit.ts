@@ -33,10 +33,16 @@ export function change(store: Store, ...payloads: readonly Uint8Array[]): unknow
   return payloads.map((payload) => store.apply(nextEntry(store, { kind: 'store', payload })))
 }
 
-export async function textOf(store: Store): Promise<string> {
+export async function textOf(store: Pick<Store, 'copy'>): Promise<string> {
   const chunks: Uint8Array[] = []
   for await (const chunk of encodeStore(store.copy(), async () => {})) chunks.push(chunk)
   return Buffer.concat(chunks).toString()
+}
+
+/** The lines of a snapshot in a form that can be compared, because its items have no particular order. */
+export function linesOf(text: string): readonly string[] {
+  const lines = text.split('\n')
+  return [...lines.filter((line) => !line.startsWith('i ')), ...lines.filter((line) => line.startsWith('i ')).sort()]
 }
 
 /** The store of a node that starts from a snapshot with this text. */

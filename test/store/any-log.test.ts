@@ -1,0 +1,134 @@
+// What holds for every log of cluster version 6. Each entry has its own seed, so a failure shrinks to a short log.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from 'fast-check'
+import { InvalidSnapshotError } from '../../src/errors.ts'
+import { storeCommandProblem } from '../../src/store/command.ts'
+import { coordinationVersion, jobStates } from '../../src/store/coordination-command.ts'
+import { renumbered } from '../../src/store/renumber.ts'
+import type { Store } from '../../src/store/store.ts'
+import { Random } from '../raft/random.ts'
+import { DrivenStore, set } from './driven-store.ts'
+import { randomCommand, withOddValue } from './random-commands.ts'
+import { linesOf, storeFrom, textOf } from './store-kit.ts'
+
+const seeds = fc.array(fc.noShrink(fc.noBias(fc.nat())), { maxLength: 150, size: 'max' })
+
+/** Checks a store after some entries. `later` has the randomness for further ones. */
+function forAnyLog(check: (kit: DrivenStore, later: readonly Random[]) => Promise<void>): Promise<void> {
+  const property = fc.asyncProperty(seeds, seeds, (before, after) => {
+    const kit = new DrivenStore('s0')
+    for (const seed of before) kit.runAny(new Random(seed))
+    return check(
+      kit,
+      after.map((seed) => new Random(seed)),
+    )
+  })
+  return fc.assert(property, { numRuns: 30 })
+}
+
+test('a copy does not change, and a store that is loaded from it continues like the original', () =>
+  forAnyLog(async (kit, later) => {
+    const { index, store } = kit
+    const copy = store.copy()
+    const before = await textOf(store)
+    const results = later.map((random) => [kit.runAny(random), store.sizeBytes, store.isDue(store.now)])
+    assert.deepEqual(linesOf(await textOf({ copy: () => copy })), linesOf(before))
+    const loaded = await storeFrom(before, index)
+    assert.deepEqual(
+      kit.log.slice(index).map((entry) => [loaded.apply(entry), loaded.sizeBytes, loaded.isDue(loaded.now)]),
+      results,
+    )
+    assert.deepEqual(linesOf(await textOf(loaded)), linesOf(await textOf(store)))
+  }))
+
+test('a sweep does all that is due, and only the first job of a group runs', () =>
+  forAnyLog(async (kit, later) => {
+    for (const random of later) {
+      kit.runAny(random)
+      kit.pass(0)
+      kit.pass(0)
+      assert.equal(kit.isDue, false)
+      for (const { jobs } of kit.store.queues.all()) {
+        const { waiting, delayed, running } = jobs.byState
+        const open = [waiting, delayed, running].flatMap((each) => each.all())
+        const first = open.filter(
+          (job) =>
+            job.group === null || !open.some(({ group, sequence }) => group === job.group && sequence < job.sequence),
+        )
+        assert.ok(
+          running.all().every((job) => first.includes(job) && kit.store.sessions.isOpen(job.runs.session ?? '')),
+        )
+        assert.deepEqual(new Set(jobs.ready.all()), new Set(first.filter(({ state }) => state === 'waiting')))
+      }
+    }
+  }))
+
+test('no command that a leader accepts makes the store throw, or changes in a snapshot', () =>
+  forAnyLog(async (kit, later) => {
+    for (const random of later) {
+      const payload = Buffer.from(withOddValue(random, JSON.stringify(randomCommand(random, kit.store))))
+      if (storeCommandProblem(payload, coordinationVersion) !== null) continue
+      kit.apply({ kind: 'store', payload })
+      kit.apply({
+        kind: 'store',
+        payload: renumbered(
+          payload,
+          (index) => index,
+          () => 'digest',
+        ),
+      })
+    }
+    assert.deepEqual(contentsOf(await storeFrom(await textOf(kit.store), kit.index)), contentsOf(kit.store))
+  }))
+
+test('a snapshot with an odd value is refused, or gives a store that works', () =>
+  forAnyLog(async (kit, later) => {
+    const { index } = kit
+    const text = await textOf(kit.store)
+    for (const random of later.slice(0, 30)) kit.runAny(random)
+    for (const random of later.slice(0, 10)) {
+      const loaded = await storeFrom(withOddValue(random, text), index).catch((error) =>
+        assert.ok(error instanceof InvalidSnapshotError, error),
+      )
+      if (loaded === undefined) continue
+      for (const entry of kit.log.slice(index)) loaded.apply(entry)
+      await textOf(loaded)
+    }
+  }))
+
+test('a log that `recover` has renumbered gives the same contents', () =>
+  forAnyLog(async (kit, later) => {
+    const { index } = kit
+    for (const random of later) kit.runAny(random)
+    const unreachable = [{ op: 'key', key: 'a', modifiedIndex: Number.MAX_SAFE_INTEGER }] as const
+    kit.run({ op: 'transactions', list: [{ conditions: unreachable, changes: [] }, { changes: [set('last')] }] })
+    const recovered = new DrivenStore()
+    for (const entry of kit.log.slice(1, index)) recovered.store.apply(entry)
+    for (let n = 0; n < 7; n++) recovered.apply({ kind: 'noop' })
+    for (const { kind, payload, clusterTimeMs, timestampMs } of kit.log.slice(index)) {
+      recovered.apply({
+        kind,
+        clusterTimeMs,
+        timestampMs,
+        payload: renumbered(
+          payload,
+          (old) => (old > index ? old + 7 : old),
+          () => 'digest',
+        ),
+      })
+    }
+    assert.deepEqual(contentsOf(recovered.store), contentsOf(kit.store))
+  }))
+
+/** Everything that users see, without indexes. */
+function contentsOf(store: Store) {
+  const jobs = store.queues.all().flatMap((queue) => jobStates.flatMap((state) => queue.jobs.byState[state].all()))
+  return {
+    keys: [...store.list('', null)].map(({ key, valueJson }) => [key, valueJson]),
+    claims: store.locks.all().map(({ lock, session, state }) => [lock, session, state]),
+    jobs: jobs.map(({ id, state, json, runs }) => [id, state, json, runs.attempts, runs.session]),
+    schedules: store.schedules.all(),
+  }
+}
