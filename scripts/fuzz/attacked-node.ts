@@ -9,6 +9,7 @@ import type { Configuration } from '../../src/raft/configuration.ts'
 import { KnownPeersFile } from '../../src/storage/known-peers.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { openStorage } from '../../src/storage/storage.ts'
+import { coordinationVersion } from '../../src/store/coordination-command.ts'
 import { FakeTransport, ManualClock, testSettings } from '../../test/node/fakes.ts'
 import { MemoryDisk } from '../../test/storage/memory-disk.ts'
 
@@ -46,6 +47,7 @@ export class AttackedNode {
       if (this.#clock === clock) this.#failure ??= error
     }
     const transport = new FakeTransport([], ['n2', 'n3'])
+    for (const { id } of founding.members) transport.versions.set(id, coordinationVersion)
     this.#clock = clock
     this.#transport = transport
     const storage = await openStorage({
@@ -73,7 +75,7 @@ export class AttackedNode {
       random: this.#random,
       encodeEntry,
       observer: { event: () => {} },
-      version: testSettings.version,
+      version: coordinationVersion,
       release: testSettings.release,
       settings: testSettings.settings,
       raft: {
@@ -106,6 +108,7 @@ export class AttackedNode {
   }
 
   async advance(ms: number): Promise<void> {
+    this.#clock.wallMs += ms
     const untilMs = this.#clock.nowMs + ms
     while (this.#clock.advanceToTimer(untilMs)) await this.settle()
   }

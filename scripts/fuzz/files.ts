@@ -13,9 +13,12 @@ import { KnownPeersFile } from '../../src/storage/known-peers.ts'
 import { checkBackup, restoreDirectory } from '../../src/storage/restore-directory.ts'
 import { snapshotId } from '../../src/storage/snapshot-file.ts'
 import { OpenSnapshot } from '../../src/storage/stored-snapshot.ts'
-import { encodeSet } from '../../src/store/command.ts'
+import { encodeSet, encodeStoreCommand } from '../../src/store/command.ts'
+import { coordinationVersion } from '../../src/store/coordination-command.ts'
+import type { StoreView } from '../../src/store/store.ts'
 import { Random } from '../../test/raft/random.ts'
 import { MemoryDisk } from '../../test/storage/memory-disk.ts'
+import { randomCommand } from '../../test/store/random-commands.ts'
 import { withChecksums } from './files/checksums.ts'
 import { TimelessNode } from './files/timeless-node.ts'
 import { directory } from './lone-node.ts'
@@ -53,20 +56,29 @@ export async function run({ inputs, seed, progress }: FuzzOptions): Promise<void
   }
 }
 
-/** The files that a real node has written: two segments, a snapshot if `hasSnapshot` is true, and all other files. */
+/** The files that a real node has written: segments, a snapshot if `hasSnapshot` is true, and all other files. */
 async function writtenByNode(hasSnapshot: boolean): Promise<Files> {
   const machine = new MemoryDisk()
   machine.createDirectory(directory)
   const lone = await TimelessNode.open(machine.mount())
   await mustWork(lone)
   const { node } = lone
+  const random = new Random(1)
+  const write = (payload: Buffer, key: string) => lone.settles(node.propose({ kind: 'store', payload, key }, timeoutMs))
+  await write(encodeStoreCommand({ op: 'version', version: coordinationVersion }), 'upgrade')
+  for (let n = 1; !hasEveryRow(node.store); n++)
+    await write(encodeStoreCommand(randomCommand(random, node.store)), `~0123456789abcdef.${n}.${n}`)
   for (let n = 0; n < 12; n++) {
     const payload = encodeSet(`k${n}`, Buffer.from(JSON.stringify({ n: ['x'.repeat(300)] })), null)
-    await lone.settles(node.propose({ kind: 'store', payload, key: `key-${n}` }, timeoutMs))
+    await write(payload, `key-${n}`)
     if (hasSnapshot && n === 6) await lone.settles(node.takeSnapshot())
   }
   await lone.settles(node.stop(0))
   return machine.files()
+}
+
+function hasEveryRow({ locks, schedules, queues }: StoreView): boolean {
+  return locks.size > 0 && schedules.size > 0 && queues.all().some(({ jobs }) => jobs.byState.running.size > 0)
 }
 
 /** The files with the node's knowledge about its peers, and with the position of the application. */

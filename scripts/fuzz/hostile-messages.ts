@@ -8,7 +8,9 @@ import type { Entry, EntryId, EntryKind } from '../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { SnapshotEncoder } from '../../src/storage/snapshot-file.ts'
+import type { StoreView } from '../../src/store/store.ts'
 import type { Random } from '../../test/raft/random.ts'
+import { randomCommand, withOddValue } from '../../test/store/random-commands.ts'
 import { founding } from './attacked-node.ts'
 
 /** What the attacker has learnt from the node. */
@@ -73,12 +75,14 @@ const payloads = [
 
 export class HostileMessages {
   readonly #random: Random
+  readonly #store: () => StoreView
   /** The snapshot that was offered last. */
   #snapshot: { readonly file: SnapshotFile; readonly bytes: Buffer } | null = null
   #offset = 0
 
-  constructor(random: Random) {
+  constructor(random: Random, store: () => StoreView) {
     this.#random = random
+    this.#store = store
   }
 
   /** The node has acknowledged the snapshot up to this offset. */
@@ -198,14 +202,20 @@ export class HostileMessages {
   }
 
   #payload(): Uint8Array {
-    return Buffer.from(this.#random.pick(payloads))
+    const random = this.#random
+    if (random.chance(0.4)) return Buffer.from(random.pick(payloads))
+    if (this.#store().version === 0) return Buffer.from('{"op":"version","version":6}')
+    const command = JSON.stringify(randomCommand(random, this.#store()))
+    return Buffer.from(random.chance(0.3) ? withOddValue(random, command) : command)
   }
 
   #proposals(): readonly ForwardedProposal[] {
     const random = this.#random
     return Array.from({ length: random.integer(4) }, (_, i): ForwardedProposal => {
-      const kind = random.pick(['json', 'json', 'json', 'bytes', 'store'] as const)
-      const key = random.chance(0.5) ? `key-${random.integer(20)}` : null
+      const kind = random.pick(['json', 'json', 'bytes', 'store', 'store'] as const)
+      const n = random.integer(20)
+      const keys = [`key-${n}`, `~0123456789abcdef.${n}.${random.integer(20)}`, `schedule/q/${n}000000/${n}`]
+      const key = random.chance(0.5) ? random.pick(keys) : null
       return { sequence: random.integer(1000) + i, kind, key, traceparent: null, payload: this.#payload() }
     })
   }
@@ -258,7 +268,7 @@ export class HostileMessages {
     const add = (chunks: Iterable<Uint8Array>) => {
       for (const chunk of chunks) parts.push(Buffer.from(chunk))
     }
-    const store = 'raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":0}\nend 1\n'
+    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, 6])}}\nend 1\n`
     add(encoder.addStore(Buffer.from(random.chance(0.8) ? store : random.pick(payloads))))
     if (random.chance(0.5)) add(encoder.addApplication(Buffer.from(random.pick(payloads))))
     add(encoder.end())

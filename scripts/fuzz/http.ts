@@ -30,7 +30,9 @@ export async function run({ inputs, seed, progress }: FuzzOptions): Promise<void
   const routes = routesOf((await (await fetch(`${url}/openapi.json`)).json()) as Parameters<typeof routesOf>[0])
   for (let done = 0; done < inputs; ) {
     const seeds = Array.from({ length: connectionsAtOnce }, (_, at) => seed + done + at * requestsPerConnection)
-    await exchange(new URL(url), routes, seeds)
+    const session = await openSession(url)
+    await exchange(new URL(url), routes, session.id, seeds)
+    await session.close()
     await mustStore(url, seed + done)
     done += connectionsAtOnce * requestsPerConnection
     progress(Math.min(done, inputs))
@@ -58,8 +60,22 @@ async function startNode(): Promise<string> {
   return `http://127.0.0.1:${apiPort}`
 }
 
+/** A session that requests can name, so that they get locks and jobs. */
+async function openSession(url: string) {
+  const reader = (await fetch(`${url}/v1/sessions?timeout=60s`, { method: 'POST' })).body?.getReader()
+  const text = Buffer.from((await reader?.read())?.value ?? []).toString()
+  const id = /"id":"(\w+)"/.exec(text)?.[1]
+  if (id === undefined) throw new Error(`The node opens no session: ${text}`)
+  return { id, close: () => reader?.cancel() }
+}
+
 /** Sends requests on a connection for each seed, and reads until no answer comes on any of them. */
-async function exchange({ hostname, port }: URL, routes: readonly string[], seeds: readonly number[]): Promise<void> {
+async function exchange(
+  { hostname, port }: URL,
+  routes: readonly string[],
+  session: string,
+  seeds: readonly number[],
+): Promise<void> {
   let silence = 0
   const talks = seeds.map((seed) => {
     const random = new Random(seed)
@@ -70,7 +86,8 @@ async function exchange({ hostname, port }: URL, routes: readonly string[], seed
       talk.answers += chunk.toString('latin1')
       silence = 0
     })
-    for (let left = requestsPerConnection; left > 0; left--) socket.write(requestBytes(random, routes, left === 1))
+    for (let left = requestsPerConnection; left > 0; left--)
+      socket.write(requestBytes(random, routes, session, left === 1))
     return talk
   })
   // The node shares this event loop, so elapsed time alone does not prove that no answer will come.

@@ -8,6 +8,7 @@ import type { Disk } from '../../src/storage/disk.ts'
 import { KnownPeersFile, knownPeersName } from '../../src/storage/known-peers.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { openStorage } from '../../src/storage/storage.ts'
+import { coordinationVersion } from '../../src/store/coordination-command.ts'
 import { FakeTransport, testSettings } from '../../test/node/fakes.ts'
 
 export const directory = '/data'
@@ -57,6 +58,7 @@ export async function openLoneNode(options: LoneNodeOptions): Promise<RaftNode> 
     encodeEntry,
     observer: { event: () => {} },
     ...testSettings,
+    version: coordinationVersion,
     raft: { ...testSettings.raft, maxCachedBytes: 1024, maxLogEntries },
     appUrl: null,
     onFatal,

@@ -51,7 +51,7 @@ class Attack {
   constructor(attacked: AttackedNode, random: Random) {
     this.#attacked = attacked
     this.#random = random
-    this.#messages = new HostileMessages(random)
+    this.#messages = new HostileMessages(random, () => attacked.node.store)
   }
 
   async step(): Promise<void> {

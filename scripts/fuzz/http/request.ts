@@ -2,6 +2,7 @@
 
 import type { Random } from '../../../test/raft/random.ts'
 import { mutated } from '../mutate.ts'
+import { storeRequest } from './store-request.ts'
 
 /** `METHOD /path` of every route in an OpenAPI document. */
 export function routesOf({ paths }: { readonly paths: Readonly<Record<string, object>> }): readonly string[] {
@@ -48,6 +49,10 @@ const parameters: Readonly<Record<string, readonly string[]>> = {
   prefix: keys,
   consistency: ['local', 'linearizable', 'strong'],
   mode: ['lease', 'read-index', ''],
+  session: keys,
+  label: keys,
+  pings: ['true', '1'],
+  slots: numbers,
   verbose: ['', '1'],
   unknown: ['1'],
 }
@@ -98,11 +103,12 @@ const values = [
 ]
 
 /** The last request on a connection may break it or keep it waiting. Earlier ones would only hide those that follow. */
-export function requestBytes(random: Random, routes: readonly string[], isLast: boolean): Buffer {
+export function requestBytes(random: Random, routes: readonly string[], session: string, isLast: boolean): Buffer {
+  if (!isLast && random.chance(0.5)) return storeRequest(random, session)
   // The other routes answer slowly, or with an endless stream.
-  const quickRoutes = routes.filter((route) => !/\/(events|snapshot)$/.test(route))
+  const quickRoutes = routes.filter((route) => !/\/(events|snapshot|work)$|^POST \/v1\/(sessions$|locks)/.test(route))
   const [method = '', route = ''] = random.pick(isLast ? routes : quickRoutes).split(' ')
-  const path = route.replace('{key}', () => random.pick(keys)).replace(/\{\w+\}/, () => random.pick(numbers))
+  const path = route.replace('{key}', () => random.pick(keys)).replace(/\{\w+\}/g, () => random.pick(numbers))
   const query = some(random, parameters, 0.03).map(([name, value]) => `${name}=${value}`)
   const body = bodyOf(random)
   const type = `content-type: ${random.pick(contentTypes)}`
