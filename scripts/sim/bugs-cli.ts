@@ -5,7 +5,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { type PlantedBug, plantedBugs } from '../../test/sim/bugs/planted-bugs.ts'
+import type { PlantedBug } from '../../test/sim/bugs/bug.ts'
+import { plantedBugs } from '../../test/sim/bugs/planted-bugs.ts'
 import type { Report } from '../../test/sim/worker.ts'
 import { project } from '../build/compile.ts'
 import { failsDirected } from './directed-test.ts'
@@ -13,6 +14,7 @@ import { runSeeds, seedsFrom } from './pool.ts'
 
 const usage = `Usage: npm run sim:bugs -- [options]
   --only TEXT    only the bugs whose name contains this text
+  --sessions     only the bugs of sessions, locks, keys, queues and schedules
   --seeds N      maximum number of histories per bug (default 3000)
   --fresh        ignore the known seeds: shows how many histories each bug takes
   --from N       with --fresh: the first seed (default: random)
@@ -45,11 +47,11 @@ function writeSeeds(known: Readonly<Record<string, number>>): void {
 }
 
 /** Runs seeds, beginning with `from`, until one of them fails. Rejects when the bug cannot be planted. */
-export async function hunt(bug: Pick<PlantedBug, 'patches'>, from: number, seeds: number): Promise<Catch> {
+export async function hunt(bug: Pick<PlantedBug, 'patches' | 'seedStep'>, from: number, seeds: number): Promise<Catch> {
   let histories = 0
   let caught: Report | null = null
   await runSeeds({
-    seeds: seedsFrom(from, seeds),
+    seeds: seedsFrom(from, seeds, bug.seedStep),
     jobs: 1,
     patches: bug.patches,
     onReport: (report) => {
@@ -70,6 +72,7 @@ export async function main(args: readonly string[]): Promise<number> {
       fresh: { type: 'boolean', default: false },
       from: { type: 'string', default: String(Math.floor(Math.random() * 1_000_000_000)) },
       jobs: { type: 'string', default: String(availableParallelism()) },
+      sessions: { type: 'boolean', default: false },
       only: { type: 'string', default: '' },
       help: { type: 'boolean', default: false },
     },
@@ -80,7 +83,7 @@ export async function main(args: readonly string[]): Promise<number> {
   }
   const seeds = Number(values.seeds)
   const known = knownSeeds()
-  const chosen = plantedBugs.filter(({ name }) => name.includes(values.only))
+  const chosen = plantedBugs.filter(({ name, seedStep }) => name.includes(values.only) && (seedStep || !values.sessions))
   const waiting = [...chosen]
   let missed = 0
   const work = async () => {

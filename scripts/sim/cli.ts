@@ -2,6 +2,8 @@
 
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { situations } from '../../test/sim/model/findings.ts'
+import { sessionSeedStep } from '../../test/sim/profile.ts'
 import { type AnyFaultKind, anyFaultKinds, runSeed } from '../../test/sim/seed.ts'
 import { shrink } from '../../test/sim/shrink.ts'
 import { type Report, reportOf } from '../../test/sim/worker.ts'
@@ -11,6 +13,7 @@ const usage = `Usage: npm run sim -- [options]
   --seeds N        how many histories to run (default 1000)
   --from N         the first seed (default: random)
   --jobs N         how many processes (default: one per core)
+  --sessions       only the seeds with sessions, locks, queues and schedules
   --keep-going     do not stop at the first failure
   --seed N         run one history
   --trace          with --seed: print every event
@@ -26,6 +29,7 @@ export async function main(args: readonly string[]): Promise<number> {
       from: { type: 'string' },
       jobs: { type: 'string', default: String(availableParallelism()) },
       'keep-going': { type: 'boolean', default: false },
+      sessions: { type: 'boolean', default: false },
       seed: { type: 'string' },
       trace: { type: 'boolean', default: false },
       without: { type: 'string', default: '' },
@@ -42,15 +46,16 @@ export async function main(args: readonly string[]): Promise<number> {
     .filter((kind): kind is AnyFaultKind => anyFaultKinds.some((known) => known === kind))
   if (values.seed === undefined) {
     const from = values.from === undefined ? Math.floor(Math.random() * 1_000_000_000) : whole(values.from)
-    return runMany({ from, seeds: whole(values.seeds), jobs: whole(values.jobs), keepGoing: values['keep-going'] })
+    const seeds = seedsFrom(from, whole(values.seeds), values.sessions ? sessionSeedStep : 1)
+    return runMany({ seeds, jobs: whole(values.jobs), keepGoing: values['keep-going'] })
   }
   const seed = whole(values.seed)
   return values.shrink ? runShrink(seed) : runOne(seed, values.trace, without)
 }
 
-async function runMany(options: { from: number; seeds: number; jobs: number; keepGoing: boolean }): Promise<number> {
-  const { from, seeds, jobs } = options
-  console.log(`${seeds} histories from seed ${from} on`)
+async function runMany(options: { seeds: number[]; jobs: number; keepGoing: boolean }): Promise<number> {
+  const { seeds, jobs } = options
+  console.log(`${seeds.length} histories from seed ${seeds[0]} on`)
   const startedMs = performance.now()
   const total = {
     histories: 0,
@@ -69,8 +74,9 @@ async function runMany(options: { from: number; seeds: number; jobs: number; kee
     leasedReads: 0,
     clusters: 0,
   }
+  const reached = new Map(situations.map((situation) => [situation, 0]))
   await runSeeds({
-    seeds: seedsFrom(from, seeds),
+    seeds,
     jobs,
     onReport: (report) => {
       total.histories++
@@ -87,6 +93,7 @@ async function runMany(options: { from: number; seeds: number; jobs: number; kee
       total.skipped += report.counts.skipped
       total.leasedReads += report.counts.leasedReads
       total.clusters += report.clusters
+      for (const [situation, count] of reached) reached.set(situation, count + (report.situations[situation] ?? 0))
       if (report.violation === null) return true
       total.failed++
       describeFailure(report)
@@ -101,6 +108,7 @@ async function runMany(options: { from: number; seeds: number; jobs: number; kee
       `${total.skipped} answered with a skip, ${total.reads} reads (${total.leasedReads} by lease), ${total.taken} snapshots taken, ${total.installed} installed; ` +
       `${total.clusters} clusters founded or restored`,
   )
+  console.log([...reached].map(([situation, count]) => `${situation}: ${count}`).join(', '))
   return total.failed === 0 ? 0 : 1
 }
 

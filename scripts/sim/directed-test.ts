@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { run } from 'node:test'
-import type { PlantedBug } from '../../test/sim/bugs/planted-bugs.ts'
+import type { PlantedBug } from '../../test/sim/bugs/bug.ts'
 import { compileText } from '../build/compile.ts'
 
 export interface DirectedTest {

@@ -22,8 +22,9 @@ export interface PoolOptions {
  */
 const seedsPerOrder = 4
 
-export function seedsFrom(from: number, count: number): number[] {
-  return Array.from({ length: count }, (_, at) => from + at)
+/** The next multiples of `step`. */
+export function seedsFrom(from: number, count: number, step = 1): number[] {
+  return Array.from({ length: count }, (_, at) => (Math.ceil(from / step) + at) * step)
 }
 
 /** Rejects when a worker process ends unexpectedly. */

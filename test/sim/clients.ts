@@ -100,7 +100,13 @@ export class Clients {
       const { node } = member
       if (node !== null) {
         const reader = this.#profile.app !== null && this.#random.chance(0.5) ? 'application' : 'store'
-        const { type } = await this.#attempt(node, member, this.#writes.set(reader, 'k0'), true, 1000)
+        const { type } = await this.#attempt(
+          node,
+          member,
+          this.#writes.set(reader, 'k0'),
+          true,
+          1000 * this.#world.pace,
+        )
         if (type !== 'open') return
       }
       await this.#pause(20)
@@ -130,7 +136,7 @@ export class Clients {
   async #ask(member: Member, write: Write): Promise<Verdict> {
     for (;;) {
       const { node } = member
-      const verdict = node === null ? open : await this.#attempt(node, member, write, true, 600)
+      const verdict = node === null ? open : await this.#attempt(node, member, write, true, 600 * this.#world.pace)
       if (verdict.type !== 'open') return verdict
       await this.#pause(20)
     }
@@ -151,7 +157,7 @@ export class Clients {
     const member = this.#runningMember()
     if (member === null) return
     this.#busy++
-    const timeoutMs = this.#random.pick([50, 200, 500, 1500])
+    const timeoutMs = this.#random.pick([50, 200, 500, 1500]) * this.#world.pace
     if (this.#random.chance(this.#profile.readShare)) await this.#read(member, timeoutMs)
     else if (this.#random.chance(0.05)) await this.#batch(member, timeoutMs)
     else {
@@ -241,10 +247,15 @@ export class Clients {
     member.tellCommitIndex()
     if (answer instanceof ProposalError) return this.#failed(member, write, answer, firstBefore)
     this.#invariants.acknowledged(member.id, command, answer, waits ? answer.result : undefined)
-    if (historyId !== null) this.history.wrote(historyId)
+    if (historyId !== null) this.#wrote(historyId, answer.index)
     this.counts.acknowledged++
     if (answer.duplicate) this.counts.duplicates++
     return { type: 'acknowledged', index: answer.index }
+  }
+
+  #wrote(historyId: number, index: number): void {
+    if (this.#invariants.committed(index)?.storeResult.includes('store-full')) this.history.void(historyId)
+    else this.history.wrote(historyId)
   }
 
   #failed(
@@ -275,7 +286,7 @@ export class Clients {
         // The error does not say whether the proposal is a duplicate.
         const place = { index, term, timestampMs, duplicate: command.key !== null }
         this.#invariants.acknowledged(member.id, command, place, undefined)
-        if (historyId !== null) this.history.wrote(historyId)
+        if (historyId !== null) this.#wrote(historyId, index)
         if (code !== 'result-unknown') return { type: 'acknowledged', index }
         this.counts.resultless++
         member.cannotTell(command, index)

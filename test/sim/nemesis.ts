@@ -4,7 +4,7 @@
 import { quorum } from '../../src/raft/configuration.ts'
 import type { Member } from './member.ts'
 import type { Operator } from './operator.ts'
-import type { FaultKind, Profile } from './profile.ts'
+import { type FaultKind, faultKinds, type Profile } from './profile.ts'
 import type { Application } from './world/application.ts'
 import { epochMs } from './world/clock.ts'
 import type { DiskImage } from './world/disk.ts'
@@ -62,15 +62,15 @@ export class Nemesis {
         member.clock.wallOffsetMs = wrongOffsetMs(skew)
       member.start()
     }
-    for (const kind of faults) this.#schedule(kind, this.#world.random(`fault ${kind}`))
+    for (const kind of faultKinds) if (faults.has(kind)) this.#schedule(kind, this.#world.random(`fault ${kind}`))
     this.#keepRunning()
     if ((this.#profile.app?.rejectedShare ?? 0) > 0) this.#lookAfterRejected()
   }
 
-  /** With lease reads, no clock drifts by more than `maxClockDriftPpm`. */
+  /** With lease reads or sessions, no clock drifts by more than `maxClockDriftPpm`. */
   #rate(skew: Random): number {
     const { leaseReads, maxClockDriftPpm } = this.#profile.raft
-    if (!leaseReads) return skew.between(0.8, 1.25)
+    if (!leaseReads && !this.#profile.hasSessions) return skew.between(0.8, 1.25)
     const drift = maxClockDriftPpm / 1_000_000
     return skew.pick([1 - drift, 1 + drift, skew.between(1 - drift, 1 + drift)])
   }

@@ -14,7 +14,6 @@ import type { Network } from './world/network.ts'
 import type { Random } from './world/random.ts'
 import type { World } from './world/world.ts'
 
-const timeoutMs = 300
 /** After this time, no node still works on a request. */
 const forgottenAfterMs = 1500
 /** Each node takes time, also when it was removed. */
@@ -50,6 +49,10 @@ export class Operator {
     return this.#world.nowMs > this.#askedMs + forgottenAfterMs
   }
 
+  get #timeoutMs(): number {
+    return 300 * this.#world.pace
+  }
+
   stop(): void {
     this.#isOver = true
   }
@@ -63,7 +66,7 @@ export class Operator {
     else if (kind === 'replace') await this.#add(name, random)
     else if (kind === 'move') this.#network.move(id, `${name}-${random.below(1000)}.example:7400`)
     else if (kind === 'transfer') await this.#transfer(random.chance(0.5) ? name : null)
-    else await this.#ask(random, (node) => node.changeMembers({ kind, name }, timeoutMs, false))
+    else await this.#ask(random, (node) => node.changeMembers({ kind, name }, this.#timeoutMs, false))
   }
 
   /** A machine with an empty disk asks to join, or an operator adds it, until it is a member. */
@@ -76,7 +79,7 @@ export class Operator {
     const change: MembershipChange = { kind: 'add', peerAddress: newcomer.peerAddress, isForced: random.chance(0.5) }
     while (!this.#isOver) {
       const index = await this.#ask(random, (node) =>
-        random.chance(0.5) ? node.changeMembers(change, timeoutMs, false) : node.join(newcomer, timeoutMs),
+        random.chance(0.5) ? node.changeMembers(change, this.#timeoutMs, false) : node.join(newcomer, this.#timeoutMs),
       )
       if (index !== null) {
         // The machine of the replaced node may still run, for example when the new one is a copy of it.
@@ -92,7 +95,7 @@ export class Operator {
 
   async #transfer(to: string | null): Promise<void> {
     const leader = this.#members.find(({ node }) => node?.leader()?.self)?.node
-    await leader?.transferLeadership(to, timeoutMs).catch((error: unknown) => {
+    await leader?.transferLeadership(to, this.#timeoutMs).catch((error: unknown) => {
       if (!(error instanceof TransferError)) this.#violated(`${leader.id}: ${String(error)}`)
     })
   }

@@ -50,7 +50,19 @@ export const faultKinds = [
   'membership',
 ] as const
 
-export type FaultKind = (typeof faultKinds)[number]
+/** Only histories with sessions have these: see coordination/faults.ts. */
+export const sessionFaultKinds = [
+  'client-exit',
+  'client-pause',
+  'client-cut',
+  'sidecar-hang',
+  'long-isolation',
+  'ill-timed-return',
+  'rolling-restart',
+] as const
+
+export type SessionFaultKind = (typeof sessionFaultKinds)[number]
+export type FaultKind = (typeof faultKinds)[number] | SessionFaultKind
 
 /** Settings that the operator of a node chooses. */
 export interface NodeSettings {
@@ -64,6 +76,10 @@ export interface NodeSettings {
 
 export interface Profile extends NodeSettings {
   readonly seed: number
+  /** Clients also use sessions, locks, transactions, queues and schedules. */
+  readonly hasSessions: boolean
+  /** See World.pace. */
+  readonly pace: number
   readonly members: number
   /** Number of members that are learners. */
   readonly learners: number
@@ -118,7 +134,53 @@ export interface AppProfile {
 /** A tick of a node is a tenth of its heartbeat interval. */
 export const tickMs = 3
 
+/** Every seed that is a multiple of this number gives a history with sessions. */
+export const sessionSeedStep = 4
+
 export function drawProfile(seed: number, without: readonly string[] = []): Profile {
+  if (seed % sessionSeedStep !== 0) return drawShortProfile(seed, without)
+  // At the pace of these histories, each sync of a slow cluster would take almost a second.
+  return withSessions(drawShortProfile(seed, [...without, 'slow-cluster']), without)
+}
+
+/** Makes the faults last for 45 s, with elections of 1.5 to 3 s, and with clocks that run up to 10 % wrong. */
+function withSessions(short: Profile, without: readonly string[]): Profile {
+  const { seed, raft, network, snapshots, limits, idempotency } = short
+  const random = new Random(seed, 'sessions')
+  const pace = 10
+  const added = [...sessionFaultKinds, 'clock-skew' as const].filter(
+    (kind) => random.chance(0.5) && !without.includes(kind),
+  )
+  return {
+    ...short,
+    hasSessions: true,
+    pace,
+    faults: new Set([...short.faults, ...added]),
+    faultEveryMs: random.pick([100, 250, 600]),
+    safetyMs: 45_000 / pace,
+    raft: {
+      ...raft,
+      electionTimeoutMinMs: raft.electionTimeoutMinMs * pace,
+      electionTimeoutMaxMs: raft.electionTimeoutMaxMs * pace,
+      heartbeatIntervalMs: raft.heartbeatIntervalMs * pace,
+      replaceAfterMs: raft.replaceAfterMs * pace,
+      maxClockDriftPpm: 100_000,
+    },
+    // The store is much larger than in a short history.
+    network: { ...network, bulkBytesPerMs: network.bulkBytesPerMs * pace },
+    snapshots: { ...snapshots, threshold: snapshots.threshold * 5, chunkBytes: random.pick([1024, 262_144]) },
+    limits: {
+      ...limits,
+      maxStoreBytes: random.pick([7000, 2 ** 30, 2 ** 30, 2 ** 30]),
+      maxIdempotencyKeys: limits.maxIdempotencyKeys * 5,
+    },
+    clients: 1,
+    operationEveryMs: 100,
+    idempotency: { ...idempotency, keysExpire: true },
+  }
+}
+
+function drawShortProfile(seed: number, without: readonly string[]): Profile {
   const random = new Random(seed, 'profile')
   const share = random.pick([0.1, 0.2, 0.4])
   // Each kind has its own stream, so that a new kind changes no draw of the others.
@@ -131,6 +193,8 @@ export function drawProfile(seed: number, without: readonly string[] = []): Prof
   if (faults.has('membership')) for (const kind of ['bit-rot', 'amnesia'] as const) faults.delete(kind)
   return {
     seed,
+    hasSessions: false,
+    pace: 1,
     members,
     learners: members > 1 && random.chance(0.15) ? 1 : 0,
     faults,
@@ -229,7 +293,7 @@ export function drawSettings(profile: Profile, random: Random): NodeSettings {
     limits: {
       maxPendingProposals: random.pick([5, 1000]),
       maxPendingBytes: random.pick([2000, 1_000_000]),
-      maxStoreBytes: 2 ** 30,
+      maxStoreBytes: limits.maxStoreBytes * (speed > 1 ? 2 : 1),
       maxIdempotencyKeys: random.pick([20, 1_000_000]),
     },
     segmentBytes: random.pick([4096, 8192, 32_768]),
@@ -238,6 +302,7 @@ export function drawSettings(profile: Profile, random: Random): NodeSettings {
 }
 
 export function describeProfile({
+  hasSessions,
   members,
   learners,
   app,
@@ -255,5 +320,5 @@ export function describeProfile({
   const { maxIdempotencyKeys: maxKeys } = limits
   const keys = share === 0 ? '' : `, ${share}% with a key${maxKeys < 1000 ? ` of ${maxKeys} kept` : ''}`
   const compaction = `a snapshot every ${snapshots.threshold}, ${raft.maxLogEntries} older entries kept`
-  return `${members} nodes${learners > 0 ? ` (${learners} a learner)` : ''}, ${application}, ${compaction}${keys}; faults: ${[...faults].join(', ') || 'none'}`
+  return `${members} nodes${learners > 0 ? ` (${learners} a learner)` : ''}, ${application}, ${compaction}${keys}${hasSessions ? ', sessions' : ''}; faults: ${[...faults].join(', ') || 'none'}`
 }

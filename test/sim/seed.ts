@@ -3,14 +3,16 @@
 
 import { runClusters } from './clusters/history.ts'
 import { type ClusterFaultKind, clusterFaultKinds, describeClusterProfile } from './clusters/profile.ts'
-import { describeProfile, type FaultKind, faultKinds } from './profile.ts'
+import { describeProfile, type FaultKind, faultKinds, sessionFaultKinds } from './profile.ts'
 import { type HistoryResult, runHistory } from './simulation.ts'
 import { Random } from './world/random.ts'
 
 /** The two kinds of history share some names, such as `crash`. */
 export type AnyFaultKind = FaultKind | ClusterFaultKind
 
-export const anyFaultKinds: readonly AnyFaultKind[] = [...new Set([...faultKinds, ...clusterFaultKinds])]
+export const anyFaultKinds: readonly AnyFaultKind[] = [
+  ...new Set([...faultKinds, ...sessionFaultKinds, ...clusterFaultKinds]),
+]
 
 export interface SeedOptions {
   readonly without?: readonly AnyFaultKind[]

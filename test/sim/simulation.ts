@@ -3,10 +3,13 @@
 
 import type { NodeId } from '../../src/raft/entry.ts'
 import { type ClientCounts, Clients } from './clients.ts'
+import { Coordination } from './coordination/coordination.ts'
+import { Stage } from './coordination/stage.ts'
 import { checkHistory } from './history/linearizability.ts'
 import { Invariants } from './invariants/invariants.ts'
 import type { SnapshotCounts } from './invariants/snapshots.ts'
 import { Member } from './member.ts'
+import type { SituationCounts } from './model/findings.ts'
 import { Nemesis } from './nemesis.ts'
 import { Operator } from './operator.ts'
 import { drawProfile, type Profile, tickMs } from './profile.ts'
@@ -33,6 +36,7 @@ export interface HistoryResult {
   readonly committed: number
   readonly counts: ClientCounts
   readonly snapshots: SnapshotCounts
+  readonly situations: SituationCounts
 }
 
 /** After the faults, the cluster must recover within this time, which includes the backoff of delivery. */
@@ -47,7 +51,7 @@ const fixedBoundMs = 45_000
 export function runHistory(seed: number, options: HistoryOptions = {}): HistoryResult {
   assertDrains()
   const profile = drawProfile(seed, options.without)
-  const world = new World(seed, options.listener ?? null)
+  const world = new World(seed, options.listener ?? null, profile.pace)
   const simulation = new Simulation(world, profile)
   const reject = (reason: unknown) =>
     world.violated('no rejection is unhandled', String(reason instanceof Error ? reason.stack : reason))
@@ -72,6 +76,7 @@ class Simulation {
   readonly #operator: Operator
   readonly #nemesis: Nemesis
   readonly #clients: Clients
+  readonly #coordination: Coordination | null
 
   constructor(world: World, profile: Profile) {
     this.#world = world
@@ -87,6 +92,7 @@ class Simulation {
     this.#invariants = new Invariants(world, {
       founding,
       application: profile.app,
+      onCommit: () => this.#coordination?.beliefs.committed(),
       leases: () => (profile.raft.leaseReads ? this.#members.flatMap((member) => member.lease ?? []) : []),
     })
     const invariants = this.#invariants
@@ -95,10 +101,14 @@ class Simulation {
         if (!owner.isAlive)
           world.violated('dead processes send nothing', `${message.from} sends ${message.type} after its end`)
         invariants.sent(message)
+        this.#coordination?.faults.sent(message)
         world.trace.mix(message.term)
         world.trace.mix(message.type.length)
       },
-      received: (message) => invariants.received(message, this.#memberOf(message.to)?.node?.leader()?.self === true),
+      received: (message) => {
+        this.#coordination?.beliefs.received(message)
+        invariants.received(message, this.#memberOf(message.to)?.node?.leader()?.self === true)
+      },
       accepted: (id, by, standing) => {
         if (invariants.accepted(id, by, standing)) this.#memberOf(id)?.takeAway()
       },
@@ -112,12 +122,16 @@ class Simulation {
     })
     this.#nemesis = new Nemesis(world, profile, network, this.#members, this.#operator)
     this.#clients = new Clients(world, profile, this.#members, invariants)
+    this.#coordination = profile.hasSessions
+      ? new Coordination(new Stage(world, this.#members, invariants), network)
+      : null
   }
 
   run(): void {
     const { safetyMs } = this.#profile
     this.#nemesis.start()
     this.#clients.start()
+    this.#coordination?.start(this.#profile)
     this.#world.run(safetyMs, () => false)
     if (this.#world.violation === null) this.#live()
     if (this.#world.violation === null) this.#checkHistory()
@@ -127,7 +141,9 @@ class Simulation {
   #live(): void {
     const healthy = this.#nemesis.heal()
     this.#clients.stop()
+    this.#coordination?.heal()
     const core = this.#profile.faults.has('membership') ? this.#settleMembers(healthy) : healthy
+    this.#coordination?.complete(core)
     let unproved = core.length
     for (const member of core) {
       const others = core.filter((other) => other !== member)
@@ -226,6 +242,7 @@ class Simulation {
       committed: this.#invariants.commitIndex,
       counts: this.#clients.counts,
       snapshots: this.#invariants.snapshots,
+      situations: this.#world.situations,
     }
   }
 }

@@ -8,43 +8,46 @@ import { hunt, knownSeeds } from '../../scripts/sim/bugs-cli.ts'
 import { runSeeds, seedsFrom } from '../../scripts/sim/pool.ts'
 import { plantedBugs } from './bugs/planted-bugs.ts'
 import { clusterFaultKinds, drawClusterProfile } from './clusters/profile.ts'
-import { drawProfile, faultKinds } from './profile.ts'
+import { situations } from './model/findings.ts'
+import { drawProfile, faultKinds, sessionFaultKinds, sessionSeedStep } from './profile.ts'
 import type { Report } from './worker.ts'
 
 const jobs = 2
 
 /**
  * Seeds that run twice, in any process and after any other seeds. They install several snapshots each, which few other
- * seeds do.
+ * seeds do. The last one has sessions.
  */
-const repeated = [41, 87, 115]
-const fresh = seedsFrom(1000 + Math.floor(Math.random() * 1_000_000_000), 10)
+const repeated = [41, 87, 52]
+const fresh = seedsFrom(1000 + Math.floor(Math.random() * 1_000_000_000), 8)
 
 // All histories run in one call, because a process needs seconds before it runs them at full speed.
 const histories = run([...repeated, ...fresh, ...repeated.toReversed()])
 
-async function run(seeds: readonly number[]): Promise<readonly Report[]> {
+async function run(seeds: readonly number[], isEnough = (_: readonly Report[]) => false): Promise<readonly Report[]> {
   const reports: Report[] = []
   await runSeeds({
     seeds,
     jobs,
     onReport: (report) => {
       reports.push(report)
-      return report.violation === null
+      return report.violation === null && !isEnough(reports)
     },
   })
   return reports
 }
 
+function assertKept(reports: readonly Report[]): void {
+  for (const { seed, violation, profile } of reports) {
+    const replay = `replay: npm run sim -- --seed ${seed} --trace`
+    assert.equal(violation, null, `${violation?.invariant}: ${violation?.message}\n${profile}\n${replay}`)
+  }
+}
+
 test('new histories keep every invariant', async (t) => {
   t.diagnostic(`${fresh.length} histories from seed ${fresh[0]} on`)
   const reports = await histories
-  const failed = reports.find(({ violation }) => violation !== null)
-  assert.equal(
-    failed,
-    undefined,
-    `${failed?.violation?.invariant}: ${failed?.violation?.message}\n${failed?.profile}\nreplay: npm run sim -- --seed ${failed?.seed} --trace`,
-  )
+  assertKept(reports)
   assert.equal(reports.length, fresh.length + 2 * repeated.length)
   const committed = reports.reduce((sum, report) => sum + report.committed, 0)
   assert.ok(committed > reports.length * 20, `${reports.length} histories committed only ${committed} entries`)
@@ -59,9 +62,24 @@ test('the same seed gives the same history, in any process and after any other s
   assert.equal(new Set(hashes.flat()).size, repeated.length)
 })
 
+test('histories with sessions reach every situation that their checks are about', async () => {
+  const earlier = await histories
+  const missing = (reports: readonly Report[]) =>
+    situations.filter((situation) => ![...earlier, ...reports].some((report) => situation in report.situations))
+  // Small clusters with these faults reach the rare situations soonest.
+  const seeds = seedsFrom(1, 4000, sessionSeedStep).filter((seed) => {
+    const { members, faults } = drawProfile(seed)
+    return members === 3 && faults.has('ill-timed-return') && faults.has('rolling-restart') && faults.has('mixed-versions')
+  })
+  const reports = await run(seeds, (sofar) => missing(sofar).length === 0)
+  assertKept(reports)
+  assert.deepEqual(missing(reports), [])
+})
+
 test('a few hundred seeds cover every kind of fault and every size of cluster', () => {
   const profiles = Array.from({ length: 300 }, (_, seed) => drawProfile(seed))
   for (const kind of faultKinds) assert.ok(profiles.filter(({ faults }) => faults.has(kind)).length > 30, kind)
+  for (const kind of sessionFaultKinds) assert.ok(profiles.filter(({ faults }) => faults.has(kind)).length > 20, kind)
   for (const members of [1, 2, 3, 4, 5, 6, 7]) assert.ok(profiles.some((profile) => profile.members === members))
 })
 
@@ -91,6 +109,8 @@ const smoke = [
   'moved members never dialled',
   'clusters accept writes side by side',
   'position of another cluster counts',
+  'lock freed before its holder can know',
+  'job finished with an old token',
 ]
 
 test('a few hundred seeds cover every fault of clusters', () => {

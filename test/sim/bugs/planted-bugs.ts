@@ -1,22 +1,8 @@
 // Faults that production code must never have, each as a change of its source text. The run stops when an anchor does
 // not occur exactly once, because the code has changed and the bug has to be planted again. `directed` names a test
 // that fails with the bug, because a seed catches it only until the code changes.
-import type { Patch } from '../../../scripts/build/compile.ts'
-
-export interface PlantedBug {
-  readonly name: string
-  readonly patches: readonly Patch[]
-  readonly directed?: string
-}
-
-function bug(name: string, file: string, find: string, replace: string): PlantedBug {
-  return { name, patches: [{ file: `src/${file}`, find, replace }] }
-}
-
-/** Several changes for one fault, which also remove the checks against it. */
-function bugs(name: string, changes: readonly (readonly [file: string, find: string, replace: string])[]): PlantedBug {
-  return { name, patches: changes.map(([file, find, replace]) => ({ file: `src/${file}`, find, replace })) }
-}
+import { bug, bugs, type PlantedBug } from './bug.ts'
+import { coordinationBugs } from './coordination-bugs.ts'
 
 export const plantedBugs: readonly PlantedBug[] = [
   // Elections (§5.2, §5.4.1)
@@ -1430,4 +1416,5 @@ export const plantedBugs: readonly PlantedBug[] = [
     ),
     directed: 'test/founding/judge.test.ts: one wrong clock does not change where the cluster begins',
   },
+  ...coordinationBugs,
 ]

@@ -18,6 +18,8 @@ export interface Committed {
   readonly previousCommand: number
   /** Expected result of the store or the application. Null: there is none. */
   result: string | null
+  /** Expected result of the store, as JSON text. */
+  readonly storeResult: string
   /** Digest of the store after this entry. */
   readonly storeDigest: number
   /** Digest of the application's state after this entry. */
@@ -31,6 +33,7 @@ export class CommittedLog {
   readonly #keys: Keys
   readonly #store: ReferenceStore
   readonly #hasApplication: boolean
+  readonly #onCommit: () => void
   /** Expected state of every application. */
   #application = new ReferenceItems()
   /** Committed entries by index. Index 0 is before the log. */
@@ -39,11 +42,12 @@ export class CommittedLog {
   /** How many proposals of a command are in the log, or may still get there. */
   readonly #proposals = new Map<string, number>()
 
-  constructor(truth: Truth, keys: Keys, store: ReferenceStore, hasApplication: boolean) {
+  constructor(truth: Truth, keys: Keys, store: ReferenceStore, hasApplication: boolean, onCommit: () => void) {
     this.#truth = truth
     this.#keys = keys
     this.#store = store
     this.#hasApplication = hasApplication
+    this.#onCommit = onCommit
   }
 
   get application(): ReferenceItems {
@@ -144,6 +148,7 @@ export class CommittedLog {
       inTerm: record.issuedHardState.currentTerm,
       previousCommand: this.lastCommand(index - 1),
       result: answer === null ? null : meaningOf(answer),
+      storeResult: JSON.stringify(answer),
       storeDigest: this.#store.digest,
       digest: 0,
       skippedAt: null,
@@ -155,6 +160,9 @@ export class CommittedLog {
     this.#truth.committedTerms[index] = term
     this.#truth.world.trace.mix(index)
     this.#truth.world.trace.mix(term)
+    if (this.#truth.world.trace.isTold && entry.kind === 'store')
+      this.#truth.world.tell('', `COMMITTED ${index} ${Buffer.from(entry.payload).toString().split('\n')[0]}`)
+    this.#onCommit()
   }
 
   /** The node that commits an entry counts the voters of its latest configuration. */

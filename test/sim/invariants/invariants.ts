@@ -8,6 +8,7 @@ import type { Configuration, Member } from '../../../src/raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
 import type { Recovered, Save } from '../../../src/raft/work.ts'
+import type { Model } from '../model/model.ts'
 import type { World } from '../world/world.ts'
 import { type Committed, CommittedLog, commandKey } from './committed-log.ts'
 import { Delivery } from './delivery.ts'
@@ -29,6 +30,8 @@ export interface InvariantsOptions {
   readonly application: { readonly offersSnapshots: boolean } | null
   /** Returns the leases that nodes hold now. */
   readonly leases?: () => readonly Lease[]
+  /** Called after each entry, when the first node has committed it. */
+  readonly onCommit?: () => void
 }
 
 /** Position of a command in the log, as a client is told. */
@@ -52,11 +55,11 @@ export class Invariants {
   readonly #keys: Keys
   readonly #leadership: LeadershipEvents
 
-  constructor(world: World, { founding, application, leases }: InvariantsOptions) {
+  constructor(world: World, { founding, application, leases, onCommit = () => {} }: InvariantsOptions) {
     this.#truth = new Truth(world, founding, leases)
     this.#store = new ReferenceStore(world)
     this.#keys = new Keys(world, this.#store)
-    this.#log = new CommittedLog(this.#truth, this.#keys, this.#store, application !== null)
+    this.#log = new CommittedLog(this.#truth, this.#keys, this.#store, application !== null, onCommit)
     this.#promises = new Promises(this.#truth, this.#log)
     this.#saves = new Saves(this.#truth)
     this.#stores = new Stores(this.#truth, this.#log)
@@ -91,6 +94,16 @@ export class Invariants {
   /** Expected state of every application. */
   get application(): ReferenceItems {
     return this.#log.application
+  }
+
+  /** Expected state of the store after the last committed entry. */
+  get model(): Model {
+    return this.#store.model
+  }
+
+  /** The fewest voters that a configuration has had. */
+  get fewestVoters(): number {
+    return this.#truth.configurations.fewestVoters
   }
 
   get snapshots(): SnapshotCounts {

@@ -61,10 +61,10 @@ export class Truth {
    * A single wrong wall clock must not change timestamps, and cluster time must not run faster than the fastest clock.
    */
   #checkTimes({ index, timestampMs, clusterTimeMs }: Entry): void {
-    const { nowMs, suspendedMs } = this.world
-    if (clusterTimeMs > nowMs * maxRate + suspendedMs)
-      this.world.violated('cluster time is elapsed time', `entry ${index} is of ${clusterTimeMs}, at ${nowMs}`)
-    const aheadMs = timestampMs - epochMs - nowMs - suspendedMs
+    const { trueMs, suspendedMs } = this.world
+    if (clusterTimeMs > (trueMs - suspendedMs) * maxRate + suspendedMs)
+      this.world.violated('cluster time is elapsed time', `entry ${index} is of ${clusterTimeMs}, at ${trueMs}`)
+    const aheadMs = timestampMs - epochMs - trueMs
     if (this.configurations.fewestVoters > 1 && aheadMs > maxSkewMs)
       this.world.violated('one clock does not move timestamps', `entry ${index} is ${aheadMs} ms in the future`)
   }

@@ -32,6 +32,8 @@ export class Model {
   maxBytes = Number.MAX_SAFE_INTEGER
   readonly #queues = new Map<string, ModelQueue>()
   readonly #findings: Findings
+  /** Room was short at the last sweep, so results may be deleted early. */
+  #isCrowded = false
 
   constructor(findings: Findings) {
     this.#findings = findings
@@ -62,6 +64,7 @@ export class Model {
         return { ok: true, transactions: command.list.map((each, at) => this.#transact(each, results[at] ?? [])) }
       }
       case 'sweep':
+        this.#isCrowded = this.sizeBytes > 0.75 * this.maxBytes
         this.values.sweep()
         return done
       case 'limit-bytes':
@@ -134,7 +137,7 @@ export class Model {
       case 'due': {
         const { job, json = '' } = this.schedules.due(command, null) ?? {}
         const id = `${command.name}@${command.dueMs}`
-        if (job && command.dueMs !== null) this.queue(job.queue).add({ ...job, json, id })
+        if (job && command.dueMs !== null) this.queue(job.queue).add({ ...job, json }, id)
         return done
       }
       default:
@@ -147,7 +150,8 @@ export class Model {
   compare(store: StoreView): void {
     this.values.compare(store)
     this.locks.compare(store)
-    for (const [name, queue] of this.#queues) queue.follow((id) => store.queues.get(name)?.jobs.get(id))
+    for (const [name, queue] of this.#queues)
+      queue.follow((id) => store.queues.get(name)?.jobs.get(id), this.#isCrowded)
     const found = store.sessions.all().map(({ id }) => id)
     const expected = [...this.sessions.keys()]
     if (found.join() !== expected.join())

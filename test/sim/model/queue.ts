@@ -142,8 +142,8 @@ export class ModelQueue {
 
   // The choices of the store
 
-  /** `stored` returns a job of the production store after the current entry. */
-  follow(stored: (id: string) => StoredJob | undefined): void {
+  /** `stored` returns a job of the production store after the current entry. `isCrowded`: room is short. */
+  follow(stored: (id: string) => StoredJob | undefined, isCrowded: boolean): void {
     for (const job of this.#inState('running')) {
       if (stored(job.id)?.runs.token === job.run?.token) continue
       const isOverdue = this.#now.clusterTimeMs - job.sinceMs >= this.settings.maxRunMs
@@ -153,7 +153,7 @@ export class ModelQueue {
     for (const job of this.jobs.values()) {
       const state = stored(job.id)?.state
       if (state !== undefined && !(state === 'cancelled' && job.state === 'failed')) continue
-      this.#demand(this.#mayDrop(job, state === undefined), 'no job is lost', job)
+      this.#demand(this.#mayDrop(job, state === undefined, isCrowded), 'no job is lost', job)
       if (state === undefined) this.jobs.delete(job.id)
       else this.#cancel(job)
     }
@@ -169,11 +169,12 @@ export class ModelQueue {
     }
   }
 
-  #mayDrop({ state, isNamed, sinceMs }: Job, losesId: boolean): boolean {
+  #mayDrop({ state, isNamed, sinceMs }: Job, losesId: boolean, isCrowded: boolean): boolean {
     const { keepResultsMs, maxResults, maxFailed } = this.settings
     const ageMs = this.#now.clusterTimeMs - sinceMs
     if (state === 'queued' || state === 'running' || (isNamed && losesId && ageMs < 24 * hourMs)) return false
     if (state === 'failed') return this.#inState('failed').length > maxFailed
+    if (isCrowded && ageMs >= 1000) return true
     return (
       ageMs >= keepResultsMs || this.#inState('done', 'cancelled').filter((job) => !job.isNamed).length > maxResults
     )

@@ -338,7 +338,7 @@ export class Network {
     return new Promise((resolve, reject) => {
       this.#world.after(owner, this.#flightMs() + this.#flightMs(), () => {
         const visited = this.#waiting.get(peerAddress)
-        const unixMs = epochMs + this.#world.nowMs + this.#world.suspendedMs
+        const unixMs = epochMs + this.#world.trueMs
         if (visited === undefined || this.#random.chance(this.lossChance)) reject(new Error('it does not answer'))
         else resolve({ ...visited, unixMs })
       })

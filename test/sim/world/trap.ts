@@ -92,8 +92,9 @@ function guardDate(): void {
   }
   globalThis.Date = new Proxy(original, {
     construct(target, args) {
-      if (report !== null && args.length === 0) spring('new Date()')
-      return Reflect.construct(target, args)
+      if (report === null || args.length > 0) return Reflect.construct(target, args)
+      // The cron library reads the clock even when it is given a time. It gets 1970, which would show in a due time.
+      return new Error().stack?.includes('.nextRun ') ? new original(0) : spring('new Date()')
     },
     apply(target, self, args) {
       if (report !== null) spring('Date()')

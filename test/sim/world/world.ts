@@ -56,6 +56,11 @@ export class World {
   readonly trace: Trace
   /** Owner of the events that belong to no process. It never ends. */
   readonly nature = new Owner('', 0)
+  /**
+   * True milliseconds per simulated one. At a higher pace, the clocks run faster than networks, disks and faults. So a
+   * history with the same number of events lasts long enough for the fixed times of sessions.
+   */
+  readonly pace: number
   nowMs = 0
   /** Total time for which all machines were suspended. No event ran in that time, but the clocks went on. */
   suspendedMs = 0
@@ -67,9 +72,15 @@ export class World {
   #soonHead = 0
   #sequence = 0
 
-  constructor(seed: number, listener: ((line: string) => void) | null) {
+  constructor(seed: number, listener: ((line: string) => void) | null, pace = 1) {
     this.seed = seed
+    this.pace = pace
     this.trace = new Trace(listener)
+  }
+
+  /** What a perfect clock shows. */
+  get trueMs(): number {
+    return this.nowMs * this.pace + this.suspendedMs
   }
 
   random(purpose: string): Random {
@@ -109,7 +120,7 @@ export class World {
   /** Keeps only the first violation, because the others may follow from it. */
   violated(invariant: string, message: string): void {
     if (this.violation !== null) return
-    this.violation = { invariant, message, atMs: this.nowMs, event: this.events }
+    this.violation = { invariant, message, atMs: this.nowMs * this.pace, event: this.events }
     this.tell('', `VIOLATED ${invariant}: ${message}`)
   }
 
@@ -118,7 +129,7 @@ export class World {
   }
 
   tell(who: string, what: string): void {
-    if (this.trace.isTold) this.trace.tell(this.nowMs, who, what)
+    if (this.trace.isTold) this.trace.tell(this.nowMs * this.pace, who, what)
   }
 
   /** Runs until `untilMs`, until `isOver` returns true, or until a violation. Must be called from a macrotask. */

@@ -1,0 +1,93 @@
+// The part of a history that uses sessions, locks, queues and schedules. After the faults, all their work must end
+// within a bound, and leave no session behind.
+
+import type { CoordinationCommand } from '../../../src/store/coordination-command.ts'
+import type { Member } from '../member.ts'
+import { type Profile, sessionFaultKinds } from '../profile.ts'
+import { epochMs } from '../world/clock.ts'
+import type { Network } from '../world/network.ts'
+import { Applications } from './applications.ts'
+import { Beliefs } from './beliefs.ts'
+import { SessionFaults } from './faults.ts'
+import { Producer } from './producer.ts'
+import { lockNames, queueNames, type Stage, storeCommand } from './stage.ts'
+
+/** Enough for the last fault of a client, an election, a snapshot transfer, and the 10 s of a session. */
+const boundMs = 60_000
+/** A queue with a rate starts one job per second. */
+const perJobMs = 2000
+
+export class Coordination {
+  readonly beliefs: Beliefs
+  readonly faults: SessionFaults
+  readonly #stage: Stage
+  readonly #applications: Applications
+  readonly #producer: Producer
+
+  constructor(stage: Stage, network: Network) {
+    this.#stage = stage
+    this.beliefs = new Beliefs(stage)
+    this.#applications = new Applications(stage, this.beliefs)
+    this.faults = new SessionFaults(stage, network, this.#applications)
+    this.#producer = new Producer(stage)
+  }
+
+  start({ faults }: Profile): void {
+    void this.#applications.supervise()
+    void this.#producer.run()
+    for (const kind of sessionFaultKinds) if (faults.has(kind)) void this.faults.inject(kind)
+  }
+
+  heal(): void {
+    const { world, members, model } = this.#stage
+    this.#stage.isHealed = true
+    // Timestamps never go back. So delays and schedules stand still until the wall clocks have reached the last one.
+    const unixMs = Math.max(model.now.timestampMs, epochMs + world.trueMs)
+    for (const { clock } of members) clock.jump(unixMs - clock.unixMs)
+  }
+
+  /** Runs the world until the work is complete. `core` are the healthy members. */
+  complete(core: readonly Member[]): void {
+    const { model } = this.#stage
+    this.#applications.hosts = core
+    if (model.version >= 6 && core[0] !== undefined) this.#completeWork(core[0])
+    this.#applications.hosts = []
+    this.#await('sessions of dead processes end', boundMs, () => [
+      ...model.sessions,
+      ...this.#applications.all.map(({ owner }) => owner.name),
+    ])
+  }
+
+  #completeWork(member: Member): void {
+    const { model } = this.#stage
+    const { timestampMs } = model.now
+    const send = (command: CoordinationCommand) => void this.#stage.propose(member, [storeCommand(command)])
+    this.#await('every lock is granted', boundMs, () => {
+      const { all } = this.#applications
+      const wanted = lockNames.filter((lock) => all.length === 0 || all.some(({ served }) => !served.has(lock)))
+      return wanted.map((lock) => model.locks.holderOf(lock) ?? lock)
+    })
+    this.#await('every due time runs', boundMs, () => {
+      for (const { name, nextMs, job } of model.schedules.all.values())
+        if (nextMs > timestampMs || (job !== null && !model.hasRoom(1))) send({ op: 'unschedule', name })
+      return [...model.schedules.all.values()]
+    })
+    const openJobs = () => queueNames.flatMap((queue) => model.queue(queue).open)
+    this.#await('every job runs', boundMs + perJobMs * openJobs().length, () => {
+      for (const queue of queueNames)
+        if (model.queue(queue).settings.paused) send({ op: 'configure', queue, settings: { paused: false } })
+      return openJobs()
+    })
+    this.#await('every key expires', boundMs, () => [...this.#producer.watchedKeys])
+  }
+
+  /** Runs the world until nothing remains. */
+  #await(invariant: string, withinMs: number, remaining: () => readonly unknown[]): void {
+    const { world } = this.#stage
+    const endMs = world.trueMs + withinMs
+    for (let left = remaining(); left.length > 0 && world.violation === null; left = remaining()) {
+      if (world.trueMs >= endMs) world.violated(invariant, `after ${withinMs} ms: ${JSON.stringify(left.slice(0, 3))}`)
+      world.run(world.nowMs + 500 / world.pace, () => false)
+    }
+  }
+}

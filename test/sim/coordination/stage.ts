@@ -1,0 +1,103 @@
+// What the clients of locks, queues and schedules share. All their durations are in true time (World.trueMs).
+
+import { ProposalError } from '../../../src/errors.ts'
+import type { AppliedCommand, NewCommand } from '../../../src/node/contract.ts'
+import type { RaftNode } from '../../../src/node/node.ts'
+import type { CoordinationCommand } from '../../../src/store/coordination-command.ts'
+import type { Invariants } from '../invariants/invariants.ts'
+import type { Member } from '../member.ts'
+import type { Model } from '../model/model.ts'
+import type { Owner, World } from '../world/world.ts'
+
+export const lockNames = ['report', 'import']
+export const queueNames = ['mails', 'chores']
+export const requestTimeoutMs = 3000
+
+/** Null: the node is down, or has died before its answer. */
+export type Answer = AppliedCommand | ProposalError | null
+
+export class Stage {
+  readonly world: World
+  readonly members: readonly Member[]
+  readonly invariants: Invariants
+  /** The faults have ended, and the clients only complete their work. */
+  isHealed = false
+  #count = 0
+
+  constructor(world: World, members: readonly Member[], invariants: Invariants) {
+    this.world = world
+    this.members = members
+    this.invariants = invariants
+  }
+
+  get model(): Model {
+    return this.invariants.model
+  }
+
+  unique(prefix: string): string {
+    return `${prefix}${++this.#count}`
+  }
+
+  after(owner: Owner, delayMs: number, run: () => void): void {
+    this.world.after(owner, delayMs / this.world.pace, run)
+  }
+
+  /** Never resolves when the owner dies. */
+  sleep(delayMs: number, owner = this.world.nature): Promise<void> {
+    return new Promise((resolve) => this.after(owner, delayMs, resolve))
+  }
+
+  /** Calls the node when its process runs. Resolves with null when it dies first. */
+  call<T>({ node, owner }: Member, request: (node: RaftNode) => Promise<T> | T): Promise<T | ProposalError | null> {
+    if (node === null || owner === null) return Promise.resolve(null)
+    return new Promise((resolve, reject) => {
+      const forget = owner.whenDead(() => resolve(null))
+      this.world.soon(owner, () => {
+        Promise.resolve(request(node))
+          .then(resolve, (error: unknown) => (error instanceof ProposalError ? resolve(error) : reject(error)))
+          .finally(forget)
+      })
+    })
+  }
+
+  /** Proposes the commands together, and compares each answer with the committed log. */
+  async propose(
+    member: Member,
+    commands: readonly NewCommand[],
+    timeoutMs = requestTimeoutMs,
+  ): Promise<readonly Answer[]> {
+    const batch = await this.call(member, async (node) => {
+      // The API refuses these commands in the same way.
+      if (node.store.version < 6 && commands.some(({ kind }) => kind === 'store')) return null
+      if (commands.length > 1) return node.proposeBatch(commands, 'applied', timeoutMs)
+      return [await node.propose(commands[0] as NewCommand, timeoutMs)]
+    })
+    member.tellCommitIndex()
+    return commands.map((command, at) => {
+      const answer = batch === null || batch instanceof ProposalError ? batch : (batch[at] ?? null)
+      if (isApplied(answer)) this.#check(member, command, answer)
+      return answer
+    })
+  }
+
+  #check({ id }: Member, { kind, payload, key = null }: NewCommand, { index, result }: AppliedCommand): void {
+    const committed = this.invariants.committed(index)
+    const isIt = committed?.entry.key === key && Buffer.compare(committed.entry.payload, payload) === 0
+    if (isIt && (kind !== 'store' || JSON.stringify(result) === committed.storeResult)) return
+    const message = `${id} answers ${payload} with ${JSON.stringify(result)} at ${index}, not ${committed?.storeResult}`
+    this.world.violated('answers reach their proposer', message)
+  }
+}
+
+export function isApplied(answer: Answer | undefined): answer is AppliedCommand {
+  return answer !== undefined && answer !== null && !(answer instanceof ProposalError)
+}
+
+export function storeCommand(command: CoordinationCommand): NewCommand {
+  return { kind: 'store', payload: Buffer.from(JSON.stringify(command)) }
+}
+
+/** Whether the store has refused the command, or one of its transactions, with this code. */
+export function isRefused(answer: Answer | undefined, code: string): boolean {
+  return isApplied(answer) && JSON.stringify(answer.result).includes(`"code":"${code}"`)
+}
