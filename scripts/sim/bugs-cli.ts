@@ -83,7 +83,9 @@ export async function main(args: readonly string[]): Promise<number> {
   }
   const seeds = Number(values.seeds)
   const known = knownSeeds()
-  const chosen = plantedBugs.filter(({ name, seedStep }) => name.includes(values.only) && (seedStep || !values.sessions))
+  const chosen = plantedBugs.filter(
+    ({ name, seedStep }) => name.includes(values.only) && (seedStep || !values.sessions),
+  )
   const waiting = [...chosen]
   let missed = 0
   const work = async () => {

@@ -69,7 +69,9 @@ test('histories with sessions reach every situation that their checks are about'
   // Small clusters with these faults reach the rare situations soonest.
   const seeds = seedsFrom(1, 4000, sessionSeedStep).filter((seed) => {
     const { members, faults } = drawProfile(seed)
-    return members === 3 && faults.has('ill-timed-return') && faults.has('rolling-restart') && faults.has('mixed-versions')
+    return (
+      members === 3 && faults.has('ill-timed-return') && faults.has('rolling-restart') && faults.has('mixed-versions')
+    )
   })
   const reports = await run(seeds, (sofar) => missing(sofar).length === 0)
   assertKept(reports)

@@ -63,9 +63,10 @@ export class SessionFaults {
       case 'client-pause':
         return this.#pause(owner, forMs)
       case 'client-cut':
-        if (target.remoteRate === null) return
-        if (random.chance(0.5)) target.cutUntilMs = this.#stage.world.trueMs + forMs
-        else session?.breakConnection()
+        for (const remote of this.#applications.all.filter(({ remoteRate }) => remoteRate !== null)) {
+          if (random.chance(0.4)) remote.cutUntilMs = this.#stage.world.trueMs + forMs
+          else remote.session?.breakConnection()
+        }
         return
       case 'sidecar-hang':
         return this.#pause(member.owner, forMs)

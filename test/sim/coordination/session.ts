@@ -90,6 +90,7 @@ export class Session {
   breakConnection(): void {
     const { owner, random } = this.process
     const stream = this.#stream
+    if (stream !== null) this.stage.world.reached('connection of a remote client broken')
     this.stage.after(this.stage.world.nature, random.pick([0, 3000]), () => this.#detach(stream))
     this.stage.after(owner, random.pick([0, 3000, 12_000]), () => this.#closed(stream))
   }

@@ -16,6 +16,7 @@ export const situations = [
   'session resumed with a lock',
   'session resumed with a job',
   'ping answered',
+  'connection of a remote client broken',
   'lock passed on',
   'lock lost in doubt',
   'lock revoked',
