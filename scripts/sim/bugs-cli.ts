@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { PlantedBug } from '../../test/sim/bugs/bug.ts'
 import { plantedBugs } from '../../test/sim/bugs/planted-bugs.ts'
+import { sessionSeedStep } from '../../test/sim/profile.ts'
 import type { Report } from '../../test/sim/worker.ts'
 import { project } from '../build/compile.ts'
 import { failsDirected } from './directed-test.ts'
@@ -47,11 +48,16 @@ function writeSeeds(known: Readonly<Record<string, number>>): void {
 }
 
 /** Runs seeds, beginning with `from`, until one of them fails. Rejects when the bug cannot be planted. */
-export async function hunt(bug: Pick<PlantedBug, 'patches' | 'seedStep'>, from: number, seeds: number): Promise<Catch> {
+export async function hunt(
+  bug: Pick<PlantedBug, 'patches' | 'needsSessions'>,
+  from: number,
+  seeds: number,
+): Promise<Catch> {
   let histories = 0
   let caught: Report | null = null
   await runSeeds({
-    seeds: seedsFrom(from, seeds, bug.seedStep),
+    seeds: seedsFrom(from, seeds, bug.needsSessions ? sessionSeedStep : 1),
+    without: bug.needsSessions ? [] : ['sessions'],
     jobs: 1,
     patches: bug.patches,
     onReport: (report) => {
@@ -84,7 +90,7 @@ export async function main(args: readonly string[]): Promise<number> {
   const seeds = Number(values.seeds)
   const known = knownSeeds()
   const chosen = plantedBugs.filter(
-    ({ name, seedStep }) => name.includes(values.only) && (seedStep || !values.sessions),
+    ({ name, needsSessions }) => name.includes(values.only) && (needsSessions || !values.sessions),
   )
   const waiting = [...chosen]
   let missed = 0

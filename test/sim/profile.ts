@@ -138,7 +138,7 @@ export const tickMs = 3
 export const sessionSeedStep = 4
 
 export function drawProfile(seed: number, without: readonly string[] = []): Profile {
-  if (seed % sessionSeedStep !== 0) return drawShortProfile(seed, without)
+  if (seed % sessionSeedStep !== 0 || without.includes('sessions')) return drawShortProfile(seed, without)
   // At the pace of these histories, each sync of a slow cluster would take almost a second.
   return withSessions(drawShortProfile(seed, [...without, 'slow-cluster']), without)
 }

@@ -7,11 +7,12 @@ import { describeProfile, type FaultKind, faultKinds, sessionFaultKinds } from '
 import { type HistoryResult, runHistory } from './simulation.ts'
 import { Random } from './world/random.ts'
 
-/** The two kinds of history share some names, such as `crash`. */
-export type AnyFaultKind = FaultKind | ClusterFaultKind
+/** The two kinds of history share some names, such as `crash`. Without `sessions`, every history is short. */
+export type AnyFaultKind = FaultKind | ClusterFaultKind | 'sessions'
 
 export const anyFaultKinds: readonly AnyFaultKind[] = [
   ...new Set([...faultKinds, ...sessionFaultKinds, ...clusterFaultKinds]),
+  'sessions',
 ]
 
 export interface SeedOptions {

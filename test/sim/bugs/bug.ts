@@ -6,8 +6,8 @@ export interface PlantedBug {
   readonly name: string
   readonly patches: readonly Patch[]
   readonly directed?: string
-  /** Only the multiples of this number are seeds that reach the bug. */
-  readonly seedStep?: number
+  /** Only histories with sessions reach the bug. All other bugs are hunted in short histories. */
+  readonly needsSessions?: boolean
 }
 
 export function bug(name: string, file: string, find: string, replace: string): PlantedBug {

@@ -1,6 +1,5 @@
 // The planted bugs that only histories with sessions reach. See planted-bugs.ts.
 
-import { sessionSeedStep } from '../profile.ts'
 import { bug, type PlantedBug } from './bug.ts'
 
 export const coordinationBugs: readonly PlantedBug[] = [
@@ -178,4 +177,4 @@ export const coordinationBugs: readonly PlantedBug[] = [
   bug('job exceeds the rate', 'store/queue.ts', 'this.#startsMs.slice(-rate.jobs)', '[]'),
   bug('job rate not taken from the snapshot', 'store/queue.ts', 'this.#startsMs = [...startsMs]', ''),
   bug('job not announced after a restart or a snapshot', 'node/local-session.ts', ', ...this.#runningJobs()]', ']'),
-].map((planted) => ({ ...planted, seedStep: sessionSeedStep }))
+].map((planted) => ({ ...planted, needsSessions: true }))
