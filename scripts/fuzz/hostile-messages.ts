@@ -224,10 +224,10 @@ export class HostileMessages {
     const random = this.#random
     const entries: Entry[] = []
     let { term, index } = prev
-    for (let count = random.pick([0, 0, 1, 1, 2, 5]); count > 0 && index < max48; count--) {
+    for (let count = random.pick([0, 0, 1, 1, 2, 5, 20]); count > 0 && index < max48; count--) {
       if (random.chance(0.3)) term = leaderTerm
       index++
-      const kind = random.pick<EntryKind>(['noop', 'json', 'json', 'json', 'bytes', 'store', 'configuration'])
+      const kind = random.pick<EntryKind>(['noop', 'json', 'bytes', 'store', 'store', 'store', 'configuration'])
       const isValid = kind === 'configuration' && random.chance(0.8)
       const key = kind !== 'noop' && random.chance(0.5) ? `key-${random.integer(20)}` : null
       entries.push(
