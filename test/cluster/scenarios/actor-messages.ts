@@ -7,7 +7,7 @@ export type Part =
       readonly type: 'worker'
       readonly queue: string
       readonly slots: number
-      /** Whether jobs last until the order `finish`. */
+      /** Whether jobs last until the order `finish`. Otherwise they take a few milliseconds. */
       readonly waits: boolean
       /** Some jobs add a job to this queue, in one step with their result. */
       readonly receipts?: { readonly queue: string; readonly every: number }

@@ -42,7 +42,7 @@ async function work({ queue, slots, waits, receipts }: Extract<Part, { type: 'wo
   const worker = raft.queue<number, unknown>(queue).work(
     async ({ id, data, token }, { signal, onFinish }) => {
       report({ type: 'started', id, token })
-      if (waits) await finished
+      await (waits ? finished : pause(data % 8))
       if (signal.aborted) report({ type: 'lost' })
       if (receipts !== undefined && data % receipts.every === 0) onFinish({ addJob: receipts.queue, data })
       return { number: data, token }

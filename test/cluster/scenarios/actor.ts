@@ -47,6 +47,11 @@ export class Actor {
     })
   }
 
+  /** Resolves at the moment of the next report. */
+  async speaks(): Promise<void> {
+    await once(this.#child, 'message')
+  }
+
   assertNoCrash(): void {
     assert(!this.#hasCrashed, `A process of the application ended:\n${this.#errors}`)
   }

@@ -27,12 +27,14 @@ export async function jobsUnderKills(stage: Stage, jobs: number, kills: number):
   }
 
   /** Kills a sidecar and a worker in turn. Every second sidecar is the leader. */
-  async function killAt(count: number, kill: number): Promise<void> {
+  async function killAt(count: number, kill: number, adding: Promise<unknown>): Promise<void> {
     const [leader, follower] = await stage.ranked()
     const node = kill % 4 < 2 ? leader : follower
     await until(`job ${count} to be added`, () => added >= count)
     if (kill % 2 === 0) return await stage.restart(node, 'SIGKILL')
     const worker = workers.get(node) as Actor
+    // The worker has just started a job then.
+    await Promise.race([worker.speaks(), adding])
     await worker.kill()
     killed.push(worker)
     workers.set(node, stage.actor(node, part))
@@ -42,8 +44,8 @@ export async function jobsUnderKills(stage: Stage, jobs: number, kills: number):
   const shares = Math.max(kills, 1)
   for (let share = 0; share < shares; share++) {
     for (const worker of workers.values()) await worker.said('ready')
-    const adders = Array.from({ length: 64 }, () => addThrough((jobs * (share + 1)) / shares))
-    await Promise.all([...adders, share < kills && killAt((jobs * (share + 0.3)) / shares, share)])
+    const adding = Promise.all(Array.from({ length: 64 }, () => addThrough((jobs * (share + 1)) / shares)))
+    await Promise.all([adding, share < kills && killAt((jobs * (share + 0.3)) / shares, share, adding)])
   }
   for (let done = 0; done < jobs; ) {
     done = await until(`more than ${done} finished jobs`, async () => {
