@@ -88,7 +88,9 @@ describe('a node with MAX_PENDING_PROPOSALS in progress', () => {
   it('answers 429 with Retry-After, and the client repeats the write, which is applied once', async () => {
     const [leader, ...followers] = await ranked()
     for (const { id } of followers) cluster.signal(id, 'SIGSTOP')
-    const propose = (number: number) => clientOf(leader).kv.set(`pending-${number}`, number, { ifNoneMatch: '*' })
+    // Without their own keys, the writes would travel together as one proposal.
+    const propose = (number: number) =>
+      clientOf(leader).kv.set(`pending-${number}`, number, { ifNoneMatch: '*', idempotencyKey: `pending-${number}` })
     const waiting = Array.from({ length: maxPending }, (_, number) => propose(number))
     await until('the node to be full', async () =>
       (await clientOf(leader).status()).pendingProposals === maxPending ? true : null,
