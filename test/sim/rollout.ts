@@ -12,17 +12,19 @@ export class Rollout {
   readonly #random: Random
   readonly #isActive: boolean
   readonly #mayReturn: boolean
+  readonly #isBrisk: boolean
   readonly #versions = new Map<NodeId, number>()
   #isReturning = false
 
   /**
    * `mayReturn`: false while the members change, because the operator would have to know whether the last member of the
-   * previous release is gone.
+   * previous release is gone. `isBrisk`: every restart upgrades its node, so that time is left to use the new version.
    */
-  constructor(random: Random, isActive: boolean, mayReturn: boolean) {
+  constructor(random: Random, isActive: boolean, mayReturn: boolean, isBrisk: boolean) {
     this.#random = random
     this.#isActive = isActive
     this.#mayReturn = mayReturn
+    this.#isBrisk = isBrisk
   }
 
   /** The newest cluster version that the node supports in the process that starts now. */
@@ -34,6 +36,7 @@ export class Rollout {
     const isLast = !others.includes(previous)
     // A machine that joins gets the newest release in use.
     if (installed === undefined) return this.#install(id, isFirst ? previous : next)
+    if (this.#isBrisk) return this.#install(id, next)
     const isComplete = installed === next && isLast
     if (!isComplete && !isFirst && this.#mayReturn && this.#random.chance(0.1)) this.#isReturning = true
     if (this.#isReturning) return this.#install(id, this.#random.chance(0.5) ? previous : installed)

@@ -114,7 +114,12 @@ class Simulation {
       },
     })
     const { faults } = profile
-    const rollout = new Rollout(world.random('rollout'), faults.has('mixed-versions'), !faults.has('membership'))
+    const rollout = new Rollout(
+      world.random('rollout'),
+      faults.has('mixed-versions'),
+      !faults.has('membership'),
+      profile.hasSessions,
+    )
     const around = { world, profile, network, invariants, founding, rollout }
     this.#members = founders.map(({ id }, number) => new Member(around, id, number))
     this.#operator = new Operator(world, network, this.#members, invariants, (id, joining) => {

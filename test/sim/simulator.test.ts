@@ -18,7 +18,7 @@ const jobs = 2
  * Seeds that run twice, in any process and after any other seeds. They install several snapshots each, which few other
  * seeds do. The last one has sessions.
  */
-const repeated = [41, 87, 52]
+const repeated = [41, 87, 364]
 const fresh = seedsFrom(1000 + Math.floor(Math.random() * 1_000_000_000), 8)
 
 // All histories run in one call, because a process needs seconds before it runs them at full speed.
@@ -66,13 +66,9 @@ test('histories with sessions reach every situation that their checks are about'
   const earlier = await histories
   const missing = (reports: readonly Report[]) =>
     situations.filter((situation) => ![...earlier, ...reports].some((report) => situation in report.situations))
-  // Small clusters with these faults reach the rare situations soonest.
-  const seeds = seedsFrom(1, 4000, sessionSeedStep).filter((seed) => {
-    const { members, faults } = drawProfile(seed)
-    return (
-      members === 3 && faults.has('ill-timed-return') && faults.has('rolling-restart') && faults.has('mixed-versions')
-    )
-  })
+  // The first two seeds complete the list. After a change of the code, it may take a few of the others.
+  const small = seedsFrom(400, 300, sessionSeedStep).filter((seed) => drawProfile(seed).members === 3)
+  const seeds = [28, 104, ...small]
   const reports = await run(seeds, (sofar) => missing(sofar).length === 0)
   assertKept(reports)
   assert.deepEqual(missing(reports), [])

@@ -36,6 +36,9 @@ export class Coordination {
     void this.#applications.supervise()
     void this.#producer.run()
     for (const kind of sessionFaultKinds) if (faults.has(kind)) void this.faults.inject(kind)
+    const { world } = this.#stage
+    if (faults.has('mixed-versions'))
+      this.#stage.after(world.nature, 5000, () => this.faults.restartAll(world.random('upgrade')))
   }
 
   heal(): void {

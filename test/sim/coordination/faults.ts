@@ -78,13 +78,16 @@ export class SessionFaults {
         this.#exiled.delete(member)
         return
       case 'rolling-restart':
-        for (const each of this.#stage.members) {
-          if (!this.#stage.isHealed) each.stop()
-          await this.#stage.sleep(random.between(500, 3000))
-        }
-        return
+        return this.restartAll(random)
       default:
         return kind satisfies never
+    }
+  }
+
+  async restartAll(random: Random): Promise<void> {
+    for (const each of this.#stage.members) {
+      if (!this.#stage.isHealed) each.stop()
+      await this.#stage.sleep(random.between(500, 3000))
     }
   }
 
