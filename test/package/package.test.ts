@@ -213,6 +213,25 @@ test('the example of the README proposes a command, applies it, and reads the ou
   assert.equal(await application('example.mjs', { API_URL: apiUrl, APP_PORT: String(appPort) }), '1\n')
 })
 
+test('the examples of jobs, locks, keys and schedules in the README print what it says', async (t) => {
+  const cluster = await ClusterProcesses.start({
+    size: 1,
+    program: join(directory, 'node_modules/raft-sidecar/dist/main.js'),
+  })
+  t.after(() => cluster.close())
+  const { apiUrl } = await cluster.leader()
+  const examples = [...(await readFile('README.md', 'utf8')).matchAll(/```js\n(.*?)```/gs)]
+  assert.equal(examples.length, 2)
+  for (const [, example = ''] of examples) {
+    await writeFile(
+      join(directory, 'jobs.mjs'),
+      example.replace('createClient()', `createClient({ url: '${apiUrl}' })`),
+    )
+    const printed = [...example.matchAll(/\/\/ prints: (.*\n)/g)].map(([, line]) => line)
+    assert.equal(await application('jobs.mjs', {}), printed.join(''))
+  }
+})
+
 test('the hooks in the example of the README pass every conformance check', async (t) => {
   const [appPort = 0] = await freePorts(1)
   const env = { ...process.env, APP_PORT: String(appPort) }

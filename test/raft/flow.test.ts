@@ -166,6 +166,15 @@ test('only the follower that forwarded a proposal learns of its commit immediate
   assert.deepEqual(toldOfCommit(node), [])
 })
 
+test('a follower learns of a commit immediately when the node asks for that', () => {
+  const node = settledFive()
+  node.step({ type: 'propose', proposals: [proposal(1)], unixMs: 0 })
+  node.takeSent()
+  node.receive(accepted(1, 2, 'n2'), accepted(1, 2, 'n3'))
+  node.step({ type: 'announceCommit', to: 'n3' })
+  assert.deepEqual(toldOfCommit(node), [['n3', 2]])
+})
+
 test('a follower that forwarded a proposal but has not saved it yet learns of its commit after its answer', () => {
   const node = settledFive()
   node.step({ type: 'propose', proposals: [proposal(1)], unixMs: 0, forwardedBy: 'n5' })
