@@ -156,6 +156,8 @@ function withSessions(short: Profile, without: readonly string[]): Profile {
     hasSessions: true,
     pace,
     faults: new Set([...short.faults, ...added]),
+    // With 0 kinds, the added `clock-skew` would strike endlessly at the same moment.
+    drawnKinds: Math.max(short.drawnKinds, 1),
     faultEveryMs: random.pick([100, 250, 600]),
     safetyMs: 45_000 / pace,
     raft: {
