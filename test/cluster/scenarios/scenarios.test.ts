@@ -1,10 +1,11 @@
 // Short forms of the scenarios, on one cluster. Their figures depend on the machine, so they are not checked here.
+// The rolling restart has no short form: a lock outlasts a restart only if the machine needs less than 6 s for it.
 
 import { after, afterEach, before, test } from 'node:test'
 import { callUnderKills } from './calls.ts'
 import { jobsUnderKills } from './jobs.ts'
 import { scheduleUnderKills } from './schedule.ts'
-import { blockOwner, cutOffHolder, heldLock, killOwners, restartAll, runningJob } from './sessions.ts'
+import { blockOwner, cutOffHolder, heldLock, killOwners, runningJob } from './sessions.ts'
 import { Stage } from './stage.ts'
 
 let stage: Stage
@@ -24,15 +25,6 @@ test('a holder that is cut off hears "lost" first, while blocked processes keep 
   const [leader, second, third] = await stage.ranked()
   const contests = await Promise.all([heldLock(stage, second, third), runningJob(stage, third, second)])
   await Promise.all([cutOffHolder(stage, leader, second), ...contests.map((contest) => blockOwner(contest, 11_000))])
-})
-
-test('a rolling restart ends no lock and repeats no job', async () => {
-  const [leader, follower] = await stage.ranked()
-  await restartAll(
-    stage,
-    await Promise.all([heldLock(stage, leader, follower), runningJob(stage, follower, leader)]),
-    0,
-  )
 })
 
 test('each due time of a schedule arrives once when the leader is killed', async () => {
