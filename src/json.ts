@@ -31,7 +31,7 @@ const maxSearchedBytes = 1024 * 1024
  * valid.
  */
 export function jsonProblem(text: Uint8Array, maxDepth = maxJsonDepth): string | null {
-  const json = Buffer.from(text.buffer, text.byteOffset, text.length).toString()
+  const json = (Buffer.isBuffer(text) ? text : Buffer.from(text.buffer, text.byteOffset, text.length)).toString()
   try {
     JSON.parse(json)
   } catch {
@@ -78,4 +78,14 @@ export function parseJson(text: string, maxDepth = maxJsonDepth): unknown {
   } catch {
     return undefined
   }
+}
+
+let lastMillions = { count: 0, text: '' }
+
+/** The digits of an index. The engine prints such a large number slowly, so the digits of its millions are kept. */
+export function indexText(index: number): string {
+  const count = Math.floor(index / 1e6)
+  if (count === 0) return String(index)
+  if (count !== lastMillions.count) lastMillions = { count, text: String(count) }
+  return lastMillions.text + String((index - count * 1e6) | 0).padStart(6, '0')
 }

@@ -2,6 +2,7 @@
 // and set all headers in one call.
 
 import type { FastifyReply } from 'fastify'
+import { indexText } from '../json.ts'
 import type { AppliedCommand, CommittedCommand } from '../node/contract.ts'
 import type { ApiContext } from './options.ts'
 
@@ -56,14 +57,14 @@ export function commandText(
   { index, term, timestampMs, duplicate }: CommittedCommand,
   resultJson: string | undefined,
 ): string {
-  const place = `{"index":${index},"term":${term},"timestamp":"${isoTime(timestampMs)}"`
+  const place = `{"index":${indexText(index)},"term":${term},"timestamp":"${isoTime(timestampMs)}"`
   const end = duplicate ? ',"duplicate":true}' : '}'
   return resultJson === undefined ? place + end : `${place},"result":${resultJson}${end}`
 }
 
 /** The application's answer, byte for byte. A parser would round large numbers. */
 export function resultText({ result }: AppliedCommand): string {
-  return typeof result === 'string' ? result : JSON.stringify(result)
+  return typeof result === 'string' ? result : result === null ? 'null' : JSON.stringify(result)
 }
 
 let lastMs = 0

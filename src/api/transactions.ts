@@ -13,6 +13,7 @@ import {
   type Transaction,
   type TransactionChange,
 } from '../store/coordination-command.ts'
+import type { ChangeResult } from '../store/transactions.ts'
 import { answerJson, answerWrite } from './answer.ts'
 import { proposalHeaders } from './commands.ts'
 import { checked, parseExact, quoted } from './exact-body.ts'
@@ -209,10 +210,18 @@ export function answerLines(
 function transactionAnswer({ applied, result }: Transacted): string | Refusal {
   const { index, term, duplicate } = applied
   const end = duplicate ? ',"duplicate":true}' : '}'
-  if (!('code' in result)) return `{"succeeded":true,"index":${index},"results":${JSON.stringify(result)}${end}`
+  if (!('code' in result))
+    return `{"succeeded":true,"index":${index},"results":[${result.map(changeText).join()}]${end}`
   const { code, at: condition, modifiedIndex } = result
   if (code !== 'condition-failed') return refusalOf(code, applied)
   return `{"succeeded":false,"index":${index},"results":[],"failed":${JSON.stringify({ condition, modifiedIndex, term })}${end}`
+}
+
+/** The writes of one entry share their index, and a template reuses its digits. JSON.stringify does not. */
+function changeText(result: ChangeResult): string {
+  return 'modifiedIndex' in result
+    ? `{"createdIndex":${result.createdIndex},"modifiedIndex":${result.modifiedIndex}}`
+    : JSON.stringify(result)
 }
 
 const exactFields = ['value', 'data', 'result']

@@ -53,10 +53,13 @@ const withBigints = createJson(
   (value) => (typeof value === 'bigint' ? String(value) : undefined),
 )
 
+/** Without a quantifier, the engine can skip most of the text. */
+const sixteenDigits = new RegExp('\\d'.repeat(16))
+
 /** An integer that a number cannot hold is a bigint. */
 export const exactJson: Json = {
   // Both first try the way that is fast and almost always sufficient.
-  parse: (text) => (/\d{16}/.test(text) ? withBigints.parse(text) : JSON.parse(text)),
+  parse: (text) => (sixteenDigits.test(text) ? withBigints.parse(text) : JSON.parse(text)),
   stringify(value) {
     try {
       return JSON.stringify(value)

@@ -1,6 +1,7 @@
 // The body of POST {APP_URL}/apply, assembled from the bytes in the log. A JSON command arrives byte for byte as it was
 // proposed, because a parser could change it (large numbers, repeated keys). Opaque bytes arrive as base64.
 
+import { indexText } from '../json.ts'
 import type { Entry } from '../raft/entry.ts'
 import { dueOf } from '../store/schedules.ts'
 
@@ -19,6 +20,7 @@ const frameBytes = 160
 const attributeBytes = 20
 /** Upper bound for the name and the due time of a schedule. */
 const scheduleBytes = 160
+const closingBrace = 0x7d
 
 export class ApplyBodyEncoder {
   readonly #head: string
@@ -38,7 +40,7 @@ export class ApplyBodyEncoder {
     for (const command of commands) {
       const { index, term, timestampMs, kind, key, traceparent, payload } = command
       const due = dueOf(command)
-      let frame = `${separator}{"index":${index},"term":${term},"timestamp":"${this.#timestamp(timestampMs)}",`
+      let frame = `${separator}{"index":${indexText(index)},"term":${term},"timestamp":"${this.#timestamp(timestampMs)}",`
       if (key !== null) frame += `"key":${JSON.stringify(key)},`
       if (traceparent !== null) frame += `"traceparent":${JSON.stringify(traceparent)},`
       if (due !== null) frame += `"schedule":{"name":"${due.name}","due":"${new Date(due.dueMs).toISOString()}"},`
@@ -49,7 +51,7 @@ export class ApplyBodyEncoder {
         offset += body.write(`${frame}"command":`, offset, 'latin1')
         body.set(payload, offset)
         offset += payload.length
-        offset += body.write('}', offset, 'latin1')
+        body[offset++] = closingBrace
       }
     }
     offset += body.write(']}', offset, 'latin1')

@@ -20,6 +20,8 @@ const maxTotalBytes = 64 * 1024 * 1024
 /** Approximate memory of a result besides its text. */
 const overheadBytes = 64
 
+/** V8 copies parts of a string that are shorter. */
+const minSharedLength = 13
 const minSweptResults = 2048
 
 export class KeptResults {
@@ -46,9 +48,13 @@ export class KeptResults {
   /** Keeps the first result of a command. False when there is one already. */
   keep(index: number, json: string): boolean {
     if (this.#results.has(index)) return false
-    const bytes = Buffer.from(json)
-    // A copy: a part of a string keeps the whole answer in memory.
-    const kept = bytes.length > maxResultBytes ? null : bytes.toString()
+    // A copy, because a longer part of a string keeps the whole answer in memory.
+    const kept =
+      json.length < minSharedLength
+        ? json
+        : Buffer.byteLength(json) > maxResultBytes
+          ? null
+          : Buffer.from(json).toString()
     this.#results.set(index, kept)
     this.#totalBytes += sizeOf(kept)
     return true

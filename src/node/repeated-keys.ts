@@ -30,6 +30,8 @@ export class RepeatedKeys {
   readonly #core: Core
   #uncommitted = new Map<string, Uncommitted>()
   #term = 0
+  /** No entry in `#uncommitted` has a higher index. */
+  #lastIndex = 0
 
   constructor(core: Core) {
     this.#core = core
@@ -61,6 +63,7 @@ export class RepeatedKeys {
 
   /** The proposals were appended in order, beginning at `first`. */
   appended(proposals: readonly Proposal[], first: EntryId): void {
+    this.#lastIndex = first.index + proposals.length - 1
     for (const [i, proposal] of proposals.entries()) {
       if (proposal.key === null) continue
       this.#uncommitted.set(proposal.key, { id: { term: first.term, index: first.index + i }, proposal })
@@ -70,6 +73,10 @@ export class RepeatedKeys {
   /** The store has applied these entries, so it knows their keys. */
   forget(entries: readonly Entry[]): void {
     if (this.#uncommitted.size === 0) return
+    if ((entries.at(-1)?.index ?? 0) >= this.#lastIndex) {
+      this.#uncommitted = new Map()
+      return
+    }
     for (const { key, origin } of entries) if (key !== null && origin !== 0) this.#uncommitted.delete(key)
   }
 

@@ -54,7 +54,7 @@ export class Routing {
     }
     const { refusal } = this.#rivals
     // A repeated command that the store knows still gets its answer.
-    const isKnown = typeof command.key === 'string' && store.find(command.key) !== null
+    const isKnown = refusal !== null && typeof command.key === 'string' && store.find(command.key) !== null
     if (refusal !== null && !isKnown) return this.#proposals.refuse('no-leader', `Cannot propose: ${refusal}`)
     const answer = this.#proposals.add(command, wait, options.clock.monotonicMs(), timeoutMs)
     this.#core.schedule()

@@ -1,7 +1,7 @@
 // The commands of the store. The payload of their entry is one line of JSON. For `set`, the value follows on the next
 // lines, exactly as it was sent.
 
-import { fieldsOf, isIndex, jsonProblem, parseJson } from '../json.ts'
+import { depthProblem, fieldsOf, isIndex, jsonProblem, maxJsonDepth, parseJson } from '../json.ts'
 import { CoordinationCommand } from './coordination-command.ts'
 
 export const maxKeyBytes = 1024
@@ -66,9 +66,11 @@ export function encodeSet(
 export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   const bytes = asBuffer(payload)
   const end = bytes.indexOf(newline)
-  const fields = fieldsOf<Record<string, unknown>>(
-    parseJson(bytes.toString('utf8', 0, end === -1 ? bytes.length : end)),
-  )
+  const head = bytes.toString('utf8', 0, end === -1 ? bytes.length : end)
+  // Transactions are long, and the store keeps no object of theirs. So their nesting is checked only when forwarded.
+  const fields = fieldsOf<Record<string, unknown>>(parseJson(head, Number.POSITIVE_INFINITY))
+  if (fields.op !== 'transactions' && head.length > 2 * maxJsonDepth && depthProblem(Buffer.from(head)) !== null)
+    return null
   const { op, key, prefix, index, ifModifiedIndex = null, digest, heldAt, reason, maxKeys, version } = fields
   if (op === 'set' || op === 'delete') {
     if (keyProblem(key) !== null || (ifModifiedIndex !== null && !isIndex(ifModifiedIndex))) return null
@@ -94,7 +96,8 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
  */
 export function storeCommandProblem(payload: Uint8Array, maxVersion: number): string | null {
   const command = parseStoreCommand(payload)
-  if (command === null) return 'it is not a command of the store'
+  if (command === null || (command.op === 'transactions' && depthProblem(payload) !== null))
+    return 'it is not a command of the store'
   if (command.op === 'version' && command.version > maxVersion)
     return `it asks for version ${command.version}, and this release supports versions up to ${maxVersion}`
   const bytes = asBuffer(payload)

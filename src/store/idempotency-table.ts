@@ -44,7 +44,7 @@ export class IdempotencyTable {
   }
 
   find(key: string): KeyedCommand | null {
-    return this.#byKey.get(key) ?? null
+    return this.#weight === 0 ? null : (this.#byKey.get(key) ?? null)
   }
 
   /** The command's entry must come after the entries of all other commands. */

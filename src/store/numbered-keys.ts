@@ -47,6 +47,7 @@ export class NumberedKeys {
   #weight = 0
   /** The last key that was parsed. The commands of a batch follow each other, and share it. */
   #parsed: RequestKey | null = null
+  #line = 0
 
   /** In the unit of MAX_IDEMPOTENCY_KEYS. */
   get weight(): number {
@@ -65,7 +66,7 @@ export class NumberedKeys {
   find(key: string): KeyedCommand | null {
     const request = this.#parse(key)
     if (request === null) return null
-    return this.#records.get(request.client)?.requests.get(request.text)?.commands[lineOf(key, request)] ?? null
+    return this.#records.get(request.client)?.requests.get(request.text)?.commands[this.#line] ?? null
   }
 
   /** Whether the client has given up this key. Its command may have taken effect, so it must not enter the log. */
@@ -85,7 +86,7 @@ export class NumberedKeys {
       request ??= { number: key.number, commands: [], weight: 0 }
       requests.set(key.text, request)
     }
-    const line = lineOf(command.key, key)
+    const line = this.#line
     if (request.commands[line] !== undefined) return
     request.commands[line] = command
     request.weight += weightOf(command)
@@ -129,14 +130,21 @@ export class NumberedKeys {
     }
   }
 
+  /** Also sets `#line`. */
   #parse(key: string): RequestKey | null {
     if (key.charCodeAt(0) !== tilde) return null
-    if (this.#parsed !== null && lineOf(key, this.#parsed) >= 0 && key.startsWith(this.#parsed.text))
-      return this.#parsed
+    // This is several times faster than `startsWith`.
+    if (this.#parsed !== null && key.indexOf(this.#parsed.text) === 0) {
+      this.#line = lineOf(key, this.#parsed)
+      if (this.#line >= 0) return this.#parsed
+    }
     const [text, client = '', number, floor] = /^~([\w-]{16,36})\.(\d{1,15})\.(\d{1,15})/.exec(key) ?? []
     if (text === undefined || Number(floor) > Number(number)) return null
-    this.#parsed = { text, client, number: Number(number), floor: Number(floor) }
-    return lineOf(key, this.#parsed) >= 0 ? this.#parsed : null
+    const record = this.#records.get(client)
+    // Maps find the string that they hold faster than an equal one.
+    this.#parsed = { text, client: record?.client ?? client, number: Number(number), floor: Number(floor) }
+    this.#line = lineOf(key, this.#parsed)
+    return this.#line >= 0 ? this.#parsed : null
   }
 }
 
