@@ -12,7 +12,15 @@ import { compileTexts } from './build/compile.ts'
 const waiting = ['test/cluster/', 'test/apps/', 'test/sim/', 'test/storage/real-disk', 'test/storage/full-disk']
 
 /** These wait for long, so they start first: otherwise the last of them would run alone. */
-const longest = ['test/cluster/', 'test/package', 'test/peers', 'test/sim/simulator', 'test/storage']
+const longest = [
+  'test/apps/coordination',
+  'test/cli',
+  'test/cluster/',
+  'test/package',
+  'test/peers',
+  'test/sim/simulator',
+  'test/storage',
+]
 
 const parts = process.argv.slice(2)
 const files = readdirSync('test', { recursive: true, encoding: 'utf8' })

@@ -1,11 +1,12 @@
 // The life of a job: adding, working and finishing. Adding and finishing are short forms of transactions.
 
+import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../errors.ts'
 import { type FinishJob, limits, type RefusalCode } from '../store/coordination-command.ts'
 import { hasEnded } from '../store/job.ts'
 import { answerJson, answerWrite } from './answer.ts'
-import { bodyTypeOf, readProposal, refuseBody } from './body.ts'
+import { type BodyType, bodyTypeOf, readProposal, refuseBody } from './body.ts'
 import { proposalHeaders, requireJson } from './commands.ts'
 import { checked, onOneLine, parseExact } from './exact-body.ts'
 import { integerOf, nameOf, queueNameOf } from './fields.ts'
@@ -63,7 +64,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
       tag: 'jobs',
       summary: 'Add a job, or many',
       description:
-        'The body is the data of the job, read like the value of a key. As NDJSON, each line is the data of one job.',
+        'The body is the data of the job, as JSON or as text. With the content type that curl sends by default, an object or an array is JSON. As NDJSON, each line is the data of one job.',
       query: AddQuery,
       params: queueParams,
       headers: proposalHeaders,
@@ -108,7 +109,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
       const transacted = await transactOne(
         context,
         request,
-        adding(valueJsonOf(request, await readProposal(request, context), type)),
+        adding(dataOf(request, await readProposal(request, context), type)),
       )
       const answer = addedAnswer(transacted)
       if (answer instanceof Refusal) throw answer
@@ -203,6 +204,12 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
       })
     },
   )
+}
+
+/** People write `curl -d '{…}'` and mean JSON. */
+function dataOf(request: FastifyRequest, body: Buffer, type: BodyType): Buffer {
+  const looksLikeJson = type === 'form' && /^\s*[[{]/.test(body.toString('utf8', 0, 100))
+  return valueJsonOf(request, body, looksLikeJson ? 'json' : type)
 }
 
 function addedAnswer({ applied, result }: Transacted): string | Refusal {

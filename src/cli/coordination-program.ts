@@ -25,7 +25,7 @@ export interface Builders {
 const groupHelp = 'jobs of one group run one at a time, in the order of adding'
 const priorityHelp = 'jobs with a higher number start first (default: 0)'
 const timeHelp = 'with its zone, such as 2027-01-31T03:00:00Z'
-const dashesHint = '(put -- before the program, so that it gets its own options)'
+const dashesHint = '(--help lists the options; put -- before the program, so that it gets its own options)'
 
 export function examples(...lines: readonly string[]): string {
   return `\nExamples:\n${lines.map((line) => `  raft-sidecar ${line}`).join('\n')}`

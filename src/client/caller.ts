@@ -83,6 +83,8 @@ export class Caller {
   readonly json: Json
   readonly keys = new NumberedKeys()
   readonly #send: Send
+  /** The URL without a password, for messages. */
+  readonly #address: string
   readonly #authorization: Readonly<Record<string, string>>
   readonly #retryUnreachable: boolean
   readonly #closing = new AbortController()
@@ -93,6 +95,7 @@ export class Caller {
       throw new TypeError('Cannot reach a unix socket with `fetch`: leave out one of them')
     const base = url.replace(/\/+$/, '')
     this.#send = fetch === undefined ? sendOver(url, this.#closing.signal) : (path, init) => fetch(base + path, init)
+    this.#address = base.replace(/\/\/[^/]*@/, '//')
     this.#authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
     this.#retryUnreachable = retryUnreachable
     this.json = json
@@ -257,7 +260,8 @@ export class Caller {
     // The request is invalid, such as a header with a control character. The global fetch gives its other errors a
     // cause.
     if (code === 'UND_ERR_INVALID_ARG' || (cause instanceof TypeError && cause.cause === undefined)) throw cause
-    if (neverConnected.has(code)) return failed('unreachable', 'Cannot connect to the sidecar', 'not_applied')
+    if (neverConnected.has(code))
+      return failed('unreachable', `Cannot connect to the sidecar at ${this.#address}`, 'not_applied')
     return failed('no-answer', 'The connection ended before an answer arrived')
   }
 }

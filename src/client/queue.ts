@@ -171,7 +171,15 @@ function segmentOf(what: string, text: string): string {
 
 /** The JSON of a change that adds a job, up to its data. */
 function headOf(addJob: string, { id, delay, at, group, priority }: JobOptions): string {
-  const fields = { addJob, id, delay: delay === undefined ? undefined : durationText(delay), at, group, priority }
+  const textOf = (name?: string | number) => (typeof name === 'number' ? String(name) : name)
+  const fields = {
+    addJob,
+    id: textOf(id),
+    delay: delay === undefined ? undefined : durationText(delay),
+    at,
+    group: textOf(group),
+    priority,
+  }
   return `${JSON.stringify(fields).slice(0, -1)},"data":`
 }
 

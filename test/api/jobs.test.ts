@@ -187,3 +187,12 @@ test('a wrong request for jobs is refused with its cause, and nothing is propose
   for (const rate of [5, '5', '0/s']) await refuses(/^400 .*`rate`.*100\/1m/, 'PUT /v1/queues/q', { rate })
   assert.equal(kit.lastIndex, lastIndex)
 })
+
+test('plain curl adds an object as JSON and a word as text, and a name with a Windows line end is refused', async (t) => {
+  const { ok, refuses } = await startStoreApi(t)
+  await ok('POST /v1/jobs/q?id=a', '{"to":"x"}', formType)
+  await ok('POST /v1/jobs/q?id=b', 'hello', formType)
+  assert.deepEqual([(await ok('GET /v1/jobs/q/a')).data, (await ok('GET /v1/jobs/q/b')).data], [{ to: 'x' }, 'hello'])
+  await refuses(/^400 invalid-command/, 'POST /v1/jobs/q', '{to:1}', formType)
+  await refuses(/^400 invalid-parameter.*line end/, 'DELETE /v1/locks/k%0D')
+})
