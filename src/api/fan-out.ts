@@ -5,7 +5,7 @@ import { setTimeout } from 'node:timers/promises'
 
 /** Streams that write in one turn of the event loop. Requests wait for that long. */
 const streamsPerTurn = 16
-const busyShare = 0.04
+const busyShare = 0.02
 /** Saved time. It lets a change on a quiet node reach all streams without a pause. */
 const maxCreditMs = 50
 /** A garbage collection or a paused process during one turn must not stop the streams for long. */

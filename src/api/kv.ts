@@ -327,11 +327,24 @@ function answerResult(
   applied: AppliedCommand,
 ): void {
   const result = applied.result as StoreResult
+  // The most frequent answer: a template prints the index once, and copies no object.
+  if ('createdIndex' in result && 'key' in written) {
+    const { createdIndex, modifiedIndex } = result
+    const body = `{"key":${JSON.stringify(written.key)},"createdIndex":${createdIndex},"modifiedIndex":${modifiedIndex}`
+    answerWrite(
+      reply,
+      context,
+      applied,
+      200,
+      body + (applied.duplicate ? ',"duplicate":true}' : '}'),
+      etagOf(modifiedIndex),
+    )
+    return
+  }
   if (result.ok) {
     const { ok: _, ...fields } = result
-    const etag = 'modifiedIndex' in fields ? etagOf(fields.modifiedIndex) : null
     const body = JSON.stringify({ ...written, ...fields, ...(applied.duplicate ? { duplicate: true } : {}) })
-    answerWrite(reply, context, applied, 200, body, etag)
+    answerWrite(reply, context, applied, 200, body)
     return
   }
   const name = JSON.stringify(Object.values(written)[0])

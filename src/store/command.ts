@@ -57,8 +57,12 @@ export function encodeSet(
   ifModifiedIndex: number | null,
   renumbered: Renumbered = {},
 ): Buffer {
-  const condition = ifModifiedIndex === null ? {} : { ifModifiedIndex }
-  const head = JSON.stringify({ op: 'set', key, ...condition, ...renumbered })
+  const head = JSON.stringify({
+    op: 'set',
+    key,
+    ifModifiedIndex: ifModifiedIndex ?? undefined,
+    digest: renumbered.digest,
+  })
   return Buffer.concat([Buffer.from(`${head}\n`), valueJson])
 }
 
@@ -74,10 +78,12 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   const { op, key, prefix, index, ifModifiedIndex = null, digest, heldAt, reason, maxKeys, version } = fields
   if (op === 'set' || op === 'delete') {
     if (keyProblem(key) !== null || (ifModifiedIndex !== null && !isIndex(ifModifiedIndex))) return null
-    const condition = { ifModifiedIndex, ...(typeof digest === 'string' ? { digest } : {}) }
-    if (op === 'delete') return { op, key: key as string, ...condition }
-    if (end === -1) return null
-    return { op, key: key as string, valueJson: onOneLine(bytes.toString('utf8', end + 1)), ...condition }
+    if (op === 'set' && end === -1) return null
+    const command: Extract<StoreCommand, { readonly key: string }> =
+      op === 'delete'
+        ? { op, key: key as string, ifModifiedIndex }
+        : { op, key: key as string, valueJson: onOneLine(bytes.toString('utf8', end + 1)), ifModifiedIndex }
+    return typeof digest === 'string' ? { ...command, digest } : command
   }
   if (op === 'delete-prefix') return keyProblem(prefix) === null ? { op, prefix: prefix as string } : null
   if (op === 'limit') return isIndex(maxKeys) && maxKeys > 0 ? { op, maxKeys } : null
