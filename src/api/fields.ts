@@ -64,7 +64,7 @@ export function integerOf(name: string, text: string, least: number, most: numbe
 /** The name of a lock or a group, or an id. */
 export function nameOf(name: string, text: string): string {
   // A script with Windows line ends would otherwise take another lock than the same script without them.
-  if (/^\uFEFF|[\r\n]$/.test(text)) throw wrong(name, text, 'remove the line end or the byte order mark from it')
+  if (/^\uFEFF|\r\n?$/.test(text)) throw wrong(name, text, 'remove the line end or the byte order mark from it')
   if (text.length > 0 && text.length <= limits.nameLength && !/\p{Surrogate}/u.test(text)) return text
   throw wrong(name, text, `give 1 to ${limits.nameLength} complete characters`)
 }

@@ -119,8 +119,8 @@ export const coordinationBugs: readonly PlantedBug[] = [
   bug(
     'numbered batch answered with its first line',
     'store/numbered-keys.ts',
-    'commands[lineOf(key, request)]',
-    'commands[Math.min(lineOf(key, request), 1)]',
+    'commands[this.#line]',
+    'commands[Math.min(this.#line, 1)]',
   ),
   bug(
     'numbered key used before the version was raised',
