@@ -6,7 +6,7 @@ import type { EntryId } from '../raft/entry.ts'
 
 /** The release of 0.4. A clock that shows an earlier time is wrong. */
 const releaseMs = Date.UTC(2026, 11, 23)
-/** Ten times what the fastest cluster appends today. */
+/** More than a cluster appends on average over its life. */
 const entriesPerMs = 150
 /**
  * 0.4 began restored clusters after 10 × Unix time in ms, and accepts indexes up to 2^47. From its release on, the
