@@ -94,8 +94,7 @@ const libraries = {
 export type Library = keyof typeof libraries
 
 /** All processes of a machine share this clock. */
-const clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
-const nowMs = () => clockOffsetMs + performance.now()
+const nowMs = () => Number(process.hrtime.bigint()) / 1e6
 const queue = await libraries[library as Library]()
 let waitsMs: number[] = []
 
