@@ -3,6 +3,7 @@
 // and would block delivery permanently.
 
 import { jsonMistake } from './json-mistake.ts'
+import { isJson } from './json-syntax.ts'
 
 /**
  * Levels of arrays and objects that a command or a value may have. The parser of PHP stops at 512 by default and that
@@ -31,6 +32,7 @@ const maxSearchedBytes = 1024 * 1024
  * valid.
  */
 export function jsonProblem(text: Uint8Array, maxDepth = maxJsonDepth): string | null {
+  if (isJson(text, maxDepth)) return null
   const json = (Buffer.isBuffer(text) ? text : Buffer.from(text.buffer, text.byteOffset, text.length)).toString()
   try {
     JSON.parse(json)
@@ -68,6 +70,11 @@ export function fieldsOf<T>(value: unknown): { readonly [Name in keyof T]?: unkn
 /** Whether a parsed value can be an index, a term or a time: a whole number of at least 0. */
 export function isIndex(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+/** Whether the text has no unpaired surrogate. Node has this method since version 20, but ES2023 lacks its type. */
+export function isWellFormed(text: string): boolean {
+  return (text as string & { isWellFormed(): boolean }).isWellFormed()
 }
 
 /** Undefined when the text is not JSON, or nests too deep. */

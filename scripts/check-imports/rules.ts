@@ -44,7 +44,8 @@ const nodeTypes = ['node/contract.ts', 'node/peer-messages.ts', 'node/ports.ts']
 
 const folders: Readonly<Record<string, Folder>> = {
   errors: { values: [], types: [] },
-  json: { values: ['json-mistake'], types: [] },
+  json: { values: ['json-mistake', 'json-syntax'], types: [] },
+  'json-syntax': { values: [], types: [] },
   'json-mistake': { values: [], types: [] },
   schema: { values: [], types: [] },
   version: { values: [], types: [] },

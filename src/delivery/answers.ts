@@ -2,7 +2,7 @@
 // that fits the contract in every part counts as success.
 
 import { hasCode, messageOf } from '../errors.ts'
-import { depthProblem, fieldsOf, isIndex, maxAnswerDepth, parseJson } from '../json.ts'
+import { depthProblem, fieldsOf, isIndex, jsonProblem, maxAnswerDepth, parseJson } from '../json.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { ApplyOutcome, Failure, RestoreOutcome } from './hooks.ts'
 import { firstBackoffMs, slowRetryMs } from './obstacle.ts'
@@ -132,25 +132,28 @@ function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutc
   // 202 promises to apply the commands later, which is not enough.
   if (body === '' && (status === 200 || status === 204)) return { type: 'applied', results: commands.map(() => 'null') }
   if (body === null) return unfit(answer, 'send shorter results')
-  let value: unknown
-  try {
-    value = JSON.parse(body)
-  } catch (error) {
-    // The message quotes the place in the body.
-    return malformed(
-      `The application answered ${status}, but not with JSON: ${messageOf(error).replaceAll(/\s+/g, ' ')}`,
-    )
-  }
-  const tooDeep = depthProblem(Buffer.from(body), maxAnswerDepth)
-  if (tooDeep !== null) return unfit(answer, `its body ${tooDeep}`)
-  if (!Array.isArray(fieldsOf<{ results: unknown }>(value).results)) {
+  if (jsonProblem(Buffer.from(body), maxAnswerDepth) !== null) return unreadable(answer, body)
+  const results = textsOfResults(body)
+  if (results === null) {
     return unfit(answer, 'answer 200 {"results":[…]} with one result for each command, 204, or 200 with an empty body')
   }
-  const results = textsOfResults(body)
   if (results.length !== commands.length) {
     return unfit(answer, `answer one result for each command, not ${results.length} for ${commands.length}`)
   }
   return { type: 'applied', results }
+}
+
+/** The body is not JSON, or nests too deep. */
+function unreadable(answer: HookAnswer, body: string): Failure {
+  try {
+    JSON.parse(body)
+  } catch (error) {
+    // The message quotes the place in the body.
+    return malformed(
+      `The application answered ${answer.status}, but not with JSON: ${messageOf(error).replaceAll(/\s+/g, ' ')}`,
+    )
+  }
+  return unfit(answer, `its body ${depthProblem(Buffer.from(body), maxAnswerDepth)}`)
 }
 
 function judgeElsewhere(answer: HookAnswer): ApplyOutcome {

@@ -12,10 +12,10 @@ const closeBrace = 0x7d
 
 /**
  * Texts of the elements of the array `results` in a JSON object. The text must be valid JSON. If the name is repeated,
- * its last value counts.
+ * its last value counts. Null when there is no such array.
  */
-export function textsOfResults(json: string): readonly string[] {
-  let texts: string[] = []
+export function textsOfResults(json: string): readonly string[] | null {
+  let texts: string[] | null = null
   let depth = 0
   /** Where the last string in the outer object begins. It is the name of a value when a colon follows. */
   let nameStart = 0
@@ -26,7 +26,7 @@ export function textsOfResults(json: string): readonly string[] {
   const add = (end: number) => {
     const text = json.slice(start, end).trim()
     // Only an empty array has an empty element.
-    if (text !== '') texts.push(text)
+    if (text !== '') texts?.push(text)
     start = end + 1
   }
   for (let i = 0; i < json.length; i++) {
@@ -41,12 +41,14 @@ export function textsOfResults(json: string): readonly string[] {
         break
       }
       case colon:
-        if (depth === 1) isWanted = JSON.parse(json.slice(nameStart, nameEnd)) === 'results'
+        if (depth !== 1) break
+        isWanted = JSON.parse(json.slice(nameStart, nameEnd)) === 'results'
+        if (isWanted) texts = null
         break
       case openBrace:
       case openBracket:
         if (++depth === 2 && isWanted) {
-          texts = []
+          texts = json.charCodeAt(i) === openBracket ? [] : null
           start = i + 1
         }
         break

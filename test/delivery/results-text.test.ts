@@ -37,3 +37,8 @@ test('every result keeps its text, whatever the answer contains', () => {
     }),
   )
 })
+
+test('a text has no results unless the last value with this name in its outer object is an array', () => {
+  const texts = ['{}', '[["results"]]', '{"results":{"a":1}}', '{"results":[1],"results":2}', '{"a":{"results":[1]}}']
+  for (const json of texts) assert.equal(textsOfResults(json), null, json)
+})
