@@ -165,6 +165,7 @@ export class Loop implements Turns {
   turn(): void {
     const { raft } = this.core
     const { saves, routing, readers, reads, snapshots, events } = this.parts
+    this.parts.storeApplier.applyPostponed()
     const nowMs = this.#options.clock.monotonicMs()
     const savedId = saves.takeSaved()
     if (savedId !== null) raft.step(nowMs, { type: 'saved', id: savedId })
@@ -245,7 +246,13 @@ export class Loop implements Turns {
       )
     }
     const committed = readers.takeCommitted(work.commitIndex, nowMs)
-    if (committed !== null) storeApplier.applyThrough(work.commitIndex, committed)
+    if (committed !== null && work.saves.length === 0) storeApplier.applyThrough(work.commitIndex, committed)
+    else if (committed !== null) {
+      // The next commit waits for the messages and saves of this turn, and they begin only after it. So the store
+      // waits for the next turn. If no client waits here, the end of the save or a tick brings that turn.
+      storeApplier.postpone(work.commitIndex, committed)
+      if (raft.role.name === 'leader' || this.parts.proposals.size > 0) this.core.schedule()
+    }
     for (const { readId, index } of work.reads) reads.answered(readId, index)
   }
 

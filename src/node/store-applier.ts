@@ -22,6 +22,7 @@ export class StoreApplier {
   #generation = 0
   #loading: Promise<void> | null = null
   #isReading = false
+  #postponed: { readonly commitIndex: number; readonly entries: readonly Entry[] } | null = null
   /** The node has stopped: releases everything that waits for a snapshot. */
   stop: () => void = () => {}
   readonly #stopped = new Promise<void>((resolve) => {
@@ -64,6 +65,17 @@ export class StoreApplier {
     const isNext = this.#loading === null && !this.#isReading && entries[0]?.index === this.#core.store.appliedIndex + 1
     if (isNext && entries.length <= maxEntriesInTurn) this.#apply(entries)
     else this.#follow()
+  }
+
+  /** Like `applyThrough`, but only when `applyPostponed` is called. Call that before anything else of this class. */
+  postpone(commitIndex: number, entries: readonly Entry[]): void {
+    this.#postponed = { commitIndex, entries }
+  }
+
+  applyPostponed(): void {
+    const postponed = this.#postponed
+    this.#postponed = null
+    if (postponed !== null) this.applyThrough(postponed.commitIndex, postponed.entries)
   }
 
   /** A snapshot through `index` replaces the log. It is on disk when `durable` resolves. */

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, follower, forwarded, leader, matched, momentMs, timeoutMs } from '../node/node-kit.ts'
+import { command, follower, forwarded, leader, matched, momentMs, tickMs, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
 
@@ -98,3 +98,14 @@ test('new entries carry the commit index, so the leader sends no separate announ
   await kit.advance(momentMs)
   assert.equal(sent().length, 1)
 })
+
+for (const until of ['the end of the save', 'the next tick']) {
+  test(`a follower saves new entries first, and applies committed ones at ${until}`, async () => {
+    const kit = await follower({ log: [1, 1] }, 1)
+    kit.storage.holdsSaves = true
+    await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 2 }, entries: logOf([1], 3), leaderCommit: 2 }))
+    assert.deepEqual([kit.node.commitIndex, kit.node.store.appliedIndex], [2, 0])
+    await (until === 'the next tick' ? kit.advance(tickMs) : kit.completeSave())
+    assert.equal(kit.node.store.appliedIndex, 2)
+  })
+}

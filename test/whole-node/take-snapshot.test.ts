@@ -211,6 +211,7 @@ test('no snapshot is ahead of a log that is the only copy of the application’s
   const kit = await follower({ log: [1, 1] }, 1)
   kit.storage.holdsSaves = true
   await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 2 }, entries: logOf([1], 3), leaderCommit: 3 }))
+  await kit.advance(tickMs)
   await kit.apply()
   const early = watch(kit.node.takeSnapshot())
   await settle()
