@@ -1,6 +1,6 @@
 // A node as the API sees it. Each request goes to the part that handles it.
 
-import { MembershipError, ProposalError, SnapshotError } from '../errors.ts'
+import { MembershipError, type ProposalError, SnapshotError } from '../errors.ts'
 import { nodeName, withNames } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Store } from '../store/store.ts'
@@ -92,17 +92,12 @@ export class RaftNode implements Node {
     return this.#parts.routing.propose(command, 'committed', timeoutMs)
   }
 
-  async proposeBatch(
+  proposeBatch(
     commands: readonly NewCommand[],
     wait: 'applied' | 'committed',
     timeoutMs: number,
   ): Promise<readonly (AppliedCommand | ProposalError)[]> {
-    const { proposals, routing } = this.#parts
-    const bytes = commands.reduce((sum, { payload }) => sum + payload.length, 0)
-    const full = proposals.fullness(commands.length, bytes)
-    if (full !== null) await proposals.refuse('too-many-proposals', full)
-    const answers = commands.map((command) => routing.propose(command, wait, timeoutMs).catch(asProposalError))
-    return await Promise.all(answers)
+    return this.#parts.routing.proposeBatch(commands, wait, timeoutMs)
   }
 
   skip(index: number, isForced: boolean, timeoutMs: number): Promise<SkippedCommand> {
@@ -183,9 +178,4 @@ export class RaftNode implements Node {
   counters(): ProposalCounters {
     return this.#parts.proposals.counters()
   }
-}
-
-function asProposalError(error: unknown): ProposalError {
-  if (error instanceof ProposalError) return error
-  throw error
 }

@@ -44,7 +44,7 @@ export class Outcomes {
     this.#committedCount += 1
     if (pending.wait !== 'committed') return
     this.#pending.remove(pending)
-    pending.resolve({ ...command, result: null })
+    pending.answer({ ...command, result: null })
   }
 
   answerResult(
@@ -54,7 +54,7 @@ export class Outcomes {
   ): void {
     this.#pending.remove(pending)
     this.#appliedCount += 1
-    pending.resolve({ index, term, timestampMs, duplicate, result })
+    pending.answer({ index, term, timestampMs, duplicate, result })
   }
 
   /** Refuses a proposal. The log does not contain its command, unless `doubt` says why it may. */
@@ -112,7 +112,7 @@ export class Outcomes {
     this.#pending.remove(pending)
     this.#failed[code] += 1
     const committed = place === null ? null : { index: place.index, term: place.term }
-    pending.reject(new ProposalError(code, outcome, message, committed))
+    pending.answer(new ProposalError(code, outcome, message, committed))
   }
 }
 

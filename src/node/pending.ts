@@ -1,6 +1,7 @@
 // Proposals of this node's clients that have no answer yet. `become` makes every change of state, so that the queue,
 // the forwarding window and the set of lookups always match the states.
 
+import type { ProposalError } from '../errors.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { AppliedCommand, CommittedCommand, NewCommand } from './contract.ts'
 import type { ForwardedProposal } from './peer-messages.ts'
@@ -20,13 +21,15 @@ export type Stage =
    */
   | { readonly state: 'committed'; readonly command: CommittedCommand; readonly isLookedUp: boolean }
 
+/** A callback, because a promise for each command of a batch is slow. */
+export type Answer = (answer: AppliedCommand | ProposalError) => void
+
 export interface Pending extends ForwardedProposal {
   readonly origin: number
   readonly wait: 'applied' | 'committed'
   readonly arrivedMs: number
   readonly deadlineMs: number
-  readonly resolve: (command: AppliedCommand) => void
-  readonly reject: (error: Error) => void
+  readonly answer: Answer
   stage: Stage
   /**
    * Why the log may already contain the proposal although it is proposed again. A refusal then does not prove that it
@@ -87,8 +90,7 @@ export class PendingProposals {
     wait: 'applied' | 'committed',
     nowMs: number,
     timeoutMs: number,
-    resolve: Pending['resolve'],
-    reject: Pending['reject'],
+    answer: Answer,
   ): Pending {
     const pending: Pending = {
       origin: this.#origin,
@@ -100,8 +102,7 @@ export class PendingProposals {
       wait,
       arrivedMs: nowMs,
       deadlineMs: nowMs + timeoutMs,
-      resolve,
-      reject,
+      answer,
       stage: { state: 'queued', sinceMs: nowMs },
       doubt: null,
     }
@@ -118,12 +119,12 @@ export class PendingProposals {
     else if (stage.state === 'sent') this.#windowBytes += stage.windowBytes
     const isLookedUp = stage.state === 'repeating' || (stage.state === 'committed' && stage.isLookedUp)
     if (isLookedUp) this.#lookups.add(pending)
-    else this.#lookups.delete(pending)
+    else if (this.#lookups.size > 0) this.#lookups.delete(pending)
   }
 
   remove(pending: Pending): void {
     this.#leave(pending)
-    this.#lookups.delete(pending)
+    if (this.#lookups.size > 0) this.#lookups.delete(pending)
     this.#all.delete(pending.sequence)
     this.#bytes -= pending.payload.length
   }
@@ -142,7 +143,10 @@ export class PendingProposals {
   /** Takes all queued proposals, oldest first. This node appends them as the leader of this term. */
   takeQueued(term: number): readonly Pending[] {
     const taken = [...this.#queued]
-    for (const pending of taken) this.become(pending, { state: 'sent', term, windowBytes: 0 })
+    const sent = { state: 'sent', term, windowBytes: 0 } as const
+    // A set that loses one item after the other shrinks many times.
+    this.#queued = new Set()
+    for (const pending of taken) this.become(pending, sent)
     return taken
   }
 

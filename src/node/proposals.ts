@@ -4,19 +4,13 @@
 
 import type { ProposalError, ProposalErrorCode } from '../errors.ts'
 import type { Entry, EntryId, Proposal } from '../raft/entry.ts'
-import type {
-  AppliedCommand,
-  CommandResult,
-  CommittedCommand,
-  NewCommand,
-  ProposalCounters,
-  Reader,
-} from './contract.ts'
+import type { KeyedCommand } from '../store/idempotency-table.ts'
+import type { CommandResult, CommittedCommand, NewCommand, ProposalCounters, Reader } from './contract.ts'
 import type { Core } from './core.ts'
 import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
 import type { ForwardedProposal, ForwardRefused } from './peer-messages.ts'
-import { type Pending, PendingProposals } from './pending.ts'
+import { type Answer, type Pending, PendingProposals } from './pending.ts'
 
 const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
@@ -65,30 +59,38 @@ export class Proposals {
     return full === null ? null : this.#outcomes.refusal('too-many-proposals', full)
   }
 
-  /** Refuses a proposal before it is queued. */
-  refuse(code: ProposalErrorCode, message: string): Promise<never> {
-    return Promise.reject(this.#outcomes.refusal(code, message))
+  /** Counts a proposal that is refused before it is queued, and returns its error. */
+  refusal(code: ProposalErrorCode, message: string): ProposalError {
+    return this.#outcomes.refusal(code, message)
   }
 
-  /** Rejects with ProposalError. */
-  add(command: NewCommand, wait: 'applied' | 'committed', nowMs: number, timeoutMs: number): Promise<AppliedCommand> {
+  /** Calls `answer` exactly once, perhaps before it returns. */
+  add(command: NewCommand, wait: 'applied' | 'committed', nowMs: number, timeoutMs: number, answer: Answer): void {
+    const first = typeof command.key === 'string' ? this.#core.store.find(command.key) : null
+    const refusal = this.#refusalOf(command, first)
+    if (refusal !== null) {
+      answer(refusal)
+      return
+    }
+    const pending = this.#pending.add(command, wait, nowMs, timeoutMs, answer)
+    if (first !== null) this.#commitAsRepeat(pending, first)
+  }
+
+  /** `first` is the committed command with the same key. */
+  #refusalOf(command: NewCommand, first: KeyedCommand | null): ProposalError | null {
     const { payload, key = null } = command
     const full = this.fullness(1, payload.length)
-    if (full !== null) return this.refuse('too-many-proposals', full)
+    if (full !== null) return this.refusal('too-many-proposals', full)
     const { store } = this.#core
-    const first = key === null ? null : store.find(key)
     if (first !== null && !store.isSame(command, first)) {
       const sentence = `Cannot propose under the key ${key}: it belongs to another command, at index ${first.id.index}. Use a new key`
-      return this.refuse('idempotency-key-reused', sentence)
+      return this.refusal('idempotency-key-reused', sentence)
     }
     if (key !== null && first === null && store.fullOfKeysUntilMs(store.isNumbered(key)) !== null) {
       const sentence = `Cannot take another idempotency key: ${store.maxKeys} were used within a minute. Try again later`
-      return this.refuse('too-many-keys', sentence)
+      return this.refusal('too-many-keys', sentence)
     }
-    return new Promise((resolve, reject) => {
-      const pending = this.#pending.add(command, wait, nowMs, timeoutMs, resolve, reject)
-      if (first !== null) this.#commitAsRepeat(pending, first)
-    })
+    return null
   }
 
   // The leader
@@ -179,18 +181,19 @@ export class Proposals {
   ): { readonly count: number; readonly oldestArrivalMs: number } {
     let count = 0
     let oldestArrivalMs = nowMs
-    for (const { index, term, timestampMs, origin, sequence } of entries) {
+    for (const entry of entries) {
+      const { term } = entry
       if (term > this.#committedTerm) {
         this.#committedTerm = term
         this.#queueOlderThan(term, nowMs)
       }
-      const pending = this.#pending.find(origin, sequence)
+      const pending = this.#pending.find(entry.origin, entry.sequence)
       // A proposal in doubt was proposed again. If its key had expired by then, the log contains it twice, and the
       // first entry gives the answer.
       if (pending === undefined || pending.stage.state === 'committed') continue
       count += 1
       oldestArrivalMs = Math.min(oldestArrivalMs, pending.arrivedMs)
-      this.#commit(pending, { index, term, timestampMs, duplicate: false }, false)
+      this.#commit(pending, committedAs(entry), false)
     }
     return { count, oldestArrivalMs }
   }
@@ -198,14 +201,13 @@ export class Proposals {
   /** A reader has applied these entries. An undefined result means that the other reader will give it. */
   giveResults(entries: readonly Entry[], results: readonly (CommandResult | undefined)[], nowMs: number): void {
     if (this.#pending.size === 0) return
-    for (const [i, { index, term, timestampMs, origin, sequence }] of entries.entries()) {
+    for (let i = 0; i < entries.length; i++) {
+      const entry = entries[i] as Entry
       const result = results[i]
-      const pending = result === undefined ? undefined : this.#pending.find(origin, sequence)
+      const pending = result === undefined ? undefined : this.#pending.find(entry.origin, entry.sequence)
       if (result === undefined || pending === undefined) continue
       const { stage } = pending
-      const isCommitted = stage.state === 'committed'
-      const command = isCommitted ? stage.command : { index, term, timestampMs, duplicate: false }
-      this.#outcomes.answerResult(pending, command, result)
+      this.#outcomes.answerResult(pending, stage.state === 'committed' ? stage.command : committedAs(entry), result)
     }
     this.lookUp(nowMs)
   }
@@ -363,4 +365,8 @@ export class Proposals {
     this.#pending.become(pending, { state: 'committed', command, isLookedUp })
     this.#outcomes.answerCommit(pending, command)
   }
+}
+
+function committedAs({ index, term, timestampMs }: Entry): CommittedCommand {
+  return { index, term, timestampMs, duplicate: false }
 }

@@ -2,6 +2,7 @@
 // forwarded commands. The number of uncommitted batches is limited, and commands that arrive meanwhile share the next
 // batch.
 
+import { ProposalError } from '../errors.ts'
 import { isMember } from '../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../raft/entry.ts'
 import type { ProposalRefusal } from '../raft/work.ts'
@@ -10,6 +11,7 @@ import type { CoordinationCommand } from '../store/coordination-command.ts'
 import type { AppliedCommand, NewCommand } from './contract.ts'
 import type { Core } from './core.ts'
 import type { ForwardedProposal, ForwardedProposals, ForwardRefused, ForwardRepeated } from './peer-messages.ts'
+import type { Answer } from './pending.ts'
 import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
 import type { Rivals } from './rivals.ts'
@@ -44,21 +46,60 @@ export class Routing {
 
   /** Takes a command of this node's client. Rejects with ProposalError. */
   propose(command: NewCommand, wait: 'applied' | 'committed', timeoutMs: number): Promise<AppliedCommand> {
+    return new Promise((resolve, reject) => {
+      const nowMs = this.#core.options.clock.monotonicMs()
+      this.#take(command, wait, nowMs, timeoutMs, (answer) =>
+        answer instanceof ProposalError ? reject(answer) : resolve(answer),
+      )
+    })
+  }
+
+  /** Resolves with the answer or the error of each command. Rejects with ProposalError unless all of them have room. */
+  proposeBatch(
+    commands: readonly NewCommand[],
+    wait: 'applied' | 'committed',
+    timeoutMs: number,
+  ): Promise<readonly (AppliedCommand | ProposalError)[]> {
+    return new Promise((resolve) => {
+      const bytes = commands.reduce((sum, { payload }) => sum + payload.length, 0)
+      const full = this.#proposals.fullness(commands.length, bytes)
+      if (full !== null) throw this.#proposals.refusal('too-many-proposals', full)
+      const nowMs = this.#core.options.clock.monotonicMs()
+      const answers = new Array<AppliedCommand | ProposalError>(commands.length)
+      let left = commands.length
+      if (left === 0) resolve(answers)
+      commands.forEach((command, at) => {
+        this.#take(command, wait, nowMs, timeoutMs, (answer) => {
+          answers[at] = answer
+          if (--left === 0) resolve(answers)
+        })
+      })
+    })
+  }
+
+  #take(command: NewCommand, wait: 'applied' | 'committed', nowMs: number, timeoutMs: number, answer: Answer): void {
+    const refusal = this.#refusalOf(command)
+    if (refusal !== null) {
+      answer(refusal)
+      return
+    }
+    this.#proposals.add(command, wait, nowMs, timeoutMs, answer)
+    this.#core.schedule()
+  }
+
+  #refusalOf(command: NewCommand): ProposalError | null {
     const { raft, store, options } = this.#core
     if (this.#core.state !== 'running') {
       const doing = this.#core.state === 'new' ? 'starting' : 'shutting down'
-      return this.#proposals.refuse('shutting-down', `Cannot propose: this node is ${doing}`)
+      return this.#proposals.refusal('shutting-down', `Cannot propose: this node is ${doing}`)
     }
     if (!isMember(raft.log.configuration.configuration, options.id)) {
-      return this.#proposals.refuse('not-a-member', `Cannot propose: ${options.id} is not a member of the cluster`)
+      return this.#proposals.refusal('not-a-member', `Cannot propose: ${options.id} is not a member of the cluster`)
     }
     const { refusal } = this.#rivals
     // A repeated command that the store knows still gets its answer.
     const isKnown = refusal !== null && typeof command.key === 'string' && store.find(command.key) !== null
-    if (refusal !== null && !isKnown) return this.#proposals.refuse('no-leader', `Cannot propose: ${refusal}`)
-    const answer = this.#proposals.add(command, wait, options.clock.monotonicMs(), timeoutMs)
-    this.#core.schedule()
-    return answer
+    return refusal === null || isKnown ? null : this.#proposals.refusal('no-leader', `Cannot propose: ${refusal}`)
   }
 
   /**
@@ -211,7 +252,10 @@ export function ownChange(command: CoordinationCommand): Proposal {
 }
 
 function withOrigin({ origin, proposals }: ForwardedProposals): readonly Proposal[] {
-  return proposals.map((proposal) => ({ ...proposal, origin }))
+  // Spreading would give the copies many different layouts, which slows down all that reads them.
+  return proposals.map(({ sequence, kind, key, traceparent, payload }) => {
+    return { origin, sequence, kind, key, traceparent, payload }
+  })
 }
 
 /** Approximate memory of a command without its payload. Without it, many tiny commands could exceed the limit. */

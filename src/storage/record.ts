@@ -29,7 +29,6 @@ const checksumBytes = 4
 const kindCodes: Readonly<Record<EntryKind, number>> = { noop: 1, configuration: 2, json: 3, bytes: 4, store: 5 }
 const kinds = [undefined, 'noop', 'configuration', 'json', 'bytes', 'store'] as const
 const attributesHeadBytes = 2
-const attributePattern = /^[\x21-\x7e]{1,255}$/
 
 /** The bytes are not records, because of bit rot or a peer with another encoding. */
 export class RecordError extends Error {
@@ -49,7 +48,6 @@ export function encodeEntry(fields: EntryFields): Entry {
   const attributesBytes = isAttributed ? attributesHeadBytes + (key?.length ?? 0) + (traceparent?.length ?? 0) : 0
   const size = recordHeaderBytes + attributesBytes + fields.payload.length
   if (size > maxRecordBytes) throw new RangeError(`A record of ${size} bytes is over the limit of ${maxRecordBytes}`)
-  const numbers = { index, term, timestampMs, clusterTimeMs, origin, sequence }
   if (
     !isU48(index) ||
     !isU48(term) ||
@@ -57,8 +55,10 @@ export function encodeEntry(fields: EntryFields): Entry {
     !isU48(clusterTimeMs) ||
     !isU48(origin) ||
     !isU48(sequence)
-  )
+  ) {
+    const numbers = { index, term, timestampMs, clusterTimeMs, origin, sequence }
     throw new RangeError(`A record holds whole numbers of 48 bits, not ${JSON.stringify(numbers)}`)
+  }
   const record = Buffer.allocUnsafe(size)
   writeU32(record, 4, size)
   writeU48(record, 8, index)
@@ -71,8 +71,12 @@ export function encodeEntry(fields: EntryFields): Entry {
   record[45] = isAttributed ? 1 : 0
   if (isAttributed) writeAttributes(record, key, traceparent)
   record.set(fields.payload, recordHeaderBytes + attributesBytes)
-  writeU32(record, 0, crc32(record.subarray(checksumBytes)))
-  return new RecordEntry(index, term, kind, record)
+  writeU32(record, 0, checksumOf(record))
+  return new RecordEntry(index, term, kind, record, key)
+}
+
+function checksumOf(record: Buffer): number {
+  return crc32(record.subarray(checksumBytes))
 }
 
 /**
@@ -84,8 +88,11 @@ class RecordEntry implements Entry {
   readonly term: number
   readonly kind: EntryKind
   readonly record: Buffer
+  /** Undefined until it is decoded. The store and delivery read it many times. */
+  #key: string | null | undefined
 
-  constructor(index: number, term: number, kind: EntryKind, record: Buffer) {
+  constructor(index: number, term: number, kind: EntryKind, record: Buffer, key?: string | null) {
+    this.#key = key
     this.index = index
     this.term = term
     this.kind = kind
@@ -111,7 +118,8 @@ class RecordEntry implements Entry {
   get key(): string | null {
     if (!isAttributed(this.record)) return null
     const from = recordHeaderBytes + attributesHeadBytes
-    return asciiOrNull(this.record, from, from + keyBytes(this.record))
+    this.#key ??= asciiOrNull(this.record, from, from + keyBytes(this.record))
+    return this.#key
   }
 
   get traceparent(): string | null {
@@ -126,14 +134,22 @@ class RecordEntry implements Entry {
 }
 
 function writeAttributes(record: Buffer, key: string | null, traceparent: string | null): void {
-  for (const text of [key, traceparent]) {
-    if (text !== null && !attributePattern.test(text)) {
-      throw new RangeError('Key and trace context are 1 to 255 visible ASCII characters each')
-    }
+  const from = recordHeaderBytes + attributesHeadBytes
+  record[recordHeaderBytes] = writeAttribute(record, from, key)
+  record[recordHeaderBytes + 1] = writeAttribute(record, from + keyBytes(record), traceparent)
+}
+
+/** Returns its length. For such short texts, a loop is faster than a pattern and `write`. */
+function writeAttribute(record: Buffer, offset: number, text: string | null): number {
+  if (text === null) return 0
+  let isValid = text.length >= 1 && text.length <= 255
+  for (let at = 0; isValid && at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    isValid = code >= 0x21 && code <= 0x7e
+    record[offset + at] = code
   }
-  record[recordHeaderBytes] = key?.length ?? 0
-  record[recordHeaderBytes + 1] = traceparent?.length ?? 0
-  record.write(`${key ?? ''}${traceparent ?? ''}`, recordHeaderBytes + attributesHeadBytes, 'latin1')
+  if (isValid) return text.length
+  throw new RangeError('Key and trace context are 1 to 255 visible ASCII characters each')
 }
 
 function isAttributed(record: Uint8Array): boolean {
@@ -214,7 +230,7 @@ export function isConfigurationRecordAt(bytes: Uint8Array, offset: number): bool
 function decode(buffer: Buffer, offset: number): Entry {
   const record = buffer.subarray(offset, offset + recordSizeAt(buffer, offset))
   const stored = readU32(record, 0)
-  const computed = crc32(record.subarray(checksumBytes))
+  const computed = checksumOf(record)
   if (stored !== computed) {
     throw new RecordError(offset, `its checksum is ${hex(stored)}, its bytes have ${hex(computed)}`)
   }

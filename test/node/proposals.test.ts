@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ProposalError } from '../../src/errors.ts'
+import type { AppliedCommand } from '../../src/node/contract.ts'
 import { Proposals } from '../../src/node/proposals.ts'
 import { Store } from '../../src/store/store.ts'
 import { entry } from '../entries.ts'
@@ -39,8 +40,13 @@ class Bench {
 
   add(options: AddOptions = {}) {
     const { wait = 'applied', nowMs = 0, size = 2, key = null } = options
+    const added = { ...command(size), key, traceparent: null }
     return watch(
-      this.proposals.add({ ...command(size), key, traceparent: null }, wait, nowMs, options.timeoutMs ?? timeoutMs),
+      new Promise<AppliedCommand>((resolve, reject) =>
+        this.proposals.add(added, wait, nowMs, options.timeoutMs ?? timeoutMs, (answer) =>
+          answer instanceof ProposalError ? reject(answer) : resolve(answer),
+        ),
+      ),
     )
   }
 
@@ -473,7 +479,7 @@ test('a node that stops answers every request with the known state of its comman
 test('the counters cover the outcome of every command', async () => {
   const bench = new Bench({ maxPendingProposals: 5 })
   const all = bench.addAll(6)
-  all.push(watch(bench.proposals.refuse('not-a-member', 'Cannot propose: n9 is not a member of the cluster')))
+  bench.proposals.refusal('not-a-member', 'Cannot propose: n9 is not a member of the cluster')
   bench.take(1)
   bench.commit([1, 1, 1], [1, 2, 2])
   bench.apply([1, 1, 1])
@@ -495,7 +501,7 @@ test('the counters cover the outcome of every command', async () => {
 
 test('a refusal without a term does not queue a command twice', () => {
   const proposals = new Bench().proposals
-  watch(proposals.add({ ...command(), key: null, traceparent: null }, 'applied', 0, timeoutMs))
+  proposals.add({ ...command(), key: null, traceparent: null }, 'applied', 0, timeoutMs, () => {})
   proposals.refused(1, 0, 'not-leader', 0)
   assert.equal(proposals.takeQueued(1).length, 1)
 })
