@@ -2,6 +2,7 @@
 // expected.
 
 import { Type } from 'typebox'
+import { isWellFormed } from '../json.ts'
 import { isPlainName, limits } from '../store/coordination-command.ts'
 import { quoted } from './exact-body.ts'
 import { Refusal } from './problem.ts'
@@ -65,7 +66,7 @@ export function integerOf(name: string, text: string, least: number, most: numbe
 export function nameOf(name: string, text: string): string {
   // A script with Windows line ends would otherwise take another lock than the same script without them.
   if (/^\uFEFF|\r\n?$/.test(text)) throw wrong(name, text, 'remove the line end or the byte order mark from it')
-  if (text.length > 0 && text.length <= limits.nameLength && !/\p{Surrogate}/u.test(text)) return text
+  if (text.length > 0 && text.length <= limits.nameLength && isWellFormed(text)) return text
   throw wrong(name, text, `give 1 to ${limits.nameLength} complete characters`)
 }
 

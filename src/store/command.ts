@@ -1,7 +1,7 @@
 // The commands of the store. The payload of their entry is one line of JSON. For `set`, the value follows on the next
 // lines, exactly as it was sent.
 
-import { depthProblem, fieldsOf, isIndex, jsonProblem, maxJsonDepth, parseJson } from '../json.ts'
+import { depthProblem, fieldsOf, isIndex, isWellFormed, jsonProblem, maxJsonDepth, parseJson } from '../json.ts'
 import { CoordinationCommand } from './coordination-command.ts'
 
 export const maxKeyBytes = 1024
@@ -152,8 +152,7 @@ export function keyProblem(key: unknown): string | null {
   if (key.length * 3 > maxKeyBytes && Buffer.byteLength(key) > maxKeyBytes) {
     return `takes more than ${maxKeyBytes} bytes as UTF-8: use a shorter key`
   }
-  if (/\p{Surrogate}/u.test(key))
-    return 'contains an unpaired surrogate, which a URL cannot encode: use complete characters'
+  if (!isWellFormed(key)) return 'contains an unpaired surrogate, which a URL cannot encode: use complete characters'
   return null
 }
 

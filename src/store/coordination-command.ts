@@ -2,7 +2,7 @@
 // a string in it, so that it stays exactly as it was sent. The limits here decide what `apply` does: changing one needs
 // a new cluster version.
 
-import { isIndex } from '../json.ts'
+import { isIndex, isWellFormed } from '../json.ts'
 import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, type ValueOf } from './shape.ts'
 
 /** The cluster version that introduced these commands and numbered keys. */
@@ -45,11 +45,7 @@ export function isPlainName(value: unknown): value is string {
 /** A snapshot and a stream of events hold each text on one line. Its syntax is checked where it enters the cluster. */
 export function jsonText(value: unknown): value is string {
   return (
-    typeof value === 'string' &&
-    value !== '' &&
-    !value.includes('\n') &&
-    !value.includes('\r') &&
-    !/\p{Surrogate}/u.test(value)
+    typeof value === 'string' && value !== '' && !value.includes('\n') && !value.includes('\r') && isWellFormed(value)
   )
 }
 

@@ -40,7 +40,7 @@ export class JobTable {
   }
 
   get(id: string): Job | undefined {
-    return this.#byId[shardOf(id)]?.get(id)
+    return this.#byId[shardOfId(id)]?.get(id)
   }
 
   /** The job for which the other jobs of this group wait. */
@@ -59,7 +59,7 @@ export class JobTable {
       if (group !== null && !hasEnded(old)) this.#grouped.remove(old)
       this.#sizeBytes -= jobBytes(old)
     }
-    const shard = shardOf(id)
+    const shard = shardOfId(id)
     this.#byId[shard] ??= new Map()
     if (next === null) this.#byId[shard].delete(id)
     else {
@@ -80,6 +80,11 @@ export class JobTable {
     if (state !== 'done' && state !== 'cancelled') return null
     return isNamed ? this.namedResults : this.results
   }
+}
+
+/** Ids that were counted up share a shard. So the jobs of one entry touch little memory, which is much faster. */
+function shardOfId(id: string): number {
+  return shardOf(id, id.length - 2)
 }
 
 function byTime(a: JobPlace, b: JobPlace): number {

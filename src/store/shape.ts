@@ -41,6 +41,8 @@ export function either<All extends readonly Shape<unknown>[]>(...shapes: All): S
 }
 
 export function oneOf<const Values extends readonly unknown[]>(...values: Values): Shape<Values[number]> {
+  const [only] = values
+  if (values.length === 1) return (value): value is Values[number] => value === only
   return (value): value is Values[number] => values.includes(value)
 }
 
