@@ -79,13 +79,12 @@ function resultsOf(answer: unknown, count: number): readonly object[] {
 
 /** Sends gathered writes to a route that takes lines. */
 export function writeTogether(caller: Caller, target: string, query: ApiRequest['query'] = {}): Together {
+  const { method, path } = requestOf('', target, {}, {})
   return (calls, timeoutMs) =>
     caller.keys.use(calls.length, async (key) => {
       const body = calls.map(({ line }) => line).join('\n')
-      const request = {
-        ...requestOf('', target, { key }, { key: 'idempotency-key' }, body, 'application/x-ndjson'),
-        query,
-      }
+      const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
+      const request = { method, path, query, headers, body }
       const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
       // The sidecar may take fewer commands at a time than the request has.
       const { errors } = await sendBatch(

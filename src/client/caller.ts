@@ -94,7 +94,10 @@ export class Caller {
     if (fetch !== undefined && url.startsWith('unix:'))
       throw new TypeError('Cannot reach a unix socket with `fetch`: leave out one of them')
     const base = url.replace(/\/+$/, '')
-    this.#send = fetch === undefined ? sendOver(url, this.#closing.signal) : (path, init) => fetch(base + path, init)
+    this.#send =
+      fetch === undefined
+        ? sendOver(url, this.#closing.signal)
+        : (path, init, { signal }) => fetch(base + path, { ...init, signal })
     this.#address = base.replace(/\/\/[^/]*@/, '//')
     this.#authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
     this.#retryUnreachable = retryUnreachable
@@ -160,9 +163,9 @@ export class Caller {
    * Makes one attempt of a call that may be repeated, and asks the sidecar to answer within `attemptMs`. Every method
    * but GET may propose something.
    */
-  async attempt({ query, ...request }: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
-    const timed = { ...request, query: { ...query, timeout: `${attemptMs}ms` } }
-    return await this.#ask(this.json, timed, attemptMs, signal, request.method !== 'GET')
+  attempt({ method, path, query, headers, body }: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
+    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body }
+    return this.#ask(this.json, timed, attemptMs, signal, method !== 'GET')
   }
 
   /** Makes the only attempt of a call that proposes nothing. */
@@ -238,15 +241,11 @@ export class Caller {
     }
   }
 
-  #open({ method, path, query, headers, body }: ApiRequest, { signal }: LimitedSignal, isStream: boolean) {
+  #open({ method, path, query, headers, body }: ApiRequest, limited: LimitedSignal, isStream: boolean) {
     const search = new URLSearchParams(query).toString()
-    const init = {
-      method,
-      signal,
-      headers: { ...this.#authorization, ...headers },
-      ...(body === undefined ? {} : { body }),
-    }
-    return this.#send(search === '' ? path : `${path}?${search}`, init, isStream)
+    const all = { ...this.#authorization, ...headers }
+    const init = body === undefined ? { method, headers: all } : { method, headers: all, body }
+    return this.#send(search === '' ? path : `${path}?${search}`, init, limited, isStream)
   }
 
   /** The SidecarError for a failed exchange. Rethrows errors of the caller. */

@@ -2,6 +2,7 @@
 // and continue after the last complete event. They read only what their consumer asks for, so a slow consumer slows
 // down the sender.
 
+import { StringDecoder } from 'node:string_decoder'
 import type { Caller } from './caller.ts'
 import { errorOf, malformed, parse, SidecarError } from './error.ts'
 import type { Send } from './http.ts'
@@ -73,7 +74,7 @@ export async function* readEvents(parts: AsyncIterable<Uint8Array>): AsyncGenera
 
 /** Only complete events count: if the connection cuts off an event, neither the event nor its id is used. */
 export class EventParser {
-  readonly #decoder = new TextDecoder()
+  readonly #decoder = new StringDecoder()
   /** The beginning of an incomplete line. */
   #rest = ''
   #type = 'message'
@@ -83,7 +84,7 @@ export class EventParser {
   /** Returns the events that this part completes. */
   read(part: Uint8Array): readonly ServerEvent[] {
     const events: ServerEvent[] = []
-    const lines = this.#decoder.decode(part, { stream: true }).split('\n')
+    const lines = this.#decoder.write(part as Buffer).split('\n')
     lines[0] = this.#rest + lines[0]
     this.#rest = lines.pop() ?? ''
     for (const line of lines) {

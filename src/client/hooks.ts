@@ -129,7 +129,7 @@ export function createHooks(options: HooksOptions): Hooks {
     }
     signature?.check(request.headers, body.bytes)
     try {
-      return format.parse(Buffer.from(body.bytes).toString())
+      return format.parse(body.bytes.toString())
     } catch {
       throw new Refusal(400, 'The body is not JSON')
     }

@@ -2,8 +2,8 @@
 // sockets.
 
 import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http'
-import { text } from 'node:stream/consumers'
 import { urlToHttpOptions } from 'node:url'
+import type { LimitedSignal } from './limited-signal.ts'
 
 /** Uint8Array<ArrayBuffer>, written so that TypeScript before 5.7 also reads the types of the package. */
 export type Bytes = ReturnType<typeof Uint8Array.of>
@@ -26,25 +26,31 @@ export type Fetch = (
 }>
 
 /** Streams have their own connections, so they do not count towards the limit for other calls. */
-export type Send = (path: string, init: Parameters<Fetch>[1], isStream: boolean) => ReturnType<Fetch>
+export type Send = (
+  path: string,
+  init: Omit<Parameters<Fetch>[1], 'signal'>,
+  limited: LimitedSignal,
+  isStream: boolean,
+) => ReturnType<Fetch>
 
 /** `closing` closes all connections. */
 export function sendOver(url: string, closing: AbortSignal): Send {
-  const target = targetOf(url)
+  const { hostname, port, auth, socketPath } = targetOf(url)
   // The sidecar closes an idle connection after 75 s. The client closes it earlier, so that it never sends a request on
   // a closed connection.
   const agent = new Agent({ keepAlive: true, timeout: 60_000, maxSockets: 64 })
   closing.addEventListener('abort', () => agent.destroy())
-  return async (path, { signal, body, ...init }, isStream) => {
+  return async (path, { method, headers: given, body }, limited, isStream) => {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      signal.throwIfAborted()
-      const sent = request({ ...target, ...init, path, agent: !isStream && agent }, resolve)
+      limited.throwIfAborted()
+      const options = { hostname, port, auth, socketPath, method, path, headers: given, agent: !isStream && agent }
+      const sent = request(options, resolve)
       sent.on('error', reject)
       // The request's own option `signal` does not reject while the request waits for a connection.
-      signal.addEventListener('abort', () => {
-        reject(signal.reason)
+      limited.onAbort = (reason) => {
+        reject(reason)
         sent.destroy()
-      })
+      }
       sent.end(body)
     })
     // An error before the first read must not end the process.
@@ -53,10 +59,24 @@ export function sendOver(url: string, closing: AbortSignal): Send {
     return {
       status: statusCode,
       headers: { get: (name) => (headers[name] as string | undefined) ?? null },
-      text: () => text(response),
+      text: () => textOf(response),
       body: response,
     }
   }
+}
+
+/** `text` of node:stream/consumers takes several times as long. */
+function textOf(response: IncomingMessage): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const parts: Buffer[] = []
+    const brokeOff = () => {
+      if (!response.readableEnded) reject(response.errored ?? new Error('The answer broke off'))
+    }
+    if (response.destroyed) brokeOff()
+    response.on('data', (part: Buffer) => parts.push(part))
+    response.on('end', () => resolve((parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts)).toString()))
+    response.on('close', brokeOff)
+  })
 }
 
 function targetOf(url: string): RequestOptions {

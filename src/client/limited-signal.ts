@@ -8,10 +8,12 @@
 export const longestTimerMs = 2 ** 31 - 1
 
 export class LimitedSignal {
-  readonly #abort = new AbortController()
+  /** Called when it aborts. Unlike a listener of `signal`, this costs almost nothing. */
+  onAbort: (reason: unknown) => void = () => {}
+  #controller: AbortController | undefined
   readonly #parents: readonly AbortSignal[]
   #timer: NodeJS.Timeout | undefined
-  readonly #follow = () => this.#abort.abort()
+  readonly #follow = () => this.#abort()
 
   constructor(...parents: readonly (AbortSignal | undefined)[]) {
     this.#parents = parents.filter((parent) => parent !== undefined)
@@ -22,14 +24,19 @@ export class LimitedSignal {
   }
 
   get signal(): AbortSignal {
-    return this.#abort.signal
+    this.#controller ??= new AbortController()
+    return this.#controller.signal
+  }
+
+  throwIfAborted(): void {
+    this.#controller?.signal.throwIfAborted()
   }
 
   /** Aborts after this time. Replaces an earlier limit. */
   limit(timeoutMs: number): void {
     this.unlimit()
     if (timeoutMs > longestTimerMs) return
-    this.#timer = setTimeout(() => this.#abort.abort(new Error(`No data arrived for ${timeoutMs} ms`)), timeoutMs)
+    this.#timer = setTimeout(() => this.#abort(new Error(`No data arrived for ${timeoutMs} ms`)), timeoutMs)
   }
 
   unlimit(): void {
@@ -44,6 +51,13 @@ export class LimitedSignal {
   /** Ends the exchange that uses the signal, unless it is already complete. */
   abort(): void {
     this.release()
-    this.#abort.abort()
+    this.#abort()
+  }
+
+  #abort(reason?: Error): void {
+    const { signal } = this
+    if (signal.aborted) return
+    this.#controller?.abort(reason)
+    this.onAbort(signal.reason)
   }
 }

@@ -23,7 +23,7 @@ export async function within<T>(promise: Promise<T>, timeoutMs: number, signal?:
   signal?.throwIfAborted()
   const limited = new LimitedSignal(signal)
   const { promise: over, resolve, reject } = deferred<undefined>()
-  limited.signal.addEventListener('abort', () => (signal?.aborted ? reject(signal.reason) : resolve(undefined)))
+  limited.onAbort = () => (signal?.aborted ? reject(signal.reason) : resolve(undefined))
   limited.limit(timeoutMs)
   try {
     return await Promise.race([promise, over])

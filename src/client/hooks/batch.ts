@@ -36,8 +36,10 @@ export function readBatch(body: unknown): Batch {
   if (!isIndex(after)) throw new Refusal(400, '`after` is not an index')
   if (!Array.isArray(commands) || commands.length === 0) throw new Refusal(400, '`commands` is not a list of commands')
   let last = after
+  let previous: DeliveredCommand | undefined
   const read = commands.map((each: unknown) => {
-    const command = readCommand(each)
+    const command = readCommand(each, previous)
+    previous = command
     if (command.index <= last) throw new Refusal(400, `Command ${command.index} comes after ${last}`)
     last = command.index
     return command
@@ -45,11 +47,11 @@ export function readBatch(body: unknown): Batch {
   return { after, commands: read }
 }
 
-function readCommand(value: unknown): DeliveredCommand {
+function readCommand(value: unknown, previous: DeliveredCommand | undefined): DeliveredCommand {
   const { index, term, timestamp, key, traceparent, schedule, command, bytes } = objectOf(value, 'A command')
   if (!isIndex(index) || !isIndex(term)) throw new Refusal(400, 'A command has no index or no term')
   if (typeof timestamp !== 'string') throw new Refusal(400, `Command ${index} has no timestamp`)
-  const timestampMs = Date.parse(timestamp)
+  const timestampMs = timestamp === previous?.timestamp ? previous.timestampMs : Date.parse(timestamp)
   if (Number.isNaN(timestampMs)) throw new Refusal(400, `The timestamp of command ${index} is not a date`)
   const read = {
     index,

@@ -101,7 +101,7 @@ export class Delivery {
     const { commands, after } = batch
     const results = (await applyBatch?.(commands, after)) ?? null
     // The function returned, so the commands are applied, whatever it returned.
-    this.#advance(commands)
+    this.#position = commands.at(-1)?.index ?? this.#position
     if (results === null) return { type: 'applied', results: null }
     if (!Array.isArray(results) || results.length !== commands.length)
       throw new TypeError(`applyBatch did not return one result for each of ${commands.length} commands`)
@@ -113,9 +113,9 @@ export class Delivery {
     try {
       while (results.length < commands.length) {
         const next = commands[results.length] as DeliveredCommand
-        const { command, ...meta } = next
-        const result = await apply(command, meta)
-        this.#advance([next])
+        const returned = apply(next.command, metaOf(next))
+        const result = typeof returned === 'object' || typeof returned === 'function' ? await returned : returned
+        this.#position = next.index
         results.push(this.#jsonOf(result))
       }
       return results
@@ -131,10 +131,6 @@ export class Delivery {
     }
   }
 
-  #advance(commands: readonly DeliveredCommand[]): void {
-    this.#position = commands.at(-1)?.index ?? this.#position
-  }
-
   #jsonOf(result: unknown): string {
     try {
       return this.#options.json.stringify(result) ?? 'null'
@@ -143,6 +139,11 @@ export class Delivery {
       return 'null'
     }
   }
+}
+
+function metaOf({ index, term, timestamp, timestampMs, key, traceparent, schedule }: CommandMeta): CommandMeta {
+  const meta = { index, term, timestamp, timestampMs, key, traceparent }
+  return schedule === undefined ? meta : { ...meta, schedule }
 }
 
 function poisonOf(error: PoisonCommand, { commands }: Batch): ApplyAnswer {

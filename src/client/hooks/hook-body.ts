@@ -10,7 +10,7 @@ interface Parsed {
 }
 
 /** `value`: another parser has consumed the bytes. */
-export type HookBody = { readonly bytes: Uint8Array } | { readonly value: unknown }
+export type HookBody = { readonly bytes: Buffer } | { readonly value: unknown }
 
 export async function readHookBody(request: IncomingMessage, limitBytes: number): Promise<HookBody> {
   const { rawBody, body } = request as Parsed
@@ -29,7 +29,7 @@ export async function readHookBody(request: IncomingMessage, limitBytes: number)
     if (sizeBytes <= limitBytes) chunks.push(chunk)
   }
   if (sizeBytes > limitBytes) throw new Refusal(413, `The body is larger than maxBodyBytes, which is ${limitBytes}`)
-  return { bytes: Buffer.concat(chunks) }
+  return { bytes: chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks) }
 }
 
 /** Yields the parts as they arrive. The caller may stop early. Throws when the request ends early. */
