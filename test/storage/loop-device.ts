@@ -51,7 +51,7 @@ export class LoopDisk {
   }
 
   /** The disk is removed after the test. Processes with open files on it must end before, or in a later `t.after`. */
-  static async make(t: TestContext, sizeMiB: number): Promise<LoopDisk> {
+  static async make(t: Pick<TestContext, 'after'>, sizeMiB: number): Promise<LoopDisk> {
     const directory = await mkdtemp(join(tmpdir(), 'raft-loop-'))
     const disk = new LoopDisk(directory)
     t.after(async () => {

@@ -1,0 +1,56 @@
+// For each checker, the planted bugs that it must catch in real processes, with the faults that bring them out.
+
+import { bug, type PlantedBug } from '../sim/bugs/bug.ts'
+import { plantedBugs } from '../sim/bugs/planted-bugs.ts'
+
+export interface Hunt {
+  readonly checker: string
+  readonly bug: PlantedBug
+  readonly only: string
+  readonly minutes: number
+}
+
+function planted(name: string): PlantedBug {
+  const found = plantedBugs.find((each) => each.name === name)
+  if (found === undefined) throw new Error(`Cannot plant the bug "${name}": test/sim/bugs/ no longer has it`)
+  return found
+}
+
+/** The simulator's bug of this kind needs monotonic clocks that run wrong. */
+const earlyEnd = bug(
+  'session ends before its holder knows',
+  'node/local-session.ts',
+  'freeAfterMs = 10_000',
+  'freeAfterMs = 2500',
+)
+
+export const hunts: readonly Hunt[] = [
+  {
+    checker: 'keys',
+    bug: planted('read answered before it is applied'),
+    only: 'loss,slow-disk,pause-sidecar',
+    minutes: 0.5,
+  },
+  { checker: 'keys', bug: planted('transaction checks only its first condition'), only: 'delay', minutes: 0.5 },
+  { checker: 'keys', bug: planted('append not synced'), only: 'blackout', minutes: 0.5 },
+  { checker: 'commands', bug: planted('committed keys forgotten'), only: 'kill-sidecar', minutes: 0.5 },
+  { checker: 'jobs', bug: planted('job lost with its worker'), only: 'restart-worker', minutes: 0.5 },
+  { checker: 'jobs', bug: planted('job overtakes a delayed one of its group'), only: 'kill-worker', minutes: 0.5 },
+  { checker: 'locks', bug: earlyEnd, only: 'isolate', minutes: 0.5 },
+  { checker: 'tokens', bug: planted('lock token taken from the session'), only: 'kill-worker', minutes: 0.5 },
+  { checker: 'tokens', bug: planted('lock condition ignores the token'), only: 'pause-worker', minutes: 0.5 },
+  { checker: 'schedule', bug: planted('due times dropped after a short outage'), only: 'shatter', minutes: 0.5 },
+  {
+    checker: 'stores',
+    bug: planted('idempotency keys not taken from the snapshot'),
+    only: 'kill-sidecar',
+    minutes: 0.5,
+  },
+  {
+    checker: 'recovery',
+    bug: planted('waiting write not repeated when there is room'),
+    only: 'full-disk',
+    minutes: 0.5,
+  },
+  { checker: 'crashes', bug: planted('full disk taken for a fatal error'), only: 'full-disk', minutes: 0.5 },
+]

@@ -1,0 +1,142 @@
+// The machines of a run, and what their operator does: add, remove and replace members, and wait for the cluster.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Status } from '../../../src/client/client.ts'
+import { messageOf } from '../../../src/errors.ts'
+import { machineMs } from '../../cluster/scenarios/actor-messages.ts'
+import { LoopDisk } from '../../storage/loop-device.ts'
+import type { HistoryFile } from '../history.ts'
+import { Machine, type Site } from './machine.ts'
+import { Network } from './network.ts'
+
+/**
+ * Time for anything that the cluster owes after a fault. The longest waits of the product are a minute before a lost
+ * node is replaced, and 30 s before a failed delivery is repeated. The rest is for a busy machine.
+ */
+export const boundMs = 150_000
+
+/** Waiting is pointless while a process crashes again and again. */
+const maxCrashes = 5
+const spareMachines = 2
+const diskMiB = 48
+
+export interface ClusterOptions extends Omit<Site, 'network' | 'peersOf'> {
+  readonly hasDisks: boolean
+  readonly program: string
+}
+
+/** The cluster did not do in time what it should. The history has the details. */
+export class StuckError extends Error {}
+
+export class Cluster {
+  readonly network = new Network()
+  readonly history: HistoryFile
+  readonly machines: Machine[] = []
+  /** The machines that should be members, whether they vote or not. */
+  members: readonly Machine[] = []
+  /** The node with the highest term that was seen to lead. */
+  leader: Machine | null = null
+  #term = 0
+
+  private constructor(history: HistoryFile) {
+    this.history = history
+  }
+
+  static async start(options: ClusterOptions): Promise<Cluster> {
+    const cluster = new Cluster(options.history)
+    const site = { ...options, network: cluster.network, peersOf: (machine: Machine) => cluster.#peersOf(machine) }
+    for (let number = 1; number <= options.nodes + spareMachines; number++) {
+      // The disks end with the mount namespace.
+      const disk = options.hasDisks ? await LoopDisk.make({ after() {} }, diskMiB) : null
+      cluster.machines.push(new Machine(site, number, disk, options.program))
+    }
+    cluster.members = cluster.machines.slice(0, options.nodes)
+    for (const machine of cluster.members) machine.start()
+    return cluster
+  }
+
+  get spares(): readonly Machine[] {
+    return this.machines.filter((machine) => !this.members.includes(machine))
+  }
+
+  /** Asks all members what they are, and records the leaders. */
+  async observe(): Promise<readonly (Status | null)[]> {
+    return await Promise.all(
+      this.members.map(async (machine) => {
+        const status = await machine.client.status({ timeoutMs: 1000 }).catch(() => null)
+        if (status?.role !== 'leader' || !status.holdsQuorum) return status
+        this.history.record('leads', machine.id, { term: status.term })
+        if (status.term >= this.#term) [this.leader, this.#term] = [machine, status.term]
+        return status
+      }),
+    )
+  }
+
+  /** Repeats the probe until it returns true. Otherwise it records why not, with the diagnosis of each member. */
+  async until(what: string, probe: () => boolean | Promise<boolean>): Promise<void> {
+    let failure = ''
+    for (const endMs = machineMs() + boundMs; machineMs() < endMs; await pause(250)) {
+      try {
+        if (await probe()) return
+      } catch (error) {
+        failure = ` The last attempt failed: ${messageOf(error)}`
+      }
+      if (this.machines.some(({ sidecar }) => sidecar.crashes >= maxCrashes)) throw new StuckError(what)
+    }
+    const statuses = await this.observe()
+    const diagnoses = this.members.map(({ id }, i) => `\n${id}: ${statuses[i]?.diagnosis ?? 'no answer'}`).join('')
+    this.history.record('stuck', '', { what: `Waited ${boundMs / 1000} s for ${what}.${failure}${diagnoses}` })
+    throw new StuckError(what)
+  }
+
+  async untilReady(machine: Machine): Promise<void> {
+    await this.until(`${machine.id} to be a ready member`, async () => {
+      const { members } = await machine.client.status()
+      const role = members.find(({ self }) => self)?.role ?? 'joining'
+      return role !== 'joining' && (await machine.client.ready()).ready
+    })
+    this.history.record('ready', machine.id, {})
+  }
+
+  async add(spare: Machine): Promise<void> {
+    spare.start()
+    await this.untilReady(spare)
+    this.members = [...this.members, spare]
+  }
+
+  /** The machine keeps running, because a removed node must not answer as if it were still a member. */
+  async remove(machine: Machine): Promise<void> {
+    machine.sidecar.expectedCodes = [77]
+    await this.#ask(`the removal of ${machine.id}`, machine, (other) =>
+      other.client.removeMember(machine.id, { timeoutMs: 5000 }),
+    )
+    this.members = this.members.filter((member) => member !== machine)
+  }
+
+  /** The machine begins again with an empty disk. Without `isAsked`, the cluster adds it after a minute. */
+  async replace(machine: Machine, isAsked: boolean): Promise<void> {
+    await machine.kill()
+    await machine.loseData()
+    machine.start()
+    if (isAsked) {
+      await this.#ask(`the replacement of ${machine.id}`, machine, async (other) => {
+        // An earlier attempt may have succeeded without an answer.
+        if (await machine.client.status().catch(() => false)) return
+        await other.client.addMember(machine.peerAddress, { timeoutMs: 5000 })
+      })
+    }
+    await this.untilReady(machine)
+  }
+
+  /** Asks the other members in turn. */
+  async #ask(what: string, about: Machine, request: (other: Machine) => Promise<unknown>): Promise<void> {
+    const others = this.members.filter((member) => member !== about)
+    let turn = 0
+    await this.until(what, () => request(others[turn++ % others.length] as Machine).then(() => true))
+  }
+
+  #peersOf(machine: Machine): Record<string, string> {
+    if (!this.members.includes(machine)) return { JOIN: this.members.map(({ peerAddress }) => peerAddress).join(',') }
+    return { MEMBERS: this.members.map(({ id, peerAddress }) => `${id}=${peerAddress}`).join(',') }
+  }
+}

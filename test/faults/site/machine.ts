@@ -1,0 +1,158 @@
+// One machine: a network namespace, a disk, a wall clock, a sidecar, an application and a worker.
+
+import { randomBytes } from 'node:crypto'
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { compiledPath } from '../../../scripts/build/compile.ts'
+import { type Client, createClient } from '../../../src/client/client.ts'
+import type { LoopDisk } from '../../storage/loop-device.ts'
+import type { HistoryFile } from '../history.ts'
+import { apiPort, apiToken, hooksPort } from '../programs/settings.ts'
+import type { Host, Network } from './network.ts'
+import { Service, type ServiceOptions } from './service.ts'
+
+export interface Site {
+  readonly seed: number
+  readonly nodes: number
+  readonly network: Network
+  readonly history: HistoryFile
+  readonly log: (node: string, service: string, line: string) => void
+  /** Path of libfaketime, if it is installed. */
+  readonly faketime: string | null
+  /** `MEMBERS` or `JOIN`, for the next start of a sidecar. */
+  readonly peersOf: (machine: Machine) => Readonly<Record<string, string>>
+}
+
+/** Small logs, so that a node that was away for some seconds needs a snapshot. The timeouts are the default ones. */
+const settings = {
+  CLUSTER: 'faults',
+  PEER_SECRET: `peer_${randomBytes(32).toString('base64url')}`,
+  API_LISTEN: `0.0.0.0:${apiPort}`,
+  API_TOKEN: apiToken,
+  APP_URL: `http://127.0.0.1:${hooksPort}/raft`,
+  SEGMENT_BYTES: '64KiB',
+  MAX_COMMAND_BYTES: '16KiB',
+  SNAPSHOT_THRESHOLD: '300',
+  MAX_LOG_ENTRIES: '100',
+  DISK_RESERVE_BYTES: '2MiB',
+}
+
+export class Machine implements Host {
+  readonly id: string
+  readonly subnet: string
+  /** Null where no loop device can be mounted. The machine then has a plain directory. */
+  readonly disk: LoopDisk | null
+  readonly dataDir: string
+  readonly sidecar: Service
+  readonly application: Service
+  readonly worker: Service
+  /** Path of the sidecar's program for its next start. */
+  program: string
+  readonly #site: Site
+  readonly #statePath: string
+  readonly #clockPath: string
+  #addresses = 0
+  #client: Client
+
+  constructor(site: Site, number: number, disk: LoopDisk | null, program: string) {
+    const id = `n${number}`
+    const root = disk?.path ?? join(tmpdir(), id)
+    mkdirSync(root, { recursive: true })
+    this.id = id
+    this.subnet = `10.0.${number}`
+    this.disk = disk
+    this.program = program
+    this.dataDir = join(root, 'data')
+    this.#site = site
+    this.#statePath = join(root, 'application.json')
+    this.#clockPath = join(tmpdir(), `${id}.clock`)
+    this.setClock('+0')
+    site.network.connect(this)
+    this.#client = this.#takeNextAddress()
+    const own = (name: string, ...rest: string[]) => ({
+      argv: [compiledPath(`test/faults/programs/${name}.ts`), id, site.history.path, ...rest] as const,
+      env: {},
+    })
+    this.sidecar = this.#service('sidecar', () => ({ argv: [this.program, 'run'], env: this.#sidecarSettings() }))
+    this.application = this.#service('application', () => own('application', this.#statePath))
+    // The load of the whole cluster is the same for 3 and 5 nodes.
+    this.worker = this.#service('worker', () => own('worker', String(site.seed), String(site.nodes / 3)))
+  }
+
+  get client(): Client {
+    return this.#client
+  }
+
+  get peerAddress(): string {
+    return `${this.#address}:4000`
+  }
+
+  start(): void {
+    for (const service of this.#services) service.start()
+  }
+
+  async kill(): Promise<void> {
+    await Promise.all(this.#services.map((service) => service.stop()))
+  }
+
+  /** Its processes must not run. */
+  async loseData(): Promise<void> {
+    for (const path of [this.dataDir, this.#statePath]) await rm(path, { recursive: true, force: true })
+    this.sidecar.expectedCodes = []
+  }
+
+  move(): void {
+    void this.#client.close()
+    this.#client = this.#takeNextAddress()
+  }
+
+  /** In the words of libfaketime, such as `-30` or `+0 x1.1`. The sidecar follows within a second. */
+  setClock(setting: string): void {
+    writeFileSync(`${this.#clockPath}.new`, `${setting}\n`)
+    renameSync(`${this.#clockPath}.new`, this.#clockPath)
+  }
+
+  get #services(): readonly Service[] {
+    return [this.application, this.sidecar, this.worker]
+  }
+
+  get #address(): string {
+    return `${this.subnet}.${1 + (this.#addresses % 250)}`
+  }
+
+  #takeNextAddress(): Client {
+    this.#addresses++
+    this.#site.network.setAddress(this, this.#address)
+    return createClient({ url: `http://${this.#address}:${apiPort}`, token: apiToken, onError: () => {} })
+  }
+
+  #sidecarSettings(): Record<string, string> {
+    const { faketime, peersOf } = this.#site
+    const clock = faketime && {
+      LD_PRELOAD: faketime,
+      FAKETIME_TIMESTAMP_FILE: this.#clockPath,
+      FAKETIME_CACHE_DURATION: '1',
+      FAKETIME_DONT_FAKE_MONOTONIC: '1',
+      FAKETIME_DISABLE_SHM: '1',
+      NO_FAKE_STAT: '1',
+    }
+    const own = { NODE_ID: this.id, DATA_DIR: this.dataDir, PEER_LISTEN: this.peerAddress }
+    return { ...settings, ...clock, ...own, ...peersOf(this) }
+  }
+
+  #service(name: string, command: ServiceOptions['command']): Service {
+    const { history, network, log } = this.#site
+    return new Service({
+      node: this.id,
+      name,
+      history,
+      log: (line) => log(this.id, name, line),
+      command: () => {
+        const { argv, env } = command()
+        return { argv: network.on(this, [process.execPath, ...argv]), env: { PATH: process.env.PATH ?? '', ...env } }
+      },
+    })
+  }
+}
