@@ -1,5 +1,5 @@
-// A checker is a pure function of the history. Each one also knows how to damage a history, and every run shows with its
-// own history that the checker then objects.
+// A checker is a pure function of the history. Each one also knows how to damage a history, and every run shows with
+// its own history that the checker then objects.
 
 import type { Event, History, Operation } from '../history.ts'
 

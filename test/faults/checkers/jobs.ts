@@ -1,5 +1,5 @@
-// Each job is finished exactly once, by its last attempt, and the jobs of a group run in order, one at a time. A token is
-// the index at which an attempt began, and a receipt has the index of the finish.
+// Each job is finished exactly once, by its last attempt, and the jobs of a group run in order, one at a time. A token
+// is the index at which an attempt began, and a receipt has the index of the finish.
 
 import { eventsOf, operationsOf } from '../history.ts'
 import { type Checker, groupBy, neighbours, outOfOrder, replacing, violation } from './checker.ts'

@@ -1,5 +1,5 @@
-// Wall clocks of sidecars jump, and run 10 % wrong. Timestamps follow the majority and never go back. So only a minority
-// jumps far, or schedules would wait until the true time has caught up.
+// Wall clocks of sidecars jump, and run 10 % wrong. Timestamps follow the majority and never go back. So only a
+// minority jumps far, or schedules would wait until the true time has caught up.
 
 import type { Machine } from '../site/machine.ts'
 import { type Fault, names, type Scene, some } from './fault.ts'

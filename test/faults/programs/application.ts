@@ -1,5 +1,5 @@
-// The application of a machine. Its state is the number of applied commands, and it records each one. It never syncs its
-// file, so a power cut rewinds it. Its parent tells it how to behave.
+// The application of a machine. Its state is the number of applied commands, and it records each one. It never syncs
+// its file, so a power cut rewinds it. Its parent tells it how to behave.
 
 import { EventEmitter, once } from 'node:events'
 import { closeSync, constants, openSync, readFileSync, writeSync } from 'node:fs'
