@@ -29,9 +29,8 @@ export const keys: Checker = {
   count: (history) => operationsOf(history, 'read', 'write', 'transaction').length,
   *check(history) {
     const indexes = new Map<Write, number>()
-    yield* placeWrites(history, indexes)
-    yield* checkOrder(history, indexes)
-    yield* searchEachKey(history)
+    const found = [...placeWrites(history, indexes), ...checkOrder(history, indexes)]
+    yield* found.length > 0 ? found : searchEachKey(history)
   },
   damage: {
     what: 'the last read of a key returns what its first read saw',

@@ -1,19 +1,21 @@
 // The clients of a machine, with the real client library: keys, transactions, commands, jobs, locks and a schedule.
-// Each lane makes one call at a time, and pauses between its calls. After a message from its parent, it only works on
-// jobs.
+// Each lane waits for its calls, and pauses between them. After a message from its parent, it only works on jobs.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { ConditionFailedError, createClient, SidecarError } from '../../../src/client/client.ts'
+import { type Client, ConditionFailedError, createClient, SidecarError } from '../../../src/client/client.ts'
 import { Random } from '../../sim/world/random.ts'
 import { type Calls, HistoryFile, type Kind, type Version } from '../history.ts'
 import { apiPort, apiToken, queueName, receiptPrefix, scheduleEveryMs, scheduleName, shortLock } from './settings.ts'
 
-const [node = '', historyPath = '', seed = '', slowness = ''] = process.argv.slice(2)
+const [node = '', historyPath = '', seed = '', slowness = '', neighbourUrl = ''] = process.argv.slice(2)
 const name = `${node}.${process.pid}`
 const url = `http://127.0.0.1:${apiPort}`
 const history = new HistoryFile(historyPath)
 const random = new Random(Number(seed), name)
-const raft = createClient({ url, token: apiToken, label: name, onError: (error) => console.error(String(error)) })
+const common = { token: apiToken, label: name, onError: (error: unknown) => console.error(String(error)) }
+const raft = createClient({ url, ...common })
+/** Its session needs pings, and they cross the faulty network. */
+const remote = createClient({ url: neighbourUrl, ...common })
 const queue = raft.queue<string, null>(queueName)
 const quiet = new AbortController()
 const lastTokens = new Map<string, number>()
@@ -47,18 +49,27 @@ async function lane(meanPauseMs: number, step: () => Promise<unknown>): Promise<
   }
 }
 
+/** The client sends concurrent calls in one request. */
+function inBurst(step: () => Promise<void>): Promise<unknown> {
+  return Promise.all(Array.from({ length: random.chance(0.1) ? 6 : 1 }, step))
+}
+
 type Item = { readonly modifiedIndex: number; readonly value: unknown } | null | undefined
 
 function seenOf(key: string, item: Item) {
   return { key, version: item?.modifiedIndex ?? 0, value: item ? String(item.value) : null }
 }
 
+function get(key: string, own: { readonly timeoutMs?: number } = {}) {
+  return call('read', { keys: [key] }, async (options) => ({
+    seen: [seenOf(key, await raft.kv.get(key, { ...options, ...own }))],
+  }))
+}
+
 async function useKey(): Promise<void> {
   const key = `key/${random.below(3)}`
   if (random.chance(0.2)) return await write(key, null)
-  const read = await call('read', { keys: [key] }, async (options) => ({
-    seen: [seenOf(key, await raft.kv.get(key, options))],
-  }))
+  const read = await get(key)
   if (read !== undefined && random.chance(0.5)) await write(key, read.seen[0]?.version ?? 0)
 }
 
@@ -146,9 +157,9 @@ function work(): void {
   )
 }
 
-async function hold(lock: string, longestMs: number): Promise<void> {
+async function hold(client: Client, lock: string, longestMs: number): Promise<void> {
   const earlier = lastTokens.get(lock)
-  const holding = raft.lock(
+  const holding = client.lock(
     lock,
     async ({ signal, fencingToken: token }) => {
       const held = { lock, token, pid: process.pid }
@@ -191,12 +202,19 @@ async function coordinate(): Promise<void> {
   work()
   await Promise.all([
     lane(400, transact),
-    lane(400, addJob),
-    lane(1000, () => hold(shortLock, 200)),
-    lane(200, () => hold(`long-${random.below(4)}`, 25_000)),
+    lane(500, () => inBurst(addJob)),
+    lane(1000, () => hold(raft, shortLock, 200)),
+    lane(200, () => hold(raft, `long-${random.below(4)}`, 25_000)),
+    lane(2000, () => hold(remote, `long-${random.below(4)}`, 15_000)),
     lane(3000, configure),
   ])
 }
 
-await Promise.all([lane(120, useKey), lane(250, propose), coordinate()])
+await Promise.all([
+  lane(150, useKey),
+  // While the other lanes wait for a node that is cut off, this one keeps asking it.
+  lane(200, () => get(`key/${random.below(3)}`, { timeoutMs: 300 })),
+  lane(300, () => inBurst(propose)),
+  coordinate(),
+])
 history.record('quiet', node, {})

@@ -40,9 +40,9 @@ export function timelineOf(history: History, marksMs: readonly number[]): Markup
   ]
   let top = 0
   const drawn = panels.map(({ title, height, shapes }) => {
-    const y = top + 28
+    const y = top + 34
     top = y + height + 6
-    return html`<g transform="translate(0 ${y})"><text class="title" y="-9">${title}</text>${shapes}</g>`
+    return html`<g transform="translate(0 ${y})"><text class="title" y="-11">${title}</text>${shapes}</g>`
   })
   const ticks = Array.from({ length: Math.floor((endMs - startMs) / 10_000) + 1 }, (_, i) => {
     const at = x(startMs + i * 10_000)
@@ -88,8 +88,14 @@ function faults(history: History, { x, endMs }: Axis): Panel {
 function leaders(history: History, { x }: Axis, nodes: readonly string[]): Panel {
   const reigns = groupBy(eventsOf(history, 'leads'), ({ node, term }) => `${node} leads in term ${term}`)
   const bars = [...reigns].flatMap(([title, seen]) => {
-    const [first, last = first] = [seen[0], seen.at(-1)]
-    return first && last ? [bar(x(first.atMs), x(last.atMs + 400), nodes.indexOf(first.node), 'leader', title)] : []
+    // A leader that did not answer for a while gets a gap.
+    const isApart = (i: number) =>
+      (seen[i + 1]?.atMs ?? Number.POSITIVE_INFINITY) - (seen[i]?.atMs ?? Number.NEGATIVE_INFINITY) > 2000
+    const firsts = seen.filter((_, i) => isApart(i - 1))
+    const lasts = seen.filter((_, i) => isApart(i))
+    return firsts.map(({ node, atMs }, i) =>
+      bar(x(atMs), x((lasts[i]?.atMs ?? atMs) + 400), nodes.indexOf(node), 'leader', title),
+    )
   })
   const labels = nodes.map((node, row) => label(node, row * rowHeight + 12))
   return { title: 'Leader', height: nodes.length * rowHeight, shapes: [...labels, ...bars] }

@@ -20,7 +20,7 @@ const maxCrashes = 5
 const spareMachines = 2
 const diskMiB = 48
 
-export interface ClusterOptions extends Omit<Site, 'network' | 'peersOf'> {
+export interface ClusterOptions extends Omit<Site, 'network' | 'peersOf' | 'neighbourOf'> {
   readonly hasDisks: boolean
   readonly program: string
 }
@@ -44,7 +44,12 @@ export class Cluster {
 
   static async start(options: ClusterOptions): Promise<Cluster> {
     const cluster = new Cluster(options.history)
-    const site = { ...options, network: cluster.network, peersOf: (machine: Machine) => cluster.#peersOf(machine) }
+    const site = {
+      ...options,
+      network: cluster.network,
+      peersOf: (machine: Machine) => cluster.#peersOf(machine),
+      neighbourOf: (machine: Machine) => cluster.members.at(cluster.members.indexOf(machine) - 1) as Machine,
+    }
     for (let number = 1; number <= options.nodes + spareMachines; number++) {
       // The disks end with the mount namespace.
       const disk = options.hasDisks ? await LoopDisk.make({ after() {} }, diskMiB) : null

@@ -23,6 +23,8 @@ export interface Site {
   readonly faketime: string | null
   /** `MEMBERS` or `JOIN`, for the next start of a sidecar. */
   readonly peersOf: (machine: Machine) => Readonly<Record<string, string>>
+  /** Another member. */
+  readonly neighbourOf: (machine: Machine) => Machine
 }
 
 /** Small logs, so that a node that was away for some seconds needs a snapshot. The timeouts are the default ones. */
@@ -78,11 +80,17 @@ export class Machine implements Host {
     this.sidecar = this.#service('sidecar', () => ({ argv: [this.program, 'run'], env: this.#sidecarSettings() }))
     this.application = this.#service('application', () => own('application', this.#statePath))
     // The load of the whole cluster is the same for 3 and 5 nodes.
-    this.worker = this.#service('worker', () => own('worker', String(site.seed), String(site.nodes / 3)))
+    this.worker = this.#service('worker', () =>
+      own('worker', String(site.seed), String(site.nodes / 3), site.neighbourOf(this).apiUrl),
+    )
   }
 
   get client(): Client {
     return this.#client
+  }
+
+  get apiUrl(): string {
+    return `http://${this.#address}:${apiPort}`
   }
 
   get peerAddress(): string {
@@ -125,7 +133,7 @@ export class Machine implements Host {
   #takeNextAddress(): Client {
     this.#addresses++
     this.#site.network.setAddress(this, this.#address)
-    return createClient({ url: `http://${this.#address}:${apiPort}`, token: apiToken, onError: () => {} })
+    return createClient({ url: this.apiUrl, token: apiToken, onError: () => {} })
   }
 
   #sidecarSettings(): Record<string, string> {
