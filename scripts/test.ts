@@ -7,20 +7,30 @@ import { run } from 'node:test'
 import { spec } from 'node:test/reporters'
 import { buildAll } from './build/all.ts'
 import { compileTexts } from './build/compile.ts'
+import { buildCachedSidecar } from './test/cached-sidecar.ts'
 
 /** These tests mostly wait for other processes, so each file gets a process of its own. */
 const waiting = ['test/cluster/', 'test/apps/', 'test/sim/', 'test/storage/real-disk', 'test/storage/full-disk']
 
-/** These wait for long, so they start first: otherwise the last of them would run alone. */
+/** These compute so little that V8's optimiser costs more than it saves. */
+const unoptimised = ['test/cluster/', 'test/apps/', 'test/cli/', 'test/client/', 'test/package/', 'test/delivery/']
+
+/** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
 const longest = [
-  'test/apps/coordination',
-  'test/cli',
-  'test/cluster/',
-  'test/package',
-  'test/peers',
-  'test/sim/simulator',
+  'test/cluster/failing-disks',
   'test/storage',
+  'test/api',
+  'test/cli',
+  'test/peers',
+  'test/package',
+  'test/sim/simulator',
+  'test/fuzz',
+  'test/cluster/',
+  'test/apps/',
 ]
+
+/** Most test processes wait for timers and for other processes. With fewer of them, cores would be idle. */
+const concurrency = availableParallelism() + 6
 
 const parts = process.argv.slice(2)
 const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
@@ -34,11 +44,15 @@ for (const file of files) {
   const name = waiting.some((prefix) => file.startsWith(prefix)) ? file : file.split('/').slice(0, 2).join('/')
   groups.set(name, [...(groups.get(name) ?? []), file])
 }
-const rank = (name: string) => (longest.some((prefix) => name.startsWith(prefix)) ? 0 : 1)
+const rank = (name: string) => [...longest, ''].findIndex((prefix) => name.startsWith(prefix))
 const names = [...groups.keys()].sort((a, b) => rank(a) - rank(b))
 
 await buildAll()
-const compiled = await compileTexts(new Map(names.map((name) => [`tests/${name}`, suiteOf(groups.get(name) ?? [])])))
+const [compiled, cachedSidecar] = await Promise.all([
+  compileTexts(new Map(names.map((name) => [`tests/${name}`, suiteOf(groups.get(name) ?? [])]))),
+  buildCachedSidecar(),
+])
+process.env.CACHED_SIDECAR = cachedSidecar
 
 // The runner starts its processes with these arguments. They run compiled code, so they must not load the compiler of
 // this one.
@@ -46,7 +60,7 @@ process.execArgv = ['--enable-source-maps']
 // Node reads these certificates at every start, which takes longer than the rest of its start. No test needs them.
 delete process.env.NODE_EXTRA_CA_CERTS
 let ran = 0
-const events = run({ files: compiled, concurrency: availableParallelism() + 2, timeout: 1_200_000 })
+const events = run({ files: compiled, concurrency, timeout: 1_200_000 })
 events.on('test:fail', () => {
   process.exitCode = 1
 })
@@ -69,5 +83,7 @@ function suiteOf(group: readonly string[]): string {
     "import { stopPromiseTracking } from './scripts/test/promise-tracking.ts'",
     "import { describe } from 'node:test'",
   ]
+  if (group.every((file) => unoptimised.some((prefix) => file.startsWith(prefix))))
+    imports.push("import './scripts/test/no-optimiser.ts'")
   return [...imports, ...suites, 'stopPromiseTracking()'].join('\n')
 }

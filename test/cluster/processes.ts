@@ -10,6 +10,9 @@ import { freePorts } from '../../scripts/demo/ports.ts'
 import type { StatusResponse } from '../../src/api/status.ts'
 import { until } from '../until.ts'
 
+/** What `npm run build` wrote. `npm test` names a copy of it that starts more quickly. */
+const defaultProgram = process.env.CACHED_SIDECAR ?? sidecarProgram
+
 export interface SidecarProcess {
   readonly id: string
   readonly apiUrl: string
@@ -33,7 +36,7 @@ export interface ClusterOptions {
   readonly env?: (id: string, index: number) => Record<string, string>
   /** Where the data directories are made; the system's temporary directory by default. */
   readonly parentDir?: string
-  /** Path of the sidecar's program; the one that `npm run build` wrote by default. */
+  /** Path of the sidecar's program; `defaultProgram` otherwise. */
   readonly program?: string
 }
 
@@ -93,7 +96,7 @@ export class ClusterProcesses {
         log: [],
       }
     })
-    return new ClusterProcesses(directory, sidecars, options.program ?? sidecarProgram)
+    return new ClusterProcesses(directory, sidecars, options.program ?? defaultProgram)
   }
 
   /** Starts the nodes that found the cluster. */
