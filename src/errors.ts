@@ -105,6 +105,7 @@ export const membershipErrorCodes = [
   'no-leader',
   'commit-timeout',
   'shutting-down',
+  'upgrade-pending',
 ] as const
 
 export type MembershipErrorCode = (typeof membershipErrorCodes)[number]

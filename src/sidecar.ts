@@ -20,6 +20,7 @@ import { openFileLimit } from './open-file-limit.ts'
 import { CredentialFiles, readCredentials } from './peer-credentials.ts'
 import { spokenVersions } from './peers/protocol-version.ts'
 import { TcpTransport } from './peers/transport.ts'
+import { nodeName } from './raft/configuration.ts'
 import { commandDigest } from './storage/command-digest.ts'
 import { Cursor } from './storage/cursor.ts'
 import { lockDirectory } from './storage/directory-lock.ts'
@@ -107,6 +108,7 @@ export async function runSidecar(): Promise<void> {
   const shutDown = async (signal: string) => {
     logger.info({ event: 'stopping', signal }, `${signal}: transferring leadership and stopping`)
     await notifier.stopping()
+    if (config.leaveOnStop) await leave(config, sidecar.node, logger)
     await drain(config, sidecar.node)
     await stop(config, sidecar)
     notifier.close()
@@ -191,6 +193,7 @@ async function assemble(
       version: spokenVersions.newest,
       release: version,
       settings: config.shared,
+      zone: config.zone,
       appUrl: config.advertiseAppUrl,
       onFatal,
     })
@@ -234,9 +237,18 @@ async function assemble(
   }
 }
 
-function surroundingsOf({ nodeId, members, join }: Config, { foundingDigest: digest, after }: Identity): Surroundings {
+function surroundingsOf({ nodeId, members, join }: Config, identity: Identity): Surroundings {
+  const { foundingDigest: digest, after, foundingConfiguration } = identity
+  const founders = [...foundingConfiguration.members, ...(members ?? [])].map(({ id }) => nodeName(id))
   const others = members?.filter(({ id }) => id !== nodeId).map(({ peerAddress }) => peerAddress)
-  return { founding: { digest, after }, addresses: others ?? join?.map(formatAddress) ?? [] }
+  return { founding: { digest, after }, addresses: others ?? join?.map(formatAddress) ?? [], founders }
+}
+
+/** Takes at most 10 s by default, which leaves time for the rest of the stop that systemd allows. */
+async function leave({ electionTimeoutMaxMs }: Config, node: RaftNode, logger: Logger): Promise<void> {
+  const why = await node.leave(5 * electionTimeoutMaxMs)
+  if (why === null) logger.info({ event: 'left' }, 'Left the cluster. The next start joins it again')
+  else logger.warn({ event: 'stayed' }, `This node stays a member despite LEAVE_ON_STOP, because ${why}`)
 }
 
 /** Transfers leadership, and still serves the requests that a load balancer sends to this node meanwhile. */

@@ -101,7 +101,7 @@ const exceptions = [
     to: 'src/raft/configuration.ts',
     names: ['decodeConfiguration', 'isConfiguration', 'memberId', 'nodeName'],
   },
-  { from: 'peers', to: 'src/raft/configuration.ts', names: ['memberRoles', 'nodeName'] },
+  { from: 'peers', to: 'src/raft/configuration.ts', names: ['memberRoles', 'nodeName', 'voterLimits'] },
   { from: 'delivery', to: 'src/raft/entry.ts', names: ['isCommand'] },
   { from: 'api', to: 'src/raft/configuration.ts', names: ['nodeName'] },
   { from: 'delivery', to: 'src/store/schedules.ts', names: ['dueOf'] },

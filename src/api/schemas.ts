@@ -59,7 +59,7 @@ export type Leader = Static<typeof Leader>
 export const LeaderOrNone = orNull(Leader)
 
 export const Role = Type.Enum(['follower', 'precandidate', 'candidate', 'leader', 'learner'])
-export const MemberRole = Type.Enum(['voter', 'learner', 'joining'])
+export const MemberRole = Type.Enum(['voter', 'learner', 'joining', 'standby'])
 
 export const ConfiguredMembers = Type.Array(
   Type.Object({ id: Type.String(), peerAddress: Type.String(), role: MemberRole }),

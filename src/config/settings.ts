@@ -57,6 +57,13 @@ export const settings = Type.Object({
   }),
   MEMBERS: text('the members, such as n1=10.0.0.1:4000,n2=10.0.0.2:4000,n3=10.0.0.3:4000'),
   JOIN: text('addresses of nodes in the cluster to join, such as 10.0.0.1:4000,10.0.0.2:4000'),
+  ZONE: Type.Optional(
+    Type.String({
+      pattern: '^[A-Za-z0-9._:/-]{1,64}$',
+      description: 'the zone, rack or host of this node: 1 to 64 letters, digits, or any of . _ : / -',
+    }),
+  ),
+  LEAVE_ON_STOP: choice(['true', 'false'], 'false'),
   PEER_LISTEN: text('an address such as 0.0.0.0:4000 or [::]:4000'),
   PEER_SECRET: Type.Optional(
     Type.String({

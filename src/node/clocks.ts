@@ -22,6 +22,16 @@ export class Clocks {
     this.#offsets.set(id, unixMs - this.#options.clock.monotonicMs())
   }
 
+  forget(id: NodeId): void {
+    this.#offsets.delete(id)
+  }
+
+  /** What a member's wall clock shows now. Null until the member has reported its clock. */
+  of(id: NodeId): number | null {
+    const offset = this.#offsetOf(id)
+    return offset === null ? null : Math.round(offset + this.#options.clock.monotonicMs())
+  }
+
   /**
    * The median of the voters' clocks. With an even number, this is the lower one of the two middle values. The higher
    * one could do more harm, because timestamps never go back.
@@ -34,9 +44,8 @@ export class Clocks {
 
   /** How far a member's wall clock is ahead of the quorum's. Null until the member has reported its clock. */
   aheadMs(id: NodeId, voters: readonly NodeId[]): number | null {
-    const offset = this.#offsetOf(id)
-    if (offset === null) return null
-    return Math.round(offset + this.#options.clock.monotonicMs()) - this.unixMs(voters)
+    const unixMs = this.of(id)
+    return unixMs === null ? null : unixMs - this.unixMs(voters)
   }
 
   #offsetOf(id: NodeId): number | null {

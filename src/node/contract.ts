@@ -112,7 +112,7 @@ export interface LeaderView {
 }
 
 /**
- * How much of the leader's log a member has. Only the leader knows this, so everything is null until it has reported.
+ * How much of the leader's log a member has. Everything is null until the leader or the member has reported it.
  */
 export interface MemberProgress {
   /** Index through which the member's log is known to match the leader's. */
@@ -125,7 +125,7 @@ export interface MemberProgress {
   readonly snapshotPercent: number | null
 }
 
-/** What a member says about itself about twice per second. */
+/** What a member says about itself regularly. */
 export interface MemberReport {
   /** The release that it runs, such as 0.4.0. */
   readonly version: string
@@ -144,6 +144,12 @@ export interface MemberReport {
   readonly unreached?: readonly UnreachedMember[]
   /** A node of another cluster that it has found. Null when it has found none. */
   readonly otherCluster?: FoundCluster | null
+  /** Absent when it has no ZONE. */
+  readonly zone?: string
+  /** The member from which it fetches the log, or null while it has none. Absent when the leader sends it the log. */
+  readonly source?: string | null
+  /** Present while it stops and leaves the cluster. */
+  readonly isLeaving?: true
 }
 
 export interface UnreachedMember {
@@ -192,11 +198,18 @@ export interface MemberStatus extends MemberProgress {
   readonly role: Member['role']
   readonly self: boolean
   readonly leader: boolean
-  /** Whether the member has answered this node within about the last second. */
+  /** Null when it has no ZONE, and until it has reported. */
+  readonly zone: string | null
+  /** When the leader declared it lost, in Unix ms. Null for a voter, and for a member that is present. */
+  readonly lostAtMs: number | null
+  /**
+   * Whether the member has answered this node within about the last second. If the two need no connection, whether it
+   * answers the leader.
+   */
   readonly reachable: boolean
   /** Whether the member's own connection to this node works, as its reports show. */
   readonly reachesBack: boolean
-  /** When `reachable` changed last, in Unix ms. Null for this node. */
+  /** When `reachable` changed last, in Unix ms. Null for this node, and when it is unknown. */
   readonly sinceMs: number | null
   /** URL of the member's application, as clients reach it. Null when it has none, or before the first connection. */
   readonly appUrl: string | null
@@ -214,11 +227,13 @@ export interface MemberStatus extends MemberProgress {
 /** The wanted state of a member. A repeated change is harmless, because it finds nothing to do. */
 export type MembershipChange =
   /**
-   * The node that waits at this address joins, and becomes a voter when it has caught up. It replaces a member of the
-   * same name. Unless `isForced`, this is refused while the leader still hears that member.
+   * The node that waits at this address joins. When it has caught up, it becomes a voter or stands by. It replaces a
+   * member of the same name. Unless `isForced`, this is refused while the leader still hears that member.
    */
   | { readonly kind: 'add'; readonly peerAddress: string; readonly isForced: boolean }
   | { readonly kind: 'remove' | 'promote' | 'demote'; readonly name: string }
+  /** One of `voterLimits`. */
+  | { readonly kind: 'voters'; readonly maxVoters: number }
 
 export interface ChangedMembership {
   /** Index of the committed configuration with these members. Unchanged after a dry run. */
@@ -233,7 +248,7 @@ export interface ChangedMembership {
  */
 export interface Tolerance {
   readonly before: number
-  /** The lowest number until the change is complete. A joining node completes it when it becomes a voter. */
+  /** The lowest number until the change is complete, which it is when the leader has chosen the voters again. */
   readonly during: number
   readonly after: number
 }
@@ -276,6 +291,10 @@ export interface NodeStatus {
   readonly firstIndex: number
   readonly members: readonly MemberStatus[]
   readonly configuration: Configuration
+  /** The leader keeps an odd number of voters, up to this. Null until every member runs a release that can do so. */
+  readonly maxVoters: number | null
+  /** This node is not in its list of members, but no operator has removed it. */
+  readonly mayReturn: boolean
   readonly pendingProposals: number
   /** The newest snapshot on this node, or null. */
   readonly snapshot: SnapshotView | null

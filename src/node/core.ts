@@ -2,7 +2,7 @@
 // fail. It knows no part.
 
 import { exitCodes, FatalError, messageOf } from '../errors.ts'
-import { isMember, type Member, nodeName, voterIds } from '../raft/configuration.ts'
+import { isManaged, isMember, type Member, nodeName, voterIds } from '../raft/configuration.ts'
 import type { EncodeEntry, Entry, EntryId, NodeId } from '../raft/entry.ts'
 import { Raft } from '../raft/raft.ts'
 import type { RaftOptions } from '../raft/state.ts'
@@ -18,6 +18,7 @@ import type {
   KnownConfigurations,
   KnownPeerStore,
   NodeObserver,
+  Peer,
   Run,
   Storage,
   Transport,
@@ -69,6 +70,8 @@ export interface NodeOptions {
   readonly release: string
   /** See MemberReport. */
   readonly settings: Readonly<Record<string, string>>
+  /** ZONE. Default: none. */
+  readonly zone?: string | null
   /** URL of this node's application, for `leader()`. */
   readonly appUrl: string | null
   /** Called once, when the node has stopped because of a fatal error. */
@@ -81,6 +84,8 @@ export interface Surroundings {
   readonly founding: { readonly digest: string; readonly after: EntryId }
   /** Where other members may be: MEMBERS or JOIN, without this node. */
   readonly addresses: readonly string[]
+  /** Names of the members that founded the cluster. */
+  readonly founders?: readonly string[]
 }
 
 /** What the core needs from the loop. */
@@ -102,6 +107,8 @@ export class Core {
   readonly beginning: Beginning
   /** Only store-applier.ts changes or replaces it. */
   store: Store
+  /** See leaving.ts. */
+  leaving: 'no' | 'asked' | 'confirmed' = 'no'
   readonly #loop: Turns
   #state: State = 'new'
   #inputs: Input[] = []
@@ -213,7 +220,8 @@ export class Core {
   get configurations(): KnownConfigurations {
     const { index, configuration } = this.raft.log.configurationAt(this.raft.commitIndex)
     if (index > this.#ownIndex && isMember(configuration, this.raft.id)) this.#ownIndex = index
-    return { committedIndex: index, ownIndex: this.#ownIndex }
+    const departed = configuration.departed?.map(({ id }) => id)
+    return { committedIndex: index, ownIndex: this.#ownIndex, ...(departed && { departed }) }
   }
 
   /**
@@ -234,18 +242,30 @@ export class Core {
     return voterIds(this.raft.log.configuration.configuration)
   }
 
+  get isLeaving(): boolean {
+    return this.leaving !== 'no'
+  }
+
+  get isManaged(): boolean {
+    return isManaged(this.raft.log.configuration.configuration)
+  }
+
+  /** Null while neither node wants a connection. */
+  peer(id: NodeId): Peer | null {
+    return this.options.transport.peers().find((peer) => peer.id === id) ?? null
+  }
+
   /** The wall clock of the quorum. */
   unixMs(): number {
     return this.clocks.unixMs(this.voters)
   }
 
   leader(): LeaderView | null {
-    const { id: own, transport, appUrl } = this.options
+    const { id: own, appUrl } = this.options
     const { leader: id, currentTerm: term } = this.raft
     if (id === null) return null
     const self = id === own
-    const peer = self ? undefined : transport.peers().find((each) => each.id === id)
-    return { id: nodeName(id), term, self, appUrl: self ? appUrl : (peer?.appUrl ?? null) }
+    return { id: nodeName(id), term, self, appUrl: self ? appUrl : (this.peer(id)?.appUrl ?? null) }
   }
 
   /** See Node.holdsQuorum. */

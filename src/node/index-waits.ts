@@ -29,6 +29,11 @@ export class IndexWaits {
     return this.#waits[0]?.index ?? Number.POSITIVE_INFINITY
   }
 
+  /** Index that the newest request waits for. 0 without a request. */
+  get newest(): number {
+    return this.#waits.at(-1)?.index ?? 0
+  }
+
   /**
    * Resolves with the index that was reached. It is at least `index`, unless `signal` is aborted, or the time is over
    * and `late` is null. Rejects with ReadError.

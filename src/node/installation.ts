@@ -1,6 +1,6 @@
-// A snapshot from the leader, from its first bytes until it is installed. After a lost connection, the transfer
-// continues where it stopped. When the snapshot is complete and verified, the algorithm decides whether to install it.
-// The next snapshot can begin only after that.
+// A snapshot from the leader or from the source of the log, from its first bytes until it is installed. After a lost
+// connection, the transfer continues where it stopped. When the snapshot is complete and verified, the algorithm
+// decides whether to install it. The next snapshot can begin only after that.
 
 import { isDeepStrictEqual } from 'node:util'
 import { InvalidSnapshotError, StorageFullError } from '../errors.ts'
@@ -19,6 +19,7 @@ interface Transfer {
   readonly from: NodeId
   readonly term: number
   readonly file: SnapshotFile
+  readonly isRelayed: boolean
   /** `complete`: the snapshot is verified, and the algorithm decides about it in the next turn. */
   state: 'receiving' | 'verifying' | 'complete' | 'installing'
   /** Null while storage opens the incomplete file. */
@@ -47,10 +48,18 @@ export class Installation {
     this.#events = events
   }
 
-  received(message: SnapshotOffer | SnapshotChunk): void {
+  /** How much of a snapshot this node has received. Null while it receives none. */
+  get percent(): number | null {
+    return this.#transfer && Math.floor((100 * this.#transfer.receivedBytes) / this.#transfer.file.sizeBytes)
+  }
+
+  /** `source`: the node from which this one fetches the log. */
+  received(message: SnapshotOffer | SnapshotChunk, source: NodeId | null): void {
     const { raft } = this.#core
-    if (message.term !== raft.currentTerm || raft.leader !== message.from) return
-    if (message.type === 'SnapshotOffer') this.#offered(message)
+    // Two senders would replace each other's file again and again, so the leader goes first.
+    const sender = source === null || raft.hearsLeader ? raft.leader : source
+    if (message.term !== raft.currentTerm || message.from !== sender) return
+    if (message.type === 'SnapshotOffer') this.#offered(message, sender === source && !raft.hearsLeader)
     else this.#chunk(message)
   }
 
@@ -75,7 +84,7 @@ export class Installation {
     this.#events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: nodeName(from) })
   }
 
-  #offered(offer: SnapshotOffer): void {
+  #offered(offer: SnapshotOffer, isRelayed: boolean): void {
     const { raft, options } = this.#core
     const { file, from, term } = offer
     if (file.lastIncluded.index <= raft.commitIndex) {
@@ -100,6 +109,7 @@ export class Installation {
       from,
       term,
       file,
+      isRelayed,
       state: 'receiving',
       incoming: null,
       receivedBytes: 0,
@@ -118,9 +128,9 @@ export class Installation {
    * Drops a chunk that does not continue the received bytes. The sender learns the right position from the answer to
    * its next offer.
    */
-  #chunk({ term, lastIncluded, offset, bytes }: SnapshotChunk): void {
+  #chunk({ from, term, lastIncluded, offset, bytes }: SnapshotChunk): void {
     const transfer = this.#transfer
-    if (transfer === null || transfer.incoming === null || transfer.term !== term) return
+    if (transfer === null || transfer.incoming === null || transfer.term !== term || transfer.from !== from) return
     const { incoming, file } = transfer
     if (file.lastIncluded.index !== lastIncluded.index || file.lastIncluded.term !== lastIncluded.term) return
     const { length } = bytes
@@ -165,10 +175,11 @@ export class Installation {
       await decodeStore(chunks, metadata, this.#core.nextTurn)
     })
     if (!isCurrent()) return
-    const { from, term, file } = transfer
+    const { from, term, file, isRelayed } = transfer
     transfer.state = 'complete'
     this.#acknowledge(transfer, file.sizeBytes)
-    this.#core.enqueue({ type: 'receive', message: { type: 'InstallSnapshot', from, to: options.id, term, snapshot } })
+    const message = { type: 'InstallSnapshot', from, to: options.id, term, snapshot, isRelayed } as const
+    this.#core.enqueue({ type: 'receive', message })
   }
 
   #acknowledge({ from: to, term, file }: Pick<Transfer, 'from' | 'term' | 'file'>, offset: number): void {

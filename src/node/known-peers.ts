@@ -31,13 +31,15 @@ export interface KnownPeersOptions {
   readonly id: NodeId
   readonly store: KnownPeerStore
   readonly after: Clock['after']
+  /** Whether the node votes. Default: none does. */
+  readonly isVoter?: (id: NodeId) => boolean
   /** The disk failed, so the process must stop. Called once. */
   readonly onFailure: (error: unknown) => void
 }
 
 /**
- * More than the members of any cluster. Beyond this number, the member that has not reported for the longest time is
- * forgotten.
+ * Beyond this number, the node that has not reported for the longest time is forgotten, unless it votes. The cluster
+ * relies only on what voters have promised.
  */
 export const maxKnownPeers = 64
 
@@ -178,7 +180,7 @@ export class KnownPeers {
     const known = before ?? { incarnation, run, isWhole: true, currentTerm, committedIndex: 0, acknowledged, durable }
     this.#known.delete(id)
     this.#known.set(id, known)
-    const [oldest = id] = this.#known.keys()
+    const oldest = [...this.#known.keys()].find((each) => this.#options.isVoter?.(each) !== true) ?? id
     if (this.#known.size > maxKnownPeers) this.#known.delete(oldest)
     this.#raiseTerm(known, currentTerm)
     known.isWhole = true

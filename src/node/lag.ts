@@ -36,6 +36,11 @@ export class Lags {
     })
   }
 
+  /** The highest index that is known to be committed, as of a moment ago. */
+  get commitIndex(): number {
+    return this.#marks.at(-1)?.index ?? 0
+  }
+
   /** The application has lost some of its state, and the age of the rest is unknown. */
   rewound(nowMs: number): void {
     this.#rewoundMs = nowMs

@@ -37,7 +37,7 @@ export class LeaderDuties {
 
   #nextDuty(clusterTimeMs: number): Duty | null {
     const { store, options } = this.#core
-    const version = this.#core.commonVersion()
+    const version = store.version < options.version ? this.#core.commonVersion() : null
     if (version !== null && version > store.version) return { op: 'version', version }
     // This node's limits apply to all nodes while this node leads.
     const { maxIdempotencyKeys: maxKeys, maxStoreBytes: maxBytes } = options.limits

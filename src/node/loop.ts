@@ -2,11 +2,13 @@
 // passes all inputs to the algorithm (`raft/`), and then does the resulting work once. So requests that arrive together
 // share one append, one save and one message.
 
-import { withNames } from '../raft/configuration.ts'
+import { isVoter, withNames } from '../raft/configuration.ts'
 import type { Work } from '../raft/work.ts'
+import { Contacts } from './contacts.ts'
 import { Core, type NodeOptions, type Turns } from './core.ts'
 import { DiskWatch } from './disk-watch.ts'
 import { Events } from './events.ts'
+import { Fetcher } from './fetcher.ts'
 import { Installation } from './installation.ts'
 import { KnownPeers } from './known-peers.ts'
 import { ResultsOfOthers } from './known-results.ts'
@@ -20,7 +22,10 @@ import type { DeliverySource } from './ports.ts'
 import { Proposals } from './proposals.ts'
 import { Readers } from './readers.ts'
 import { Reads } from './reads.ts'
+import { Relay } from './relay.ts'
+import { Reporter } from './reporter.ts'
 import { Rivals } from './rivals.ts'
+import { Roster } from './roster.ts'
 import { Routing } from './routing.ts'
 import { Saves } from './saves.ts'
 import { Scheduler } from './scheduler.ts'
@@ -43,9 +48,15 @@ function createParts(core: Core) {
   const snapshots = new Snapshots(core)
   const reads = new Reads(core, core.randomId())
   const events = new Events(core, reads)
-  const rivals = new Rivals(core, reports)
+  const contacts = new Contacts(core)
+  const fetcher = new Fetcher(core, reports, contacts, proposals, reads)
+  const relay = new Relay(core, snapshots, lags)
+  const roster = new Roster(core, reports, contacts, lags)
+  const memberChanges = new MemberChanges(core, reports, roster)
+  const membership = new Membership(core, memberChanges, core.randomId())
+  const rivals = new Rivals(core, reports, contacts, membership)
   const routing = new Routing(core, proposals, rivals)
-  const sessions = new Sessions(core, reads, routing)
+  const sessions = new Sessions(core, reads, routing, relay)
   const timekeeper = new Timekeeper(core, routing)
   const scheduler = new Scheduler(core, routing)
   const snapshotTaker = new SnapshotTaker(core, events)
@@ -54,18 +65,30 @@ function createParts(core: Core) {
   const saves = new Saves(core, diskWatch, installation)
   const readers = new Readers(core, proposals, routing, reads, events, snapshotTaker, lags, sessions)
   const storeApplier = new StoreApplier(core, readers)
-  const skipping = new Skipping(core, routing, snapshotTaker)
-  const memberChanges = new MemberChanges(core, reports)
-  const membership = new Membership(core, memberChanges, core.randomId())
+  const skipping = new Skipping(core, routing, snapshotTaker, contacts)
   const leaderDuties = new LeaderDuties(core, routing)
   const usefulLeader = new UsefulLeader(core, reports)
   const knownPeers = new KnownPeers({
     id,
     store: core.options.knownPeers,
     after: clock.after,
+    isVoter: (peer) => isVoter(core.raft.log.configuration.configuration, peer),
     onFailure: (error) => core.fail(error),
   })
-  const status = new Status(core, { proposals, readers, lags, reports, rivals, diskWatch, snapshotTaker, snapshots })
+  const status = new Status(core, {
+    proposals,
+    readers,
+    lags,
+    reports,
+    rivals,
+    diskWatch,
+    snapshotTaker,
+    snapshots,
+    contacts,
+    fetcher,
+    installation,
+  })
+  const reporter = new Reporter(core, reports, relay, status)
   const peerEvents = new PeerEvents(core, {
     proposals,
     routing,
@@ -75,7 +98,10 @@ function createParts(core: Core) {
     skipping,
     membership,
     reports,
-    status,
+    reporter,
+    roster,
+    fetcher,
+    relay,
     rivals,
     knownPeers,
     installation,
@@ -108,6 +134,12 @@ function createParts(core: Core) {
     sessions,
     timekeeper,
     scheduler,
+    reports,
+    reporter,
+    contacts,
+    fetcher,
+    relay,
+    roster,
   }
 }
 
@@ -118,11 +150,14 @@ export class Loop implements Turns {
   readonly #options: NodeOptions
   readonly #tickIntervalMs: number
   #isTickDue = false
+  #tickedMs = 0
+  /** When the timer ends. */
+  #nextTickMs = 0
   #cancelTimer: () => void = () => {}
 
   constructor(options: NodeOptions) {
     this.#options = options
-    // Ten ticks per heartbeat are precise enough for every timeout, and cost an idle process almost nothing.
+    // Ten ticks per heartbeat are precise enough for every timeout.
     this.#tickIntervalMs = Math.min(Math.max(options.raft.heartbeatIntervalMs / 10, 2), 30)
     this.core = new Core(options, this)
     this.parts = createParts(this.core)
@@ -134,6 +169,7 @@ export class Loop implements Turns {
     const { storeApplier, reads, readers, rivals, peerEvents } = this.parts
     const { index, configuration } = raft.log.configuration
     observer.event({ type: 'configuration', index, configuration })
+    this.parts.contacts.update(this.#options.clock.monotonicMs())
     transport.setMembers(this.core.connectedMembers)
     try {
       if (storage.newestSnapshot !== null) await storeApplier.load()
@@ -147,37 +183,68 @@ export class Loop implements Turns {
     if (this.core.state !== 'new') return
     this.core.become('running')
     rivals.start(this.#options.clock.monotonicMs())
-    this.#scheduleTick()
+    this.#tickedMs = this.#options.clock.monotonicMs()
+    this.#scheduleTick(this.#tickedMs, this.#tickIntervalMs)
     this.core.schedule()
   }
 
-  #scheduleTick(): void {
-    this.#cancelTimer = this.#options.clock.after(this.#tickIntervalMs, () => {
+  #scheduleTick(nowMs: number, delayMs: number): void {
+    this.#cancelTimer()
+    this.#nextTickMs = nowMs + delayMs
+    this.#cancelTimer = this.#options.clock.after(delayMs, () => {
       this.#isTickDue = true
       // The tick is deferred like all input. So after a pause of this process, messages that arrived meanwhile are
       // handled before the timeouts.
       this.core.schedule()
-      this.#scheduleTick()
     })
+  }
+
+  /** For how long the next tick can wait. Each wake-up costs CPU time, so an idle node has few. */
+  #restMs(nowMs: number): number {
+    const { raft, store, state, isLeaving } = this.core
+    const { proposals, reads, relay, fetcher, sessions, scheduler } = this.parts
+    const { role, commitIndex, log } = raft
+    const isDone = store.appliedIndex === log.lastIndex && log.durableIndex === log.lastIndex
+    const isWaiting = proposals.size > 0 || !reads.isIdle || relay.hasBatch || fetcher.isSearching
+    if (state !== 'running' || isLeaving || raft.leader === null || !isDone || isWaiting) return 0
+    const longestMs = Math.min(1.5 * this.#options.raft.heartbeatIntervalMs, sessions.restMs)
+    if (role.name === 'follower' && role.refusedPreVotes.size > 0) return 0
+    if (role.name !== 'leader') return Math.min(role.electionDeadlineMs - nowMs, longestMs)
+    const isTold = [...role.progress.values()].every(({ sentCommitIndex }) => sentCommitIndex === commitIndex)
+    if (!isTold || role.transfer !== null || !raft.holdsQuorum(nowMs)) return 0
+    const restMs = Math.min(role.heartbeatDueMs - nowMs + 1, longestMs)
+    const clusterTimeMs = nowMs + restMs + role.clusterTimeOffsetMs
+    const timestampMs = Math.max(this.core.unixMs(), store.now.timestampMs) + restMs
+    return store.isDue({ clusterTimeMs, timestampMs }) || !scheduler.isIdleThrough(timestampMs) ? 0 : restMs
   }
 
   /** One turn: all inputs first, then all resulting work. */
   turn(): void {
     const { raft } = this.core
-    const { saves, routing, readers, reads, snapshots, events } = this.parts
+    const { saves, routing, readers, reads, snapshots, events, fetcher, relay, contacts } = this.parts
     this.parts.storeApplier.applyPostponed()
     const nowMs = this.#options.clock.monotonicMs()
+    const { leader } = raft
+    // A node that rests has its tick when something wakes it anyway.
+    const isResting = this.#nextTickMs - nowMs > this.#tickIntervalMs
+    const isTick = this.#isTickDue || (isResting && nowMs - this.#tickedMs >= 5 * this.#tickIntervalMs)
     const savedId = saves.takeSaved()
     if (savedId !== null) raft.step(nowMs, { type: 'saved', id: savedId })
     for (const input of this.core.takeInputs()) raft.step(nowMs, input)
-    if (this.#isTickDue) this.#tick(nowMs)
+    if (isTick) this.#tick(nowMs)
     routing.proposeWaiting(nowMs)
     readers.catchUp()
     const readId = reads.takeQuestion(nowMs)
     if (readId !== null) raft.step(nowMs, { type: 'readIndex', readId })
     this.#perform(raft.takeWork(), nowMs)
+    if (raft.leader !== leader) contacts.update(nowMs)
+    fetcher.ask(nowMs)
+    relay.answer(nowMs)
     snapshots.reconcile()
     events.update()
+    if (this.core.state === 'stopped' || !(isTick || isResting)) return
+    const delayMs = Math.max(this.#restMs(nowMs), this.#tickIntervalMs)
+    if (isTick || nowMs + delayMs < this.#nextTickMs - this.#tickIntervalMs) this.#scheduleTick(nowMs, delayMs)
   }
 
   /** What depends only on time. */
@@ -185,11 +252,14 @@ export class Loop implements Turns {
     const { raft } = this.core
     const { routing, diskWatch, snapshotTaker, lags, memberChanges, leaderDuties, timekeeper, scheduler } = this.parts
     const { proposals, resultsOfOthers, reads, status, rivals, usefulLeader, sessions } = this.parts
+    const { contacts, fetcher, relay, roster, reporter } = this.parts
     const { storage } = this.#options
     this.#isTickDue = false
+    this.#tickedMs = nowMs
     routing.tick()
     diskWatch.tick(nowMs)
-    raft.step(nowMs, { type: 'tick', isFull: storage.isFull, neededFrom: snapshotTaker.neededFrom })
+    const neededFrom = Math.min(snapshotTaker.neededFrom, relay.neededFrom(nowMs))
+    raft.step(nowMs, { type: 'tick', isFull: storage.isFull, neededFrom, fetchedFrom: relay.fetchedFrom })
     snapshotTaker.tick()
     const { role } = raft
     if (role.name === 'leader' && raft.holdsQuorum(nowMs)) {
@@ -199,6 +269,7 @@ export class Loop implements Turns {
       if (this.core.store.appliedIndex >= role.noopIndex) {
         const clusterTimeMs = Math.floor(nowMs) + role.clusterTimeOffsetMs
         leaderDuties.tick(clusterTimeMs)
+        roster.tick(role, nowMs)
         timekeeper.tick(nowMs, clusterTimeMs)
         scheduler.tick(nowMs)
       }
@@ -207,9 +278,11 @@ export class Loop implements Turns {
     resultsOfOthers.ask(proposals.unanswered, nowMs)
     sessions.tick(nowMs)
     reads.tick(nowMs)
-    status.reportIfDue(nowMs)
+    fetcher.tick(nowMs)
+    contacts.update(nowMs)
+    status.noteRole(nowMs)
+    reporter.tick(nowMs)
     rivals.tick(nowMs)
-    status.noteReachability()
   }
 
   /** Does what the algorithm has decided. Promises leave only after the save that they depend on. */
@@ -235,7 +308,9 @@ export class Loop implements Turns {
     for (const snapshot of work.snapshots) snapshots.send(snapshot)
     if (work.configuration !== null) {
       const { index, configuration } = work.configuration
+      this.parts.contacts.update(nowMs)
       transport.setMembers(this.core.connectedMembers)
+      this.parts.reports.prune()
       observer.event({ type: 'configuration', ...work.configuration })
       events.publish({ type: 'membership', index, configuration: withNames(configuration) })
     }

@@ -4,6 +4,7 @@
 import { MembershipError, type MembershipErrorCode } from '../errors.ts'
 import {
   type Configuration,
+  hasDeparted,
   isMember,
   type Member,
   memberId,
@@ -17,13 +18,19 @@ import type { MembershipChange, Tolerance } from './contract.ts'
 import type { Core } from './core.ts'
 import type { MemberReports } from './member-reports.ts'
 import type { MembersAnswer, MembersOrder, Newcomer } from './peer-messages.ts'
+import type { Roster } from './roster.ts'
+import { wantedVoters } from './voter-plan.ts'
 
-/** The wanted change of one member. */
+/** The wanted change. */
 export type Wanted =
-  | (Exclude<MembershipChange, { readonly kind: 'add' }> & { readonly id: NodeId | null })
-  | { readonly kind: 'add'; readonly name: string; readonly member: Joining; readonly isForced: boolean }
+  | (Extract<MembershipChange, { readonly name: string }> & { readonly id: NodeId | null })
+  | Extract<MembershipChange, { readonly kind: 'voters' }>
+  | { readonly kind: 'add'; readonly name: string; readonly member: Added; readonly isForced: boolean }
 
-type Joining = Member & { readonly role: 'joining' }
+type Added = Member & { readonly role: 'joining' | 'learner' }
+
+/** Every member gets the reports of all members. Lost members do not count. */
+export const maxMembers = 200
 
 const pollMs = 10
 /** A clock with a larger error is not synchronized at all. */
@@ -34,10 +41,12 @@ const snapshotsOnDisk = 2
 export class MemberChanges {
   readonly #core: Core
   readonly #reports: MemberReports
+  readonly #roster: Roster
 
-  constructor(core: Core, reports: MemberReports) {
+  constructor(core: Core, reports: MemberReports, roster: Roster) {
     this.#core = core
     this.#reports = reports
+    this.#roster = roster
   }
 
   /**
@@ -59,28 +68,41 @@ export class MemberChanges {
   async #wantedBy(order: MembersOrder): Promise<Wanted> {
     if (order.kind === 'change') {
       const { change } = order
+      if (change.kind === 'voters') return change
       if (change.kind !== 'add') return { ...change, id: order.id }
       const { peerAddress, isForced } = change
-      return addition(await this.#visit(peerAddress), peerAddress, isForced)
+      return this.#addition(await this.#visit(peerAddress), peerAddress, isForced)
     }
     const { name, peerAddress } = order.newcomer
     const id = idOf(order.newcomer)
     // A member that missed the answer asks again, and need not be visited again.
     if (!this.#isMember(id) && (await this.#visit(peerAddress)) !== id)
       throw unfit(peerAddress, `${name} announced this address, but another node answers there. Correct the address`)
-    return addition(id, peerAddress, false)
+    return this.#addition(id, peerAddress, false)
+  }
+
+  #addition(id: NodeId, peerAddress: string, isForced: boolean): Wanted {
+    const { members, departed = [] } = this.#core.raft.log.configuration.configuration
+    const name = nodeName(id)
+    if (members.filter((member) => member.lostAtMs === undefined && nodeName(member.id) !== name).length >= maxMembers)
+      throw unfit(peerAddress, `the cluster has ${maxMembers} members, which is the limit. Remove some first`)
+    const role = departed.find((member) => member.id === id)?.role === 'learner' ? 'learner' : 'joining'
+    return { kind: 'add', name, member: { id, peerAddress, role }, isForced }
   }
 
   /**
    * Dials the new node, so that the cluster adds no node that it cannot reach. Resolves with the node's id as a member.
    */
   async #visit(peerAddress: string): Promise<NodeId> {
-    const { transport, storage } = this.#core.options
+    const { transport, storage, surroundings } = this.#core.options
     const visited = await transport.visit(peerAddress).catch((error: Error) => {
       throw new MembershipError('cannot-join', `Cannot add the node at ${error.message}`)
     })
     if (visited.type === 'member') {
       if (this.#isMember(visited.id)) return visited.id
+      // A node that has just left, and is about to stop, does not describe its cluster.
+      const isRunningHere = visited.founding.digest === surroundings.founding.digest && visited.cluster !== null
+      if (isRunningHere && hasDeparted(this.#core.raft.log.configuration.configuration, visited.id)) return visited.id
       throw unfit(peerAddress, 'it has data of another cluster, or was removed. Move its DATA_DIR away, and start it')
     }
     const clockErrorS = Math.round(Math.abs(visited.unixMs - this.#core.unixMs()) / 1000)
@@ -102,17 +124,14 @@ export class MemberChanges {
    */
   followMoves(nowMs: number): void {
     const { members, raft, options } = this.#core
+    const addresses = new Map(options.transport.peers().map(({ id, address }) => [id, address]))
     for (const { id, peerAddress: known } of members) {
-      const peerAddress = id === options.id ? this.#ownAddress(known) : this.#addressOf(id)
+      const peerAddress = id === options.id ? this.#ownAddress(known) : (addresses.get(id) ?? null)
       if (peerAddress === null || peerAddress === known) continue
       const change = { kind: 'move', id, peerAddress } as const
       raft.changeMembers(nowMs, { change, unixMs: this.#core.unixMs() })
       return
     }
-  }
-
-  #addressOf(id: NodeId): string | null {
-    return this.#core.options.transport.peers().find((peer) => peer.id === id)?.address ?? null
   }
 
   /** Where the other members reach this leader. The known address stays while any of them still uses it. */
@@ -131,7 +150,7 @@ export class MemberChanges {
 
   async #apply(wanted: Wanted, isDryRun: boolean, term: number, deadlineMs: number): Promise<MembersAnswer | null> {
     const { raft, options } = this.#core
-    const { clock, transport } = options
+    const { clock } = options
     const patientUntilMs = Math.min(deadlineMs, clock.monotonicMs() + options.raft.electionTimeoutMaxMs)
     // After the deadline, the client has been told to ask again.
     while (clock.monotonicMs() < deadlineMs && raft.currentTerm === term) {
@@ -139,12 +158,12 @@ export class MemberChanges {
       const change = raftChange(wanted, configuration)
       if (typeof change === 'string') throw refusalOf(wanted, change).error
       const after = change === null ? configuration : changed(configuration, change)
-      const isReachable = (id: NodeId) =>
-        id === options.id || transport.peers().some((peer) => peer.id === id && peer.connected)
+      const isReachable = (id: NodeId) => id === options.id || this.#core.peer(id)?.connected === true
       const tolerance = toleranceOf(configuration, after, isReachable)
       const isForced = wanted.kind === 'add' && wanted.isForced
       const { accepted, refused } = change === null ? nothingToDo : this.#propose(change, isDryRun, isForced)
       if (refused === null) {
+        if (accepted !== null && change?.kind === 'promote') this.#roster.choose(change.id)
         const at = accepted?.index ?? index
         const isDone = isDryRun || (await this.#isCommitted(at, deadlineMs))
         return isDone ? { kind: 'changed', index: at, members: after.members, tolerance } : null
@@ -185,7 +204,9 @@ export class MemberChanges {
 const nothingToDo = { accepted: null, refused: null } as const
 
 /** Null: there is nothing to do. */
-function raftChange(wanted: Wanted, { members }: Configuration): MemberChange | MembershipRefusal | null {
+function raftChange(wanted: Wanted, configuration: Configuration): MemberChange | MembershipRefusal | null {
+  const { members, departed = [], maxVoters } = configuration
+  if (wanted.kind === 'voters') return wanted.maxVoters === maxVoters ? null : wanted
   if (wanted.kind === 'add') {
     const { member } = wanted
     return members.some(({ id }) => id === member.id) ? null : { kind: 'add', member }
@@ -194,17 +215,17 @@ function raftChange(wanted: Wanted, { members }: Configuration): MemberChange | 
   const member = members.find(({ id }) => nodeName(id) === name)
   // Another node has taken the name since the request began.
   if (member !== undefined && wanted.id !== null && member.id !== wanted.id) return 'change-in-progress'
-  if (kind === 'remove') return member === undefined ? null : { kind, id: member.id }
+  if (kind === 'remove') {
+    // A member that has departed must not return either.
+    const removed = member ?? departed.find(({ id }) => nodeName(id) === name)
+    return removed === undefined ? null : { kind, id: removed.id }
+  }
   if (member === undefined) return 'unknown-member'
   return member.role === (kind === 'promote' ? 'voter' : 'learner') ? null : { kind, id: member.id }
 }
 
 export function idOf({ name, incarnation }: Pick<Newcomer, 'name' | 'incarnation'>): NodeId {
   return memberId(name, incarnation)
-}
-
-function addition(id: NodeId, peerAddress: string, isForced: boolean): Wanted {
-  return { kind: 'add', name: nodeName(id), member: { id, peerAddress, role: 'joining' }, isForced }
 }
 
 function unfit(peerAddress: string, why: string): MembershipError {
@@ -219,12 +240,14 @@ type Patience = 'none' | 'brief' | 'long'
 
 /** Says why the leader refused a change of the members, what to do, and whether to repeat the change. */
 function refusalOf(change: Wanted, refused: MembershipRefusal) {
-  const [patience, code, why] = reasonOf(change, refused)
-  return { patience, error: new MembershipError(code, `Cannot ${change.kind} ${change.name}: ${why}`) }
+  const [kind, name] = change.kind === 'voters' ? ['set', 'the number of voters'] : [change.kind, change.name]
+  const [patience, code, why] = reasonOf(kind, name, refused)
+  return { patience, error: new MembershipError(code, `Cannot ${kind} ${name}: ${why}`) }
 }
 
 function reasonOf(
-  { kind, name }: Wanted,
+  kind: string,
+  name: string,
   refused: MembershipRefusal,
 ): readonly [Patience, MembershipErrorCode, string] {
   switch (refused) {
@@ -259,14 +282,21 @@ function reasonOf(
 
 /**
  * How many failures the cluster survives before, during and after a change. `after` is the configuration that the
- * change appends. The leader promotes its joining members later.
+ * change appends. The leader chooses the voters again later.
  */
 function toleranceOf(before: Configuration, after: Configuration, isReachable: (id: NodeId) => boolean): Tolerance {
-  const spare = (configuration: Configuration, willVote: readonly NodeId[] = []) => {
-    const voters = [...voterIds(configuration), ...willVote]
-    const reachable = voters.filter((id) => willVote.includes(id) || isReachable(id))
-    return Math.max(reachable.length - quorum(voters.length), 0)
+  const tolerated = (voters: number, working: number) => Math.max(Math.min(working, voters) - quorum(voters), 0)
+  const now = (configuration: Configuration) => {
+    const voters = voterIds(configuration)
+    return tolerated(voters.length, voters.filter(isReachable).length)
   }
-  const joining = after.members.filter(({ role }) => role === 'joining').map(({ id }) => id)
-  return { before: spare(before), during: Math.min(spare(before), spare(after)), after: spare(after, joining) }
+  const voters = voterIds(after)
+  const working = voters.filter(isReachable).length
+  const spare = after.members.filter(({ id, role, lostAtMs }) => {
+    return role === 'joining' ? lostAtMs === undefined : role === 'standby' && isReachable(id)
+  }).length
+  const { maxVoters } = after
+  const later = maxVoters === undefined ? voters.length + spare : wantedVoters(voters.length, working, spare, maxVoters)
+  const final = tolerated(later, working + spare)
+  return { before: now(before), during: Math.min(now(before), now(after), final), after: final }
 }

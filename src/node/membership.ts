@@ -6,7 +6,7 @@
 // answered.
 
 import { MembershipError } from '../errors.ts'
-import { nodeName } from '../raft/configuration.ts'
+import { managedVersion, nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { ChangedMembership, MembershipChange } from './contract.ts'
 import type { Core } from './core.ts'
@@ -51,6 +51,15 @@ export class Membership {
 
   /** See Node.changeMembers. The answer has ids instead of names. */
   async change(change: MembershipChange, timeoutMs: number, isDryRun: boolean): Promise<ChangedMembership> {
+    if (change.kind === 'voters') {
+      // A leader of an earlier release would not understand the order.
+      if (this.#core.store.version < managedVersion) {
+        const why = 'not every member runs a release that offers this. `raft-sidecar status` names them'
+        throw new MembershipError('upgrade-pending', `Cannot set the number of voters: ${why}`)
+      }
+      const order = { kind: 'change', change, id: null, isDryRun } as const
+      return await this.#demand(order, `keep at most ${change.maxVoters} voters`, timeoutMs)
+    }
     const subject = change.kind === 'add' ? change.peerAddress : change.name
     const id = this.#core.members.find((member) => nodeName(member.id) === subject)?.id ?? null
     return await this.#demand({ kind: 'change', change, id, isDryRun }, `${change.kind} ${subject}`, timeoutMs)

@@ -25,6 +25,7 @@ import type {
 } from './contract.ts'
 import type { Core, NodeOptions } from './core.ts'
 import { transferLeadership } from './leadership-transfer.ts'
+import { leave } from './leaving.ts'
 import { Loop } from './loop.ts'
 import type { Joined, Newcomer } from './peer-messages.ts'
 import type { ClusterState } from './ports.ts'
@@ -56,6 +57,11 @@ export class RaftNode implements Node {
   stop(graceMs: number): Promise<void> {
     this.#stop ??= this.#loop.stop(graceMs)
     return this.#stop
+  }
+
+  /** Call it before `stop`. Resolves with null when this node has left the cluster, otherwise with the reason. */
+  leave(timeoutMs: number): Promise<string | null> {
+    return leave(this.#core, timeoutMs)
   }
 
   // The methods below are described in contract.ts.
@@ -161,9 +167,9 @@ export class RaftNode implements Node {
     return this.#core.holdsQuorum()
   }
 
-  /** What this node tells others about its cluster. */
-  cluster(): ClusterState {
-    return this.#parts.rivals.own
+  /** What this node tells others about its cluster. Null when it leaves, so that they do not add it again. */
+  cluster(): ClusterState | null {
+    return this.#core.isLeaving ? null : this.#parts.rivals.own
   }
 
   /** Index for a read under the lease now. Null when this node holds no lease. */

@@ -6,6 +6,7 @@ import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Message } from '../raft/messages.ts'
 import type { Core } from './core.ts'
+import type { Fetcher } from './fetcher.ts'
 import type { Installation } from './installation.ts'
 import type { KnownPeers } from './known-peers.ts'
 import type { ResultsOfOthers } from './known-results.ts'
@@ -16,11 +17,13 @@ import type { PeerMessage } from './peer-messages.ts'
 import type { KnownConfigurations, Standing, TransportEvents } from './ports.ts'
 import type { Proposals } from './proposals.ts'
 import type { Readers } from './readers.ts'
+import type { Relay } from './relay.ts'
+import type { Reporter } from './reporter.ts'
 import type { Rivals } from './rivals.ts'
+import type { Roster } from './roster.ts'
 import type { Routing } from './routing.ts'
 import type { Skipping } from './skipping.ts'
 import type { Snapshots } from './snapshots.ts'
-import type { Status } from './status.ts'
 import type { Timekeeper } from './timekeeper.ts'
 
 interface Neighbours {
@@ -32,7 +35,10 @@ interface Neighbours {
   readonly skipping: Skipping
   readonly membership: Membership
   readonly reports: MemberReports
-  readonly status: Status
+  readonly reporter: Reporter
+  readonly roster: Roster
+  readonly fetcher: Fetcher
+  readonly relay: Relay
   readonly rivals: Rivals
   readonly knownPeers: KnownPeers
   readonly installation: Installation
@@ -56,6 +62,7 @@ export class PeerEvents implements TransportEvents {
   #handle(message: PeerMessage): void {
     const { routing, resultsOfOthers, proposals, skipping, membership, reports, installation, snapshots } =
       this.#neighbours
+    const { roster, fetcher, relay } = this.#neighbours
     const { options } = this.#core
     const nowMs = options.clock.monotonicMs()
     switch (message.type) {
@@ -84,11 +91,18 @@ export class PeerEvents implements TransportEvents {
         membership.answered(message)
         return
       case 'MemberReport':
-        reports.told(message)
+        reports.told(message, nowMs)
+        roster.told(message)
+        return
+      case 'RelayedReports':
+        reports.relayed(message, nowMs)
+        return
+      case 'FetchEntries':
+        relay.requested(message, nowMs)
         return
       case 'SnapshotOffer':
       case 'SnapshotChunk':
-        installation.received(message)
+        installation.received(message, fetcher.source ?? null)
         return
       case 'SnapshotAck':
         snapshots.acknowledged(message)
@@ -102,20 +116,23 @@ export class PeerEvents implements TransportEvents {
     const { raft } = this.#core
     if (message.type === 'ReadIndexRequest' && !this.#neighbours.timekeeper.admitQuestion(message.from, nowMs)) return
     this.#remember(message)
-    if (message.type === 'AppendEntries' && message.term === raft.currentTerm)
-      this.#neighbours.lags.observe(message.leaderCommit, nowMs)
+    if (message.type === 'CommittedEntries') this.#neighbours.fetcher.answered(message, nowMs)
+    const isOfLeader =
+      message.type === 'AppendEntries' || (message.type === 'CommittedEntries' && message.leader !== null)
+    if (isOfLeader && message.term === raft.currentTerm) this.#neighbours.lags.observe(message.leaderCommit, nowMs)
     this.#core.enqueue({ type: 'receive', message })
   }
 
   peerUp(id: NodeId): void {
-    const { reports, status, routing, snapshots } = this.#neighbours
+    const { reports, reporter, routing, snapshots, fetcher } = this.#neighbours
     const { options } = this.#core
     if (this.#core.state === 'stopped') return
     this.#core.guard(() => {
       options.observer.event({ type: 'peer', id, connected: true })
       this.#core.enqueue({ type: 'peerUp', id })
       reports.peerUp(id, options.clock.monotonicMs())
-      status.tell(id)
+      reporter.tell([id])
+      fetcher.peerUp(id)
       routing.peerUp(id, options.clock.monotonicMs())
       snapshots.peerUp(id)
     })
@@ -174,6 +191,10 @@ export class PeerEvents implements TransportEvents {
     const sentence = `${nodeName(options.id)} was removed from the cluster, as ${by} reports`
     const remedy = 'To join again as a new member, move its DATA_DIR away, and start it.'
     this.#core.fail(new FatalError(exitCodes.removed, `${sentence}. ${remedy}`))
+  }
+
+  departed(): void {
+    if (this.#core.isLeaving) this.#core.leaving = 'confirmed'
   }
 
   /** Remembers what the sender has promised (known-peers.ts). */

@@ -23,7 +23,9 @@ export type PeerMessage =
   | ResultsResponse
   | CommandStateRequest
   | CommandStateResponse
+  | FetchEntries
   | MemberReportMessage
+  | RelayedReports
   | MembersRequest
   | MembersResponse
   | SnapshotOffer
@@ -109,14 +111,40 @@ export interface CommandStateResponse extends Envelope {
   readonly state: CommandState
 }
 
-/** What the sender says about itself. Every member sends it about twice per second to every other one. */
+/** Asks for committed entries, from `managedVersion` on. It replaces the sender's last request. See relay.ts. */
+export interface FetchEntries extends Envelope {
+  readonly type: 'FetchEntries'
+  readonly fetchId: number
+  readonly commitIndex: number
+  readonly lastEntry: EntryId
+  /** The leader that the sender knows. */
+  readonly leader: NodeId | null
+  /** Clients of the sender wait, so the entries must not wait for a batch. */
+  readonly isEager: boolean
+}
+
+/** What the sender says about itself. See reporter.ts. */
 export interface MemberReportMessage extends Envelope {
   readonly type: 'MemberReport'
   /** The sender's wall clock. */
   readonly unixMs: number
   readonly report: MemberReport
-  /** How far the leader has brought the members. Empty when the sender does not lead. */
+  /** How far the leader has brought its followers, or how far a member has fetched the log. Otherwise empty. */
   readonly progress: readonly ReportedMember[]
+}
+
+/** Reports of members to which the receiver may have no connection, from `managedVersion` on. */
+export interface RelayedReports extends Envelope {
+  readonly type: 'RelayedReports'
+  readonly reports: readonly RelayedReport[]
+}
+
+export interface RelayedReport extends Pick<MemberReportMessage, 'report' | 'progress'> {
+  readonly id: NodeId
+  readonly ageMs: number
+  /** What the member's wall clock shows now. */
+  readonly unixMs: number
+  readonly appUrl: string | null
 }
 
 export interface ReportedMember extends MemberProgress {

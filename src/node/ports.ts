@@ -206,6 +206,8 @@ export interface KnownConfigurations {
   readonly committedIndex: number
   /** The newest one that holds this node. */
   readonly ownIndex: number
+  /** Former members that may return. Default: none. */
+  readonly departed?: readonly NodeId[]
 }
 
 export interface TransportEvents {
@@ -226,6 +228,8 @@ export interface TransportEvents {
   accusedOfLostData(by: NodeId, standing: Standing, sentence: string): void
   /** A member says that this node was removed: the newest committed configuration does not hold it any more. */
   removed(by: NodeId): void
+  /** The same, but this node may return. That member asks the leader to add it again. */
+  departed(): void
   received(message: PeerMessage): void
   /**
    * The connections for messages to this peer are established. Called again when one of them was replaced. Messages on
@@ -258,6 +262,12 @@ export interface Transport {
   reject(id: NodeId, reason: string): void
   /** Sets the nodes to connect to and to accept connections from. This node's own id is ignored. */
   setMembers(members: readonly Member[]): void
+  /**
+   * Of the members, connects only to these, and to those that want this node. Null, as at the start: connects to all of
+   * them.
+   */
+  setWanted(ids: ReadonlySet<NodeId> | null): void
+  /** The nodes that this one wants, and those that want it. */
   peers(): readonly Peer[]
   close(): Promise<void>
 }

@@ -73,6 +73,17 @@ export class Reads {
     return this.#followers.wait(after + 1, this.#core.appliedIndex('store'), this.#nowMs + timeoutMs, null, signal)
   }
 
+  /** Whether a read waits for entries that this node does not know to be committed. */
+  get awaitsEntries(): boolean {
+    const { store, application } = this.#waits
+    return Math.max(store.newest, application.newest) > this.#core.raft.commitIndex
+  }
+
+  /** Whether no read waits. Clients that follow the log do not count. */
+  get isIdle(): boolean {
+    return this.#asking.newest + this.#waits.store.newest + this.#waits.application.newest === 0
+  }
+
   /** Id of the next question for the algorithm. Null when no question is due. */
   takeQuestion(nowMs: number): number | null {
     if (this.#isPatient || this.#asking.oldest > this.#lastArrival) return null
@@ -156,6 +167,8 @@ export class Reads {
   async #waitFor(reader: Reader, index: number, deadlineMs: number, code: ReadError['code']): Promise<void> {
     const reached = this.#core.appliedIndex(reader)
     if (reached >= index) return
+    // The next turn asks for the entries, if this node fetches them.
+    if (index > this.#core.raft.commitIndex) this.#core.schedule()
     await this.#waits[reader].wait(index, reached, deadlineMs, (applied) => {
       return new ReadError(
         code,

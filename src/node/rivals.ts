@@ -21,15 +21,18 @@
 // image, it stops. Only it could have changed that configuration, so its disk was certainly reverted. It may have
 // acknowledged writes alone, and must not follow the others as if nothing was lost.
 //
-// Members that were moved are found in the same way: the transport also dials them where a visit has met them.
+// Members that were moved are found in the same way: the transport also dials them where a visit has met them. A
+// member that has departed and runs again is added again.
 
-import { exitCodes, FatalError } from '../errors.ts'
-import { isOnlyVoter, nodeName, quorum } from '../raft/configuration.ts'
+import { exitCodes, FatalError, MembershipError } from '../errors.ts'
+import { hasDeparted, isOnlyVoter, isVoter, nodeName, quorum } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
+import type { Contacts } from './contacts.ts'
 import type { FoundCluster, OtherCluster } from './contract.ts'
 import type { Core } from './core.ts'
 import { remedyFor } from './known-peers.ts'
 import type { MemberReports } from './member-reports.ts'
+import type { Membership } from './membership.ts'
 import type { ClusterState, Visited } from './ports.ts'
 
 /** What two clusters compare. */
@@ -73,6 +76,8 @@ interface Place {
   dueMs: number
   /** Whether the first visit has ended. */
   isKnown: boolean
+  /** Whether a node has called from there since the last visit. */
+  hasCalled: boolean
   /** Whether the last visit got no answer. */
   isSilent: boolean
   /** The node of this cluster that answered there last. */
@@ -90,6 +95,8 @@ interface Found {
 export class Rivals {
   readonly #core: Core
   readonly #reports: MemberReports
+  readonly #contacts: Contacts
+  readonly #membership: Membership
   readonly #places = new Map<string, Place>()
   readonly #holdMs: number
   #startedMs = 0
@@ -100,9 +107,11 @@ export class Rivals {
   /** The cluster that continues instead of this one, or another one that a member has found. */
   #other: FoundCluster | null = null
 
-  constructor(core: Core, reports: MemberReports) {
+  constructor(core: Core, reports: MemberReports, contacts: Contacts, membership: Membership) {
     this.#core = core
     this.#reports = reports
+    this.#contacts = contacts
+    this.#membership = membership
     const { raft, surroundings } = core.options
     this.#holdMs = Math.max(minHoldMs, 3 * raft.electionTimeoutMaxMs)
     for (const peerAddress of surroundings.addresses) this.#add(peerAddress, true)
@@ -118,8 +127,14 @@ export class Rivals {
   tick(nowMs: number): void {
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + decideEveryMs
-    for (const place of this.#places.values())
-      if (!place.isVisiting && nowMs >= place.dueMs && !this.#isMet(place)) void this.#visit(place, nowMs)
+    const { raft } = this.#core
+    // Only voters lead, so the other members need not look for rivals while they have a leader.
+    const looks =
+      !this.#core.isManaged || raft.leader === null || isVoter(raft.log.configuration.configuration, raft.id)
+    for (const place of this.#places.values()) {
+      const isDue = !place.isVisiting && nowMs >= place.dueMs && (looks || place.hasCalled)
+      if (isDue && !this.#isMet(place)) void this.#visit(place, nowMs)
+    }
     this.#decide(nowMs)
   }
 
@@ -131,7 +146,8 @@ export class Rivals {
     const known = this.#places.get(peerAddress)
     if (known !== undefined) {
       // A machine that did not answer has just started.
-      if (known.isSilent) known.dueMs = this.#nextMs = 0
+      if (known.isSilent || this.#hasDeparted(known.member)) known.dueMs = this.#nextMs = 0
+      known.hasCalled = true
       return
     }
     const callers = [...this.#places.values()].filter(({ isNamed }) => !isNamed)
@@ -175,7 +191,7 @@ export class Rivals {
 
   #add(peerAddress: string, isNamed: boolean): void {
     const unvisited = { isVisiting: false, dueMs: 0, isKnown: false, isSilent: false, member: null, found: null }
-    this.#places.set(peerAddress, { peerAddress, isNamed, ...unvisited })
+    this.#places.set(peerAddress, { peerAddress, isNamed, hasCalled: !isNamed, ...unvisited })
   }
 
   /** Whether this node is connected to the member at this place, or is there itself. */
@@ -190,6 +206,7 @@ export class Rivals {
   async #visit(place: Place, nowMs: number): Promise<void> {
     const { options } = this.#core
     place.isVisiting = true
+    place.hasCalled = false
     place.dueMs = nowMs + visitEveryMs
     const visited = await options.transport.visit(place.peerAddress, true).catch(() => null)
     place.isVisiting = false
@@ -206,7 +223,9 @@ export class Rivals {
     place.isSilent = visited === null
     // After a failed visit, the last answer still counts for a while.
     if (visited !== null) this.#answered(place, visited, nowMs)
-    if (!place.isNamed && place.found === null) place.dueMs = nowMs + ignoreCallerMs
+    // Two members that need no connection would otherwise visit each other every second.
+    const isSettled = this.#core.isManaged && visited !== null && place.member !== null
+    if ((!place.isNamed || isSettled) && place.found === null) place.dueMs = nowMs + ignoreCallerMs
   }
 
   #answered(place: Place, visited: Visited, nowMs: number): void {
@@ -218,13 +237,28 @@ export class Rivals {
     const { id, founding, cluster } = visited
     const isSame = founding.digest === this.#strength.digest
     if (isSame) place.member = id
-    if (isSame && id !== options.id && members.some((member) => member.id === id) && !this.#isMet(place))
+    if (isSame && id !== options.id && members.some((member) => member.id === id) && !this.#isMet(place)) {
+      // One of the two has lost the cluster, and may not know any of the present voters.
+      if (cluster?.hasQuorum === false || !this.own.hasQuorum) this.#contacts.reach([id], ignoreCallerMs)
       options.transport.dialAt(id, peerAddress)
+    }
+    if (isSame && cluster !== null && this.#hasDeparted(id)) this.#readmit(peerAddress)
     const { voters = 0, configurationIndex = 0, hasQuorum = false } = cluster ?? {}
     const found = { id: nodeName(id), peerAddress, ...founding, voters, configurationIndex }
     if (isSame && !isStronger(found, this.#strength)) return
     const earlierMs = before?.cluster.digest === founding.digest ? before.quorumMs : Number.NEGATIVE_INFINITY
     place.found = { cluster: found, heardMs: nowMs, quorumMs: hasQuorum ? nowMs : earlierMs }
+  }
+
+  #hasDeparted(id: NodeId | null): boolean {
+    return id !== null && hasDeparted(this.#core.raft.log.configuration.configuration, id)
+  }
+
+  #readmit(peerAddress: string): void {
+    this.#membership.change({ kind: 'add', peerAddress, isForced: false }, this.#holdMs, false).catch((error) => {
+      // The node calls again.
+      if (!(error instanceof MembershipError)) this.#core.fail(error)
+    })
   }
 
   #decide(nowMs: number): void {

@@ -55,12 +55,19 @@ export class Scheduler {
     this.#appended = { term: raft.currentTerm, index: this.#routing.appendOwn(proposals, nowMs) ?? 0 }
   }
 
+  /** Whether it is known that no schedule is due by this time. */
+  isIdleThrough(unixMs: number): boolean {
+    const { schedules } = this.#core.store
+    const idle = this.#idle
+    const isCurrent = idle?.schedules === schedules && idle.changeCount === schedules.changeCount
+    return schedules.size === 0 || (isCurrent && unixMs < idle.untilMs)
+  }
+
   /** The schedules that are due, the longest first. */
   #findDue(unixMs: number): readonly Schedule[] {
     const { schedules } = this.#core.store
     const { changeCount } = schedules
-    if (this.#idle?.schedules === schedules && this.#idle.changeCount === changeCount && unixMs < this.#idle.untilMs)
-      return []
+    if (this.isIdleThrough(unixMs)) return []
     const due: { readonly schedule: Schedule; readonly dueMs: number }[] = []
     let untilMs = Number.POSITIVE_INFINITY
     this.#looksLeft = maxLooks

@@ -20,6 +20,7 @@ import type { SessionListener } from './contract.ts'
 import type { Core } from './core.ts'
 import { LocalSession, validMs } from './local-session.ts'
 import type { Reads } from './reads.ts'
+import type { Relay } from './relay.ts'
 import type { Routing } from './routing.ts'
 
 const askEveryMs = 1000
@@ -30,16 +31,23 @@ export class Sessions {
   readonly #core: Core
   readonly #reads: Reads
   readonly #routing: Routing
+  readonly #relay: Relay
   readonly #local = new Map<string, LocalSession>()
   #askedMs = Number.NEGATIVE_INFINITY
   #checkedMs = Number.NEGATIVE_INFINITY
   /** When the last question was asked that a quorum has answered. */
   #confirmedMs = Number.NEGATIVE_INFINITY
 
-  constructor(core: Core, reads: Reads, routing: Routing) {
+  constructor(core: Core, reads: Reads, routing: Routing, relay: Relay) {
     this.#core = core
     this.#reads = reads
     this.#routing = routing
+    this.#relay = relay
+  }
+
+  /** The longest pause between two ticks. */
+  get restMs(): number {
+    return this.#local.size === 0 ? Number.POSITIVE_INFINITY : checkEveryMs
   }
 
   // These four are described in contract.ts.
@@ -74,13 +82,15 @@ export class Sessions {
     const others = new Set<string>()
     for (const notice of store.sessions.takeNotices()) {
       const local = this.#local.get(notice.session)
-      const member =
-        local === undefined && raft.role.name === 'leader' ? store.sessions.get(notice.session)?.member : undefined
+      const member = local === undefined ? store.sessions.get(notice.session)?.member : undefined
       if (member !== undefined) others.add(member)
       local?.notice(notice)
     }
     // Otherwise a job or a lock would reach a session on another member only after the next tick.
-    for (const to of others) this.#core.enqueue({ type: 'announceCommit', to })
+    for (const to of others) {
+      if (raft.role.name === 'leader') this.#core.enqueue({ type: 'announceCommit', to })
+      this.#relay.hurry(to)
+    }
   }
 
   /** A snapshot has replaced the store, so anything may have changed. */

@@ -7,6 +7,7 @@ import { nodeName } from '../raft/configuration.ts'
 import { isCommand, type NodeId } from '../raft/entry.ts'
 import { encodeStoreCommand, type StoreCommand } from '../store/command.ts'
 import type { StoreResult } from '../store/store.ts'
+import type { Contacts } from './contacts.ts'
 import type { AppliedCommand, CommandState, SkippedCommand } from './contract.ts'
 import type { Core } from './core.ts'
 import type { CommandStateRequest, CommandStateResponse } from './peer-messages.ts'
@@ -17,13 +18,15 @@ export class Skipping {
   readonly #core: Core
   readonly #routing: Routing
   readonly #snapshotTaker: SnapshotTaker
+  readonly #contacts: Contacts
   /** Answers of the members to open requests, by the index of the entry that holds the command. */
   readonly #asked = new Map<number, Map<NodeId, CommandState>>()
 
-  constructor(core: Core, routing: Routing, snapshotTaker: SnapshotTaker) {
+  constructor(core: Core, routing: Routing, snapshotTaker: SnapshotTaker, contacts: Contacts) {
     this.#core = core
     this.#routing = routing
     this.#snapshotTaker = snapshotTaker
+    this.#contacts = contacts
   }
 
   /** See Node.skip. */
@@ -90,6 +93,7 @@ export class Skipping {
     const { raft, options } = this.#core
     const { id, transport, clock } = options
     const members = this.#core.members.map((member) => member.id)
+    this.#contacts.reach(members, timeoutMs)
     const states = new Map<NodeId, CommandState>()
     this.#asked.set(heldAt, states)
     const deadlineMs = clock.monotonicMs() + timeoutMs

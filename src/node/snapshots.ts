@@ -1,4 +1,4 @@
-// The snapshots that this node sends to followers, and backups.
+// The snapshots that this node sends to followers and to members that fetch the log from it, and backups.
 
 import { FatalError, messageOf, SnapshotError } from '../errors.ts'
 import type { NodeId } from '../raft/entry.ts'
@@ -19,6 +19,8 @@ export class Snapshots {
   readonly #repeatMs = new Map<NodeId, number>()
   /** Followers whose snapshot is being opened. */
   readonly #opening = new Set<NodeId>()
+  /** Members that fetch the log from this node, and need a snapshot. */
+  readonly #relayed = new Set<NodeId>()
 
   constructor(core: Core) {
     this.#core = core
@@ -29,6 +31,23 @@ export class Snapshots {
     if (this.#opening.has(wanted.to)) return
     this.#opening.add(wanted.to)
     this.#open(wanted).catch((error: unknown) => this.#core.fail(error))
+  }
+
+  /** Sends the newest snapshot to a member that fetches the log, unless it is receiving one that still helps. */
+  relay(to: NodeId): void {
+    const { base } = this.#core.raft.log
+    this.#relayed.add(to)
+    if ((this.#senders.get(to)?.file.lastIncluded.index ?? -1) < base.index) this.send({ to, lastIncluded: base })
+  }
+
+  endRelay(to: NodeId): void {
+    this.#relayed.delete(to)
+  }
+
+  /** Index of the oldest snapshot that is being relayed. Its receiver needs the log after it. */
+  get firstRelayedIndex(): number {
+    const indexes = [...this.#relayed].flatMap((id) => this.#senders.get(id)?.file.lastIncluded.index ?? [])
+    return Math.min(...indexes)
   }
 
   async #open({ to, lastIncluded }: SnapshotToSend): Promise<void> {
@@ -60,7 +79,10 @@ export class Snapshots {
       repeatAfterMs,
       firstRepeatMs: this.#repeatMs.get(to) ?? repeatAfterMs,
       patienceMs: 10 * options.raft.electionTimeoutMaxMs,
-      onStuck: () => this.#core.enqueue({ type: 'snapshotFailed', to }),
+      onStuck: () => {
+        this.#relayed.delete(to)
+        this.#core.enqueue({ type: 'snapshotFailed', to })
+      },
       onSent: (durationMs) => options.observer.event({ type: 'snapshotSent', to, file, durationMs }),
       onFailure: (error) => this.#core.fail(error),
     })
@@ -123,11 +145,13 @@ export class Snapshots {
     sender.stop()
     this.#senders.delete(to)
     this.#repeatMs.set(to, sender.repeatMs)
+    const { members } = this.#core
+    for (const id of this.#repeatMs.keys()) if (!members.some((member) => member.id === id)) this.#repeatMs.delete(id)
   }
 
   #isWanted(to: NodeId): boolean {
     const { role } = this.#core.raft
-    return role.name === 'leader' && role.progress.get(to)?.state === 'snapshot'
+    return this.#relayed.has(to) || (role.name === 'leader' && role.progress.get(to)?.state === 'snapshot')
   }
 }
 

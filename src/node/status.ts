@@ -1,7 +1,8 @@
-// The status of a node and its cluster, for its clients and, as regular reports, for the other members.
+// The status of a node and its cluster, for its clients and for its reports to the other members.
 
-import { type Member, nodeName, withNames } from '../raft/configuration.ts'
+import { hasDeparted, type Member, nodeName, withNames } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
+import type { Contacts } from './contacts.ts'
 import type {
   ApplicationStatus,
   MemberProgress,
@@ -12,9 +13,12 @@ import type {
 } from './contract.ts'
 import type { Core } from './core.ts'
 import type { DiskWatch } from './disk-watch.ts'
+import type { Fetcher } from './fetcher.ts'
+import type { Installation } from './installation.ts'
 import type { Lags } from './lag.ts'
 import type { MemberReports } from './member-reports.ts'
-import type { ReportedMember } from './peer-messages.ts'
+import type { MemberReportMessage, ReportedMember } from './peer-messages.ts'
+import type { Peer } from './ports.ts'
 import type { Proposals } from './proposals.ts'
 import { describeQueues } from './queue-status.ts'
 import type { Readers } from './readers.ts'
@@ -25,7 +29,6 @@ import { lackOfSnapshots } from './snapshot-taker.ts'
 import type { Snapshots } from './snapshots.ts'
 import { viewOf } from './snapshots.ts'
 
-const tellEveryMs = 500
 /** A member reports within a moment after it has connected. */
 const firstReportMs = 5_000
 const unknownProgress: MemberProgress = { matchIndex: null, lag: null, lagMs: null, snapshotPercent: null }
@@ -39,15 +42,15 @@ interface Neighbours {
   readonly diskWatch: DiskWatch
   readonly snapshotTaker: SnapshotTaker
   readonly snapshots: Snapshots
+  readonly contacts: Contacts
+  readonly fetcher: Fetcher
+  readonly installation: Installation
 }
 
 export class Status {
   readonly #core: Core
   readonly #neighbours: Neighbours
   readonly #scheduleWatch = new ScheduleWatch()
-  /** Since when each other member is reachable, or is not. */
-  #reachability: ReadonlyMap<NodeId, { readonly connected: boolean; readonly sinceMs: number }> = new Map()
-  #toldMs = Number.NEGATIVE_INFINITY
   #isLeader = false
   #roleSinceMs: number
 
@@ -61,6 +64,7 @@ export class Status {
     const { readers, lags, snapshotTaker, diskWatch, proposals, rivals } = this.#neighbours
     const { raft, store, members, options } = this.#core
     const { newestSnapshot } = options.storage
+    const peers = new Map(options.transport.peers().map((peer) => [peer.id, peer]))
     const isLearner = members.some((member) => member.id === raft.id && member.role !== 'voter')
     return {
       id: nodeName(raft.id),
@@ -78,8 +82,12 @@ export class Status {
       lastIndex: raft.log.lastIndex,
       durableIndex: raft.log.durableIndex,
       firstIndex: this.#core.firstIndex,
-      members: members.map((member) => this.#member(member, nowMs)),
+      members: members.map((member) => this.#member(member, peers.get(member.id), nowMs)),
       configuration: withNames(raft.log.configuration.configuration),
+      maxVoters: raft.log.configuration.configuration.maxVoters ?? null,
+      mayReturn:
+        hasDeparted(raft.log.configuration.configuration, raft.id) ||
+        raft.log.configuration.index < options.joinedIndex,
       snapshot: newestSnapshot === null ? null : viewOf(newestSnapshot),
       compactionBlocked: snapshotTaker.compactionBlocked,
       disk: diskWatch.status,
@@ -89,41 +97,21 @@ export class Status {
     }
   }
 
-  /** Regular reports also reveal an unreachable member soon, because the transport waits for their answers. */
-  reportIfDue(nowMs: number): void {
-    const { raft, options } = this.#core
-    const isLeader = raft.role.name === 'leader'
-    if (this.#isLeader !== isLeader) this.#roleSinceMs = nowMs
-    else if (nowMs - this.#toldMs < tellEveryMs) return
-    this.#isLeader = isLeader
-    this.#toldMs = nowMs
-    for (const { id, connected } of options.transport.peers()) if (connected) this.tell(id)
-  }
-
-  tell(to: NodeId): void {
-    const { raft, options } = this.#core
-    const nowMs = options.clock.monotonicMs()
-    options.transport.send({
-      type: 'MemberReport',
-      from: options.id,
-      to,
-      term: raft.currentTerm,
-      unixMs: Math.max(options.clock.unixMs(), 0),
-      report: this.#ownReport(nowMs),
-      progress: this.#ownProgress(nowMs),
-    })
-  }
-
   /** Called at every tick. */
-  noteReachability(): void {
-    const { transport, clock } = this.#core.options
-    const unixMs = clock.unixMs()
-    this.#reachability = new Map(
-      transport.peers().map(({ id, connected }) => {
-        const before = this.#reachability.get(id)
-        return [id, before?.connected === connected ? before : { connected, sinceMs: unixMs }]
-      }),
-    )
+  noteRole(nowMs: number): void {
+    const isLeader = this.#core.raft.role.name === 'leader'
+    if (this.#isLeader !== isLeader) this.#roleSinceMs = nowMs
+    this.#isLeader = isLeader
+  }
+
+  ownReport(nowMs: number): Pick<MemberReportMessage, 'report' | 'progress'> {
+    return { report: this.#ownReport(nowMs), progress: this.#ownProgress(nowMs) }
+  }
+
+  /** Changes when a member that fetches the log should report without delay. */
+  get fetchingNews(): string {
+    const { raft } = this.#core
+    return `${this.#neighbours.fetcher.source} ${raft.leader} ${raft.log.termAt(raft.commitIndex)}`
   }
 
   #store(nowMs: number): StoreStatus {
@@ -145,7 +133,7 @@ export class Status {
     const { store, members, options } = this.#core
     if (store.version >= options.version) return []
     return members.flatMap(({ id }) => {
-      const peer = options.transport.peers().find((each) => each.id === id)
+      const peer = this.#core.peer(id)
       const version = peer?.connected ? peer.version : null
       if (id === options.id || (version ?? 0) >= options.version) return []
       return [{ id: nodeName(id), reason: version === null ? 'unreachable' : 'older-release' }]
@@ -153,9 +141,12 @@ export class Status {
   }
 
   #ownReport(nowMs: number): MemberReport {
-    const { diskWatch, rivals } = this.#neighbours
-    const { raft, members, options } = this.#core
-    const peers = options.transport.peers().filter(({ id }) => members.some((member) => member.id === id))
+    const { diskWatch, rivals, fetcher } = this.#neighbours
+    const { raft, members, isLeaving, options } = this.#core
+    const present = new Set(members.flatMap(({ id, lostAtMs }) => (lostAtMs === undefined ? [id] : [])))
+    const peers = options.transport.peers().filter(({ id }) => present.has(id))
+    const missed = peers.filter(({ id, connected }) => !connected && this.#isMissed(id, nowMs))
+    const { source } = fetcher
     return {
       version: options.release,
       settings: options.settings,
@@ -164,8 +155,11 @@ export class Status {
       application: this.#application(nowMs),
       leader: raft.leader && nodeName(raft.leader),
       leaderAddress: peers.find(({ id }) => id === raft.leader)?.address ?? null,
-      unreached: peers.flatMap(({ id, connected, refusal }) => (connected ? [] : [{ id: nodeName(id), refusal }])),
+      unreached: missed.map(({ id, refusal }) => ({ id: nodeName(id), refusal })),
       otherCluster: rivals.found(nowMs),
+      ...(typeof options.zone === 'string' && { zone: options.zone }),
+      ...(source !== undefined && { source: source && nodeName(source) }),
+      ...(isLeaving && { isLeaving }),
     }
   }
 
@@ -180,49 +174,89 @@ export class Status {
     return { appliedIndex, lagMs, unanswered, blocked, warning, rejected }
   }
 
-  #member(member: Member, nowMs: number): MemberStatus {
-    const { reports } = this.#neighbours
+  #member(member: Member, peer: Peer | undefined, nowMs: number): MemberStatus {
+    const { reports, contacts } = this.#neighbours
     const { raft, clocks, voters, options } = this.#core
-    const { id } = member
+    const { id, peerAddress, role, lostAtMs = null } = member
     const self = id === raft.id
-    const peer = options.transport.peers().find((each) => each.id === id)
-    const reachable = self || peer?.connected === true
-    const sinceMs = this.#reachability.get(id)?.sinceMs ?? null
+    const isDirect = peer?.connected === true || this.#isMissed(id, nowMs)
+    const reachable = self || (isDirect ? peer?.connected === true : this.#reachesLeader(member, nowMs))
+    const sinceMs = isDirect ? (contacts.reachability(id)?.sinceUnixMs ?? null) : null
     const isNew = !reachable || sinceMs === null || options.clock.unixMs() - sinceMs < firstReportMs
+    // Voters do not report to the other members.
+    const isSilent = this.#core.isManaged && !voters.includes(raft.id)
+    const report = self ? this.#ownReport(nowMs) : reports.of(id)
     return {
-      ...member,
+      peerAddress,
+      role,
       ...(this.#progressOf(id, nowMs) ?? reports.progressOf(id) ?? unknownProgress),
       id: nodeName(id),
       self,
       leader: raft.leader === id,
+      zone: report?.zone ?? null,
+      lostAtMs,
       reachable,
-      reachesBack: self || reports.heard(id, nowMs) || isNew,
-      sinceMs,
-      appUrl: self ? options.appUrl : (peer?.appUrl ?? null),
+      reachesBack: self || isSilent || reports.heard(id, nowMs) || isNew,
+      sinceMs: reachable ? sinceMs : (lostAtMs ?? sinceMs),
+      appUrl: self ? options.appUrl : (peer?.appUrl ?? reports.appUrlOf(id)),
       clockAheadMs: clocks.aheadMs(id, voters),
       refusal: peer?.refusal ?? null,
-      report: self ? this.#ownReport(nowMs) : reachable ? reports.of(id) : null,
+      report: reachable ? report : null,
     }
   }
 
-  /** Null when this node does not lead. */
+  /**
+   * Whether this node should be connected to the member, and is not. Connections of members that do not vote come and
+   * go, so they get some time.
+   */
+  #isMissed(id: NodeId, nowMs: number): boolean {
+    const { contacts } = this.#neighbours
+    const { raft, voters, isManaged, options } = this.#core
+    if (!isManaged || (voters.includes(id) && voters.includes(raft.id))) return true
+    const known = contacts.reachability(id)
+    return (
+      contacts.wants(id) && known?.connected === false && nowMs - known.sinceMs >= options.raft.electionTimeoutMinMs
+    )
+  }
+
+  /** The leader connects to every member, and reports those that it does not reach. */
+  #reachesLeader({ id, lostAtMs }: Member, nowMs: number): boolean {
+    const { reports, fetcher } = this.#neighbours
+    const { raft, options } = this.#core
+    if (lostAtMs !== undefined) return false
+    if (raft.leader === raft.id) return true
+    const unreached = raft.leader === null ? undefined : reports.of(raft.leader)?.unreached
+    if (unreached !== undefined) return !unreached.some((member) => member.id === nodeName(id))
+    return !fetcher.isSearching && nowMs - reports.reportedMs(id) < 5 * options.raft.electionTimeoutMaxMs
+  }
+
+  /** What this node knows first-hand: as the leader about its followers, and about itself if it fetches the log. */
   #progressOf(id: NodeId, nowMs: number): MemberProgress | null {
-    const { lags, snapshots } = this.#neighbours
+    const { lags, snapshots, fetcher, installation } = this.#neighbours
     const { raft } = this.#core
-    if (raft.role.name !== 'leader') return null
-    const matchIndex = id === raft.id ? raft.log.durableIndex : (raft.role.progress.get(id)?.matchIndex ?? null)
-    if (matchIndex === null) return unknownProgress
+    if (raft.role.name !== 'leader') {
+      if (id !== raft.id || fetcher.source === undefined || raft.leader === null) return null
+      const { commitIndex: matchIndex } = raft
+      const lagMs = lags.ofStore(matchIndex, nowMs) ?? lags.ofMember(matchIndex, nowMs)
+      const lag = Math.max(fetcher.leaderCommit - matchIndex, 0)
+      return { matchIndex, lag, lagMs, snapshotPercent: installation.percent }
+    }
+    const progress = raft.role.progress.get(id)
+    const matchIndex = id === raft.id ? raft.log.durableIndex : progress?.untilMs === null ? progress.matchIndex : null
+    if (matchIndex === null) return null
     return {
       matchIndex,
-      lag: raft.log.lastIndex - matchIndex,
+      // The leader knows nothing of a member that has not answered it, and the log may begin at a high index.
+      lag: raft.log.lastIndex - Math.max(matchIndex, this.#core.beginning.index),
       lagMs: lags.ofMember(matchIndex, nowMs),
       snapshotPercent: snapshots.percentOf(id),
     }
   }
 
-  /** How far this node has brought the members. Empty when it does not lead. */
   #ownProgress(nowMs: number): readonly ReportedMember[] {
-    return this.#core.members.flatMap(({ id }) => {
+    const { raft } = this.#core
+    const ids = raft.role.name === 'leader' ? this.#core.members.map(({ id }) => id) : [raft.id]
+    return ids.flatMap((id) => {
       const progress = this.#progressOf(id, nowMs)
       return progress === null ? [] : [{ id: nodeName(id), ...progress }]
     })

@@ -7,6 +7,7 @@ import type { Channel } from './channel.ts'
 import { frame, frameBytes } from './frames.ts'
 import { decodeGreeting, type Greeting } from './greeting.ts'
 import {
+  departedCode,
   encodeHello,
   type Hello,
   judgeCaller,
@@ -31,8 +32,11 @@ export interface AcceptorEvents {
   /** Resolves with a sentence when the member has lost data, otherwise with null. */
   judge(hello: Hello): Promise<string | null>
   accepted(hello: Hello, link: Link): void
-  /** The member pinged this connection. It pings only the connection that it uses. */
-  pinged(hello: Hello, link: Link): void
+  /**
+   * The member pinged this connection. It pings only the connection that it uses. Unless `isWanted`, it has dialled
+   * only because this node wants it.
+   */
+  pinged(hello: Hello, link: Link, isWanted: boolean): void
   frame(hello: Hello, fields: Fields, body: Uint8Array): void
   /** Called only for a link that was `accepted`. */
   closed(hello: Hello, link: Link): void
@@ -104,7 +108,7 @@ export class Acceptor {
     }
     const refusal = this.#judge(call, hello)
     if (refusal !== null) {
-      if (refusal.code === 'founding') this.#events.called(hello.peerAddress)
+      if (refusal.code === 'founding' || refusal.code === departedCode) this.#events.called(hello.peerAddress)
       refuse(hello.id, refusal)
       return
     }
@@ -144,7 +148,8 @@ export class Acceptor {
   #frame(hello: Hello, link: Link, fields: Fields, body: Uint8Array): void {
     if (fields.type === controlTypes.ping) {
       sendPong(link)
-      this.#events.pinged(hello, link)
+      // Earlier releases want every member.
+      this.#events.pinged(hello, link, !fields.hasMore || fields.boolean('isWanted'))
     } else if (fields.type === controlTypes.refused) {
       const greeting = decodeGreeting(fields, body)
       if (greeting.type === 'refused') link.end({ cause: 'refusedByPeer', ...greeting.refusal })

@@ -5,7 +5,7 @@ import { messageOf } from '../errors.ts'
 import type { CommandState } from '../node/contract.ts'
 import type { PeerMessage, SnapshotAck, SnapshotChunk, SnapshotOffer } from '../node/peer-messages.ts'
 import type { Entry, EntryId } from '../raft/entry.ts'
-import type { AppendEntries, AppendEntriesResponse } from '../raft/messages.ts'
+import type { AppendEntries, AppendEntriesResponse, CommittedEntries } from '../raft/messages.ts'
 import {
   decodeForwardedProposals,
   decodeForwardRefused,
@@ -18,14 +18,18 @@ import {
   splitForwardedProposals,
 } from './forwarding-codec.ts'
 import { type Frame, frame, ProtocolError } from './frames.ts'
+import { maxNameLength } from './handshake.ts'
 import { type Fields, maxUint32, packHeader } from './header.ts'
 import {
   decodeMemberReport,
   decodeMembersRequest,
   decodeMembersResponse,
+  decodeRelayedReports,
   encodeMemberReport,
   encodeMembersRequest,
   encodeMembersResponse,
+  encodeRelayedReports,
+  maxReportsPerFrame,
 } from './members-codec.ts'
 import { type Ends, messageTypeName, messageTypes } from './message-types.ts'
 import {
@@ -77,8 +81,17 @@ export function encodeMessage(message: PeerMessage): Frame {
       return header([messageTypes[message.type], term, message.index, message.heldAt])
     case 'CommandStateResponse':
       return header([messageTypes[message.type], term, message.heldAt, states.indexOf(message.state)])
+    case 'FetchEntries': {
+      const { fetchId, commitIndex, lastEntry, leader, isEager } = message
+      const position = [commitIndex, lastEntry.term, lastEntry.index]
+      return header([messageTypes[message.type], term, fetchId, ...position, leader, isEager])
+    }
+    case 'CommittedEntries':
+      return encodeCommittedEntries(message)
     case 'MemberReport':
       return encodeMemberReport(message)
+    case 'RelayedReports':
+      return encodeRelayedReports(message)
     case 'MembersRequest':
       return encodeMembersRequest(message)
     case 'MembersResponse':
@@ -107,6 +120,8 @@ export function splitMessage(message: PeerMessage, maxBodyBytes: number): readon
       return split(message.sequences, maxProposalsPerFrame, (sequences) => ({ ...message, sequences }))
     case 'ForwardRepeated':
       return split(message.repeats, maxRepeatsPerFrame, (repeats) => ({ ...message, repeats }))
+    case 'RelayedReports':
+      return split(message.reports, maxReportsPerFrame, (reports) => ({ ...message, reports }))
     case 'ResultsRequest':
       return split(message.indexes, maxResultsPerFrame, (indexes) => ({ ...message, indexes }))
     case 'ResultsResponse': {
@@ -137,6 +152,8 @@ export interface Conversation extends Ends {
 
 const typesWithBody: ReadonlySet<PeerMessage['type']> = new Set([
   'AppendEntries',
+  'CommittedEntries',
+  'RelayedReports',
   'ForwardedProposals',
   'MemberReport',
   'MembersRequest',
@@ -198,8 +215,18 @@ function decodeFields(fields: Fields, body: Uint8Array, conversation: Conversati
       if (state === undefined) throw new ProtocolError('CommandStateResponse has an unknown state')
       return { type, from, to, term, heldAt, state }
     }
+    case 'FetchEntries': {
+      const position = { fetchId: fields.integer('fetchId'), commitIndex: fields.integer('commitIndex') }
+      const lastEntry = entryId(fields, 'lastEntry')
+      const leader = fields.textOrNull('leader', maxNameLength)
+      return { type, from, to, term, ...position, lastEntry, leader, isEager: fields.boolean('isEager') }
+    }
+    case 'CommittedEntries':
+      return decodeCommittedEntries(fields, term, body, conversation)
     case 'MemberReport':
       return decodeMemberReport(term, body, conversation)
+    case 'RelayedReports':
+      return decodeRelayedReports(term, body, conversation)
     case 'MembersRequest':
       return decodeMembersRequest(fields, term, body, conversation)
     case 'MembersResponse':
@@ -236,7 +263,18 @@ function entryId(fields: Fields, name: string): EntryId {
 
 function encodeAppendEntries(message: AppendEntries): Frame {
   const { term, prev, entries, leaderCommit, round } = message
-  const fields = [messageTypes.AppendEntries, term, prev.term, prev.index, leaderCommit, round, entries.length]
+  return withEntries([messageTypes.AppendEntries, term, prev.term, prev.index, leaderCommit, round], entries)
+}
+
+function encodeCommittedEntries(message: CommittedEntries): Frame {
+  const { type, term, fetchId, prev, entries, sendsSnapshot, leader, leaderCommit } = message
+  const fields = [messageTypes[type], term, prev.term, prev.index, leaderCommit, fetchId, sendsSnapshot, leader]
+  return withEntries(fields, entries)
+}
+
+/** The header ends with the number of entries. */
+function withEntries(first: Parameters<typeof packHeader>[0], entries: readonly Entry[]): Frame {
+  const fields = [...first, entries.length]
   if (entries.length === 0) return header(fields)
   return frame(
     packHeader(fields),
@@ -253,10 +291,7 @@ function decodeAppendEntries(
   const prev = entryId(fields, 'prev')
   const leaderCommit = fields.integer('leaderCommit')
   const round = fields.integer('round')
-  const count = fields.integer('number of entries')
-  const entries = body.length === 0 ? [] : decodeRecords(body, conversation)
-  if (entries.length !== count)
-    throw new ProtocolError(`AppendEntries announced ${count} entries, has ${entries.length}`)
+  const entries = decodeEntries(fields, body, conversation)
   checkSequence(prev, entries, term)
   return {
     type: 'AppendEntries',
@@ -268,6 +303,31 @@ function decodeAppendEntries(
     leaderCommit,
     round,
   }
+}
+
+function decodeCommittedEntries(
+  fields: Fields,
+  term: number,
+  body: Uint8Array,
+  conversation: Conversation,
+): CommittedEntries {
+  const { from, to } = conversation
+  const prev = entryId(fields, 'prev')
+  const leaderCommit = fields.integer('leaderCommit')
+  const fetchId = fields.integer('fetchId')
+  const sendsSnapshot = fields.boolean('sendsSnapshot')
+  const leader = fields.textOrNull('leader', maxNameLength)
+  const entries = decodeEntries(fields, body, conversation)
+  checkSequence(prev, entries, term)
+  return { type: 'CommittedEntries', from, to, term, fetchId, prev, entries, sendsSnapshot, leader, leaderCommit }
+}
+
+function decodeEntries(fields: Fields, body: Uint8Array, conversation: Conversation): readonly Entry[] {
+  const count = fields.integer('number of entries')
+  const entries = body.length === 0 ? [] : decodeRecords(body, conversation)
+  if (entries.length !== count)
+    throw new ProtocolError(`AppendEntries announced ${count} entries, has ${entries.length}`)
+  return entries
 }
 
 function decodeRecords(body: Uint8Array, conversation: Conversation): readonly Entry[] {

@@ -14,6 +14,7 @@ import { DiallerJournal } from './dialler-journal.ts'
 import { frame, frameBytes, maxHeaderBytes, ProtocolError, prefixBytes } from './frames.ts'
 import type { Greeting } from './greeting.ts'
 import {
+  departedCode,
   encodeHello,
   type Hello,
   judgeAnswer,
@@ -35,6 +36,8 @@ export interface DiallerEvents {
   judge(hello: Hello): Promise<string | null>
   /** Asked before each retry. When false, only `dial` starts another attempt. */
   isWanted(): boolean
+  /** Whether this node dials only because the peer wants it. */
+  isCallingBack(): boolean
   /**
    * A connection is established. It may replace a stalled one, whose last messages may be lost. Both nodes support
    * `version`.
@@ -47,7 +50,7 @@ export interface DiallerEvents {
   /** The peer says that this node has lost data. `standing` is that of the peer. */
   accusedOfLostData(standing: Standing, sentence: string): void
   /** The newest committed configuration of the peer has this index, and does not hold this node. */
-  notAMember(committedIndex: number): void
+  notAMember(committedIndex: number, mayReturn: boolean): void
 }
 
 const connectTimeoutMs = 1000
@@ -64,6 +67,8 @@ const provenMs = 1000
 const stalledTicks = 3
 
 const ping = frame(packHeader([controlTypes.ping]))
+/** Earlier releases ignore the field. */
+const pingOfCallBack = frame(packHeader([controlTypes.ping, false]))
 
 export class Dialler {
   readonly #id: NodeId
@@ -273,7 +278,7 @@ export class Dialler {
     })
     this.#answered(link)
     // The ping tells the peer which connection this node uses.
-    this.#ping()
+    this.ping()
     this.#journal.connected(address)
     this.#events.up(hello, address, link.version)
   }
@@ -289,12 +294,13 @@ export class Dialler {
   #tick(link: Link, silentTicks: number): void {
     if (link !== this.#link) return
     if (this.#awaitsAnswer) this.#unansweredTicks++
-    else if (silentTicks >= ticksIn(this.#settings.rpcTimeoutMs / 3, this.#settings)) this.#ping()
+    else if (silentTicks >= ticksIn(this.#settings.rpcTimeoutMs / 3, this.#settings)) this.ping()
     if (!this.isWorking && this.#next === null && this.#events.isWanted()) this.#attempt()
   }
 
-  #ping(): void {
-    this.#writer?.pushUrgent(ping)
+  /** Also tells the peer whether this node wants it. */
+  ping(): void {
+    this.#writer?.pushUrgent(this.#events.isCallingBack() ? pingOfCallBack : ping)
     this.#awaitsAnswer = true
   }
 
@@ -316,7 +322,7 @@ export class Dialler {
     if (link.wasEstablished || end.code === 'ECONNREFUSED') this.#events.down()
     if (end.cause !== 'refusedByPeer') return
     if (end.standing !== undefined) this.#events.accusedOfLostData(end.standing, end.sentence)
-    if (end.committedIndex !== undefined) this.#events.notAMember(end.committedIndex)
+    if (end.committedIndex !== undefined) this.#events.notAMember(end.committedIndex, end.code === departedCode)
   }
 
   /** The peer is about to found or join the cluster. It logs what it waits for, so this node only tries again soon. */

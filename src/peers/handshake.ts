@@ -14,6 +14,7 @@ export const maxHandshakeBytes = 16 * 1024
 /** Code of the refusal of a node that has lost data. Released versions know it by this name. */
 const lostData = 'amnesia'
 const notAMember = 'not-a-member'
+export const departedCode = 'departed'
 const separator = ' '
 export const maxNameLength = 256
 /** A host name has at most 253 characters. */
@@ -64,6 +65,7 @@ export type RefusalCode =
   | 'waiting'
   | 'wrong-node'
   | 'not-a-member'
+  | 'departed'
   | 'founding'
   | 'amnesia'
 
@@ -77,8 +79,8 @@ export interface Refusal {
    */
   readonly standing?: Standing
   /**
-   * Only with `not-a-member`: index of the newest committed configuration. A node that an earlier configuration holds
-   * was removed.
+   * Only with `not-a-member` and `departed`: index of the newest committed configuration. A node that an earlier
+   * configuration holds was removed.
    */
   readonly committedIndex?: number
 }
@@ -106,7 +108,7 @@ function standingFields({ incarnation, run, currentTerm, lastIndex }: Standing) 
 export function decodeRefusal(fields: Fields): Refusal {
   const refusal = { code: fields.text('code', maxNameLength), sentence: fields.text('sentence', maxSentenceLength) }
   if (refusal.code === lostData) return { ...refusal, standing: decodeStanding(fields) }
-  if (refusal.code !== notAMember || !fields.hasMore) return refusal
+  if ((refusal.code !== notAMember && refusal.code !== departedCode) || !fields.hasMore) return refusal
   return { ...refusal, committedIndex: fields.integer('committedIndex') }
 }
 
@@ -198,7 +200,7 @@ export function judgeCaller(
   own: Identity,
   hello: Hello,
   isMember: (id: NodeId) => boolean,
-  { committedIndex }: KnownConfigurations,
+  { committedIndex, departed = [] }: KnownConfigurations,
 ): Refusal | null {
   const { id, to } = hello
   const refusal = judgeCluster(own, hello)
@@ -213,6 +215,10 @@ export function judgeCaller(
   const otherFounding = judgeFounding(own, hello)
   if (otherFounding !== null || isMember(id)) return otherFounding
   if (hello.ownIndex > committedIndex) return null
+  if (departed.includes(id)) {
+    const sentence = `${id} has left the cluster or was lost. If it keeps running, the leader adds it again`
+    return { code: departedCode, sentence, committedIndex }
+  }
   return {
     code: notAMember,
     sentence: `${id} is not among the members that ${own.id} knows: check its NODE_ID, or add it to the cluster`,

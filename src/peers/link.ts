@@ -35,16 +35,11 @@ export interface LinkHandlers {
   closed(end: LinkEnd): void
 }
 
-const slowestTickMs = 250
 const closeTimeoutMs = 500
 
 /** Number of ticks in this duration. */
 export function ticksIn(durationMs: number, settings: Settings): number {
-  return Math.round(durationMs / tickMs(settings))
-}
-
-function tickMs({ rpcTimeoutMs }: Settings): number {
-  return Math.min(slowestTickMs, rpcTimeoutMs / 3)
+  return Math.round(durationMs / settings.ticker.intervalMs)
 }
 
 export class Link {
@@ -58,7 +53,7 @@ export class Link {
   #version = 0
   #end: LinkEnd | null = null
   #deadline: NodeJS.Timeout | null = null
-  #watch: NodeJS.Timeout | null = null
+  #stopTicks: (() => void) | null = null
   /** Whether anything has arrived since the last tick. */
   #hasHeard = false
   /**
@@ -124,7 +119,7 @@ export class Link {
     this.#wasEstablished = true
     this.#parser.limit(maxFrameBytes)
     this.#stopTimers()
-    this.#watch = setInterval(() => this.#tick(), tickMs(this.#settings)).unref()
+    this.#stopTicks = this.#settings.ticker.add(() => this.#tick())
   }
 
   signOfLife(): void {
@@ -215,8 +210,8 @@ export class Link {
 
   #stopTimers(): void {
     if (this.#deadline !== null) clearTimeout(this.#deadline)
-    if (this.#watch !== null) clearInterval(this.#watch)
+    this.#stopTicks?.()
     this.#deadline = null
-    this.#watch = null
+    this.#stopTicks = null
   }
 }

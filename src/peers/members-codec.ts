@@ -11,8 +11,10 @@ import type {
   MembersOrder,
   MembersRequest,
   MembersResponse,
+  RelayedReport,
+  RelayedReports,
 } from '../node/peer-messages.ts'
-import { memberRoles } from '../raft/configuration.ts'
+import { memberRoles, voterLimits } from '../raft/configuration.ts'
 import type { Envelope } from '../raft/messages.ts'
 import { validatorOf } from '../schema.ts'
 import { type Frame, frame, ProtocolError } from './frames.ts'
@@ -20,7 +22,9 @@ import { type Fields, maxUint48, packHeader } from './header.ts'
 import { type Ends, messageTypes } from './message-types.ts'
 
 const maxTimeoutMs = 60_000
-const maxBodyBytes = 64 * 1024
+const maxBodyBytes = 1024 * 1024
+/** A report has a few hundred bytes. That of a leader that all members refuse has 200 KiB. */
+export const maxReportsPerFrame = 25
 
 const text = Type.String({ minLength: 1, maxLength: 2000 })
 const whole = Type.Integer({ minimum: 0, maximum: maxUint48 })
@@ -56,6 +60,9 @@ const laterFields = {
       Type.Null(),
     ]),
   ),
+  zone: Type.Optional(text),
+  source: Type.Optional(sentenceOrNull),
+  isLeaving: Type.Optional(Type.Literal(true)),
 }
 
 const report = Type.Object({
@@ -94,6 +101,16 @@ const report = Type.Object({
   ),
 })
 
+const relayedReports = Type.Array(
+  Type.Object({
+    ...report.properties,
+    id: text,
+    ageMs: amount,
+    appUrl: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
+  }),
+  { maxItems: maxReportsPerFrame },
+)
+
 const order = Type.Union([
   Type.Object({
     kind: Type.Literal('join'),
@@ -104,6 +121,7 @@ const order = Type.Union([
     change: Type.Union([
       Type.Object({ kind: Type.Literal('add'), peerAddress: text, isForced: Type.Boolean() }),
       Type.Object({ kind: literals(['remove', 'promote', 'demote']), name: text }),
+      Type.Object({ kind: Type.Literal('voters'), maxVoters: Type.Enum([...voterLimits]) }),
     ]),
     id: Type.Union([text, Type.Null()]),
     isDryRun: Type.Boolean(),
@@ -121,17 +139,30 @@ const answer = Type.Union([
 ])
 
 export function encodeMemberReport({ term, unixMs, report, progress }: MemberReportMessage): Frame {
+  const body = { unixMs, report: shortened(report), progress }
+  return frame(packHeader([messageTypes.MemberReport, term]), [jsonOf(body)])
+}
+
+export function encodeRelayedReports({ term, reports }: RelayedReports): Frame {
+  const body = reports.map((each) => ({ ...each, report: shortened(each.report) }))
+  return frame(packHeader([messageTypes.RelayedReports, term]), [jsonOf(body)])
+}
+
+export function decodeRelayedReports(term: number, body: Uint8Array, { from, to }: Ends): RelayedReports {
+  return { type: 'RelayedReports', from, to, term, reports: decodeJson<RelayedReport[]>(relayedReports, body) }
+}
+
+function shortened(report: RelayedReport['report']): object {
   const { application, unreached } = report
   const cut = (text: string) => text.slice(0, maxSentenceLength)
-  const shortened = application && {
+  const ofApplication = application && {
     ...application,
     blocked: application.blocked && cut(application.blocked),
     warning: application.warning && cut(application.warning),
     rejected: application.rejected && { ...application.rejected, reason: cut(application.rejected.reason) },
   }
   const refusals = unreached?.map(({ id, refusal }) => ({ id, refusal: refusal && cut(refusal) }))
-  const body = { unixMs, report: { ...report, application: shortened, unreached: refusals }, progress }
-  return frame(packHeader([messageTypes.MemberReport, term]), [jsonOf(body)])
+  return { ...report, application: ofApplication, unreached: refusals }
 }
 
 export function decodeMemberReport(term: number, body: Uint8Array, ends: Ends): MemberReportMessage {

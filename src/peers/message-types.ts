@@ -26,6 +26,9 @@ export const messageTypes = {
   MemberReport: 29,
   MembersRequest: 30,
   MembersResponse: 31,
+  FetchEntries: 32,
+  CommittedEntries: 33,
+  RelayedReports: 34,
 } as const satisfies Record<PeerMessage['type'], number>
 
 const typeNames = new Map(

@@ -10,7 +10,7 @@ export interface VersionRange {
   readonly newest: number
 }
 
-export const spokenVersions: VersionRange = { oldest: 5, newest: 6 }
+export const spokenVersions: VersionRange = { oldest: 5, newest: 7 }
 
 const mark = 'raft-sidecar'
 /** Greetings of earlier versions name only one version. */

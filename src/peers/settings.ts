@@ -11,6 +11,7 @@ import type { Answer, Introduction } from './introduction.ts'
 import { Journal, type Logger } from './journal.ts'
 import { lookupOneByOne, sharedLookup } from './resolver.ts'
 import { Security, type SecurityOptions } from './security.ts'
+import { Ticker } from './ticker.ts'
 
 export interface TransportOptions extends Identity {
   /**
@@ -51,6 +52,7 @@ export function ownAddress({ peerAddress }: Settings, { localAddress = '' }: Soc
 export type Settings = Readonly<ReturnType<typeof settings>>
 
 const mebibyte = 1024 * 1024
+const slowestTickMs = 250
 
 export function settings(options: TransportOptions) {
   const sockets = new Set<Socket>()
@@ -63,6 +65,7 @@ export function settings(options: TransportOptions) {
     identity: { id, cluster, appUrl, hasApplication, foundingDigest },
     ...{ peerAddress, answer, listen, decodeRecords, random, rpcTimeoutMs },
     journal: new Journal(options.logger),
+    ticker: new Ticker(Math.min(slowestTickMs, rpcTimeoutMs / 3)),
     limits: { consensus, bulk } as Readonly<Record<Channel, ChannelLimits>>,
     lookup: sharedLookup(options.lookup ?? lookup),
     /** For regular visits, whose names may be outdated. */

@@ -1,7 +1,7 @@
-// Messages between nodes over TCP. Each node dials every other member. It sends over the links that it dialled, and
-// receives over those that it accepted. So two nodes that dial each other at once do not have to choose a link. Two
-// invariants: a message counts only after the process of its sender was checked. Nothing from an earlier process of a
-// member counts after a later one was accepted.
+// Messages between nodes over TCP. A node dials the members that it wants, and those that want it. It sends over the
+// links that it dialled, and receives over those that it accepted. So two nodes that dial each other at once do not
+// have to choose a link. Two invariants: a message counts only after the process of its sender was checked. Nothing
+// from an earlier process of a member counts after a later one was accepted.
 
 import type { Socket } from 'node:net'
 import { parseAddress } from '../config/address.ts'
@@ -38,19 +38,26 @@ interface Links extends Conversation {
   /** The newest version that both nodes support. */
   version: number | null
   refusal: string | null
+  /** Whether the member wants this node, as its last ping says. */
+  isCalled: boolean
+  /** Set while neither node wants the other. */
+  removal: NodeJS.Timeout | null
 }
 
 /** Accepted links of one channel. A peer never needs more than it dials at once. */
 const maxAccepted = 5
 /** More nodes than can join while a member is behind. */
-const maxGuests = 8
+const maxGuests = 16
+/** Links that neither node wants are closed after this time. By then both nodes know it, and neither reports a loss. */
+const lingerMs = 1000
 
 export class TcpTransport implements Transport {
   readonly #settings: Settings
   readonly #acceptor: Acceptor
   readonly #links = new Map<NodeId, Links>()
-  /** The members that `setMembers` named, without this node. */
-  #memberIds: ReadonlySet<NodeId> = new Set()
+  /** Addresses of the members that `setMembers` named, without this node. */
+  #members: ReadonlyMap<NodeId, string> = new Map()
+  #wanted: ReadonlySet<NodeId> | null = null
   /** Sockets of visits in progress. */
   readonly #visiting = new Set<Socket>()
   #events: TransportEvents | null = null
@@ -59,12 +66,12 @@ export class TcpTransport implements Transport {
   constructor(options: TransportOptions) {
     this.#settings = settings(options)
     this.#acceptor = new Acceptor(this.#settings, {
-      isMember: (id) => this.#links.has(id),
+      isMember: (id) => this.#members.has(id) || this.#links.has(id),
       configurations: () => this.#started().configurations(),
       hello: (to, channel, socket) => this.#hello(to, channel, socket),
       judge: (hello) => this.#linksOf(hello).lostDataCheck.judge(hello),
       accepted: (hello, link) => this.#accepted(hello, link),
-      pinged: (hello, link) => this.#pinged(hello, link),
+      pinged: (hello, link, isWanted) => this.#pinged(hello, link, isWanted),
       frame: (hello, fields, body) => this.#frame(hello, fields, body),
       closed: (hello, link) => this.#acceptedClosed(hello, link),
       called: (peerAddress) => this.#events?.called(peerAddress),
@@ -96,7 +103,7 @@ export class TcpTransport implements Transport {
     if (this.#events !== null || this.#closed !== null) throw new Error('Cannot start a transport twice')
     this.#events = events
     await this.#acceptor.listener.listen()
-    for (const { diallers } of this.#links.values()) diallers.consensus.dial()
+    for (const [id, links] of this.#links) if (this.#isNeeded(id, links)) links.diallers.consensus.dial()
   }
 
   send(message: PeerMessage): void {
@@ -133,18 +140,57 @@ export class TcpTransport implements Transport {
   setMembers(members: readonly Member[]): void {
     if (this.#closed !== null) return
     const others = members.filter((member) => member.id !== this.#settings.identity.id)
-    const ids = new Set(others.map((member) => member.id))
-    this.#memberIds = ids
-    for (const [id, links] of this.#links) if (!ids.has(id) && !this.#isAhead(links)) this.#remove(id, links)
-    for (const { id, peerAddress } of others) {
-      const known = this.#links.get(id)
-      if (known === undefined) this.#add(id, peerAddress)
-      else for (const dialler of Object.values(known.diallers)) dialler.moveTo(peerAddress)
+    this.#members = new Map(others.map(({ id, peerAddress }) => [id, peerAddress]))
+    for (const [id, links] of this.#links) {
+      const peerAddress = this.#members.get(id)
+      if (peerAddress !== undefined) for (const dialler of Object.values(links.diallers)) dialler.moveTo(peerAddress)
+      else if (!this.#isAhead(links)) this.#remove(id, links)
     }
+    this.#addWanted()
+  }
+
+  setWanted(ids: ReadonlySet<NodeId> | null): void {
+    if (this.#closed !== null) return
+    const before = this.#wanted
+    this.#wanted = ids
+    for (const [id, links] of this.#links) {
+      if ((before?.has(id) ?? true) === this.#wants(id)) continue
+      links.diallers.consensus.ping()
+      this.#review(id, links)
+    }
+    this.#addWanted()
+  }
+
+  #addWanted(): void {
+    for (const [id, peerAddress] of this.#members)
+      if (this.#wants(id) && !this.#links.has(id)) this.#add(id, peerAddress)
+  }
+
+  #wants(id: NodeId): boolean {
+    return this.#wanted?.has(id) ?? true
+  }
+
+  #isNeeded(id: NodeId, { isCalled }: Links): boolean {
+    return isCalled || this.#wants(id)
+  }
+
+  /** Dials the member if one of the two nodes wants the other. Otherwise closes its links soon. */
+  #review(id: NodeId, links: Links): void {
+    if (!this.#isNeeded(id, links)) {
+      links.removal ??= setTimeout(() => this.#remove(id, links), lingerMs).unref()
+      return
+    }
+    if (links.removal !== null) clearTimeout(links.removal)
+    links.removal = null
+    const { consensus, bulk } = links.diallers
+    if (this.#events === null) return
+    consensus.dial()
+    if (consensus.isConnected && !bulk.isConnected) bulk.dial()
   }
 
   peers(): readonly Peer[] {
-    return [...this.#links].map(([id, links]) => {
+    const needed = [...this.#links].filter(([id, links]) => this.#isNeeded(id, links))
+    return needed.map(([id, links]) => {
       const { hello, address, version, refusal, diallers } = links
       const connected = Object.values(diallers).every((dialler) => dialler.isWorking)
       // Both ends have accepted each other, so any later refusal came from another process.
@@ -190,7 +236,9 @@ export class TcpTransport implements Transport {
   #linksOf({ id, peerAddress }: Hello): Links {
     const known = this.#links.get(id)
     if (known !== undefined) return known
-    const guests = [...this.#links].filter(([other]) => !this.#memberIds.has(other))
+    const address = this.#members.get(id)
+    if (address !== undefined) return this.#add(id, address)
+    const guests = [...this.#links].filter(([other]) => !this.#members.has(other))
     const [oldest] = guests
     if (oldest !== undefined && guests.length >= maxGuests) this.#remove(...oldest)
     return this.#add(id, peerAddress)
@@ -201,7 +249,8 @@ export class TcpTransport implements Transport {
       hello: (socket) => this.#hello(id, channel, socket),
       judge: (hello) => links.lostDataCheck.judge(hello),
       // The bulk link is dialled once the consensus link is up. So an unreachable peer is dialled and logged only once.
-      isWanted: () => channel === 'consensus' || links.diallers.consensus.isConnected,
+      isWanted: () => this.#isNeeded(id, links) && (channel === 'consensus' || links.diallers.consensus.isConnected),
+      isCallingBack: () => !this.#wants(id),
       up: (hello, address, version) => {
         this.#dropFormer(links, hello)
         links.hello = hello
@@ -212,15 +261,17 @@ export class TcpTransport implements Transport {
         if (Object.values(links.diallers).every(({ isConnected }) => isConnected)) this.#events?.peerUp(id)
       },
       down: () => {
-        if (channel === 'consensus') this.#events?.peerDown(id)
+        if (channel === 'consensus' && this.#isNeeded(id, links)) this.#events?.peerDown(id)
       },
       refused: (sentence) => {
         // A reason that this node found itself says more than a refusal without a reason.
         if (links.refusal === null || !sentence.endsWith(undisclosed.sentence)) links.refusal = sentence
       },
       accusedOfLostData: (standing, sentence) => this.#events?.accusedOfLostData(id, standing, sentence),
-      notAMember: (committedIndex) => {
-        if (this.#events !== null && committedIndex > this.#events.configurations().ownIndex) this.#events.removed(id)
+      notAMember: (committedIndex, mayReturn) => {
+        if (this.#events === null || committedIndex <= this.#events.configurations().ownIndex) return
+        if (mayReturn) this.#events.departed()
+        else this.#events.removed(id)
       },
     })
     const { decodeRecords, identity } = this.#settings
@@ -236,14 +287,17 @@ export class TcpTransport implements Transport {
       address: null,
       version: null,
       refusal: null,
+      isCalled: false,
+      removal: null,
     }
     this.#links.set(id, links)
-    if (this.#events !== null) links.diallers.consensus.dial()
+    this.#review(id, links)
     return links
   }
 
   #remove(id: NodeId, links: Links): void {
     this.#links.delete(id)
+    if (links.removal !== null) clearTimeout(links.removal)
     for (const dialler of Object.values(links.diallers)) dialler.close()
     for (const link of links.accepted.keys()) link.closeGracefully()
   }
@@ -275,7 +329,7 @@ export class TcpTransport implements Transport {
     links.hello = hello
     for (const dialler of Object.values(links.diallers)) dialler.announced(hello.peerAddress)
     // The accepted connection shows that the network to the peer works.
-    links.diallers.consensus.dial()
+    this.#review(hello.id, links)
   }
 
   /**
@@ -283,9 +337,13 @@ export class TcpTransport implements Transport {
    * revive a leader that has stepped down. Bulk links are read to their end, because a command without a key is sent
    * only once.
    */
-  #pinged({ id, channel }: Hello, link: Link): void {
+  #pinged({ id, channel }: Hello, link: Link, isWanted: boolean): void {
     const links = this.#links.get(id)
     if (links === undefined || channel !== 'consensus') return
+    if (links.isCalled !== isWanted) {
+      links.isCalled = isWanted
+      if (!this.#wants(id)) this.#review(id, links)
+    }
     for (const older of acceptedOf(links, channel)) {
       if (older === link) return
       older.closeGracefully()
@@ -314,7 +372,10 @@ export class TcpTransport implements Transport {
   #acceptedClosed({ id, channel }: Hello, link: Link): void {
     const links = this.#links.get(id)
     if (links === undefined || !links.accepted.delete(link)) return
-    if (channel === 'consensus' && acceptedOf(links, channel).length === 0) this.#events?.peerDown(id)
+    if (channel !== 'consensus' || acceptedOf(links, channel).length > 0) return
+    if (this.#isNeeded(id, links)) this.#events?.peerDown(id)
+    links.isCalled = false
+    if (!this.#wants(id)) this.#review(id, links)
   }
 }
 

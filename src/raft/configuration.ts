@@ -4,20 +4,44 @@
 import type { NodeId } from './entry.ts'
 
 /**
- * A learner receives the log but neither votes nor counts towards a majority. `joining` is a learner that the leader
- * promotes automatically when it has caught up.
+ * Only voters vote and count towards a majority. `joining`: it is catching up after it was added. `standby`: the leader
+ * promotes it when the cluster needs a voter. `learner`: only an operator promotes it.
  */
-export const memberRoles = ['voter', 'learner', 'joining'] as const
+export const memberRoles = ['voter', 'learner', 'joining', 'standby'] as const
+
+/** Values of `maxVoters`. An even number survives no more failures than the odd number below it. */
+export const voterLimits = [3, 5, 7, 9] as const
 
 export interface Member {
   readonly id: NodeId
   /** host:port that peers dial. A name is resolved again at each attempt. */
   readonly peerAddress: string
   readonly role: (typeof memberRoles)[number]
+  /** When the leader declared it lost, by the wall clock of the quorum. Absent on voters, and after it has returned. */
+  readonly lostAtMs?: number
 }
 
 export interface Configuration {
   readonly members: readonly Member[]
+  /** Absent until every member supports `managedVersion`. */
+  readonly maxVoters?: number
+  /** Former members that may return with their data, because no operator has removed them. Oldest first. */
+  readonly departed?: readonly Pick<Member, 'id' | 'role'>[]
+}
+
+/** The cluster version that introduced `maxVoters`, `standby`, and all that depends on `isManaged`. */
+export const managedVersion = 7
+
+/**
+ * Whether the leader chooses the voters (node/voter-plan.ts), and replicates only to them. The other members then fetch
+ * the log from followers (relayed.ts).
+ */
+export function isManaged({ maxVoters }: Configuration): boolean {
+  return maxVoters !== undefined
+}
+
+export function hasDeparted({ departed = [] }: Configuration, id: NodeId): boolean {
+  return departed.some((member) => member.id === id)
 }
 
 /**
@@ -45,9 +69,9 @@ export function memberId(name: string, incarnation: string): NodeId {
   return `${name}~${incarnation.slice(0, 8)}`
 }
 
-/** The configuration with names instead of ids, for users. Names are unique in a configuration. */
+/** The members with names instead of ids, for users. Names are unique in a configuration. */
 export function withNames({ members }: Configuration): Configuration {
-  return { members: members.map((member) => ({ ...member, id: nodeName(member.id) })) }
+  return { members: members.map(({ id, peerAddress, role }) => ({ id: nodeName(id), peerAddress, role })) }
 }
 
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
@@ -87,16 +111,24 @@ export function decodeConfiguration(payload: Uint8Array): Configuration {
   const value: unknown = JSON.parse(new TextDecoder().decode(payload))
   if (!isConfiguration(value)) throw new Error('A configuration entry does not hold a list of members')
   // Copies only the known fields. Otherwise unknown fields would get into snapshots and API responses.
-  return { members: value.members.map(({ id, peerAddress, role }) => ({ id, peerAddress, role })) }
+  const { maxVoters, departed } = value
+  const members = value.members.map(({ id, peerAddress, role, lostAtMs }) => {
+    return { id, peerAddress, role, ...(lostAtMs !== undefined && { lostAtMs }) }
+  })
+  return {
+    members,
+    ...(maxVoters !== undefined && { maxVoters }),
+    ...(departed !== undefined && { departed: departed.map(({ id, role }) => ({ id, role })) }),
+  }
 }
 
 export function isConfiguration(value: unknown): value is Configuration {
-  if (typeof value !== 'object' || value === null || !('members' in value) || !Array.isArray(value.members))
-    return false
-  return value.members.every(
-    (member: Partial<Member> | null) =>
-      typeof member?.id === 'string' &&
-      typeof member.peerAddress === 'string' &&
-      memberRoles.some((role) => role === member.role),
-  )
+  const { members, maxVoters, departed = [] }: Record<string, unknown> = Object(value)
+  if (!Array.isArray(members) || !Array.isArray(departed)) return false
+  if (maxVoters !== undefined && !voterLimits.some((limit) => limit === maxVoters)) return false
+  const hasRole = (member: Partial<Member> | null) =>
+    typeof member?.id === 'string' && memberRoles.some((role) => role === member.role)
+  const isWhole = ({ peerAddress, lostAtMs = 0 }: Partial<Member>) =>
+    typeof peerAddress === 'string' && Number.isInteger(lostAtMs) && lostAtMs >= 0 && lostAtMs < 2 ** 48
+  return departed.every(hasRole) && members.every((member) => hasRole(member) && isWhole(member))
 }

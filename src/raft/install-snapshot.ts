@@ -3,12 +3,20 @@
 
 import { followSender, success } from './append-entries.ts'
 import type { InstallSnapshot } from './messages.ts'
+import type { SnapshotMetadata } from './snapshot.ts'
 import type { RaftState } from './state.ts'
 
 /** The message has the current term, because the term rule has already run. */
 export function handleInstallSnapshot(s: RaftState, message: InstallSnapshot): void {
   followSender(s, message)
   const { snapshot, from } = message
+  adoptSnapshot(s, snapshot)
+  // The answer is a promise: it depends on the save of the snapshot, or of the entries that made the snapshot
+  // unnecessary. It does not confirm a round.
+  s.outbox.promises.push(success(s, from, 0, s.commitIndex, 0))
+}
+
+export function adoptSnapshot(s: RaftState, snapshot: SnapshotMetadata): void {
   const { lastIncluded } = snapshot
   if (lastIncluded.index > s.commitIndex) {
     // A log that contains the snapshot's last entry also contains everything before it (§5.3), and may contain later
@@ -20,7 +28,4 @@ export function handleInstallSnapshot(s: RaftState, message: InstallSnapshot): v
     }
     s.commitIndex = lastIncluded.index
   }
-  // The answer is a promise: it depends on the save of the snapshot, or of the entries that made the snapshot
-  // unnecessary. It does not confirm a round.
-  s.outbox.promises.push(success(s, from, 0, s.commitIndex, 0))
 }

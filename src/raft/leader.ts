@@ -3,7 +3,7 @@
 import { assert } from './assert.ts'
 import { majorityReached } from './configuration.ts'
 import { countPromise } from './lease.ts'
-import { promoteJoining, trackMembers, transferIfNotVoter } from './membership.ts'
+import { dropExpiredProgress, promoteJoining, trackMembers, transferIfNotVoter } from './membership.ts'
 import type { AppendEntriesResponse } from './messages.ts'
 import { confirmRounds, releaseEarlyReads, startRound } from './reads.ts'
 import {
@@ -18,7 +18,7 @@ import {
   replicateTo,
   sendEntries,
 } from './replication.ts'
-import type { Leader } from './role.ts'
+import { type Leader, progressToward } from './role.ts'
 import { becomeFollower, becomeRole, loseLeader, type RaftState, voters } from './state.ts'
 import { transferIfDiskIsWorse } from './storage.ts'
 import { continueTransfer, expireTransfer, nameSuccessor } from './transfer.ts'
@@ -29,6 +29,7 @@ export function becomeLeader(s: RaftState): void {
   const role: Leader = {
     name: 'leader',
     progress: new Map(),
+    sources: new Map(),
     caughtUpIndex: noopIndex,
     noopIndex,
     clusterTimeOffsetMs: s.log.lastTimes.clusterTimeMs - Math.floor(s.nowMs),
@@ -78,6 +79,7 @@ export function tickLeader(s: RaftState, role: Leader): void {
   // After a heartbeat without an answer, more of them follow, so that a few lost ones do not start an election.
   const isUnanswered = silenceMs > 1.5 * heartbeatIntervalMs
   role.heartbeatDueMs = s.nowMs + heartbeatIntervalMs / (isUnanswered ? 3 : 1)
+  dropExpiredProgress(s, role)
   promoteJoining(s, role)
   startRound(s, role)
   confirmRounds(s, role)
@@ -103,7 +105,7 @@ export function handlePropose(
     () => `Proposals reached a ${role.name} that refuses them: ${refusal}`,
   )
   appendToLog(s, role, proposals, unixMs)
-  const forwarder = forwardedBy === undefined ? undefined : role.progress.get(forwardedBy)
+  const forwarder = forwardedBy === undefined ? undefined : progressToward(role, forwardedBy)
   if (forwarder !== undefined) forwarder.awaitsCommitOf = s.log.lastIndex
   replicate(s, role)
 }

@@ -2,7 +2,17 @@
 // change adds or removes at most one voter. Then any majority of the old configuration and any majority of the new one
 // share a voter.
 
-import { type Configuration, encodeConfiguration, type Member, nodeName, quorum, voterIds } from './configuration.ts'
+import {
+  type Configuration,
+  encodeConfiguration,
+  hasDeparted,
+  isManaged,
+  isMember,
+  type Member,
+  nodeName,
+  quorum,
+  voterIds,
+} from './configuration.ts'
 import type { EntryId, NodeId } from './entry.ts'
 import { Progress } from './progress.ts'
 import { appendToLog, ownProposal, replicate } from './replication.ts'
@@ -18,6 +28,15 @@ export type MemberChange =
   | { readonly kind: 'add'; readonly member: Member & { readonly role: 'learner' | 'joining' } }
   | { readonly kind: 'remove' | 'promote' | 'demote'; readonly id: NodeId }
   | { readonly kind: 'move'; readonly id: NodeId; readonly peerAddress: string }
+  /** This kind and the following ones need `managedVersion`. */
+  | { readonly kind: 'voters'; readonly maxVoters: number }
+  /** `depart` removes a member, and allows it to return. */
+  | { readonly kind: 'stand-by' | 'depart'; readonly id: NodeId }
+  /** Null: the member has returned. */
+  | { readonly kind: 'lose'; readonly id: NodeId; readonly atMs: number | null }
+
+/** Keeps the entries small. A member that departed before these can only join again with an empty data directory. */
+const maxDeparted = 100
 
 export type MembershipRefusal =
   | 'not-leader'
@@ -38,27 +57,44 @@ export type MembershipRefusal =
   | 'storage-full'
 
 /** The configuration after the change. */
-export function changed({ members }: Configuration, change: MemberChange): Configuration {
+export function changed(before: Configuration, change: MemberChange): Configuration {
+  const { members, departed } = before
   switch (change.kind) {
     case 'add': {
-      const name = nodeName(change.member.id)
-      return { members: [...members.filter(({ id }) => nodeName(id) !== name), change.member] }
+      const isOther = ({ id }: Pick<Member, 'id'>) => nodeName(id) !== nodeName(change.member.id)
+      const others = departed && { departed: departed.filter(isOther) }
+      return { ...before, members: [...members.filter(isOther), change.member], ...others }
     }
-    case 'remove':
-      return { members: members.filter(({ id }) => id !== change.id) }
+    case 'remove': {
+      const isOther = ({ id }: Pick<Member, 'id'>) => id !== change.id
+      return { ...before, members: members.filter(isOther), ...(departed && { departed: departed.filter(isOther) }) }
+    }
+    case 'depart': {
+      const leaving = members.filter(({ id }) => id === change.id).map(({ id, role }) => ({ id, role }))
+      const staying = members.filter(({ id }) => id !== change.id)
+      return { ...before, members: staying, departed: [...(departed ?? []), ...leaving].slice(-maxDeparted) }
+    }
     case 'promote':
-      return edited(members, change.id, { role: 'voter' })
+      return edited(before, change.id, ({ id, peerAddress }) => ({ id, peerAddress, role: 'voter' }))
     case 'demote':
-      return edited(members, change.id, { role: 'learner' })
+      return edited(before, change.id, (member) => ({ ...member, role: 'learner' }))
+    case 'stand-by':
+      return edited(before, change.id, (member) => ({ ...member, role: 'standby' }))
     case 'move':
-      return edited(members, change.id, { peerAddress: change.peerAddress })
+      return edited(before, change.id, (member) => ({ ...member, peerAddress: change.peerAddress }))
+    case 'lose': {
+      const lost = change.atMs !== null && { lostAtMs: change.atMs }
+      return edited(before, change.id, ({ id, peerAddress, role }) => ({ id, peerAddress, role, ...lost }))
+    }
+    case 'voters':
+      return { ...before, maxVoters: change.maxVoters }
     default:
       return change satisfies never
   }
 }
 
-function edited(members: readonly Member[], id: NodeId, edit: Partial<Member>): Configuration {
-  return { members: members.map((member) => (member.id === id ? { ...member, ...edit } : member)) }
+function edited(before: Configuration, id: NodeId, edit: (member: Member) => Member): Configuration {
+  return { ...before, members: before.members.map((member) => (member.id === id ? edit(member) : member)) }
 }
 
 export interface MembershipRequest {
@@ -81,6 +117,8 @@ export function handleChangeMembers(
   { change, unixMs, dryRun = false, force = false }: MembershipRequest,
 ): MembershipOutcome {
   const { role } = s
+  // Only its own answers prove that a member can help to commit.
+  if (role.name === 'leader' && change.kind === 'promote') replicateForAWhile(s, role, change.id)
   const refused = role.name === 'leader' ? whyRefused(s, role, change, force) : 'not-leader'
   const isWanted = role.name === 'leader' && refused === null && !dryRun
   return { accepted: isWanted ? changeMembers(s, role, change, unixMs) : null, refused }
@@ -95,15 +133,43 @@ function changeMembers(s: RaftState, role: Leader, change: MemberChange, unixMs:
   return s.log.lastEntry
 }
 
-/** The leader keeps a Progress for every other member of its latest configuration, and for no other node. */
+/**
+ * The leader keeps a Progress for every other voter of its latest configuration, and for the other members until the
+ * cluster is managed. A former voter keeps its Progress for a while, so that it learns of the change without a pause.
+ */
 export function trackMembers(s: RaftState, role: Leader): void {
-  const { id: self, maxInFlightMessages, maxMessageBytes } = s.options
-  const window = { maxMessages: maxInFlightMessages, maxBytes: maxInFlightMessages * maxMessageBytes }
-  const others = s.log.configuration.configuration.members.map(({ id }) => id).filter((id) => id !== self)
-  for (const id of role.progress.keys()) if (!others.includes(id)) role.progress.delete(id)
-  for (const id of others) {
-    if (!role.progress.has(id)) role.progress.set(id, new Progress(s.log.lastIndex, s.nowMs, window))
+  const { configuration } = s.log.configuration
+  for (const id of role.progress.keys()) if (!isMember(configuration, id)) role.progress.delete(id)
+  for (const id of role.sources.keys()) if (!isMember(configuration, id)) role.sources.delete(id)
+  for (const member of configuration.members) {
+    if (member.id === s.options.id) continue
+    const progress = role.progress.get(member.id)
+    if (member.role === 'voter' || !isManaged(configuration)) track(s, role, member.id).untilMs = null
+    else if (progress !== undefined) progress.untilMs ??= aWhileFromNow(s)
   }
+}
+
+/** Replicates to a member that usually fetches the log from a follower. */
+export function replicateForAWhile(s: RaftState, role: Leader, id: NodeId): void {
+  const isAlwaysTracked = role.progress.get(id)?.untilMs === null
+  if (id === s.options.id || isAlwaysTracked || !isMember(s.log.configuration.configuration, id)) return
+  track(s, role, id).untilMs = aWhileFromNow(s)
+}
+
+export function dropExpiredProgress(s: RaftState, role: Leader): void {
+  for (const [id, { untilMs }] of role.progress) if (untilMs !== null && s.nowMs >= untilMs) role.progress.delete(id)
+}
+
+function track(s: RaftState, role: Leader, id: NodeId): Progress {
+  const { maxInFlightMessages, maxMessageBytes } = s.options
+  const window = { maxMessages: maxInFlightMessages, maxBytes: maxInFlightMessages * maxMessageBytes }
+  const progress = role.progress.get(id) ?? new Progress(s.log.lastIndex, s.nowMs, window)
+  role.progress.set(id, progress)
+  return progress
+}
+
+function aWhileFromNow(s: RaftState): number {
+  return s.nowMs + 2 * s.options.electionTimeoutMaxMs
 }
 
 function whyRefused(s: RaftState, role: Leader, change: MemberChange, force: boolean): MembershipRefusal | null {
@@ -120,16 +186,18 @@ function whyRefused(s: RaftState, role: Leader, change: MemberChange, force: boo
   if (change.kind === 'promote' && !(isReady(s, role, change.id) && role.progress.get(change.id)?.hasRoom))
     return 'not-ready'
   const replaced = change.kind === 'add' ? holderOfName(configuration, change.member.id) : undefined
-  if (replaced !== undefined && !force && wasHeard(s, role, replaced.id)) return 'still-reachable'
+  if (replaced !== undefined && !force && wasHeard(s, role, replaced)) return 'still-reachable'
   const voters = voterIds(changed(configuration, change))
   if (voters.length === 0) return 'last-voter'
   return voters.filter((id) => isReady(s, role, id)).length < quorum(voters.length) ? 'no-quorum' : null
 }
 
 function whyImpossibleChange(configuration: Configuration, change: MemberChange): MembershipRefusal | null {
+  if (change.kind === 'voters') return change.maxVoters === configuration.maxVoters ? 'already-member' : null
   const id = change.kind === 'add' ? change.member.id : change.id
   const member = configuration.members.find((one) => one.id === id)
   if (change.kind === 'add') return member === undefined ? null : 'already-member'
+  if (change.kind === 'remove' && hasDeparted(configuration, id)) return null
   if (member === undefined) return 'unknown-member'
   const isDone =
     (change.kind === 'promote' && member.role === 'voter') ||
@@ -142,9 +210,10 @@ function holderOfName({ members }: Configuration, id: NodeId): Member | undefine
   return members.find((member) => nodeName(member.id) === nodeName(id))
 }
 
-function wasHeard(s: RaftState, role: Leader, id: NodeId): boolean {
+function wasHeard(s: RaftState, role: Leader, { id, lostAtMs }: Member): boolean {
+  if (lostAtMs !== undefined) return false
   const progress = role.progress.get(id)
-  // The leader keeps no progress of itself.
+  // The leader keeps no progress of itself, or of a member that fetches the log.
   return progress === undefined || s.nowMs - progress.lastContactMs < s.options.replaceAfterMs
 }
 
@@ -157,11 +226,12 @@ function isReady(s: RaftState, role: Leader, id: NodeId): boolean {
 
 /**
  * §4.2.1: promotes a joining member that has caught up. A new voter that lags could stop commits. Called at every
- * heartbeat.
+ * heartbeat. In a managed cluster, the node decides which members are promoted.
  */
 export function promoteJoining(s: RaftState, role: Leader): void {
   for (const progress of role.progress.values()) progress.hasCaughtUp = progress.matchIndex >= role.caughtUpIndex
   role.caughtUpIndex = Math.max(s.commitIndex, role.noopIndex)
+  if (isManaged(s.log.configuration.configuration)) return
   for (const { id, role: memberRole } of s.log.configuration.configuration.members) {
     const change = { kind: 'promote', id } as const
     if (memberRole !== 'joining' || whyRefused(s, role, change, false) !== null) continue

@@ -80,6 +80,22 @@ export type AppendEntriesResponse = Envelope & {
 export interface InstallSnapshot extends Envelope {
   readonly type: 'InstallSnapshot'
   readonly snapshot: SnapshotMetadata
+  /** The snapshot is from the node that this one fetches the log from. It needs no answer. */
+  readonly isRelayed?: boolean
+}
+
+/** Answers a FetchEntries (node/peer-messages.ts). `prev` and all entries are committed. */
+export interface CommittedEntries extends Envelope {
+  readonly type: 'CommittedEntries'
+  readonly fetchId: number
+  readonly prev: EntryId
+  readonly entries: readonly Entry[]
+  /** The sender's log no longer holds the next entry, so it sends a snapshot. */
+  readonly sendsSnapshot: boolean
+  /** The leader of the term. Null unless the sender hears it, and keeps up with it. */
+  readonly leader: NodeId | null
+  /** The highest commit index that the sender has heard of. */
+  readonly leaderCommit: number
 }
 
 /** §3.10 of Ongaro's thesis: start an election now, because the leader transfers leadership. */
@@ -110,6 +126,7 @@ export type Message =
   | TimeoutNow
   | ReadIndexRequest
   | ReadIndexResponse
+  | CommittedEntries
 
 /** Input of the algorithm: messages from other nodes, and the snapshot that this node has received. */
 export type Received = Message | InstallSnapshot

@@ -44,6 +44,8 @@ export class Progress {
   appendMs = Number.POSITIVE_INFINITY
   /** Whether entries for the follower are being read from storage. */
   loading = false
+  /** When the leader stops replicating to this member, which does not vote. Null: it does not stop. */
+  untilMs: number | null = null
   #probing = false
   #inFlight: InFlight[] = []
   #inFlightBytes = 0

@@ -31,11 +31,17 @@ import {
 } from './leader.ts'
 import { boundFromStart, isBound, leaseReadIndex } from './lease.ts'
 import { RaftLog } from './log.ts'
-import { handleChangeMembers, type MembershipOutcome, type MembershipRequest } from './membership.ts'
+import {
+  handleChangeMembers,
+  type MembershipOutcome,
+  type MembershipRequest,
+  replicateForAWhile,
+} from './membership.ts'
 import type { Received } from './messages.ts'
 import { handleReadIndex, handleReadIndexRequest, handleReadIndexResponse } from './reads.ts'
+import { handleCommittedEntries, handleRelayedSnapshot } from './relayed.ts'
 import { announceCommit, giveUpSnapshot, handleLoaded, replicateTo, sentIndex } from './replication.ts'
-import type { Role } from './role.ts'
+import { progressToward, type Role } from './role.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
 import {
   becomeFollower,
@@ -77,6 +83,7 @@ export class Raft {
       // Everything in a snapshot is committed.
       commitIndex: snapshot?.lastIncluded.index ?? 0,
       standsBack: false,
+      fetchedFrom: Number.POSITIVE_INFINITY,
       boundUntilMs: boundFromStart(options, log.configuration, nowMs),
       snapshot,
       storage: { waitingSinceMs: null, isFull: false },
@@ -117,6 +124,7 @@ export class Raft {
     switch (input.type) {
       case 'tick':
         s.storage.isFull = input.isFull
+        s.fetchedFrom = input.fetchedFrom ?? Number.POSITIVE_INFINITY
         if (s.role.name === 'leader') tickLeader(s, s.role)
         else tickElection(s, s.role)
         compact(s, input.neededFrom)
@@ -136,8 +144,14 @@ export class Raft {
       case 'readIndex':
         handleReadIndex(s, input.readId)
         return
+      case 'fetchesFrom':
+        if (s.role.name === 'leader') s.role.sources.set(input.id, input.source)
+        return
+      case 'replicateTo':
+        if (s.role.name === 'leader') replicateForAWhile(s, s.role, input.id)
+        return
       case 'announceCommit': {
-        const progress = s.role.name === 'leader' ? s.role.progress.get(input.to) : undefined
+        const progress = s.role.name === 'leader' ? progressToward(s.role, input.to) : undefined
         if (progress !== undefined) progress.awaitsCommitOf = Math.max(progress.awaitsCommitOf, s.commitIndex)
         return
       }
@@ -254,7 +268,8 @@ export class Raft {
       this.#hardStatesInFlight.shift()
       oldest = this.#hardStatesInFlight[0]
     }
-    s.log.saved(id, s.commitIndex, s.role.name === 'leader' ? sentIndex(s.role) : s.commitIndex)
+    const sent = s.role.name === 'leader' ? sentIndex(s.role) : s.commitIndex
+    s.log.saved(id, s.commitIndex, Math.min(sent, s.fetchedFrom - 1))
     if (s.durable !== durable && isHardStateDurable(s)) handleHardStateSaved(s, tookMs)
     if (s.role.name === 'leader') handleDurableEntries(s, s.role)
     // An election may have waited for the disk. With a leader, wait for the next tick, because messages of the leader
@@ -291,7 +306,11 @@ export class Raft {
         if (s.role.name === 'leader') handleAppendEntriesResponse(s, s.role, message)
         return
       case 'InstallSnapshot':
-        handleInstallSnapshot(s, message)
+        if (message.isRelayed) handleRelayedSnapshot(s, message)
+        else handleInstallSnapshot(s, message)
+        return
+      case 'CommittedEntries':
+        handleCommittedEntries(s, message)
         return
       case 'TimeoutNow':
         handleTimeoutNow(s, message)
@@ -320,7 +339,7 @@ export class Raft {
       // change the term.
       const isUnwanted = message.type === 'RequestVote' && !message.leadershipTransfer
       if (isUnwanted && (hearsLeader(s) || isBound(s))) return false
-      const isOfLeader = message.type === 'AppendEntries' || message.type === 'InstallSnapshot'
+      const isOfLeader = message.type === 'AppendEntries' || (message.type === 'InstallSnapshot' && !message.isRelayed)
       const leader = isOfLeader ? message.from : null
       loseLeader(s, whyReplaced(s, message))
       becomeFollower(s, message.term, leader, whyFollowed(s, message.from))
@@ -393,6 +412,11 @@ export class Raft {
   /** The leader of the current term, as far as this node knows. */
   get leader(): NodeId | null {
     return leaderOf(this.#s)
+  }
+
+  /** Whether this node leads, or has lately had a message from the leader itself. */
+  get hearsLeader(): boolean {
+    return hearsLeader(this.#s)
   }
 
   get snapshot(): SnapshotMetadata | null {

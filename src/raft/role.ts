@@ -35,8 +35,10 @@ export interface Candidate {
 
 export interface Leader {
   readonly name: 'leader'
-  /** Progress of every other member of the latest configuration. */
+  /** Progress of the members that the leader replicates to: see `trackMembers`. */
   readonly progress: Map<NodeId, Progress>
+  /** The follower from which each of the other members fetches the log, as far as the leader knows. */
+  readonly sources: Map<NodeId, NodeId>
   /**
    * The commit index at the last heartbeat, and at least the index of the no-op. A member that holds this entry at the
    * next heartbeat has caught up.
@@ -68,7 +70,9 @@ export interface Leader {
   uncommittedBytes: number
 }
 
-/** A heartbeat to every member. The answers of a quorum confirm that this node still led when it sent the heartbeat. */
+/**
+ * A heartbeat to every follower. The answers of a quorum confirm that this node still led when it sent the heartbeat.
+ */
 export interface Round {
   readonly round: number
   readonly startedMs: number
@@ -93,6 +97,11 @@ export interface Transfer {
 }
 
 export type Role = Follower | Precandidate | Candidate | Leader
+
+/** Progress of the follower that must learn of a commit, so that this member learns of it. */
+export function progressToward({ progress, sources }: Leader, id: NodeId): Progress | undefined {
+  return progress.get(id) ?? progress.get(sources.get(id) ?? id)
+}
 
 const legal: Record<RoleName, readonly RoleName[]> = {
   follower: ['follower', 'precandidate', 'candidate'],

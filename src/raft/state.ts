@@ -56,6 +56,8 @@ export interface RaftState {
   standsBack: boolean
   /** Until this time, this node does not help another node to become leader (lease.ts). */
   boundUntilMs: number
+  /** See the input `tick`. */
+  fetchedFrom: number
   /** The newest snapshot, taken or received. A received snapshot may not be durable yet. */
   snapshot: SnapshotMetadata | null
   /**

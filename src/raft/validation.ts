@@ -2,7 +2,7 @@
 // whose asserts are for our own bugs. The form of a message was validated when it was decoded.
 
 import { type Configuration, decodeConfiguration, nodeName } from './configuration.ts'
-import type { AppendEntries, AppendEntriesResponse, InstallSnapshot, Received } from './messages.ts'
+import type { AppendEntries, AppendEntriesResponse, CommittedEntries, InstallSnapshot, Received } from './messages.ts'
 import { leaderOf, type RaftState } from './state.ts'
 
 /**
@@ -23,7 +23,11 @@ export function whyImpossible(s: RaftState, message: Received): string | null {
     case 'AppendEntries':
       return whyInvalidLeader(s, message) ?? whyInvalidEntries(s, message)
     case 'InstallSnapshot':
-      return whyInvalidLeader(s, message) ?? whyInvalidSnapshot(s, message)
+      return (message.isRelayed ? null : whyInvalidLeader(s, message)) ?? whyInvalidSnapshot(s, message)
+    case 'CommittedEntries': {
+      const { term, leader } = message
+      return (leader === null ? null : whyInvalidLeader(s, { from: leader, term })) ?? whyInvalidEntries(s, message)
+    }
     case 'AppendEntriesResponse':
       return whyInvalidAnswer(s, message)
     case 'TimeoutNow':
@@ -44,7 +48,7 @@ export function whyImpossibleTerm({ currentTerm, options }: RaftState, term: num
 }
 
 /** §5.2: one leader per term. */
-function whyInvalidLeader(s: RaftState, { from, term }: Received): string | null {
+function whyInvalidLeader(s: RaftState, { from, term }: Pick<Received, 'from' | 'term'>): string | null {
   if (term === 0) return 'no node leads the term 0'
   if (term !== s.currentTerm) return null
   const leader = leaderOf(s)
@@ -52,7 +56,7 @@ function whyInvalidLeader(s: RaftState, { from, term }: Received): string | null
 }
 
 /** §5.4.3: the log of every later leader holds all committed entries. */
-function whyInvalidEntries(s: RaftState, { term, prev, entries }: AppendEntries): string | null {
+function whyInvalidEntries(s: RaftState, { term, prev, entries }: AppendEntries | CommittedEntries): string | null {
   if (term < s.currentTerm) return null
   const { log, commitIndex } = s
   const committedTerm = log.termAt(commitIndex) ?? 0

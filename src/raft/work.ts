@@ -25,6 +25,8 @@ export type Input =
       readonly isFull: boolean
       /** This entry and all later ones must stay in the log, even if a snapshot holds them. */
       readonly neededFrom: number
+      /** This entry and all later ones should stay in memory, because members are about to fetch them. */
+      readonly fetchedFrom?: number
     }
   | { readonly type: 'receive'; readonly message: Received }
   /**
@@ -51,6 +53,10 @@ export type Input =
   /** This follower should learn the commit index now, and not at the next tick. */
   | { readonly type: 'announceCommit'; readonly to: NodeId }
   | { readonly type: 'peerUp'; readonly id: NodeId }
+  /** This member fetches the log from `source`, so `source` should learn of the commits that the member waits for. */
+  | { readonly type: 'fetchesFrom'; readonly id: NodeId; readonly source: NodeId }
+  /** The leader should replicate to this member for a while, although the member does not vote. */
+  | { readonly type: 'replicateTo'; readonly id: NodeId }
   /**
    * Transfers leadership to this voter. With null, transfers it to the voter with the longest log. `reason` is a clause
    * for log messages.

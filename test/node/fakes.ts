@@ -205,6 +205,7 @@ export class FakeTransport implements Transport {
   hasApplication: boolean | null = null
   /** The newest version that both nodes support, by id. */
   readonly versions = new Map<NodeId, number>()
+  wanted: ReadonlySet<NodeId> | null = null
   /** What answers at an address. */
   readonly places = new Map<string, Visited | 'hangs'>()
   readonly visits: string[] = []
@@ -239,6 +240,10 @@ export class FakeTransport implements Transport {
 
   reject(id: NodeId, reason: string): void {
     this.rejected.push(`${id}: ${reason}`)
+  }
+
+  setWanted(ids: ReadonlySet<NodeId> | null): void {
+    this.wanted = ids
   }
 
   setMembers(members: readonly Member[]): void {

@@ -27,6 +27,7 @@ export class Recorder implements TransportEvents {
   readonly accusations: { readonly by: string; readonly standing: Standing; readonly sentence: string }[] = []
   /** Addresses of nodes that are not members and have called. */
   readonly callers: string[] = []
+  departures = 0
   /** Nodes that have reported that this node was removed. */
   readonly removers: string[] = []
   /** Standing that this node shows to its peers. */
@@ -49,6 +50,10 @@ export class Recorder implements TransportEvents {
 
   called(peerAddress: string): void {
     this.callers.push(peerAddress)
+  }
+
+  departed(): void {
+    this.departures++
   }
 
   removed(by: string): void {

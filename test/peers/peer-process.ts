@@ -22,6 +22,7 @@ await transport.start({
   standing: () => standing('b'),
   configurations: () => ({ committedIndex: 0, ownIndex: 0 }),
   removed: () => {},
+  departed: () => {},
   greeted: async () => null,
   accusedOfLostData: () => {},
   received: () => {},

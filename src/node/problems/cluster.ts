@@ -1,19 +1,24 @@
 // Whether this node belongs to a cluster with a leader and a majority. Without them, all writes through it fail.
 
 import type { MemberStatus, NodeStatus, OtherCluster } from '../contract.ts'
-import { critical, type FoundProblem, list, plural, sentence, warning } from './problem.ts'
+import { critical, type FoundProblem, list, plural, sentence, some, warning } from './problem.ts'
 
 const effect = 'Writes fail. Reads with `consistency=local` still work.'
 const withoutLeader = ['leader', 'caught-up'] as const
 
-export function notAMember({ id, leader, members }: NodeStatus): FoundProblem {
+export function notAMember({ id, leader, members, mayReturn }: NodeStatus): FoundProblem {
+  if (mayReturn) {
+    const what = `${id} has left the cluster, or is still receiving the entry that added it.`
+    const next = `While it runs, the leader adds it. If this lasts, run \`raft-sidecar status\` on ${some(members.map((member) => member.id))}.`
+    return critical('not-a-member', what, next, withoutLeader)
+  }
   if (leader !== null) {
     const what = `${id} is not a member of the cluster, which continues without it.`
     const next = 'To join again as a new member, stop it, move its DATA_DIR away, and start it.'
     return critical('not-a-member', what, next, withoutLeader)
   }
   const what = `${id} is not a member of its cluster any more, and knows no leader.`
-  const next = `Keep its data until the cluster accepts writes. To see whether it does, run \`raft-sidecar status\` on ${list(members.map((member) => member.id))}.`
+  const next = `Keep its data until the cluster accepts writes. To see whether it does, run \`raft-sidecar status\` on ${some(members.map((member) => member.id))}.`
   return critical('not-a-member', what, next, withoutLeader)
 }
 
@@ -64,6 +69,15 @@ function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
       return [critical('no-leader', `No leader: ${whyMissing(id, missing)}. ${count} ${effect}`, next, withoutLeader)]
     const patience = 'If this lasts, run `raft-sidecar why` on every member.'
     return [critical('no-leader', `No leader: an election is in progress. ${effect}`, patience, withoutLeader)]
+  }
+  // A member that does not vote learns of the leader from a follower, but writes and reads through the leader itself.
+  const own = members.find((member) => member.self)
+  const cutOff = members.find((member) => member.leader && !member.reachable && own?.role !== 'voter')
+  if (cutOff !== undefined) {
+    const what = `${id} does not reach ${cutOff.id}, which leads. Writes through ${id} fail. Reads with \`consistency=local\` still work.`
+    const advice =
+      cutOff.refusal === null ? `Check the network between ${id} and ${cutOff.id}.` : sentence(cutOff.refusal)
+    return [critical('no-leader', what, advice, withoutLeader)]
   }
   if (!leader.self || holdsQuorum) return []
   const what = `No majority confirms that ${id} still leads. ${count} ${effect}`

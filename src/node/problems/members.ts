@@ -5,7 +5,7 @@ import type { MemberReport, MemberStatus, NodeStatus } from '../contract.ts'
 import { applicationProblems } from './application.ts'
 import { countVoters } from './cluster.ts'
 import { diskProblems } from './own-node.ts'
-import { type FoundProblem, list, plural, sentence, warning } from './problem.ts'
+import { type FoundProblem, list, plural, sentence, some, warning } from './problem.ts'
 
 /** Lag that a healthy member never has, however busy it is. */
 const maxLagMs = 10_000
@@ -14,7 +14,22 @@ const maxClockErrorMs = 5_000
 
 export function memberProblems(status: NodeStatus): readonly FoundProblem[] {
   const { members } = status
-  return [...members.flatMap((member) => problemsOf(status, member)), ...brokenLinks(status), ...differences(members)]
+  const isGone = ({ role, reachable, refusal }: MemberStatus) =>
+    status.maxVoters !== null && role !== 'voter' && !reachable && refusal === null
+  const ofEach = members.flatMap((member) => (isGone(member) ? [] : problemsOf(status, member)))
+  return [...ofEach, ...gone(members, members.filter(isGone)), ...brokenLinks(status), ...differences(members)]
+}
+
+/** Members without a vote that do not answer. They are one problem, because an autoscaler removes many at a time. */
+function gone(members: readonly MemberStatus[], missing: readonly MemberStatus[]): readonly FoundProblem[] {
+  const [first] = missing
+  if (first === undefined) return []
+  const isOne = missing.length === 1
+  const names = some(missing.map(({ id }) => id))
+  const what = `${names} ${isOne ? 'does not answer. It has' : 'do not answer. They have'} no vote. ${toleranceOf(members)}`
+  const check = `On ${isOne ? 'its machine' : 'their machines'}, run \`systemctl status 'raft-sidecar@*'\`.`
+  const next = `${check} A machine that is gone leaves the list after a day, or now with \`raft-sidecar remove ${first.id}\`.`
+  return [{ ...warning('member-unreachable', what, next), member: isOne ? first.id : null }]
 }
 
 function problemsOf({ id: own, members, commitIndex }: NodeStatus, member: MemberStatus): readonly FoundProblem[] {
@@ -25,7 +40,9 @@ function problemsOf({ id: own, members, commitIndex }: NodeStatus, member: Membe
     const next = `To see more, run \`journalctl -u 'raft-sidecar@*' -p warning\` on both.`
     problems.push(warning('member-refused', what, next))
   } else if (!reachable) {
-    const witness = members.find((other) => !other.self && other.id !== id && reaches(other, id))
+    const witness = members.find(
+      (other) => !other.self && other.id !== id && isLinked(other, member) && reaches(other, id),
+    )
     const next =
       witness === undefined
         ? `On its machine, run \`systemctl status 'raft-sidecar@*'\`.`
@@ -103,6 +120,11 @@ function linkBetween({ report }: MemberStatus, { id }: MemberStatus): { readonly
   return report?.unreached?.find((other) => other.id === id) ?? null
 }
 
+/** Whether `from` needs a connection to `to`, so that its report says whether it has one. */
+function isLinked(from: MemberStatus, to: MemberStatus): boolean {
+  return from.leader || to.leader || from.report?.source === undefined
+}
+
 /** Whether the member says that it reaches the one with this id. */
 function reaches({ reachable, report }: MemberStatus, id: string): boolean {
   return reachable && report?.unreached !== undefined && !report.unreached.some((other) => other.id === id)
@@ -142,7 +164,7 @@ function valuesOf(
 }
 
 function byValue(values: ReadonlyMap<string, readonly string[]>): string {
-  return [...values].map(([value, ids]) => `${value} on ${list(ids)}`).join(', ')
+  return [...values].map(([value, ids]) => `${value} on ${some(ids)}`).join(', ')
 }
 
 /** Says what one more failure would do. */

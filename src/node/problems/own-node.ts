@@ -55,7 +55,11 @@ export function logProblems(status: NodeStatus): readonly FoundProblem[] {
     const what = `${id} is catching up with ${leader.self ? 'the cluster' : leader.id}${missingPart(own)}.`
     problems.push(warning('catching-up', what, wait, ['caught-up']))
   } else if (leader !== null && own?.role === 'joining')
-    problems.push(warning('catching-up', `${id} has joined the cluster, but is not a voter yet.`, wait, ['caught-up']))
+    problems.push(
+      warning('catching-up', `${id} has joined the cluster, but the leader has not given it a role yet.`, wait, [
+        'caught-up',
+      ]),
+    )
   if (compactionBlocked !== null) {
     // A reason of several sentences ends with its own advice.
     const next = compactionBlocked.includes('. ') ? null : 'To try it now, run `raft-sidecar snapshot`.'

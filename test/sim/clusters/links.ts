@@ -151,6 +151,8 @@ export class Links implements Transport {
     this.#known.get(id)?.accepted?.close()
   }
 
+  setWanted(): void {}
+
   setMembers(members: readonly Member[]): void {
     const others = members.filter(({ id }) => id !== this.#options.identity.id)
     this.#memberIds = new Set(others.map(({ id }) => id))

@@ -140,6 +140,7 @@ export class Network {
         for (const member of members) known.add(member.id)
         this.#dropStrangers(id)
       },
+      setWanted: () => {},
       peers: () => this.#peers(id, owner),
       close: async () => this.detach(id, owner, 0),
     }

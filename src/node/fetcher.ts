@@ -1,0 +1,210 @@
+// A member that does not vote fetches the committed log from a follower, if possible from one in its own zone
+// (relay.ts answers). One request is open at a time. The member keeps its source until a better one is connected.
+
+import { isMember, isVoter, managedVersion, nodeName } from '../raft/configuration.ts'
+import type { NodeId } from '../raft/entry.ts'
+import type { CommittedEntries } from '../raft/messages.ts'
+import type { Contacts } from './contacts.ts'
+import type { Core } from './core.ts'
+import type { MemberReports } from './member-reports.ts'
+import type { FetchEntries } from './peer-messages.ts'
+import type { Proposals } from './proposals.ts'
+import type { Reads } from './reads.ts'
+import { sortedBy } from './voter-plan.ts'
+
+/** A source that does not name a leader is avoided for this many of the longest election timeouts. */
+const avoidFactor = 5
+/** Without a connected voter, this many other members are tried at a time. */
+const maxGuesses = 3
+
+interface Source {
+  readonly id: NodeId
+  /** When it was chosen, or when it last proved useful. */
+  usefulMs: number
+  sendsSnapshot: boolean
+  /** The request that it has not answered yet. */
+  open: (Pick<FetchEntries, 'fetchId' | 'isEager' | 'leader'> & { readonly sentMs: number }) | null
+}
+
+export class Fetcher {
+  readonly #core: Core
+  readonly #reports: MemberReports
+  readonly #contacts: Contacts
+  readonly #proposals: Proposals
+  readonly #reads: Reads
+  #source: Source | null = null
+  /** Since when this node wants a source and has none. Null while it has one, or needs none. */
+  #lacksSinceMs: number | null = null
+  #leaderSeenMs: number
+  /** When each source failed last. */
+  readonly #failedMs = new Map<NodeId, number>()
+  #lastFetchId = 0
+  /** The commit index when the last request was sent. */
+  #askedAfter = 0
+  #leaderCommit = 0
+
+  constructor(core: Core, reports: MemberReports, contacts: Contacts, proposals: Proposals, reads: Reads) {
+    this.#core = core
+    this.#reports = reports
+    this.#contacts = contacts
+    this.#proposals = proposals
+    this.#reads = reads
+    this.#leaderSeenMs = core.startedMs
+  }
+
+  /** Null without a source. Undefined when this node does not fetch. */
+  get source(): NodeId | null | undefined {
+    return this.#source?.id ?? (this.#isNeeded(this.#core.options.clock.monotonicMs()) ? null : undefined)
+  }
+
+  /** The highest commit index that a source has named. */
+  get leaderCommit(): number {
+    return this.#leaderCommit
+  }
+
+  /** Whether this node has no source, but should have one. */
+  get isSearching(): boolean {
+    return this.#lacksSinceMs !== null
+  }
+
+  answered({ from, fetchId, entries, sendsSnapshot, leader, leaderCommit }: CommittedEntries, nowMs: number): void {
+    const source = this.#source
+    this.#leaderCommit = Math.max(this.#leaderCommit, leaderCommit)
+    if (source?.id !== from) return
+    if (leader !== null || entries.length > 0) source.usefulMs = nowMs
+    source.sendsSnapshot = sendsSnapshot
+    if (source.open?.fetchId === fetchId) source.open = null
+  }
+
+  /** The open request may be lost. */
+  peerUp(id: NodeId): void {
+    if (this.#source?.id === id) this.#source.open = null
+  }
+
+  /** Chooses the source. */
+  tick(nowMs: number): void {
+    const { raft, options } = this.#core
+    const { electionTimeoutMinMs, electionTimeoutMaxMs } = options.raft
+    if (raft.leader !== null) this.#leaderSeenMs = nowMs
+    if (!this.#isNeeded(nowMs)) {
+      this.#source = null
+      this.#lacksSinceMs = null
+      this.#contacts.useSources([])
+      return
+    }
+    for (const [id, atMs] of this.#failedMs)
+      if (nowMs - atMs >= avoidFactor * electionTimeoutMaxMs) this.#failedMs.delete(id)
+    const current = this.#source
+    if (current !== null) {
+      const hasFailed = nowMs - current.usefulMs > electionTimeoutMinMs + electionTimeoutMaxMs
+      if (hasFailed) this.#failedMs.set(current.id, nowMs)
+      if (hasFailed || !this.#isUsable(current.id)) this.#source = null
+    }
+    const ranked = this.#rank()
+    const id = this.#choose(ranked, nowMs)
+    if (id !== null && id !== this.#source?.id) this.#source = { id, usefulMs: nowMs, sendsSnapshot: false, open: null }
+    this.#lacksSinceMs = id === null ? (this.#lacksSinceMs ?? nowMs) : null
+    const isGood = id !== null && raft.leader !== null
+    this.#contacts.useSources(isGood ? ranked.slice(0, ranked.indexOf(id) + 1) : ranked)
+    this.#guess(nowMs)
+  }
+
+  /** Called at the end of each turn. Sends the next request when it is due. */
+  ask(nowMs: number): void {
+    const source = this.#source
+    if (source === null) return
+    const { raft, options } = this.#core
+    const isEager = this.#proposals.size > 0 || this.#reads.awaitsEntries || this.#core.isLeaving
+    const { open } = source
+    const isLate = open !== null && nowMs - open.sentMs > 1.5 * options.raft.electionTimeoutMinMs
+    if (open !== null && !isLate && open.leader === raft.leader && (open.isEager || !isEager)) return
+    // A slow disk holds the requests back. Otherwise the entries would fill the memory.
+    if (raft.log.durableIndex < this.#askedAfter) return
+    this.#askedAfter = raft.commitIndex
+    const request = { fetchId: ++this.#lastFetchId, leader: raft.leader, isEager }
+    source.open = { sentMs: nowMs, ...request }
+    options.transport.send({
+      type: 'FetchEntries',
+      from: options.id,
+      to: source.id,
+      term: raft.currentTerm,
+      commitIndex: raft.commitIndex,
+      lastEntry: raft.log.lastEntry,
+      ...request,
+    })
+  }
+
+  /** A voter without a leader asks, too, because it may have lost its vote while it was away. */
+  #isNeeded(nowMs: number): boolean {
+    const { raft, options } = this.#core
+    if (raft.role.name === 'leader' || options.version < managedVersion) return false
+    const { configuration } = raft.log.configuration
+    if (!isMember(configuration, raft.id) || (this.#core.isManaged && !isVoter(configuration, raft.id))) return true
+    return raft.leader === null && nowMs - this.#leaderSeenMs > options.raft.electionTimeoutMaxMs
+  }
+
+  /** The voters, and all connected nodes, because the voters that this node knows may be gone. The best come first. */
+  #rank(): readonly NodeId[] {
+    const { voters, options } = this.#core
+    const connected = options.transport.peers().flatMap(({ id, connected }) => (connected ? [id] : []))
+    const ids = [...new Set([...voters, ...connected])].filter((id) => id !== options.id)
+    return sortedBy(ids, (id) => {
+      const report = this.#reports.of(id)
+      const votes = report === null ? voters.includes(id) : report.source === undefined
+      // A zone that is still unknown is worth a connection.
+      const isFar = report !== null && (report.zone ?? null) !== (options.zone ?? null)
+      const failedMs = this.#failedMs.get(id)
+      // Each member prefers another follower, and keeps it when other voters come and go.
+      const order = hash(`${options.id} ${id}`)
+      return [
+        Number(failedMs !== undefined),
+        failedMs ?? 0,
+        Number(!votes),
+        Number(this.#leads(id)),
+        Number(isFar),
+        order,
+      ]
+    })
+  }
+
+  #choose(ranked: readonly NodeId[], nowMs: number): NodeId | null {
+    const { heartbeatIntervalMs, electionTimeoutMinMs } = this.#core.options.raft
+    // Another source would begin again with its own snapshot.
+    if (this.#source?.sendsSnapshot && ranked.includes(this.#source.id)) return this.#source.id
+    const id = ranked.find((each) => this.#isUsable(each))
+    if (id === undefined) return null
+    if (this.#source !== null || id === ranked[0]) return id
+    // A better source may be connected in a moment.
+    const patienceMs = this.#leads(id) ? electionTimeoutMinMs : heartbeatIntervalMs
+    return nowMs - (this.#lacksSinceMs ?? nowMs) >= patienceMs ? id : null
+  }
+
+  #isUsable(id: NodeId): boolean {
+    const peer = this.#core.peer(id)
+    return peer?.connected === true && (peer.version ?? 0) >= managedVersion && this.#reports.of(id) !== null
+  }
+
+  #leads(id: NodeId): boolean {
+    const { leader } = this.#core.raft
+    return leader === null ? this.#reports.of(id)?.leader === nodeName(id) : leader === id
+  }
+
+  /** All voters that this node knows may have left while it was away. The other members know their successors. */
+  #guess(nowMs: number): void {
+    const { members, voters, options } = this.#core
+    const { electionTimeoutMaxMs } = options.raft
+    if (nowMs - this.#leaderSeenMs < 2 * electionTimeoutMaxMs) return
+    if (voters.some((id) => this.#isUsable(id) && !this.#failedMs.has(id))) return
+    const round = Math.floor(nowMs / (2 * electionTimeoutMaxMs))
+    const others = members.flatMap(({ id, role }) => (role === 'voter' || id === options.id ? [] : [id]))
+    const guesses = sortedBy(others, (id) => [hash(`${round} ${id}`)]).slice(0, maxGuesses)
+    this.#contacts.reach(guesses, electionTimeoutMaxMs)
+  }
+}
+
+/** FNV-1a, mixed once more, so that names which differ in their last letter are far apart. */
+function hash(text: string): number {
+  let value = 0x811c9dc5
+  for (let at = 0; at < text.length; at++) value = Math.imul(value ^ text.charCodeAt(at), 0x01000193)
+  return Math.imul(value ^ (value >>> 15), 0x85ebca6b) >>> 0
+}
