@@ -3,7 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { getHeapStatistics } from 'node:v8'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { type Api, createApi } from './api/server.ts'
 import { type Config, formatAddress, loadConfig } from './config/config.ts'
 import { withReachableListeners } from './config/own-name.ts'
@@ -96,6 +96,9 @@ export async function runSidecar(): Promise<void> {
   const slowStart = setTimeout(() => notifier.status(starting), 1000)
   const sidecar = await assemble(config, logger, notifier, onFatal)
   clearTimeout(slowStart)
+  // By default, V8 lets garbage grow to four times the live data, which looks like a leak. This comes after the start,
+  // because a changed flag makes Node compile its own modules again.
+  setFlagsFromString('--heap-growing-percent=50')
   answerClients = () => sidecar.api.close()
 
   const { apiListen, peerListen } = config
