@@ -20,13 +20,14 @@ const frameBytes = 160
 const attributeBytes = 20
 /** Upper bound for the name and the due time of a schedule. */
 const scheduleBytes = 160
-const closingBrace = 0x7d
+const space = 0x20
+const quote = 0x22
+const backslash = 0x5c
 
 export class ApplyBodyEncoder {
   readonly #head: string
-  // Commands that were appended together share their timestamp, and printing one costs more than the rest of the frame.
-  #lastTimestampMs = Number.NaN
-  #lastTimestamp = ''
+  // Commands that were appended together share these fields, and printing them costs more than the rest of the frame.
+  #shared = { term: 0, timestampMs: Number.NaN, bytes: Buffer.alloc(0) }
 
   constructor(cluster: string, node: string) {
     this.#head = `{"cluster":${JSON.stringify(cluster)},"node":${JSON.stringify(node)},"after":`
@@ -36,35 +37,60 @@ export class ApplyBodyEncoder {
     const size = commands.reduce((sum, command) => sum + requestBytesOf(command), 0)
     const body = Buffer.allocUnsafe(Buffer.byteLength(this.#head) + frameBytes + size)
     let offset = body.write(`${this.#head}${after},"commands":[`, 0, 'utf8')
-    let separator = ''
     for (const command of commands) {
-      const { index, term, timestampMs, kind, key, traceparent, payload } = command
-      const due = dueOf(command)
-      let frame = `${separator}{"index":${indexText(index)},"term":${term},"timestamp":"${this.#timestamp(timestampMs)}",`
-      if (key !== null) frame += `"key":${JSON.stringify(key)},`
-      if (traceparent !== null) frame += `"traceparent":${JSON.stringify(traceparent)},`
-      if (due !== null) frame += `"schedule":{"name":"${due.name}","due":"${new Date(due.dueMs).toISOString()}"},`
-      separator = ','
-      if (kind === 'bytes') {
-        offset += body.write(`${frame}"bytes":"${base64(payload)}"}`, offset, 'latin1')
-      } else {
-        offset += body.write(`${frame}"command":`, offset, 'latin1')
-        body.set(payload, offset)
-        offset += payload.length
-        body[offset++] = closingBrace
-      }
+      if (command !== commands[0]) offset = putText(body, offset, ',')
+      offset = this.#put(body, offset, command)
     }
-    offset += body.write(']}', offset, 'latin1')
-    return body.subarray(0, offset)
+    return body.subarray(0, putText(body, offset, ']}'))
   }
 
-  #timestamp(timestampMs: number): string {
-    if (timestampMs !== this.#lastTimestampMs) {
-      this.#lastTimestampMs = timestampMs
-      this.#lastTimestamp = new Date(timestampMs).toISOString()
-    }
-    return this.#lastTimestamp
+  /** Returns the offset after the command. */
+  #put(body: Buffer, start: number, command: Entry): number {
+    const { index, kind, key, traceparent, payload } = command
+    const due = dueOf(command)
+    let offset = putText(body, start, '{"index":')
+    offset = putText(body, offset, indexText(index))
+    offset = putBytes(body, offset, this.#sharedFields(command))
+    if (key !== null) offset = putString(body, putText(body, offset, ',"key":'), key)
+    if (traceparent !== null) offset = putString(body, putText(body, offset, ',"traceparent":'), traceparent)
+    if (due !== null)
+      offset = putText(body, offset, `,"schedule":{"name":"${due.name}","due":"${new Date(due.dueMs).toISOString()}"}`)
+    if (kind === 'bytes') offset += body.write(`,"bytes":"${base64(payload)}"`, offset, 'latin1')
+    else offset = putBytes(body, putText(body, offset, ',"command":'), payload)
+    return putText(body, offset, '}')
   }
+
+  #sharedFields({ term, timestampMs }: Entry): Buffer {
+    if (term !== this.#shared.term || timestampMs !== this.#shared.timestampMs) {
+      const bytes = Buffer.from(`,"term":${term},"timestamp":"${new Date(timestampMs).toISOString()}"`)
+      this.#shared = { term, timestampMs, bytes }
+    }
+    return this.#shared.bytes
+  }
+}
+
+// These return the offset after what they have written. For short ASCII texts, a loop is faster than `write`.
+
+function putText(body: Buffer, offset: number, text: string): number {
+  for (let at = 0; at < text.length; at++) body[offset + at] = text.charCodeAt(at)
+  return offset + text.length
+}
+
+/** As a JSON string. */
+function putString(body: Buffer, offset: number, text: string): number {
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code < space || code === quote || code === backslash) return putText(body, offset, JSON.stringify(text))
+    body[offset + 1 + at] = code
+  }
+  body[offset] = quote
+  body[offset + 1 + text.length] = quote
+  return offset + text.length + 2
+}
+
+function putBytes(body: Buffer, offset: number, bytes: Uint8Array): number {
+  body.set(bytes, offset)
+  return offset + bytes.length
 }
 
 /** Upper bound for the part of a request that a command takes. */

@@ -1,7 +1,7 @@
 // One connection to the application, kept alive, one request at a time. Requests are signed when there is a secret.
 // Answers are bounded in time and size.
 
-import { Client, errors } from 'undici'
+import { Client, type Dispatcher, errors } from 'undici'
 import { messageOf } from '../errors.ts'
 import type { Clock } from '../node/ports.ts'
 import type { HookAnswer } from './answers.ts'
@@ -62,23 +62,16 @@ export class HookClient {
   /** Rejects with a sentence when there is no complete answer in time. */
   async request(request: HookRequest): Promise<HookAnswer> {
     const { method, path, body } = request
-    const abort = new AbortController()
+    const reader = new AnswerReader()
     // undici's own time-outs begin again with every part of an answer. This one bounds the whole answer.
     const cancel = this.#clock.after(this.#timeoutMs, () =>
-      abort.abort(new Error(`no complete answer within ${this.#timeoutMs} ms`)),
+      reader.abort(new Error(`no complete answer within ${this.#timeoutMs} ms`)),
     )
     try {
-      const headers = this.#headers(request)
-      const response = await this.#client.request({ method, path, headers, body, signal: abort.signal })
-      const retryAfter = response.headers['retry-after']
-      return {
-        status: response.statusCode,
-        retryAfter: typeof retryAfter === 'string' ? retryAfter : null,
-        body: await response.body.text().catch(nullIfTooLong),
-      }
+      this.#client.dispatch({ method, path, headers: this.#headers(request), body }, reader)
+      return await reader.answer
     } catch (error) {
-      const why = abort.signal.aborted ? messageOf(abort.signal.reason) : messageOf(error)
-      throw new Error(`${method} ${this.#origin}${path} got no answer: ${why}`, { cause: error })
+      throw new Error(`${method} ${this.#origin}${path} got no answer: ${messageOf(error)}`, { cause: error })
     } finally {
       cancel()
     }
@@ -98,7 +91,53 @@ export class HookClient {
   }
 }
 
-function nullIfTooLong(error: unknown): null {
-  if (error instanceof errors.ResponseExceededMaxSizeError) return null
-  throw error
+/** Collects one answer. undici's `request` would create a stream and need an abort signal, and both are slow. */
+class AnswerReader implements Dispatcher.DispatchHandler {
+  #resolve: (answer: HookAnswer) => void = () => {}
+  #reject: (error: Error) => void = () => {}
+  readonly answer = new Promise<HookAnswer>((resolve, reject) => {
+    this.#resolve = resolve
+    this.#reject = reject
+  })
+  /** Null until the request has a connection. */
+  #controller: Dispatcher.DispatchController | null = null
+  #abortReason: Error | null = null
+  #status = 0
+  #retryAfter: string | null = null
+  readonly #parts: Buffer[] = []
+
+  abort(reason: Error): void {
+    this.#abortReason = reason
+    this.#reject(reason)
+    this.#controller?.abort(reason)
+  }
+
+  onRequestStart(controller: Dispatcher.DispatchController): void {
+    this.#controller = controller
+    if (this.#abortReason !== null) controller.abort(this.#abortReason)
+  }
+
+  onResponseStart(_controller: unknown, status: number, headers: Record<string, unknown>): void {
+    const retryAfter = headers['retry-after']
+    this.#status = status
+    this.#retryAfter = typeof retryAfter === 'string' ? retryAfter : null
+  }
+
+  onResponseData(_controller: unknown, part: Buffer): void {
+    this.#parts.push(part)
+  }
+
+  onResponseEnd(): void {
+    const text = Buffer.concat(this.#parts).toString()
+    this.#end(text.startsWith('\ufeff') ? text.slice(1) : text)
+  }
+
+  onResponseError(_controller: unknown, error: Error): void {
+    if (error instanceof errors.ResponseExceededMaxSizeError) this.#end(null)
+    else this.#reject(error)
+  }
+
+  #end(body: string | null): void {
+    this.#resolve({ status: this.#status, retryAfter: this.#retryAfter, body })
+  }
 }

@@ -62,9 +62,9 @@ export class KeptResults {
 
   /** Keeps the results of the commands in a batch that have a key. */
   keepAll(commands: readonly Entry[], results: readonly string[]): void {
-    for (const [i, { index, key }] of commands.entries()) {
+    commands.forEach(({ index, key }, i) => {
       if (key !== null) this.keep(index, results[i] as string)
-    }
+    })
   }
 
   /** Returns whether any of them was new. */
@@ -93,10 +93,10 @@ export class KeptResults {
     if (this.#results.size < this.#sweepAtSize) return
     const keyed = source.keyedIndexes()
     const kept = new Map<number, string | null>()
-    for (const [index, json] of this.#results) {
+    this.#results.forEach((json, index) => {
       if (keyed.has(index)) kept.set(index, json)
       else this.#totalBytes -= sizeOf(json)
-    }
+    })
     this.#results = kept
     this.#sweepAtSize = kept.size + keyed.size + minSweptResults
   }
