@@ -27,7 +27,7 @@ export function addRaftHeaders(reply: FastifyReply, { node, closing }: Pick<ApiC
 export function answerWrite(
   reply: FastifyReply,
   { node, closing }: ApiContext,
-  { index, term }: CommittedCommand,
+  { index, term }: Pick<CommittedCommand, 'index' | 'term'>,
   status: number,
   json: string,
   etag: string | null = null,

@@ -4,7 +4,7 @@
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../errors.ts'
 import type { AppliedCommand, NewCommand } from '../node/contract.ts'
-import { answerJson, commandText, resultText } from './answer.ts'
+import { answerWrite, commandText, resultText } from './answer.ts'
 import { bodyTypeOf, commandTooLarge, readProposal, unsupported } from './body.ts'
 import { CommandQuery, CommandResponse, proposalHeaders, proposalProblems, requireJson } from './commands.ts'
 import type { ApiContext } from './options.ts'
@@ -94,9 +94,9 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
         lease.close()
       }
       const results = await proposed
-      const lastIndex = Math.max(node.appliedIndex('application'), ...results.map(indexOfResult))
-      reply.header('raft-index', lastIndex)
-      return answerJson(reply, wait === 'committed' ? 202 : 200, await batchText(results, wait))
+      const index = results.reduce((last, one) => Math.max(last, indexOfResult(one)), node.appliedIndex('application'))
+      const text = await batchText(results, wait)
+      answerWrite(reply, context, { index, term: node.currentTerm }, wait === 'committed' ? 202 : 200, text)
     },
   )
 }

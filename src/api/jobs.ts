@@ -102,7 +102,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
           requireJson(line, what)
           return adding(line)
         })
-        return answerLines(reply, await transactMany(context, request, all), addedAnswer)
+        return answerLines(reply, context, await transactMany(context, request, all), addedAnswer)
       }
       // A refusal after the job was added would look as if nothing had happened.
       if (wait !== undefined) reply.raw.once('close', context.streams.take())
@@ -196,7 +196,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
         finishes.map((finish) => ({ changes: [finish] })),
       )
       if (all.length === 1 && all[0] instanceof ProposalError) throw all[0]
-      return answerLines(reply, all, ({ applied, result }, at) => {
+      answerLines(reply, context, all, ({ applied, result }, at) => {
         if (!('code' in result) || result.code === 'job-finished') return JSON.stringify({ id: finishes[at]?.id })
         const refusal = refusalOf(result.code as RefusalCode, applied)
         if (all.length === 1) throw refusal

@@ -14,7 +14,7 @@ import {
   type TransactionChange,
 } from '../store/coordination-command.ts'
 import type { ChangeResult } from '../store/transactions.ts'
-import { answerJson, answerWrite } from './answer.ts'
+import { answerWrite } from './answer.ts'
 import { proposalHeaders } from './commands.ts'
 import { checked, parseExact, quoted } from './exact-body.ts'
 import { Duration, durationOf, nameOf, queueNameOf, Time, timeOf } from './fields.ts'
@@ -189,7 +189,7 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       const transactions = await readEachLine(context, request, transactionOf)
-      return answerLines(reply, await transactMany(context, request, transactions), transactionAnswer)
+      answerLines(reply, context, await transactMany(context, request, transactions), transactionAnswer)
     },
   )
 }
@@ -197,14 +197,16 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
 /** Answers with one JSON text or problem for each line. */
 export function answerLines(
   reply: FastifyReply,
+  context: ApiContext,
   all: readonly (Transacted | ProposalError)[],
   answerOf: (transacted: Transacted, at: number) => string | Refusal,
-): FastifyReply {
+): void {
   const texts = all.map((one, at) => {
     const answer = one instanceof ProposalError ? one : answerOf(one, at)
     return typeof answer === 'string' ? answer : problemText(problemOf(answer, reply.request) as Problem)
   })
-  return answerJson(reply, 200, `{"results":[${texts.join(',')}]}`)
+  const place = { index: context.node.appliedIndex('store'), term: context.node.currentTerm }
+  answerWrite(reply, context, place, 200, `{"results":[${texts.join(',')}]}`)
 }
 
 function transactionAnswer({ applied, result }: Transacted): string | Refusal {
