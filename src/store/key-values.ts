@@ -142,9 +142,15 @@ export class KeyValues {
    * The current items, after the entry at `index`. Later changes of the data do not change them. They can be read once.
    */
   copy(index: number): Iterable<KeyValue> {
-    const copy = new KeyValuesCopy(this.#shards, index)
-    this.#copies = [...this.#copies.filter((each) => each.deref() !== undefined), new WeakRef(copy)]
+    const copy = new KeyValuesCopy(this.#shards, index, () => this.#forgetCopies())
+    this.#forgetCopies()
+    this.#copies = [...this.#copies, new WeakRef(copy)]
     return copy
+  }
+
+  /** Forgets the copies that were read or abandoned, because each one slows down every write. */
+  #forgetCopies(): void {
+    this.#copies = this.#copies.filter((each) => each.deref()?.isRead === false)
   }
 
   *#keys(): Generator<string, void, undefined> {
@@ -181,10 +187,16 @@ class KeyValuesCopy implements Iterable<KeyValue> {
   readonly #index: number
   /** Shards that the copy has not read yet, each with the items that were replaced or deleted there since. */
   readonly #unread: Map<Shard, KeyValue[]>
+  readonly #onRead: () => void
 
-  constructor(shards: readonly Shard[], index: number) {
+  constructor(shards: readonly Shard[], index: number, onRead: () => void) {
     this.#index = index
     this.#unread = new Map(shards.map((shard) => [shard, []]))
+    this.#onRead = onRead
+  }
+
+  get isRead(): boolean {
+    return this.#unread.size === 0
   }
 
   /** Call it before this item is replaced or deleted. */
@@ -198,6 +210,7 @@ class KeyValuesCopy implements Iterable<KeyValue> {
       // The array is complete before the first item is used, because the shard may change after that.
       yield* [...shard.values(), ...old].filter((item) => changedIndexOf(item) <= this.#index)
     }
+    this.#onRead()
   }
 }
 

@@ -17,7 +17,7 @@
 // Writing and reading both return to the event loop after each chunk, whatever the size of the store.
 
 import { InvalidSnapshotError } from '../errors.ts'
-import { fieldsOf, isIndex, jsonProblem, parseJson } from '../json.ts'
+import { fieldsOf, indexText, isIndex, jsonProblem, parseJson } from '../json.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import { coordinationVersion, name, unixMs } from './coordination-command.ts'
@@ -102,8 +102,9 @@ function* encodeLines(copy: StoreCopy): Generator<string, void, undefined> {
   }
   yield* encodeRows(copy.rows)
   for (const { key, valueJson, createdIndex, modifiedIndex, lifetime } of copy.values) {
-    const more = lifetime === undefined ? [] : [lifetime.expiresMs, lifetime.session, lifetime.index]
-    yield `i ${JSON.stringify([key, createdIndex, modifiedIndex, ...more])}\t${valueJson}\n`
+    const more =
+      lifetime === undefined ? '' : `,${lifetime.expiresMs},${JSON.stringify(lifetime.session)},${lifetime.index}`
+    yield `i [${JSON.stringify(key)},${indexText(createdIndex)},${indexText(modifiedIndex)}${more}]\t${valueJson}\n`
   }
 }
 
