@@ -307,6 +307,8 @@ describe('the defaults', () => {
         { id: 'n3', peerAddress: '[fd00::3]:4000', role: 'voter' },
       ],
       join: null,
+      zone: null,
+      leaveOnStop: false,
       peerAddress: '10.0.0.1:4000',
       peerListen: { host: '10.0.0.1', port: 4000 },
       peerCredentials: { kind: 'secret', secrets: [peerSecret], file: null },

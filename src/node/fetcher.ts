@@ -57,23 +57,25 @@ export class Fetcher {
     return this.#source?.id ?? (this.#isNeeded(this.#core.options.clock.monotonicMs()) ? null : undefined)
   }
 
-  /** The highest commit index that a source has named. */
+  /** The commit index that the source has named last. */
   get leaderCommit(): number {
     return this.#leaderCommit
   }
 
-  /** Whether this node has no source, but should have one. */
+  /** Whether this node has no working source, but should have one. */
   get isSearching(): boolean {
-    return this.#lacksSinceMs !== null
+    return this.#source === null ? this.#lacksSinceMs !== null : !this.#isUsable(this.#source.id)
   }
 
-  answered({ from, fetchId, entries, sendsSnapshot, leader, leaderCommit }: CommittedEntries, nowMs: number): void {
+  /** Returns whether the answer is from the source. Other nodes must not change the log. */
+  answered({ from, fetchId, entries, sendsSnapshot, leader, leaderCommit }: CommittedEntries, nowMs: number): boolean {
     const source = this.#source
-    this.#leaderCommit = Math.max(this.#leaderCommit, leaderCommit)
-    if (source?.id !== from) return
+    if (source?.id !== from) return false
+    this.#leaderCommit = leaderCommit
     if (leader !== null || entries.length > 0) source.usefulMs = nowMs
     source.sendsSnapshot = sendsSnapshot
     if (source.open?.fetchId === fetchId) source.open = null
+    return true
   }
 
   /** The open request may be lost. */

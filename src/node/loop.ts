@@ -24,6 +24,7 @@ import { Readers } from './readers.ts'
 import { Reads } from './reads.ts'
 import { Relay } from './relay.ts'
 import { Reporter } from './reporter.ts'
+import { Rest } from './rest.ts'
 import { Rivals } from './rivals.ts'
 import { Roster } from './roster.ts'
 import { Routing } from './routing.ts'
@@ -89,6 +90,17 @@ function createParts(core: Core) {
     installation,
   })
   const reporter = new Reporter(core, reports, relay, status)
+  const rest = new Rest(core, {
+    proposals,
+    reads,
+    relay,
+    fetcher,
+    rivals,
+    sessions,
+    scheduler,
+    timekeeper,
+    usefulLeader,
+  })
   const peerEvents = new PeerEvents(core, {
     proposals,
     routing,
@@ -140,6 +152,7 @@ function createParts(core: Core) {
     fetcher,
     relay,
     roster,
+    rest,
   }
 }
 
@@ -199,25 +212,6 @@ export class Loop implements Turns {
     })
   }
 
-  /** For how long the next tick can wait. Each wake-up costs CPU time, so an idle node has few. */
-  #restMs(nowMs: number): number {
-    const { raft, store, state, isLeaving } = this.core
-    const { proposals, reads, relay, fetcher, sessions, scheduler } = this.parts
-    const { role, commitIndex, log } = raft
-    const isDone = store.appliedIndex === log.lastIndex && log.durableIndex === log.lastIndex
-    const isWaiting = proposals.size > 0 || !reads.isIdle || relay.hasBatch || fetcher.isSearching
-    if (state !== 'running' || isLeaving || raft.leader === null || !isDone || isWaiting) return 0
-    const longestMs = Math.min(1.5 * this.#options.raft.heartbeatIntervalMs, sessions.restMs)
-    if (role.name === 'follower' && role.refusedPreVotes.size > 0) return 0
-    if (role.name !== 'leader') return Math.min(role.electionDeadlineMs - nowMs, longestMs)
-    const isTold = [...role.progress.values()].every(({ sentCommitIndex }) => sentCommitIndex === commitIndex)
-    if (!isTold || role.transfer !== null || !raft.holdsQuorum(nowMs)) return 0
-    const restMs = Math.min(role.heartbeatDueMs - nowMs + 1, longestMs)
-    const clusterTimeMs = nowMs + restMs + role.clusterTimeOffsetMs
-    const timestampMs = Math.max(this.core.unixMs(), store.now.timestampMs) + restMs
-    return store.isDue({ clusterTimeMs, timestampMs }) || !scheduler.isIdleThrough(timestampMs) ? 0 : restMs
-  }
-
   /** One turn: all inputs first, then all resulting work. */
   turn(): void {
     const { raft } = this.core
@@ -243,7 +237,7 @@ export class Loop implements Turns {
     snapshots.reconcile()
     events.update()
     if (this.core.state === 'stopped' || !(isTick || isResting)) return
-    const delayMs = Math.max(this.#restMs(nowMs), this.#tickIntervalMs)
+    const delayMs = Math.max(this.parts.rest.lengthMs(nowMs), this.#tickIntervalMs)
     if (isTick || nowMs + delayMs < this.#nextTickMs - this.#tickIntervalMs) this.#scheduleTick(nowMs, delayMs)
   }
 

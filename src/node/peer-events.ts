@@ -116,7 +116,7 @@ export class PeerEvents implements TransportEvents {
     const { raft } = this.#core
     if (message.type === 'ReadIndexRequest' && !this.#neighbours.timekeeper.admitQuestion(message.from, nowMs)) return
     this.#remember(message)
-    if (message.type === 'CommittedEntries') this.#neighbours.fetcher.answered(message, nowMs)
+    if (message.type === 'CommittedEntries' && !this.#neighbours.fetcher.answered(message, nowMs)) return
     const isOfLeader =
       message.type === 'AppendEntries' || (message.type === 'CommittedEntries' && message.leader !== null)
     if (isOfLeader && message.term === raft.currentTerm) this.#neighbours.lags.observe(message.leaderCommit, nowMs)

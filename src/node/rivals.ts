@@ -146,14 +146,21 @@ export class Rivals {
     const known = this.#places.get(peerAddress)
     if (known !== undefined) {
       // A machine that did not answer has just started.
-      if (known.isSilent || this.#hasDeparted(known.member)) known.dueMs = this.#nextMs = 0
       known.hasCalled = true
+      if (!known.isSilent && !this.#hasDeparted(known.member)) return
+      known.dueMs = this.#nextMs = 0
+      this.#core.schedule()
       return
     }
     const callers = [...this.#places.values()].filter(({ isNamed }) => !isNamed)
     const replaced = callers.find(({ found }) => found === null) ?? callers[0]
     if (replaced !== undefined && callers.length >= maxCallers) this.#places.delete(replaced.peerAddress)
     this.#add(peerAddress, false)
+  }
+
+  /** Whether a visit should begin at the next tick. */
+  get isHurried(): boolean {
+    return this.#nextMs === 0
   }
 
   /** What this node tells others about its cluster. */

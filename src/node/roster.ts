@@ -64,6 +64,7 @@ export class Roster {
     if (this.#term !== raft.currentTerm) {
       this.#term = raft.currentTerm
       this.#knownMs.clear()
+      this.#chosen = []
     }
     this.#knownMs = new Map(members.map(({ id }) => [id, this.#knownMs.get(id) ?? nowMs]))
     const unixMs = this.#core.unixMs()

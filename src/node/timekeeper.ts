@@ -40,6 +40,11 @@ export class Timekeeper {
     return this.#term !== currentTerm || (this.#endIndexes.get(from) ?? 0) <= commitIndex
   }
 
+  /** When the first member with sessions will have been silent for too long. */
+  get silentAtMs(): number {
+    return Math.min(...this.#heardMs.values()) + freeAfterMs
+  }
+
   /** Call this only on a leader that a quorum confirms, and whose store has applied the first entry of its term. */
   tick(nowMs: number, clusterTimeMs: number): void {
     const { currentTerm } = this.#core.raft

@@ -38,6 +38,11 @@ export class UsefulLeader {
     this.#reports = reports
   }
 
+  /** Whether the application or the zone of this node fails, so that leadership may soon have to move. */
+  get isWatching(): boolean {
+    return this.#failure !== null || this.#zoneFailsSinceMs !== null
+  }
+
   /** Call this only on a leader that a quorum confirms. */
   tick(nowMs: number): void {
     const { raft, options } = this.#core

@@ -46,7 +46,7 @@ interface Links extends Conversation {
 
 /** Accepted links of one channel. A peer never needs more than it dials at once. */
 const maxAccepted = 5
-/** More nodes than can join while a member is behind. */
+/** More than the voters of any cluster, all of which dial a member that joins. */
 const maxGuests = 16
 /** Links that neither node wants are closed after this time. By then both nodes know it, and neither reports a loss. */
 const lingerMs = 1000

@@ -362,6 +362,14 @@ describe('the standing that a member acknowledges later', () => {
     assert.equal(store.saved.size, maxKnownPeers)
     assert.ok(store.saved.has('m0') && !store.saved.has('m1') && store.saved.has('one more'))
   })
+
+  test('is kept for a voter, however many other members have come since', async () => {
+    const { store } = new Kit()
+    const isVoter = (id: string) => id === 'm0'
+    const knownPeers = new KnownPeers({ id: 'n1', store, after: new ManualClock().after, onFailure: () => {}, isVoter })
+    for (let i = 0; i < 2 * maxKnownPeers; i++) await knownPeers.greeted(`m${i}`, whole)
+    assert.deepEqual([store.saved.size, store.saved.has('m0'), store.saved.has('m1')], [maxKnownPeers, true, false])
+  })
 })
 
 test('a member that keeps its data is always accepted, and one that has lost a promise or a run is refused', async () => {

@@ -20,7 +20,7 @@ import {
   type MembershipRequest,
 } from '../../src/raft/membership.ts'
 import type { Raft } from '../../src/raft/raft.ts'
-import { ManualClock } from './fakes.ts'
+import { ManualClock, testSettings } from './fakes.ts'
 import { memberReport } from './node-kit.ts'
 import { some } from './some.ts'
 import { type Watched, watch } from './watched.ts'
@@ -113,6 +113,7 @@ class Bench {
           visit: async (address) => this.#visit(address),
           peers: () => this.#peers,
         },
+        surroundings: testSettings.surroundings,
         storage: { newestSnapshot: { sizeBytes: 1_000 } },
         clock: this.clock,
         raft: { heartbeatIntervalMs: 100, electionTimeoutMaxMs: patienceMs },
@@ -122,6 +123,7 @@ class Bench {
         return bench.configuration.members
       },
       unixMs: () => 0,
+      peer: (peer) => this.#peers.find((each) => each.id === peer) ?? null,
       get state() {
         return bench.isStopped ? 'stopped' : 'running'
       },
@@ -134,6 +136,7 @@ class Bench {
           return bench.reports
         },
       }),
+      some({ choose: () => {} }),
     )
     return Object.assign(new Membership(core, changes, 0), { changes })
   }

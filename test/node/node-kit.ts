@@ -9,6 +9,7 @@ import type { Surroundings } from '../../src/node/core.ts'
 import { type NodeOptions, RaftNode } from '../../src/node/node.ts'
 import type { MemberReportMessage, PeerMessage } from '../../src/node/peer-messages.ts'
 import type { NodeEvent, Standing } from '../../src/node/ports.ts'
+import type { Configuration } from '../../src/raft/configuration.ts'
 import { type Entry, type EntryId, type EntryTimes, isCommand, type NodeId } from '../../src/raft/entry.ts'
 import type { AppendEntries } from '../../src/raft/messages.ts'
 import type { Recovered } from '../../src/raft/work.ts'
@@ -48,6 +49,9 @@ export interface KitSetup {
   /** What is known of the peers at the start. */
   readonly knownPeers?: ReadonlyMap<NodeId, Standing>
   readonly surroundings?: Surroundings
+  /** Replaces `voters` and `learners`. */
+  readonly configuration?: Configuration
+  readonly zone?: string
 }
 
 type Sent<T> = Extract<PeerMessage, { readonly type: T }>
@@ -67,10 +71,13 @@ export class NodeKit {
   #answered = new Set<AppendEntries>()
 
   constructor(setup: KitSetup = {}) {
-    const { voters = ['n1', 'n2', 'n3'], learners = [], log = [] } = setup
+    const { log = [] } = setup
     const recovered = recoveredOf(setup)
     this.storage = new FakeStorage(this.journal, recovered, logOf(log, recovered.base.index + 1), setup.store)
-    this.transport = new FakeTransport(this.journal, [...voters, ...learners])
+    this.transport = new FakeTransport(
+      this.journal,
+      recovered.configurations[0]?.configuration.members.map(({ id }) => id) ?? [],
+    )
     this.node = new RaftNode({
       incarnation: '0011223344556677',
       joinedIndex: 0,
@@ -92,6 +99,7 @@ export class NodeKit {
       version: setup.version ?? testSettings.version,
       release: testSettings.release,
       settings: testSettings.settings,
+      zone: setup.zone ?? null,
       appUrl: 'http://n1.test',
       onFatal: (error) => this.fatal.push(error),
     })
@@ -207,7 +215,9 @@ export function recoveredOf(setup: KitSetup): Recovered {
   const { voters = ['n1', 'n2', 'n3'], learners = [], log = [] } = setup
   const base = setup.base ?? setup.snapshot ?? { term: 0, index: 0 }
   const lastIndex = base.index + log.length
-  const configuration = founding(voters, learners)
+  const configuration = setup.configuration
+    ? { index: 0, configuration: setup.configuration }
+    : founding(voters, learners)
   return {
     hardState: { currentTerm: log.at(-1) ?? base.term, votedFor: null },
     snapshot:

@@ -91,6 +91,7 @@ class Bench {
       }),
       some({ propose }),
       some({ finished: async () => {} }),
+      some({ reach: () => {} }),
     )
     return { store, delivery, storage, skipping, isReachable: true, lags: false }
   }

@@ -106,11 +106,11 @@ export class ReceiverBench {
   /** The leader offers a snapshot to this node, which has committed everything through `commitIndex`. */
   offered(offer: SnapshotOffer, commitIndex: number): void {
     Object.assign(this.#raft, { currentTerm: offer.term, leader: offer.from, commitIndex })
-    this.#installation.received(offer)
+    this.#installation.received(offer, null)
   }
 
   chunk(chunk: SnapshotChunk): void {
-    this.#installation.received(chunk)
+    this.#installation.received(chunk, null)
   }
 
   /** The core declines the complete snapshot. */

@@ -5,6 +5,7 @@ import { membershipErrorCodes } from '../../src/errors.ts'
 import type { CommandState } from '../../src/node/contract.ts'
 import type { ForwardedProposal, ForwardRefused, PeerMessage } from '../../src/node/peer-messages.ts'
 import { maxUint48 } from '../../src/peers/header.ts'
+import type { AppendEntries } from '../../src/raft/messages.ts'
 import { entry } from '../entries.ts'
 
 const uint48 = fc.nat({ max: 2 ** 31 - 1 }).map((n) => (n % 2 === 0 ? n : maxUint48 - n))
@@ -26,7 +27,7 @@ const appendEntries = fc
     payloads: fc.array(payload, { maxLength: 5 }),
     round: natural,
   })
-  .map(({ index, term, payloads, round }): PeerMessage => {
+  .map(({ index, term, payloads, round }): AppendEntries => {
     const entries = payloads.map((bytes, i) => entry({ term, index: index + 1 + i, kind: 'bytes', payload: bytes }))
     return {
       type: 'AppendEntries',
@@ -74,6 +75,58 @@ const name = fc.string({ minLength: 1, maxLength: 64 })
 /** A duration or a size that need not be a whole number. */
 const amount = fc.double({ min: 0, max: 2 ** 60, noNaN: true }).map((n) => n + 0)
 const place = natural.map((n) => Math.max(n, 1))
+
+/** What a member says about itself. */
+const said = {
+  unixMs: uint48,
+  report: fc.record({
+    version: name,
+    settings: fc.dictionary(name, name, { maxKeys: 3, noNullPrototype: true }),
+    roleMs: amount,
+    zone: name,
+    source: fc.option(name),
+    leader: fc.option(name),
+    leaderAddress: fc.option(name),
+    unreached: fc.array(fc.record({ id: name, refusal: fc.option(fc.string()) }), { maxLength: 2 }),
+    otherCluster: fc.option(
+      fc.record({
+        id: fc.string(),
+        peerAddress: fc.string(),
+        digest: fc.string(),
+        after: fc.record({ index: uint48, term: uint48 }),
+        voters: uint48,
+        configurationIndex: uint48,
+        hasQuorum: fc.boolean(),
+      }),
+    ),
+    disk: fc.record({
+      isStalled: fc.boolean(),
+      isFull: fc.boolean(),
+      syncMs: fc.option(amount),
+      room: fc.option(fc.record({ freeBytes: amount, totalBytes: amount })),
+    }),
+    application: fc.option(
+      fc.record({
+        appliedIndex: uint48,
+        lagMs: fc.option(amount),
+        unanswered: fc.option(fc.record({ index: fc.option(uint48), forMs: amount })),
+        blocked: fc.option(fc.string()),
+        warning: fc.option(fc.string()),
+        rejected: fc.option(fc.record({ index: uint48, reason: fc.string() })),
+      }),
+    ),
+  }),
+  progress: fc.array(
+    fc.record({
+      id: name,
+      matchIndex: fc.option(uint48),
+      lag: fc.option(uint48),
+      lagMs: fc.option(amount),
+      snapshotPercent: fc.option(fc.nat(100)),
+    }),
+    { maxLength: 3 },
+  ),
+}
 
 /** Valid messages from a to b, by type. */
 export const messages: Readonly<Record<PeerMessage['type'], fc.Arbitrary<PeerMessage>>> = {
@@ -147,53 +200,25 @@ export const messages: Readonly<Record<PeerMessage['type'], fc.Arbitrary<PeerMes
   MemberReport: fc.record({
     type: of('MemberReport'),
     ...envelope,
-    unixMs: uint48,
-    report: fc.record({
-      version: name,
-      settings: fc.dictionary(name, name, { maxKeys: 3, noNullPrototype: true }),
-      roleMs: amount,
-      leader: fc.option(name),
-      leaderAddress: fc.option(name),
-      unreached: fc.array(fc.record({ id: name, refusal: fc.option(fc.string()) }), { maxLength: 2 }),
-      otherCluster: fc.option(
-        fc.record({
-          id: fc.string(),
-          peerAddress: fc.string(),
-          digest: fc.string(),
-          after: fc.record({ index: uint48, term: uint48 }),
-          voters: uint48,
-          configurationIndex: uint48,
-          hasQuorum: fc.boolean(),
-        }),
-      ),
-      disk: fc.record({
-        isStalled: fc.boolean(),
-        isFull: fc.boolean(),
-        syncMs: fc.option(amount),
-        room: fc.option(fc.record({ freeBytes: amount, totalBytes: amount })),
-      }),
-      application: fc.option(
-        fc.record({
-          appliedIndex: uint48,
-          lagMs: fc.option(amount),
-          unanswered: fc.option(fc.record({ index: fc.option(uint48), forMs: amount })),
-          blocked: fc.option(fc.string()),
-          warning: fc.option(fc.string()),
-          rejected: fc.option(fc.record({ index: uint48, reason: fc.string() })),
-        }),
-      ),
-    }),
-    progress: fc.array(
-      fc.record({
-        id: name,
-        matchIndex: fc.option(uint48),
-        lag: fc.option(uint48),
-        lagMs: fc.option(amount),
-        snapshotPercent: fc.option(fc.nat(100)),
-      }),
-      { maxLength: 3 },
-    ),
+    ...said,
   }),
+  RelayedReports: fc.record({
+    type: of('RelayedReports'),
+    ...envelope,
+    reports: fc.array(fc.record({ id: name, ageMs: amount, appUrl: fc.option(name), ...said }), { maxLength: 2 }),
+  }),
+  FetchEntries: fc.record({
+    type: of('FetchEntries'),
+    ...envelope,
+    fetchId: natural,
+    commitIndex: natural,
+    lastEntry: entryId,
+    leader: fc.option(name),
+    isEager: fc.boolean(),
+  }),
+  CommittedEntries: fc
+    .tuple(appendEntries, fc.record({ sendsSnapshot: fc.boolean(), leader: fc.option(name) }))
+    .map(([{ round: fetchId, ...common }, own]) => ({ ...common, ...own, type: 'CommittedEntries', fetchId })),
   MembersRequest: fc.record({
     type: of('MembersRequest'),
     ...envelope,
@@ -209,6 +234,7 @@ export const messages: Readonly<Record<PeerMessage['type'], fc.Arbitrary<PeerMes
         change: fc.oneof(
           fc.record({ kind: fc.constant('add' as const), peerAddress: name, isForced: fc.boolean() }),
           fc.record({ kind: fc.constantFrom('remove' as const, 'promote' as const, 'demote' as const), name }),
+          fc.record({ kind: fc.constant('voters' as const), maxVoters: fc.constantFrom(3, 5, 7, 9) }),
         ),
         id: fc.option(name),
         isDryRun: fc.boolean(),

@@ -208,17 +208,17 @@ describe('a member with an old configuration', () => {
       assert.deepEqual(leader.events.removers[0], 'a')
     }))
 
-  test('keeps at most 8 such connections', () =>
+  test('keeps at most 16 such connections', () =>
     withBench(async (bench) => {
       const a = await lagging(bench)
-      for (let i = 0; i < 12; i++) {
+      for (let i = 0; i < 20; i++) {
         const peer = new HandPeer(await bench.dial(a.address))
         peer.hello(identity(`x${i}`), 'a', { ownIndex: 2 ** 40 })
         await until('a answers', () => peer.greetings.length === 1)
       }
       assert.deepEqual(
         a.transport.peers().map(({ id }) => id),
-        ['x4', 'x5', 'x6', 'x7', 'x8', 'x9', 'x10', 'x11'],
+        Array.from({ length: 16 }, (_, i) => `x${i + 4}`),
       )
     }))
 

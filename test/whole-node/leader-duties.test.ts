@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { minKeyLifetimeMs } from '../../src/store/idempotency-table.ts'
-import { command, leader, type NodeKit, tickMs, timeoutMs } from '../node/node-kit.ts'
+import { command, leader, type NodeKit, testTimings, tickMs, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { commandOf } from '../store/store-kit.ts'
 
@@ -43,7 +43,7 @@ test('a cluster that is full of idempotency keys accepts new ones after a minute
   const early = propose('c')
   await kit.settle()
   assert.equal(early.state, 'too-many-keys/not_applied')
-  await kit.advance(minKeyLifetimeMs + 2 * tickMs)
+  await kit.advance(minKeyLifetimeMs + testTimings.heartbeatIntervalMs + 2 * tickMs)
   const late = propose('c')
   await kit.settle()
   await kit.apply()
