@@ -24,6 +24,14 @@ const earlyEnd = bug(
   'freeAfterMs = 2500',
 )
 
+/** The simulator's bug of this kind needs a client that ends its session before it has released its jobs. */
+const lostJob = bug(
+  'job lost with its killed worker',
+  'store/queue.ts',
+  'if (isOrderly) this.#release(job, now)',
+  'if (!isOrderly) { this.#release(job, now); this.jobs.replace(this.jobs.get(id), null) }',
+)
+
 export const hunts: readonly Hunt[] = [
   {
     checker: 'keys',
@@ -34,7 +42,7 @@ export const hunts: readonly Hunt[] = [
   { checker: 'keys', bug: planted('transaction checks only its first condition'), only: 'delay', minutes: 0.5 },
   { checker: 'keys', bug: planted('append not synced'), only: 'blackout', minutes: 0.5 },
   { checker: 'commands', bug: planted('committed keys forgotten'), only: 'kill-sidecar', minutes: 0.5 },
-  { checker: 'jobs', bug: planted('job lost with its worker'), only: 'restart-worker', minutes: 0.5 },
+  { checker: 'jobs', bug: lostJob, only: 'kill-worker', minutes: 0.5 },
   { checker: 'jobs', bug: planted('job overtakes a delayed one of its group'), only: 'kill-worker', minutes: 0.5 },
   { checker: 'locks', bug: earlyEnd, only: 'isolate', minutes: 0.5 },
   { checker: 'tokens', bug: planted('lock token taken from the session'), only: 'kill-worker', minutes: 0.5 },

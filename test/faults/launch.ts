@@ -13,7 +13,7 @@ import { filesOf, type Order } from './order.ts'
 import { pageOf } from './report/page.ts'
 import { summaryOf } from './report/summary.ts'
 import { type Need, namespaces, needs } from './site/needs.ts'
-import { type Finding, hasPassed, judge, verdictOf } from './verdict.ts'
+import { type Finding, judge, verdictOf } from './verdict.ts'
 
 export interface LaunchOptions {
   readonly seed: number
@@ -56,7 +56,6 @@ export async function launch(options: LaunchOptions): Promise<readonly Finding[]
   }
   for (const line of skipped) console.log(line)
   console.log(`Report: ${files.report}`)
-  if (findings.every(hasPassed)) for (const path of [files.history, files.log]) rmSync(path)
   return findings
 }
 

@@ -31,7 +31,8 @@ export async function breakCluster(cluster: Cluster, options: RunOptions): Promi
     while (await pause(ms, true, over).catch(() => false)) await step()
   }
   const watching = [
-    every(observeEveryMs, () => cluster.observe()),
+    // A node that hangs must not delay the questions to the others.
+    every(observeEveryMs, async () => void cluster.observe()),
     every(storesEveryMs, () => recordStores(cluster, 3000)),
   ]
   const running = async () => {

@@ -22,6 +22,9 @@ const lastTokens = new Map<string, number>()
 let calls = 0
 
 process.on('message', () => quiet.abort())
+/** The two orderly ends of a worker: the library stops it, or the application closes its client. */
+const stopOnSignals = random.chance(0.5)
+if (!stopOnSignals) process.once('SIGTERM', () => raft.close().then(() => process.exit()))
 
 type Send<K extends Kind> = (options: { readonly timeoutMs: number }, id: string) => Promise<Calls[K]['output']>
 
@@ -153,7 +156,7 @@ function work(): void {
       onFinish({ set: `${receiptPrefix}${data}/${id}/${token}`, value: null })
       return null
     },
-    { slots: 4, graceMs: 200, onError: () => {} },
+    { slots: 4, graceMs: 200, stopOnSignals, onError: () => {} },
   )
 }
 

@@ -1,5 +1,6 @@
 // The report of a run: one page without scripts, which needs no other file.
 
+import { fieldsOf, parseJson } from '../../../src/json.ts'
 import { type Fact, groupBy, timeOf, type Violation } from '../checkers/checker.ts'
 import { eventsOf, type History } from '../history.ts'
 import { type Finding, hasPassed, verdictOf } from '../verdict.ts'
@@ -26,7 +27,7 @@ body { font: 15px/1.45 system-ui, sans-serif; color: #1c2430; background: #fff; 
 h1 { margin-bottom: 4px } h2 { margin: 28px 0 8px } h3 { margin: 20px 0 6px; white-space: pre-line; overflow-wrap: anywhere }
 .good { color: #16713a } .bad { color: #b3261e }
 table { border-collapse: collapse } th, td { text-align: left; vertical-align: top; padding: 3px 18px 3px 0; border-bottom: 1px solid #e3e6ea }
-.number { text-align: right; white-space: nowrap } code { overflow-wrap: anywhere }
+.number { text-align: right; white-space: nowrap } code { overflow-wrap: anywhere; font-size: 13px }
 pre { background: #f4f5f7; padding: 8px 12px; overflow: auto; max-height: 420px; font-size: 13px }
 summary { cursor: pointer; margin: 8px 0 } .wide { overflow-x: auto }
 text { font-size: 12px; fill: #4a5563 } .title { font-size: 13px; font-weight: 600; fill: #1c2430; stroke: #fff; stroke-width: 5; paint-order: stroke }
@@ -90,14 +91,29 @@ function violationOf({ history, log }: Run, checker: string, violation: Violatio
   const lines = log
     .filter((line) => Number.parseFloat(line) < momentMs + 1000)
     .slice(-logLines)
-    .map((line) => line.replace(/^\S+/, (atMs) => secondsOf(history, Number(atMs))))
+    .map((line) => line.replace(/^\S+/, (atMs) => secondsOf(history, Number(atMs))).replace(/\{"level".*\}$/, plain))
   return html`<h3 class="bad">${checker}: ${violation.what}</h3>
 ${facts.length === 0 ? '' : table(['from (s)', 'until (s)', 'node', 'what', 'details', 'answer'], facts)}
 <details ${isOpen ? 'open' : ''}><summary>Logs of all processes until a second later, the newest first</summary><pre>${lines.reverse().join('\n')}</pre></details>`
 }
 
+/** A line of a sidecar, with its message first. */
+function plain(json: string): string {
+  const {
+    level,
+    msg,
+    time: _,
+    cluster: _cluster,
+    node: _node,
+    pid: _pid,
+    ...rest
+  } = fieldsOf<Record<string, unknown>>(parseJson(json, 64))
+  return msg === undefined ? json : `${level}: ${msg} ${JSON.stringify(rest)}`
+}
+
 function rowOf(history: History, fact: Fact): readonly (string | Markup)[] {
-  const code = (value: unknown) => html`<code>${JSON.stringify(value)}</code>`
+  const code = (value: unknown) =>
+    html`<code>${JSON.stringify(value).replaceAll('"', '').replace(/[,:]/g, '$& ')}</code>`
   if ('type' in fact) {
     const { type, node, atMs, ...details } = fact
     return [secondsOf(history, atMs), '', node, type, code(details), '']

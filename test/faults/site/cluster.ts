@@ -36,14 +36,16 @@ export class Cluster {
   members: readonly Machine[] = []
   /** The node with the highest term that was seen to lead. */
   leader: Machine | null = null
+  readonly #log: Site['log']
   #term = 0
 
-  private constructor(history: HistoryFile) {
+  private constructor({ history, log }: ClusterOptions) {
     this.history = history
+    this.#log = log
   }
 
   static async start(options: ClusterOptions): Promise<Cluster> {
-    const cluster = new Cluster(options.history)
+    const cluster = new Cluster(options)
     const site = {
       ...options,
       network: cluster.network,
@@ -84,7 +86,9 @@ export class Cluster {
       try {
         if (await probe()) return
       } catch (error) {
-        failure = ` The last attempt failed: ${messageOf(error)}`
+        const now = ` The last attempt failed: ${messageOf(error)}`
+        if (now !== failure) this.#log('-', 'operator', `Waiting for ${what}.${now}`)
+        failure = now
       }
       if (this.machines.some(({ sidecar }) => sidecar.crashes >= maxCrashes)) throw new StuckError(what)
     }
@@ -127,7 +131,7 @@ export class Cluster {
       await this.#ask(`the replacement of ${machine.id}`, machine, async (other) => {
         // An earlier attempt may have succeeded without an answer.
         if (await machine.client.status().catch(() => false)) return
-        await other.client.addMember(machine.peerAddress, { timeoutMs: 5000 })
+        await other.client.addMember(machine.peerAddress, { force: true, timeoutMs: 5000 })
       })
     }
     await this.untilReady(machine)
