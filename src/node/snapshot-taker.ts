@@ -22,6 +22,11 @@ const smallBytes = 64 * 1024
  */
 const restFactor = 4
 /**
+ * A fast log would cause several snapshots in each second, and lose a quarter of its speed to them. So the pause after
+ * a quick snapshot has a larger factor. It ends after `maxMs`, and never delays a log that is slower than this rate.
+ */
+const longRest = { factor: 40, maxMs: 2000, entriesPerMs: 2.5 }
+/**
  * Limit for the pause, because a snapshot may take long only while the machine is suspended or the application does not
  * answer.
  */
@@ -203,7 +208,7 @@ export class SnapshotTaker {
       const metadata = this.#describe(appliedIndex)
       const file = await this.#write(metadata)
       const durationMs = clock.monotonicMs() - this.#startedMs
-      this.#restUntilMs = clock.monotonicMs() + Math.min(durationMs * restFactor, maxRestMs)
+      this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
       this.#problem = null
       this.#logBytes -= logBytes
       if (this.#core.state !== 'stopped') {
@@ -218,6 +223,13 @@ export class SnapshotTaker {
       if (error instanceof FatalError) this.#core.fail(error)
       throw asSnapshotError(error)
     }
+  }
+
+  /** The pause after a snapshot that took this long. */
+  #restMs(durationMs: number): number {
+    const { snapshots, storage } = this.#core.options
+    const longMs = Math.min(durationMs * longRest.factor, longRest.maxMs, snapshots.threshold / longRest.entriesPerMs)
+    return Math.min(Math.max(durationMs * restFactor, storage.isFull ? 0 : longMs), maxRestMs)
   }
 
   /** Why the store has applied no entry. */

@@ -158,6 +158,27 @@ test('after a slow snapshot, the next one waits four times as long as the slow o
   assert.equal(b.asked, 2)
 })
 
+for (const [entries, durationMs, isFull, restMs] of [
+  [5000, 10, false, 400],
+  [10_000, 100, false, 2000],
+  [100, 5, false, 40],
+  [5000, 10, true, 40],
+] as const) {
+  const disk = isFull ? ' on a full disk' : ''
+  test(`with a threshold of ${entries}, a snapshot of ${durationMs} ms${disk} causes a pause of ${restMs} ms`, async () => {
+    const b = new Bench()
+    Object.assign(b.core.options.snapshots, { threshold: entries })
+    b.storage.isFull = isFull
+    await b.takeFor(durationMs, entries)
+    b.clock.nowMs += restMs - 1
+    await b.tick(2 * entries)
+    assert.equal(b.asked, 1)
+    b.clock.nowMs += 1
+    await b.tick()
+    assert.equal(b.asked, 2)
+  })
+}
+
 test('a snapshot is reported with its duration', async () => {
   const b = new Bench()
   await b.takeFor(700, 100)
