@@ -305,6 +305,8 @@ async function openApplication(
 ): Promise<Application> {
   // Loaded only if there is an application, because the HTTP client slows down the start.
   const { connectApplication } = await import('./delivery/application.ts')
+  // Its parser is WebAssembly. To optimise that, V8 takes 40 MiB, which the process may never give back.
+  setFlagsFromString('--no-wasm-dynamic-tiering --no-wasm-tier-up')
   const cursor = await Cursor.open(storage.background, config.dataDir)
   return connectApplication({
     url,
