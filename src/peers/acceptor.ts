@@ -88,8 +88,8 @@ export class Acceptor {
       },
       // A ping can be stuck behind large frames. A pong for anything that arrives keeps a slow link from looking
       // stalled.
-      tick: (silentTicks) => {
-        if (silentTicks === 0) sendPong(link)
+      tick: () => {
+        if (link.socket.bytesRead > (answeredBytes.get(link) ?? 0)) sendPong(link)
       },
       closed: (end) => {
         this.#logEnd(caller?.id ?? null, remote, end)
@@ -197,6 +197,11 @@ export class Acceptor {
   }
 }
 
-function sendPong({ socket }: Link): void {
+/** How many bytes had arrived on each link at its last pong. */
+const answeredBytes = new WeakMap<Link, number>()
+
+function sendPong(link: Link): void {
+  const { socket } = link
+  answeredBytes.set(link, socket.bytesRead)
   if (socket.writableLength < maxPongBytes) socket.write(pong)
 }

@@ -1,11 +1,12 @@
 // Prometheus metrics of a node, in a separate registry. Each scrape reads the node's state once. Events update the
 // other metrics.
 
-import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
+import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { MemberStatus, Node, NodeStatus, ProposalCounters } from '../node/contract.ts'
 import type { Problem } from '../node/diagnosis.ts'
 import type { DeliveryOutcome, NodeEvent } from '../node/ports.ts'
 import type { LostLeader } from '../raft/work.ts'
+import { processMetrics } from './process-metrics.ts'
 import { storeMetrics } from './store-metrics.ts'
 
 export interface Metrics {
@@ -105,11 +106,7 @@ const memberGauges: readonly (readonly [name: string, help: string, read: Member
 export function createMetrics({ node, problems, version }: MetricsOptions): Metrics {
   const registry = new Registry()
   const registers = [registry]
-  collectDefaultMetrics({ register: registry })
-  // They answer no question about a sidecar, and some have names that Prometheus warns about.
-  for (const what of ['handles', 'requests', 'resources']) {
-    for (const name of [`nodejs_active_${what}`, `nodejs_active_${what}_total`]) registry.removeSingleMetric(name)
-  }
+  const measureProcess = processMetrics(registry)
   let status: NodeStatus | null = null
   let counters: ProposalCounters | null = null
 
@@ -230,6 +227,7 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
 
   return {
     async render() {
+      measureProcess()
       status = node().status()
       counters = node().counters()
       return { contentType: registry.contentType, body: (await registry.metrics()) + storeMetrics(status.store) }
