@@ -1,7 +1,8 @@
 // Injects the faults of a history. Each kind of fault has its own random stream, so that a history without one kind
 // stays as similar as possible.
 
-import { quorum } from '../../src/raft/configuration.ts'
+import { quorum, voterIds } from '../../src/raft/configuration.ts'
+import type { Invariants } from './invariants/invariants.ts'
 import type { Member } from './member.ts'
 import type { Operator } from './operator.ts'
 import { type FaultKind, faultKinds, type Profile } from './profile.ts'
@@ -15,6 +16,9 @@ import type { Owner, World } from './world/world.ts'
 
 type Undo = () => void
 
+/** For this time, a leader may still count on a member that is gone. */
+const unnoticedMs = 400
+
 const minuteMs = 60 * 1000
 const dayMs = 24 * 60 * minuteMs
 /** The last second that 32 unsigned bits can count. */
@@ -27,27 +31,38 @@ export class Nemesis {
   readonly #members: readonly Member[]
   readonly #operator: Operator
   readonly #downUntilMs = new Map<Member, number>()
-  /** Members that have lost data or have a corrupt disk. The other voters are always a quorum. */
+  /** Members that have lost data or have a corrupt disk. The other voters were a quorum at that time. */
   readonly #lost = new Set<Member>()
   /** Earlier copies of the disks. */
   readonly #images = new Map<Member, DiskImage>()
   readonly #watch: Random
-  readonly #voters: number
+  readonly #invariants: Invariants
   /**
    * The only member that may have a wrong clock: two wrong clocks of three would leave no majority with the right time.
    */
   readonly #mayHaveWrongClock: Member
   #isOver = false
 
-  constructor(world: World, profile: Profile, network: Network, members: readonly Member[], operator: Operator) {
+  constructor(
+    world: World,
+    profile: Profile,
+    network: Network,
+    members: readonly Member[],
+    operator: Operator,
+    invariants: Invariants,
+  ) {
     this.#world = world
     this.#profile = profile
     this.#network = network
     this.#members = members
     this.#operator = operator
-    this.#voters = members.filter(({ isVoter }) => isVoter).length
+    this.#invariants = invariants
     this.#watch = world.random('watch')
     this.#mayHaveWrongClock = world.random('wrong clock').pick(members)
+  }
+
+  get isOver(): boolean {
+    return this.#isOver
   }
 
   start(): void {
@@ -88,7 +103,7 @@ export class Nemesis {
 
   /**
    * Ends the faults. At least a quorum recovers, and the other members may stay away. Returns the members that must
-   * make progress.
+   * make progress. There are none when the leader has given most votes to members that have lost data.
    */
   heal(): readonly Member[] {
     this.#isOver = true
@@ -96,12 +111,10 @@ export class Nemesis {
     const random = this.#world.random('heal')
     // A node may exit at any time when it finds its disk corrupt, and a node that has lost data is refused.
     const able = random.shuffled(this.#members.filter((member) => !member.disk.hasRotted && !member.hasForgotten))
-    // A quorum of voters, then any others.
-    const voters = able.filter(({ isVoter }) => isVoter)
-    const needed = voters.slice(0, quorum(this.#voters))
+    const needed = this.#withQuorums([], able) ?? able
     const others = able.filter((member) => !needed.includes(member))
     const changesMembers = this.#profile.faults.has('membership')
-    const core = [
+    const first = [
       ...needed,
       ...(changesMembers || random.chance(0.5) ? others : others.slice(0, random.below(others.length + 1))),
     ]
@@ -114,17 +127,41 @@ export class Nemesis {
     }
     // A node that reaches only one of the healthy nodes must not stop their progress.
     const hasBridge = this.#profile.faults.has('bridge-partition') && !changesMembers && random.chance(0.7)
-    const bridge = hasBridge ? random.pick(core) : null
-    for (const member of core) this.#downUntilMs.delete(member)
-    const outside = this.#members.filter((member) => !core.includes(member) && !member.hasForgotten)
-    const away = outside.filter((member) => this.#sendAway(member, core, bridge, random))
-    this.#world.tell('', `HEALED: ${core.map(({ id }) => id).join(', ')}`)
-    if (bridge === null) return core
-    const names = away.map(({ id }) => id).join(', ')
-    this.#world.tell('', `      ${bridge.id} is the only healthy node that reaches ${names || 'others'}`)
+    const bridge = hasBridge && first.length > 0 ? random.pick(first) : null
+    for (const member of first) this.#downUntilMs.delete(member)
+    const outside = this.#members.filter((member) => !first.includes(member) && !member.hasForgotten)
+    const running = outside.filter((member) => this.#sendAway(member, first, bridge, random))
+    this.#world.tell('', `HEALED: ${first.map(({ id }) => id).join(', ')}`)
+    if (first.length === this.#members.length) return first
+    // Sending members away was the last fault. A change of the voters that began before it was noticed may need them.
+    this.#world.run(this.#world.nowMs + unnoticedMs, () => false)
+    const core = this.#withQuorums(first, able) ?? []
+    for (const member of core) if (!first.includes(member)) this.#bringBack(member, core)
+    if (bridge === null || core.length === 0) return core
+    const away = running.filter((member) => !core.includes(member)).map(({ id }) => id)
+    this.#world.tell('', `      ${bridge.id} is the only healthy node that reaches ${away.join(', ') || 'others'}`)
     // A node outside the core may lead with the vote of the bridge. The rest of the core then has no leader.
-    const mayLead = quorum(this.#voters) <= 2 && bridge.isVoter && away.some(({ isVoter }) => isVoter)
+    const mayLead = this.#invariants.possibleConfigurations
+      .map(voterIds)
+      .some((ids) => quorum(ids.length) <= 2 && ids.includes(bridge.id) && away.some((id) => ids.includes(id)))
     return mayLead ? [bridge] : core
+  }
+
+  /** Adds able members until every configuration that may be in force has a quorum. Null when there are too few. */
+  #withQuorums(members: readonly Member[], able: readonly Member[]): readonly Member[] | null {
+    const chosen = new Set(members)
+    for (const ids of this.#invariants.possibleConfigurations.map(voterIds)) {
+      const voters = [...new Set([...chosen, ...able])].filter(({ id }) => ids.includes(id))
+      if (voters.length < quorum(ids.length)) return null
+      for (const voter of voters.slice(0, quorum(ids.length))) chosen.add(voter)
+    }
+    return [...chosen]
+  }
+
+  #bringBack(member: Member, core: readonly Member[]): void {
+    this.#world.tell('', `      ${member.id} is needed, too`)
+    this.#downUntilMs.delete(member)
+    for (const other of this.#members) this.#cut(member, other, !core.includes(other))
   }
 
   /** Stops a member, or cuts it off from the core. Returns whether it keeps running. */
@@ -456,7 +493,8 @@ export class Nemesis {
   #mayLose(member: Member): boolean {
     if (this.#lost.has(member)) return false
     const lost = [...this.#lost].filter(({ isVoter }) => isVoter).length
-    return !member.isVoter || lost < this.#voters - quorum(this.#voters)
+    const voters = voterIds(this.#invariants.configuration).length
+    return !member.isVoter || lost < voters - quorum(voters)
   }
 }
 

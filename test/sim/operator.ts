@@ -84,7 +84,7 @@ export class Operator {
       if (index !== null) {
         // The machine of the replaced node may still run, for example when the new one is a copy of it.
         if (random.chance(0.5)) replaced?.takeAway()
-        this.#start(idOf(newcomer), { incarnation, index })
+        this.#start(idOf(newcomer), { incarnation, peerAddress: newcomer.peerAddress, index })
         return
       }
       await new Promise<void>((resolve) => {

@@ -89,8 +89,11 @@ export interface Profile extends NodeSettings {
   /** Number of drawn fault kinds, including those of `without`, so that the remaining kinds keep their times. */
   readonly drawnKinds: number
   readonly safetyMs: number
-  /** Once the faults have stopped. */
-  readonly livenessMs: number
+  /**
+   * `replaceAfterMs` once the faults have stopped. Before that it may be shorter than the pause between two reports, so
+   * that the voters change all the time.
+   */
+  readonly calmReplaceAfterMs: number
   /** Application of every member. Null: the members have none. */
   readonly app: AppProfile | null
   readonly network: NetworkOptions
@@ -160,6 +163,7 @@ function withSessions(short: Profile, without: readonly string[]): Profile {
     drawnKinds: Math.max(short.drawnKinds, 1),
     faultEveryMs: random.pick([100, 250, 600]),
     safetyMs: 45_000 / pace,
+    calmReplaceAfterMs: short.calmReplaceAfterMs * pace,
     raft: {
       ...raft,
       electionTimeoutMinMs: raft.electionTimeoutMinMs * pace,
@@ -203,7 +207,7 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
     drawnKinds: drawn.length,
     faultEveryMs: random.pick([15, 40, 40, 100, 100, 250]),
     safetyMs: 700 * tickMs,
-    livenessMs: 300 * tickMs,
+    calmReplaceAfterMs: 500 * tickMs,
     app,
     network: {
       latencyMs: random.pick([0.1, 0.5, 2]),

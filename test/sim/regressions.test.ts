@@ -69,8 +69,8 @@ test('a node knows the version of a peer that stops during the handshake', async
   )
   const transports = new Map(
     [['n1', 6] as const, ['n2', 5] as const].map(([id, version], i) => {
-      network.add(id)
-      return [id, network.transport(id, new Owner(id, i + 1), version)]
+      network.add(id, id)
+      return [id, network.transport({ id, owner: new Owner(id, i + 1), version, cluster: () => null })]
     }),
   )
   const versions: (number | null | undefined)[] = []
@@ -80,6 +80,7 @@ test('a node knows the version of a peer that stops during the handshake', async
       return null
     }
     const peerUp = () => id === 'n1' && versions.push(transport.peers()[0]?.version)
+    transport.setMembers(foundingOf(['n1', 'n2']).configuration.members)
     void transport.start({ standing: ignore, greeted, peerUp, peerDown: ignore } as unknown as TransportEvents)
   }
   // See drain.ts: the world runs only in a macrotask.

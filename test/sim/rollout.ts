@@ -5,14 +5,17 @@
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { Random } from './world/random.ts'
 
-const previous = 5
-const next = 6
+/** The newest cluster version. */
+export const newestVersion = 7
+const next = newestVersion
 
 export class Rollout {
   readonly #random: Random
   readonly #isActive: boolean
   readonly #mayReturn: boolean
   readonly #isBrisk: boolean
+  /** Some operators leave out a release. */
+  readonly #previous: number
   readonly #versions = new Map<NodeId, number>()
   #isReturning = false
 
@@ -25,11 +28,13 @@ export class Rollout {
     this.#isActive = isActive
     this.#mayReturn = mayReturn
     this.#isBrisk = isBrisk
+    this.#previous = random.pick([5, 6, 6])
   }
 
   /** The newest cluster version that the node supports in the process that starts now. */
   versionOf(id: NodeId): number {
     if (!this.#isActive) return next
+    const previous = this.#previous
     const installed = this.#versions.get(id)
     const others = [...this.#versions].filter(([other]) => other !== id).map(([, version]) => version)
     const isFirst = !others.includes(next)

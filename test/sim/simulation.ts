@@ -120,12 +120,12 @@ class Simulation {
       !faults.has('membership'),
       profile.hasSessions,
     )
-    const around = { world, profile, network, invariants, founding, rollout }
+    const around = { world, profile, network, invariants, founding, rollout, isHealed: () => this.#nemesis.isOver }
     this.#members = founders.map(({ id }, number) => new Member(around, id, number))
     this.#operator = new Operator(world, network, this.#members, invariants, (id, joining) => {
       this.#members.push(new Member(around, id, this.#members.length, joining))
     })
-    this.#nemesis = new Nemesis(world, profile, network, this.#members, this.#operator)
+    this.#nemesis = new Nemesis(world, profile, network, this.#members, this.#operator, invariants)
     this.#clients = new Clients(world, profile, this.#members, invariants)
     this.#coordination = profile.hasSessions
       ? new Coordination(new Stage(world, this.#members, invariants), network)
@@ -144,9 +144,10 @@ class Simulation {
   }
 
   #live(): void {
-    const healthy = this.#nemesis.heal()
     this.#clients.stop()
     this.#coordination?.heal()
+    const healthy = this.#nemesis.heal()
+    if (healthy.length === 0) return
     const core = this.#profile.faults.has('membership') ? this.#settleMembers(healthy) : healthy
     this.#coordination?.complete(core)
     let unproved = core.length

@@ -1,11 +1,12 @@
 // The links of one member, behind the `Transport` interface. As in production, a node dials the address in the
 // configuration and the one that the peer has announced, sends over the link that it dialled, and judges each greeting
-// with the functions of src/peers.
+// with the functions of src/peers. It dials the members that it wants, and those that want it.
 
 import { messageOf } from '../../../src/errors.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { Peer, Transport, TransportEvents, Visited } from '../../../src/node/ports.ts'
 import {
+  departedCode,
   type Hello,
   type Identity,
   judgeAnswer,
@@ -19,7 +20,7 @@ import { LostDataCheck } from '../../../src/peers/lost-data-check.ts'
 import type { Member } from '../../../src/raft/configuration.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
 import type { Random } from '../world/random.ts'
-import type { Owner, World } from '../world/world.ts'
+import type { Owner, ScheduledEvent, World } from '../world/world.ts'
 import type { Cluster } from './truth.ts'
 import type { Connection, Host, Wires } from './wires.ts'
 
@@ -78,18 +79,25 @@ interface Known {
   /** Where the peer was reached last. */
   reached: string | null
   refusal: string | null
+  /** Whether the peer wants this node, as its last ping says. */
+  isCalled: boolean
+  /** Set while neither node wants the other. */
+  removal: ScheduledEvent | null
 }
 
 const retryMs = { unreachable: 300, refused: 1000 } as const
 const attemptTimeoutMs = 1000
 /** More nodes than can join while a member is behind. */
 const maxGuests = 8
+const lingerMs = 1000
 
 export class Links implements Transport {
   readonly machine: string
   readonly #options: LinksOptions
   readonly #known = new Map<NodeId, Known>()
-  #memberIds: ReadonlySet<NodeId> = new Set()
+  /** Addresses of the other members. */
+  #members: ReadonlyMap<NodeId, string> = new Map()
+  #wanted: ReadonlySet<NodeId> | null = null
   #events: TransportEvents | null = null
   #host: Host | null = null
 
@@ -123,7 +131,7 @@ export class Links implements Transport {
     if (link === null || wires.isCut(...link.machines) || wires.isLost()) return
     link.lastAtMs = Math.max(link.lastAtMs, world.nowMs + wires.flightMs())
     // The receiver gets its own array, as if it had decoded a frame.
-    const copy = message.type === 'AppendEntries' ? { ...message, entries: [...message.entries] } : message
+    const copy = 'entries' in message ? { ...message, entries: [...message.entries] } : message
     world.at(link.to.#options.owner, link.lastAtMs, () => {
       if (link.isOpen && !wires.isCut(...link.machines)) link.to.#events?.received(copy)
     })
@@ -151,22 +159,31 @@ export class Links implements Transport {
     this.#known.get(id)?.accepted?.close()
   }
 
-  setWanted(): void {}
+  setWanted(ids: ReadonlySet<NodeId> | null): void {
+    const before = this.#wanted
+    this.#wanted = ids
+    for (const known of this.#known.values()) {
+      if ((before?.has(known.id) ?? true) === this.#wants(known.id)) continue
+      this.#ping(known)
+      this.#review(known)
+    }
+    this.#addWanted()
+  }
 
   setMembers(members: readonly Member[]): void {
     const others = members.filter(({ id }) => id !== this.#options.identity.id)
-    this.#memberIds = new Set(others.map(({ id }) => id))
-    for (const known of this.#known.values())
-      if (!this.#memberIds.has(known.id) && !this.#isAhead(known)) this.#forget(known)
-    for (const { id, peerAddress } of others) {
-      const known = this.#known.get(id)
-      if (known === undefined) this.#add(id, peerAddress)
-      else this.#moveTo(known, peerAddress)
+    this.#members = new Map(others.map(({ id, peerAddress }) => [id, peerAddress]))
+    for (const known of this.#known.values()) {
+      const address = this.#members.get(known.id)
+      if (address !== undefined) this.#moveTo(known, address)
+      else if (!this.#isAhead(known)) this.#forget(known)
     }
+    this.#addWanted()
   }
 
   peers(): readonly Peer[] {
-    return [...this.#known.values()].map(({ id, reached, dialled, hello, refusal }) => ({
+    const needed = [...this.#known.values()].filter((known) => this.#isNeeded(known))
+    return needed.map(({ id, reached, dialled, hello, refusal }) => ({
       id,
       address: reached,
       connected: dialled !== null,
@@ -182,13 +199,55 @@ export class Links implements Transport {
     this.#options.wires.closed(link)
     for (const known of this.#known.values()) {
       if (known.dialled !== link && known.accepted !== link) continue
-      if (known.accepted === link) known.accepted = null
+      if (this.#isNeeded(known)) this.#options.world.soon(this.#options.owner, () => this.#events?.peerDown(known.id))
       if (known.dialled === link) {
         known.dialled = null
         this.#dial(known, retryMs.unreachable)
+      } else {
+        known.accepted = null
+        known.isCalled = false
+        if (!this.#wants(known.id)) this.#review(known)
       }
-      this.#options.world.soon(this.#options.owner, () => this.#events?.peerDown(known.id))
     }
+  }
+
+  #wants(id: NodeId): boolean {
+    return this.#wanted?.has(id) ?? true
+  }
+
+  #isNeeded({ id, isCalled }: Known): boolean {
+    return isCalled || this.#wants(id)
+  }
+
+  #addWanted(): void {
+    for (const [id, address] of this.#members) if (this.#wants(id) && !this.#known.has(id)) this.#add(id, address)
+  }
+
+  /** Dials the peer if one of the two nodes wants the other. Otherwise closes its links soon. */
+  #review(known: Known): void {
+    const { world, owner } = this.#options
+    if (!this.#isNeeded(known)) {
+      known.removal ??= world.after(owner, lingerMs, () => this.#forget(known))
+      return
+    }
+    if (known.removal !== null) known.removal.isCancelled = true
+    known.removal = null
+    // Both nodes often dial at the same moment, so an attempt that has started gets some time.
+    if (this.#events !== null && known.dialled === null && world.nowMs >= known.attemptUntilMs) this.#dial(known, 0)
+  }
+
+  /** Tells the peer whether this node wants it. Production repeats its pings, so this one is never lost. */
+  #ping({ id, dialled: link }: Known): void {
+    if (link === null) return
+    const { world, wires, identity } = this.#options
+    const isWanted = this.#wants(id)
+    link.lastAtMs = Math.max(link.lastAtMs, world.nowMs + wires.flightMs())
+    world.at(link.to.#options.owner, link.lastAtMs, () => {
+      const caller = link.to.#known.get(identity.id)
+      if (caller?.accepted !== link) return
+      caller.isCalled = isWanted
+      if (!link.to.#wants(identity.id)) link.to.#review(caller)
+    })
   }
 
   #hangUp(): void {
@@ -211,15 +270,16 @@ export class Links implements Transport {
     const known: Known = {
       ...{ id, address, announced: null, isAnnouncedNext: false, attempt: 0, attemptUntilMs: 0 },
       lostDataCheck: new LostDataCheck((peer, standing) => this.#started().greeted(peer, standing)),
-      ...{ dialled: null, accepted: null, hello: null, reached: null, refusal: null },
+      ...{ dialled: null, accepted: null, hello: null, reached: null, refusal: null, isCalled: false, removal: null },
     }
     this.#known.set(id, known)
-    if (this.#events !== null) this.#dial(known, 0)
+    this.#review(known)
     return known
   }
 
   #forget(known: Known): void {
     this.#known.delete(known.id)
+    if (known.removal !== null) known.removal.isCancelled = true
     known.attempt++
     known.dialled?.close()
     known.accepted?.close()
@@ -237,7 +297,9 @@ export class Links implements Transport {
   #linksOf({ id, peerAddress }: Hello): Known {
     const known = this.#known.get(id)
     if (known !== undefined) return known
-    const guests = [...this.#known.values()].filter((each) => !this.#memberIds.has(each.id))
+    const address = this.#members.get(id)
+    if (address !== undefined) return this.#add(id, address)
+    const guests = [...this.#known.values()].filter((each) => !this.#members.has(each.id))
     if (guests[0] !== undefined && guests.length >= maxGuests) this.#forget(guests[0])
     return this.#add(id, peerAddress)
   }
@@ -255,7 +317,7 @@ export class Links implements Transport {
     known.attemptUntilMs = 0
     world.after(owner, delayMs * random.between(0.5, 1), () => {
       if (known.attempt !== attempt || known.dialled !== null || this.#events === null) return
-      this.#attempt(known, attempt)
+      if (this.#isNeeded(known)) this.#attempt(known, attempt)
     })
   }
 
@@ -297,11 +359,11 @@ export class Links implements Transport {
     answered: (answer: Hello | Refusal, link: Link | null) => void,
   ): Promise<void> {
     if (this.#events === null) return
-    const isMember = (id: NodeId) => this.#known.has(id)
+    const isMember = (id: NodeId) => this.#members.has(id) || this.#known.has(id)
     const judge = () => judgeCaller(this.#options.identity, hello, isMember, this.#started().configurations())
     const refusal = judge()
     if (refusal !== null) {
-      if (refusal.code === 'founding') this.#events.called(hello.peerAddress)
+      if (refusal.code === 'founding' || refusal.code === departedCode) this.#events.called(hello.peerAddress)
       answered(refusal, null)
       return
     }
@@ -318,15 +380,13 @@ export class Links implements Transport {
     }
     const known = this.#linksOf(hello)
     const link = new Link(caller, this)
-    const { world, wires } = this.#options
-    wires.opened(link)
+    this.#options.wires.opened(link)
     const former = known.accepted
     known.accepted = link
     known.hello = hello
     known.announced = hello.peerAddress === known.address ? null : hello.peerAddress
     former?.close()
-    // Both nodes often dial at the same moment, so an attempt that has started gets some time.
-    if (known.dialled === null && world.nowMs >= known.attemptUntilMs) this.#dial(known, 0)
+    this.#review(known)
     answered(own, link)
   }
 
@@ -355,6 +415,7 @@ export class Links implements Transport {
     known.isAnnouncedNext = address === known.announced
     known.hello = hello
     known.refusal = null
+    this.#ping(known)
     this.#events.peerUp(known.id)
   }
 
@@ -364,6 +425,8 @@ export class Links implements Transport {
     this.#options.world.tell(this.machine, `net   ${known.id} refuses it (${code}): ${sentence}`)
     this.#dial(known, code === 'waiting' ? retryMs.unreachable : retryMs.refused)
     if (standing !== undefined) events.accusedOfLostData(known.id, standing, sentence)
-    if (committedIndex !== undefined && committedIndex > events.configurations().ownIndex) events.removed(known.id)
+    if (committedIndex === undefined || committedIndex <= events.configurations().ownIndex) return
+    if (code === departedCode) events.departed()
+    else events.removed(known.id)
   }
 }

@@ -8,7 +8,7 @@ import { exitCodes, FatalError, messageOf } from '../../../src/errors.ts'
 import { answerAsMember } from '../../../src/founding/member.ts'
 import { RaftNode } from '../../../src/node/node.ts'
 import type { Clock } from '../../../src/node/ports.ts'
-import type { Configuration } from '../../../src/raft/configuration.ts'
+import { type Configuration, nodeName } from '../../../src/raft/configuration.ts'
 import { Cursor } from '../../../src/storage/cursor.ts'
 import { KnownPeersFile } from '../../../src/storage/known-peers.ts'
 import { beginningOf, isFounded, type WantedIdentity } from '../../../src/storage/open-directory.ts'
@@ -16,6 +16,7 @@ import { encodeEntry } from '../../../src/storage/record.ts'
 import { ResultsFile } from '../../../src/storage/results-file.ts'
 import { type DurableStorage, openStorage } from '../../../src/storage/storage.ts'
 import { digestOf } from '../invariants/reference-store.ts'
+import { newestVersion } from '../rollout.ts'
 import { epochMs, MachineClock } from '../world/clock.ts'
 import { SimDisk } from '../world/disk.ts'
 import type { Random } from '../world/random.ts'
@@ -253,12 +254,21 @@ export class Machine {
     const { identity } = storage
     const node: RaftNode = new RaftNode({
       id: identity.nodeId,
-      version: 6,
+      version: newestVersion,
       release: '0',
       settings: {},
       storage,
       transport: new Links({
-        ...{ world, wires, random: this.#random, machine, owner, address, cluster: this.cluster, version: 6 },
+        ...{
+          world,
+          wires,
+          random: this.#random,
+          machine,
+          owner,
+          address,
+          cluster: this.cluster,
+          version: newestVersion,
+        },
         identity: {
           ...{ id: identity.nodeId, cluster: clusterName, foundingDigest: identity.foundingDigest },
           ...{ appUrl: null, hasApplication: this.database !== null },
@@ -281,6 +291,7 @@ export class Machine {
       surroundings: {
         founding: { digest: identity.foundingDigest, after: identity.after },
         addresses: members.members.filter(({ id }) => id !== nodeId).map(({ peerAddress }) => peerAddress),
+        founders: [...identity.foundingConfiguration.members, ...members.members].map(({ id }) => nodeName(id)),
       },
       run: storage.run,
       observer: {

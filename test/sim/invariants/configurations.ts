@@ -1,6 +1,6 @@
 // The members of the cluster, as the logs of the nodes say. No check has a list of members of its own.
 
-import { type Configuration, decodeConfiguration } from '../../../src/raft/configuration.ts'
+import { type Configuration, decodeConfiguration, voterIds } from '../../../src/raft/configuration.ts'
 import type { Entry, EntryId } from '../../../src/raft/entry.ts'
 import type { Terms } from './node-record.ts'
 
@@ -12,32 +12,32 @@ export class Configurations {
   /** The fewest voters that a configuration has had. */
   fewestVoters: number
   readonly #founding: Configuration
-  /** Every configuration that a log has held. */
+  /** Every configuration that a log has held, ordered by index. */
   readonly #seen: Seen[] = []
 
   constructor(founding: Configuration) {
     this.#founding = founding
-    this.fewestVoters = votersOf(founding)
+    this.fewestVoters = voterIds(founding).length
   }
 
-  see({ kind, term, index, payload }: Entry): void {
-    if (kind !== 'configuration' || this.#seen.some((seen) => seen.term === term && seen.index === index)) return
+  /** Returns the configuration of the entry when it is new. */
+  see({ kind, term, index, payload }: Entry): Configuration | null {
+    if (kind !== 'configuration' || this.#seen.some((seen) => seen.term === term && seen.index === index)) return null
     const configuration = decodeConfiguration(payload)
-    this.#seen.push({ term, index, configuration })
-    this.fewestVoters = Math.min(this.fewestVoters, votersOf(configuration))
+    this.#seen.splice(this.#seen.findLastIndex((seen) => seen.index <= index) + 1, 0, { term, index, configuration })
+    this.fewestVoters = Math.min(this.fewestVoters, voterIds(configuration).length)
+    return configuration
   }
 
   /** The last configuration through this index in a log with these terms. */
   of(terms: Terms, through = terms.length - 1): Configuration {
-    let last: Seen | null = null
-    for (const seen of this.#seen) {
-      const isThere = seen.index <= through && terms[seen.index] === seen.term
-      if (isThere && seen.index > (last?.index ?? 0)) last = seen
-    }
+    const last = this.#seen.findLast(({ index, term }) => index <= through && terms[index] === term)
     return last?.configuration ?? this.#founding
   }
-}
 
-function votersOf({ members }: Configuration): number {
-  return members.filter(({ role }) => role === 'voter').length
+  /** The configurations that may still be committed after a log with these terms. */
+  after(terms: Terms): readonly Configuration[] {
+    const pending = this.#seen.filter(({ index, term }) => index >= terms.length && term >= (terms.at(-1) ?? 0))
+    return pending.map(({ configuration }) => configuration)
+  }
 }

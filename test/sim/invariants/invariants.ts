@@ -22,7 +22,7 @@ import { type KeyedEntry, ReferenceStore } from './reference-store.ts'
 import { Saves } from './saves.ts'
 import { type DurableBytes, type SnapshotCounts, type SnapshotParts, Snapshots } from './snapshots.ts'
 import { Stores } from './stores.ts'
-import { type Lease, Truth } from './truth.ts'
+import { type Change, type Lease, Truth } from './truth.ts'
 
 export interface InvariantsOptions {
   readonly founding: Configuration
@@ -32,6 +32,7 @@ export interface InvariantsOptions {
   readonly leases?: () => readonly Lease[]
   /** Called after each entry, when the first node has committed it. */
   readonly onCommit?: () => void
+  readonly onChange?: (change: Change) => void
 }
 
 /** Position of a command in the log, as a client is told. */
@@ -55,8 +56,9 @@ export class Invariants {
   readonly #keys: Keys
   readonly #leadership: LeadershipEvents
 
-  constructor(world: World, { founding, application, leases, onCommit = () => {} }: InvariantsOptions) {
+  constructor(world: World, { founding, application, leases, onCommit = () => {}, onChange }: InvariantsOptions) {
     this.#truth = new Truth(world, founding, leases)
+    if (onChange !== undefined) this.#truth.onChange = onChange
     this.#store = new ReferenceStore(world)
     this.#keys = new Keys(world, this.#store)
     this.#log = new CommittedLog(this.#truth, this.#keys, this.#store, application !== null, onCommit)
@@ -82,6 +84,11 @@ export class Invariants {
   /** The newest committed configuration. */
   get configuration(): Configuration {
     return this.configurationAt(this.commitIndex)
+  }
+
+  /** The newest committed configuration, and those that may follow it. Any of them may decide the next election. */
+  get possibleConfigurations(): readonly Configuration[] {
+    return [this.configuration, ...this.#truth.configurations.after(this.#truth.committedTerms)]
   }
 
   /** Whether the latest configuration of this node is committed, and no running member waits for its promotion. */

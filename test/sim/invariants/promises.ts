@@ -1,12 +1,13 @@
 // Compares messages with what the disk of their sender has synced. A vote, a candidacy or an acknowledgement is a
 // promise that must survive a power loss. Also checks that each term has at most one leader (election safety), and that
-// it holds every committed entry (leader completeness).
+// it holds every committed entry (leader completeness). A relay passes on only committed entries.
 
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
 import type {
   AppendEntries,
   AppendEntriesResponse,
+  CommittedEntries,
   RequestVote,
   RequestVoteResponse,
 } from '../../../src/raft/messages.ts'
@@ -31,6 +32,10 @@ export class Promises {
       case 'AppendEntries':
         this.#sentEntries(record, message)
         break
+      case 'CommittedEntries':
+        // A leader reports its commit index only at the end of its turn.
+        this.#truth.world.soon(this.#truth.world.nature, () => this.#relayed(message))
+        break
       case 'RequestVote':
         this.#sentCandidacy(record, message)
         break
@@ -51,6 +56,13 @@ export class Promises {
       this.#truth.see(entry, prevTerm, record.id)
       prevTerm = entry.term
     }
+  }
+
+  #relayed({ from, to, prev, entries }: CommittedEntries): void {
+    const wrong = [prev, ...entries].find(({ index, term }) => this.#truth.committedTerms[index] !== term)
+    if (wrong === undefined) return
+    const message = `${from} passes entry ${wrong.index}/t${wrong.term} on to ${to}, and it is not committed`
+    this.#truth.world.violated('only committed entries are relayed', message)
   }
 
   #sentCandidacy(record: NodeRecord, { term, lastEntry }: RequestVote): void {

@@ -1,6 +1,6 @@
 // Knowledge about the whole cluster that the invariants share.
 
-import type { Configuration } from '../../../src/raft/configuration.ts'
+import { type Configuration, voterIds } from '../../../src/raft/configuration.ts'
 import type { Entry, NodeId } from '../../../src/raft/entry.ts'
 import { epochMs, maxRate } from '../world/clock.ts'
 import type { World } from '../world/world.ts'
@@ -13,6 +13,14 @@ export interface Lease {
   readonly id: NodeId
   readonly term: number
   readonly index: number
+}
+
+/** A leader has appended a configuration. */
+export interface Change {
+  readonly leader: NodeId
+  readonly term: number
+  readonly before: Configuration
+  readonly after: Configuration
 }
 
 /** Clocks without the fault `wrong-clock` differ by less than this. */
@@ -30,6 +38,7 @@ export class Truth {
   readonly leaders = new Map<number, NodeId>()
   /** Highest term in which a node was a candidate. */
   highestTerm = 0
+  onChange: (change: Change) => void = () => {}
   /** Returns the leases that nodes hold now. */
   readonly leases: () => readonly Lease[]
 
@@ -53,8 +62,19 @@ export class Truth {
     const problem = this.registry.see(entry, prevTerm)
     if (problem !== null)
       this.world.violated(problem.includes('in time') ? 'time never goes back' : 'log matching', `${by}: ${problem}`)
-    this.configurations.see(entry)
+    const configuration = this.configurations.see(entry)
+    if (configuration !== null) this.#appended(by, entry, configuration)
     this.#checkTimes(entry)
+  }
+
+  /** Any majority of one configuration must share a voter with any majority of the next one. */
+  #appended(leader: NodeId, { index, term }: Entry, after: Configuration): void {
+    const before = this.configurations.of(this.record(leader).issued, index - 1)
+    const [old, next] = [voterIds(before), voterIds(after)]
+    const changed = [...old.filter((id) => !next.includes(id)), ...next.filter((id) => !old.includes(id))]
+    if (changed.length > 1 || new Set(next).size < next.length)
+      this.world.violated('voters change one at a time', `${leader} appends ${next} at ${index}, after ${old}`)
+    this.onChange({ leader, term, before, after })
   }
 
   /**

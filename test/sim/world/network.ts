@@ -1,10 +1,10 @@
-// The simulated network, behind the `Transport` interface of the node. Each pair of nodes has one connection, which is
-// up when both ends have accepted each other. Raft messages may be lost, delayed, duplicated and reordered. Forwarded
-// proposals and their answers are never duplicated, as with TCP. Snapshot chunks and forwarded proposals have a bulk
-// link. Both links have a bandwidth, so a message leaves only after all earlier ones.
+// The simulated network, behind the `Transport` interface of the node. Two nodes have one connection while one of them
+// wants the other. It is up when both ends have accepted each other. Raft messages may be lost, delayed, duplicated and
+// reordered. Reports, forwarded proposals and their answers are never duplicated, as with TCP. Snapshot chunks and
+// forwarded proposals have a bulk link. Both links have a bandwidth, so a message leaves only after all earlier ones.
 
 import type { ForwardedProposals, Newcomer, PeerMessage, SnapshotChunk } from '../../../src/node/peer-messages.ts'
-import type { Peer, Standing, Transport, TransportEvents, Visited } from '../../../src/node/ports.ts'
+import type { ClusterState, Peer, Standing, Transport, TransportEvents, Visited } from '../../../src/node/ports.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
 import { epochMs } from './clock.ts'
 import type { Random } from './random.ts'
@@ -17,7 +17,7 @@ export interface NetworkOptions {
   readonly bulkBytesPerMs: number
   /** Bandwidth of the link for everything else, while no fault narrows it. */
   readonly bytesPerMs: number
-  /** Nodes refuse connections of other nodes that are not members. Otherwise removed nodes can disturb the cluster. */
+  /** Nodes refuse connections of removed nodes. Otherwise these can disturb the cluster. */
   readonly refusesStrangers: boolean
 }
 
@@ -29,14 +29,32 @@ export interface NetworkEvents {
   readonly accepted: (id: NodeId, by: NodeId, standing: Standing) => void
 }
 
-interface Endpoint {
+/** One process of a node. */
+export interface Process {
   readonly id: NodeId
   /** The newest cluster version that the process supports. */
   readonly version: number
   readonly owner: Owner
+  /** What it tells a visitor about its cluster. */
+  readonly cluster: () => ClusterState | null
+}
+
+/** The nodes to which a process wants connections. */
+interface Wishes {
+  members: ReadonlySet<NodeId>
+  /** Accepted nodes that are not among the members. */
+  readonly guests: Set<NodeId>
+  /** See Transport.setWanted. */
+  wanted: ReadonlySet<NodeId> | null
+}
+
+interface Endpoint extends Process {
   readonly events: TransportEvents
-  /** The members that this node knows. */
-  readonly members: ReadonlySet<NodeId>
+  readonly wishes: Wishes
+  /** Connected nodes that want this one, as their last pings say. */
+  readonly callers: Set<NodeId>
+  /** The last result of `peers`, while it is valid. */
+  peers: readonly Peer[] | null
   /** Nodes that this node considers connected, with the newest cluster version that both support. */
   readonly connected: Map<NodeId, number>
   /** Time at which the last `peerUp` or `peerDown` of each connection arrives, which keeps these events in order. */
@@ -52,6 +70,7 @@ interface Endpoint {
 
 interface Connection {
   isUp: boolean
+  isConnecting: boolean
   /** The newest cluster version that both nodes supported when they last connected. */
   version: number
   /** Number of drops. A drop loses everything that was sent before it. */
@@ -66,7 +85,7 @@ interface Connection {
 
 interface Lane {
   lastAtMs: number
-  lastForwardedAtMs: number
+  lastOrderedAtMs: number
   lastBulkAtMs: number
   /** When the last chunk has left the sender. */
   bulkFreeAtMs: number
@@ -75,10 +94,14 @@ interface Lane {
   bytesPerMs: number
   /** When the last message has left the sender. */
   freeAtMs: number
+  /** Epoch of the last connection that has carried a report. */
+  reportedEpoch: number
 }
 
-/** Time-out of a handshake. */
+/** Time-out of a handshake, and of a visit. */
 const handshakeTimeoutMs = 60
+/** Mean time for which a connection stays open when neither node wants it. */
+const lingerMs = 100
 
 /** Limit of the bulk queue, as the time that it takes to send it. */
 const maxBulkQueueMs = 2000
@@ -96,12 +119,17 @@ export class Network {
   readonly #random: Random
   readonly #options: NetworkOptions
   readonly #events: NetworkEvents
-  readonly #ids = new Set<NodeId>()
+  /** The address with which each node began. */
+  readonly #addresses = new Map<NodeId, string>()
+  /** The node at each address. A node that has moved also answers at its former addresses. */
+  readonly #residents = new Map<string, NodeId>()
   readonly #waiting = new Map<string, Omit<Extract<Visited, { readonly type: 'waiting' }>, 'unixMs'>>()
   readonly #newAddresses = new Map<NodeId, string>()
   readonly #endpoints = new Map<NodeId, Endpoint>()
   readonly #connections = new Map<string, Connection>()
   readonly #lanes = new Map<string, Lane>()
+  /** Some bulk link is reconnecting until this time. */
+  #bulkDownUntilMs = 0
 
   constructor(world: World, random: Random, options: NetworkOptions, events: NetworkEvents) {
     this.#world = world
@@ -111,8 +139,9 @@ export class Network {
   }
 
   /** Must be called before a node of this id starts. */
-  add(id: NodeId): void {
-    this.#ids.add(id)
+  add(id: NodeId, peerAddress: string): void {
+    this.#addresses.set(id, peerAddress)
+    this.#residents.set(peerAddress, id)
   }
 
   /** A node with an empty disk can be visited at its address from now on. */
@@ -123,25 +152,31 @@ export class Network {
   /** The other nodes reach this node at another address from now on. */
   move(id: NodeId, peerAddress: string): void {
     this.#newAddresses.set(id, peerAddress)
+    this.#residents.set(peerAddress, id)
+    for (const endpoint of this.#endpoints.values()) endpoint.peers = null
   }
 
-  transport(id: NodeId, owner: Owner, version: number): Transport {
-    const known = new Set<NodeId>()
+  transport(process: Process): Transport {
+    const { id, owner } = process
+    const wishes: Wishes = { members: new Set(), guests: new Set(), wanted: null }
     return {
-      start: async (events) => this.#attach(id, owner, version, events, known),
+      start: async (events) => this.#attach(process, events, wishes),
       send: (message) => this.#send(owner, message),
       // Every node here runs the production code.
       reject: (from, reason) => this.#world.violated('only possible messages', `${id} rejects ${from}: ${reason}`),
-      visit: (peerAddress) => this.#visit(owner, peerAddress),
+      visit: (peerAddress) => this.#visit(process, peerAddress),
       // Members are reached by id.
       dialAt: () => {},
-      setMembers: (members) => {
-        known.clear()
-        for (const member of members) known.add(member.id)
-        this.#dropStrangers(id)
-      },
-      setWanted: () => {},
-      peers: () => this.#peers(id, owner),
+      setMembers: (members) =>
+        this.#changeWishes(process, (endpoint) => {
+          wishes.members = new Set(members.map((member) => member.id))
+          if (endpoint !== null) this.#dropStrangers(endpoint)
+        }),
+      setWanted: (wanted) =>
+        this.#changeWishes(process, () => {
+          wishes.wanted = wanted
+        }),
+      peers: () => this.#peers(process),
       close: async () => this.detach(id, owner, 0),
     }
   }
@@ -185,12 +220,14 @@ export class Network {
     if (connection === undefined) return
     const bulkEpoch = ++connection.bulkEpoch
     connection.bulkDownUntilMs = this.#world.nowMs + this.#random.between(0.5, 30)
+    this.#bulkDownUntilMs = Math.max(this.#bulkDownUntilMs, connection.bulkDownUntilMs)
     for (const [id, other] of [
       [a, b],
       [b, a],
     ] as const) {
       const endpoint = this.#endpoints.get(id)
       if (endpoint === undefined) continue
+      endpoint.peers = null
       this.#world.at(endpoint.owner, connection.bulkDownUntilMs, () => {
         if (connection.bulkEpoch === bulkEpoch && endpoint.connected.has(other)) endpoint.events.peerUp(other)
       })
@@ -217,23 +254,25 @@ export class Network {
     }
   }
 
-  #attach(id: NodeId, owner: Owner, version: number, events: TransportEvents, members: ReadonlySet<NodeId>): void {
+  #attach(process: Process, events: TransportEvents, wishes: Wishes): void {
+    const { id, version } = process
     this.#endpoints.set(id, {
-      id,
-      version,
-      owner,
+      ...process,
       events,
-      members,
+      wishes,
+      callers: new Set(),
+      peers: null,
       connected: new Map(),
       newsAtMs: new Map(),
       verdicts: new Map(),
       refusals: new Map(),
     })
-    for (const other of this.#ids) {
+    for (const other of this.#addresses.keys()) {
       if (other === id) continue
       const key = pairOf(id, other)
       const connection = this.#connections.get(key) ?? {
         isUp: false,
+        isConnecting: false,
         version,
         epoch: 0,
         attempt: 0,
@@ -247,14 +286,59 @@ export class Network {
     }
   }
 
-  /** Tries to connect two nodes. Replaces an attempt in progress. */
+  #endpointOf({ id, owner }: Process): Endpoint | null {
+    const endpoint = this.#endpoints.get(id)
+    return endpoint?.owner === owner ? endpoint : null
+  }
+
+  /** Makes a change, and then opens and closes connections accordingly. */
+  #changeWishes(process: Process, change: (endpoint: Endpoint | null) => void): void {
+    const endpoint = this.#endpointOf(process)
+    const before = [...this.#endpoints.values()].map((other) => [other, wants(endpoint, other.id)] as const)
+    change(endpoint)
+    if (endpoint === null) return
+    endpoint.peers = null
+    for (const [other, wanted] of before) if (wants(endpoint, other.id) !== wanted) this.#review(endpoint, other)
+  }
+
+  /** The first node has begun or ceased to want the second one. */
+  #review(endpoint: Endpoint, other: Endpoint): void {
+    const key = pairOf(endpoint.id, other.id)
+    const connection = this.#connections.get(key)
+    if (connection === undefined) return
+    if (!connection.isUp) {
+      if (!connection.isConnecting) this.#connect(key, connection, this.#random.between(0.1, 3))
+      return
+    }
+    const { epoch } = connection
+    this.#world.after(other.owner, this.#flightMs(), () => {
+      if (other.connected.has(endpoint.id)) this.#pinged(other, endpoint.id)
+    })
+    this.#world.after(this.#world.nature, this.#random.between(0.5, 1.5) * lingerMs, () => {
+      if (connection.epoch === epoch && !isNeeded(endpoint, other)) this.#drop(key, connection)
+    })
+  }
+
+  /** The node learns whether a connected node wants it. */
+  #pinged(endpoint: Endpoint, by: NodeId): void {
+    if (wants(this.#endpoints.get(by) ?? null, endpoint.id)) endpoint.callers.add(by)
+    else endpoint.callers.delete(by)
+    endpoint.peers = null
+  }
+
+  /** Tries to connect two nodes, while one of them wants the other. Replaces an attempt in progress. */
   #connect(key: string, connection: Connection, delayMs: number): void {
     const attempt = ++connection.attempt
     const isCurrent = () => connection.attempt === attempt
+    connection.isConnecting = true
     this.#world.after(this.#world.nature, delayMs, () => {
+      if (!isCurrent()) return
       const [a, b] = this.#ends(key)
       // A node that is down connects when it starts.
-      if (!isCurrent() || a === undefined || b === undefined) return
+      if (a === undefined || b === undefined || !isNeeded(a, b)) {
+        connection.isConnecting = false
+        return
+      }
       if (this.#isBlocked(a.id, b.id)) this.#connect(key, connection, this.#random.between(5, 30))
       else this.#shakeHands(key, connection, [a, b], isCurrent)
     })
@@ -279,6 +363,7 @@ export class Network {
         this.#world.tell(by.id, `net   refuses ${shown.id}: ${refusal}`)
         by.refusals.set(shown.id, refusal)
         shown.refusals.set(by.id, refusal)
+        by.peers = shown.peers = null
         // The refusal holds the standing of the node that refuses.
         const standing = by.events.standing()
         this.#world.after(shown.owner, this.#flightMs(), () => shown.events.accusedOfLostData(by.id, standing, refusal))
@@ -288,11 +373,11 @@ export class Network {
       if (--missing > 0) return
       connection.attempt++
       connection.isUp = true
+      connection.isConnecting = false
       connection.version = Math.min(a.version, b.version)
-      a.refusals.delete(b.id)
-      b.refusals.delete(a.id)
-      this.#notify(a, b.id, true)
-      this.#notify(b, a.id, true)
+      this.#accept(a, b)
+      this.#accept(b, a)
+      if (!isNeeded(a, b)) this.#review(a, b)
     }
     const show = (shown: Endpoint, by: Endpoint) => {
       this.#world.after(shown.owner, this.#flightMs(), () => {
@@ -311,37 +396,67 @@ export class Network {
     })
   }
 
+  #accept(by: Endpoint, { id }: Endpoint): void {
+    by.refusals.delete(id)
+    by.peers = null
+    if (!knows(by, id)) {
+      by.wishes.guests.add(id)
+      this.#call(by, id)
+    }
+    this.#notify(by, id, true)
+  }
+
+  /** Tells a node where it can visit a caller. */
+  #call({ owner, events }: Endpoint, caller: NodeId): void {
+    this.#world.soon(owner, () => events.called(this.#newAddresses.get(caller) ?? this.#addresses.get(caller) ?? ''))
+  }
+
   /**
-   * A node refuses a node that is not a member, unless that node knows a newer configuration. A removed node learns of
-   * its removal.
+   * A node refuses a node that is not a member, unless that node knows a newer configuration. The refused node learns
+   * that it has departed, or was removed.
    */
   #refusesStranger(by: Endpoint, shown: Endpoint): boolean {
-    if (!this.#options.refusesStrangers || by.members.has(shown.id)) return false
-    const { committedIndex } = by.events.configurations()
-    if (shown.events.configurations().ownIndex > committedIndex) return false
-    this.#world.tell(by.id, `net   refuses ${shown.id}, which is not a member`)
+    if (knows(by, shown.id) || isAhead(shown, by)) return false
+    const { committedIndex, departed = [] } = by.events.configurations()
+    const hasDeparted = departed.includes(shown.id)
+    if (!hasDeparted && !this.#options.refusesStrangers) return false
+    this.#world.tell(by.id, `net   refuses ${shown.id}, which ${hasDeparted ? 'has departed' : 'is not a member'}`)
+    if (hasDeparted) this.#call(by, shown.id)
     this.#world.after(shown.owner, this.#flightMs(), () => {
-      if (committedIndex > shown.events.configurations().ownIndex) shown.events.removed(by.id)
+      if (committedIndex <= shown.events.configurations().ownIndex) return
+      if (hasDeparted) shown.events.departed()
+      else shown.events.removed(by.id)
     })
     return true
   }
 
-  #dropStrangers(id: NodeId): void {
-    const endpoint = this.#endpoints.get(id)
-    if (endpoint === undefined) return
-    for (const other of endpoint.connected.keys()) {
-      const stranger = this.#endpoints.get(other)
-      if (stranger !== undefined && this.#refusesStranger(endpoint, stranger)) this.reset(id, other)
+  /** The members of this node have changed. */
+  #dropStrangers(endpoint: Endpoint): void {
+    const { guests, members } = endpoint.wishes
+    for (const id of guests) {
+      const guest = this.#endpoints.get(id)
+      if (members.has(id) || guest === undefined || !isAhead(guest, endpoint)) guests.delete(id)
+    }
+    const { departed = [] } = endpoint.events.configurations()
+    for (const id of endpoint.connected.keys()) {
+      const isRefused = this.#options.refusesStrangers || departed.includes(id)
+      if (isRefused && !knows(endpoint, id)) this.reset(endpoint.id, id)
     }
   }
 
-  #visit(owner: Owner, peerAddress: string): Promise<Visited> {
+  #visit({ id, owner }: Process, peerAddress: string): Promise<Visited> {
     return new Promise((resolve, reject) => {
-      this.#world.after(owner, this.#flightMs() + this.#flightMs(), () => {
-        const visited = this.#waiting.get(peerAddress)
-        const unixMs = epochMs + this.#world.trueMs
-        if (visited === undefined || this.#random.chance(this.lossChance)) reject(new Error('it does not answer'))
-        else resolve({ ...visited, unixMs })
+      const answer = (visited: Visited) => this.#world.after(owner, this.#flightMs(), () => resolve(visited))
+      this.#world.after(owner, handshakeTimeoutMs, () => reject(new Error(`${peerAddress}: it does not answer`)))
+      if (this.#random.chance(this.lossChance)) return
+      const resident = this.#residents.get(peerAddress)
+      const waiting = resident === undefined ? this.#waiting.get(peerAddress) : undefined
+      if (waiting !== undefined) answer({ ...waiting, unixMs: epochMs + this.#world.trueMs })
+      const host = resident === undefined ? undefined : this.#endpoints.get(resident)
+      if (host === undefined || this.#isBlocked(id, host.id)) return
+      this.#world.after(host.owner, this.#flightMs(), () => {
+        this.#call(host, id)
+        answer({ type: 'member', id: host.id, founding: onlyFounding, cluster: host.cluster() })
       })
     })
   }
@@ -393,11 +508,17 @@ export class Network {
     const version = this.#connections.get(pairOf(endpoint.id, about))?.version ?? endpoint.version
     this.#world.at(endpoint.owner, atMs, () => {
       if (endpoint.connected.has(about) === isUp) return
-      if (isUp) endpoint.connected.set(about, version)
-      else endpoint.connected.delete(about)
       this.#world.tell(endpoint.id, `net   connection to ${about} is ${isUp ? 'up' : 'down'}`)
-      if (isUp) endpoint.events.peerUp(about)
-      else endpoint.events.peerDown(about)
+      endpoint.peers = null
+      if (isUp) {
+        endpoint.connected.set(about, version)
+        this.#pinged(endpoint, about)
+        endpoint.events.peerUp(about)
+        return
+      }
+      endpoint.connected.delete(about)
+      // The end of a connection that neither node wants is not a loss.
+      if (endpoint.callers.delete(about) || wants(endpoint, about)) endpoint.events.peerDown(about)
     })
   }
 
@@ -407,13 +528,14 @@ export class Network {
     const sender = this.#endpoints.get(from)
     const connection = this.#connections.get(pairOf(from, to))
     if (sender?.owner !== owner || !sender.connected.has(to) || connection === undefined || !connection.isUp) return
-    if (message.type === 'MemberReport') {
+    const lane = this.#lane(from, to)
+    if (message.type === 'MemberReport' && lane.reportedEpoch !== connection.epoch) {
       // The sender's clock is in the first message of a connection, and TCP keeps the order. So it always arrives
       // before a vote.
+      lane.reportedEpoch = connection.epoch
       this.#arrive(message, this.#world.nowMs, () => true)
       return
     }
-    const lane = this.#lane(from, to)
     if (lane.isBlocked || this.#random.chance(this.lossChance)) return
     if (message.type === 'SnapshotChunk' || message.type === 'ForwardedProposals') {
       this.#sendBulk(message, connection, lane)
@@ -423,26 +545,26 @@ export class Network {
     if (lane.freeAtMs >= queueEndsMs) return
     const leavesAtMs = Math.max(lane.freeAtMs, this.#world.nowMs) + sizeOf(message) / lane.bytesPerMs
     lane.freeAtMs = Math.min(leavesAtMs, queueEndsMs)
-    const isForwarded = forwarding.has(message.type)
-    this.#deliver(message, connection, lane, isForwarded)
-    if (!isForwarded && this.#random.chance(this.duplicateChance)) this.#deliver(message, connection, lane, false)
+    const isOrdered = neverRepeated.has(message.type)
+    this.#deliver(message, connection, lane, isOrdered)
+    if (!isOrdered && this.#random.chance(this.duplicateChance)) this.#deliver(message, connection, lane, false)
   }
 
-  #deliver(message: PeerMessage, connection: Connection, lane: Lane, isForwarded: boolean): void {
+  #deliver(message: PeerMessage, connection: Connection, lane: Lane, isOrdered: boolean): void {
     const { latencyMs, jitterMs } = this.#options
     let atMs = lane.freeAtMs + latencyMs + this.#random.exponential(jitterMs) + lane.clogMs
     if (this.#random.chance(this.delayChance)) atMs += this.#random.exponential(80)
-    const mayOvertake = this.#random.chance(this.reorderChance) && !isForwarded
+    const mayOvertake = this.#random.chance(this.reorderChance) && !isOrdered
     // Some of these messages are very late, so that many others overtake them.
     if (mayOvertake && this.#random.chance(0.3)) atMs += this.#random.exponential(120)
-    if (isForwarded) {
-      atMs = Math.max(atMs, lane.lastForwardedAtMs)
-      lane.lastForwardedAtMs = atMs
+    if (isOrdered) {
+      atMs = Math.max(atMs, lane.lastOrderedAtMs)
+      lane.lastOrderedAtMs = atMs
     }
     if (!mayOvertake) {
       atMs = Math.max(atMs, lane.lastAtMs)
       lane.lastAtMs = atMs
-      if (isForwarded) lane.lastForwardedAtMs = atMs
+      if (isOrdered) lane.lastOrderedAtMs = atMs
     }
     const { epoch } = connection
     this.#arrive(message, atMs, () => connection.epoch === epoch)
@@ -478,7 +600,7 @@ export class Network {
     if (receiver === undefined) return
     // The receiver gets its own array, as if it had decoded a frame. The records need no copy, because their bytes
     // never change.
-    const copy = message.type === 'AppendEntries' ? { ...message, entries: [...message.entries] } : message
+    const copy = 'entries' in message ? { ...message, entries: [...message.entries] } : message
     this.#world.at(receiver.owner, atMs, () => {
       if (!isThere()) return
       if (this.#world.trace.isTold) this.#world.tell(message.to, `recv  ${describeMessage(message)}`)
@@ -491,23 +613,29 @@ export class Network {
     return this.#connections.get(pairOf(a, b))?.isUp === true
   }
 
-  #peers(id: NodeId, owner: Owner): readonly Peer[] {
-    const endpoint = this.#endpoints.get(id)
-    return [...this.#ids]
-      .filter((other) => other !== id)
-      .map((other) => {
-        const isBulkDown = this.#world.nowMs < (this.#connections.get(pairOf(id, other))?.bulkDownUntilMs ?? 0)
-        const connected = endpoint?.owner === owner && endpoint.connected.has(other) && !isBulkDown
+  #peers(process: Process): readonly Peer[] {
+    const endpoint = this.#endpointOf(process)
+    if (endpoint === null) return []
+    if (endpoint.peers !== null) return endpoint.peers
+    const { nowMs } = this.#world
+    const needed = [...new Set([...endpoint.wishes.members, ...endpoint.wishes.guests, ...endpoint.callers])]
+    const peers = needed
+      .filter((id) => wants(endpoint, id) || endpoint.callers.has(id))
+      .map((id) => {
+        const isBulkDown = nowMs < (this.#connections.get(pairOf(endpoint.id, id))?.bulkDownUntilMs ?? 0)
+        const connected = endpoint.connected.has(id) && !isBulkDown
         return {
-          id: other,
-          address: this.#newAddresses.get(other) ?? null,
+          id,
+          address: this.#newAddresses.get(id) ?? null,
           connected,
           appUrl: null,
           hasApplication: null,
-          version: endpoint?.connected.get(other) ?? null,
-          refusal: connected ? null : (endpoint?.refusals.get(other) ?? null),
+          version: endpoint.connected.get(id) ?? null,
+          refusal: connected ? null : (endpoint.refusals.get(id) ?? null),
         }
       })
+    if (nowMs >= this.#bulkDownUntilMs) endpoint.peers = peers
+    return peers
   }
 
   #lane(from: NodeId, to: NodeId): Lane {
@@ -516,13 +644,14 @@ export class Network {
     if (lane === undefined) {
       lane = {
         lastAtMs: 0,
-        lastForwardedAtMs: 0,
+        lastOrderedAtMs: 0,
         lastBulkAtMs: 0,
         bulkFreeAtMs: 0,
         clogMs: 0,
         isBlocked: false,
         bytesPerMs: this.#options.bytesPerMs,
         freeAtMs: 0,
+        reportedEpoch: -1,
       }
       this.#lanes.set(key, lane)
     }
@@ -530,7 +659,32 @@ export class Network {
   }
 }
 
-const forwarding: ReadonlySet<PeerMessage['type']> = new Set(['ForwardRefused', 'ForwardRepeated'])
+/** These histories have only one cluster: see clusters/. */
+export const onlyFounding = { digest: '', after: { term: 0, index: 0 } }
+
+const neverRepeated: ReadonlySet<PeerMessage['type']> = new Set([
+  'ForwardRefused',
+  'ForwardRepeated',
+  'MemberReport',
+  'RelayedReports',
+])
+
+function knows({ wishes }: Endpoint, id: NodeId): boolean {
+  return wishes.members.has(id) || wishes.guests.has(id)
+}
+
+function wants(endpoint: Endpoint | null, id: NodeId): boolean {
+  return endpoint !== null && id !== endpoint.id && knows(endpoint, id) && (endpoint.wishes.wanted?.has(id) ?? true)
+}
+
+function isNeeded(a: Endpoint, b: Endpoint): boolean {
+  return wants(a, b.id) || wants(b, a.id)
+}
+
+/** Whether the first node is in a configuration that the second one does not know yet. */
+function isAhead(one: Endpoint, other: Endpoint): boolean {
+  return one.events.configurations().ownIndex > other.events.configurations().committedIndex
+}
 
 function bulkBytes(message: SnapshotChunk | ForwardedProposals): number {
   if (message.type === 'SnapshotChunk') return message.bytes.length
@@ -539,7 +693,7 @@ function bulkBytes(message: SnapshotChunk | ForwardedProposals): number {
 
 function sizeOf(message: PeerMessage): number {
   let bytes = headerBytes
-  if (message.type === 'AppendEntries') for (const { record } of message.entries) bytes += record.length
+  if ('entries' in message) for (const { record } of message.entries) bytes += record.length
   return bytes
 }
 
@@ -559,6 +713,12 @@ export function describeMessage(message: PeerMessage): string {
       const last = entries.at(-1)
       const range = last === undefined ? 'empty' : `${entries[0]?.index}…${last.index}`
       return `${head} prev ${prev.index}/t${prev.term} ${range} commit ${leaderCommit} round ${round}`
+    }
+    case 'FetchEntries':
+      return `${head} after ${message.commitIndex}, last ${message.lastEntry.index}/t${message.lastEntry.term}`
+    case 'CommittedEntries': {
+      const { prev, entries, leader, sendsSnapshot } = message
+      return `${head} ${sendsSnapshot ? 'a snapshot follows' : `${entries.length} after ${prev.index}`}, leader ${leader}`
     }
     case 'AppendEntriesResponse':
       return message.success
