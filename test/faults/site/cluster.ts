@@ -37,6 +37,7 @@ export class Cluster {
   /** The node with the highest term that was seen to lead. */
   leader: Machine | null = null
   readonly #log: Site['log']
+  readonly #problems = new Map<Machine, string>()
   #term = 0
 
   private constructor({ history, log }: ClusterOptions) {
@@ -71,6 +72,7 @@ export class Cluster {
     return await Promise.all(
       this.members.map(async (machine) => {
         const status = await machine.client.status({ timeoutMs: 1000 }).catch(() => null)
+        if (status !== null) this.#logProblems(machine, status)
         if (status?.role !== 'leader' || !status.holdsQuorum) return status
         this.history.record('leads', machine.id, { term: status.term })
         if (status.term >= this.#term) [this.leader, this.#term] = [machine, status.term]
@@ -135,6 +137,12 @@ export class Cluster {
       })
     }
     await this.untilReady(machine)
+  }
+
+  #logProblems(machine: Machine, { problems, diagnosis }: Status): void {
+    const names = problems.map(({ name }) => name).join(', ')
+    if (this.#problems.get(machine) !== names) this.#log(machine.id, 'status', `[${names}] ${diagnosis}`)
+    this.#problems.set(machine, names)
   }
 
   /** Asks the other members in turn. */
