@@ -179,9 +179,20 @@ const cases: readonly Case[] = [
   },
   {
     when: 'the store is loading',
-    change: { storeIndex: 7 },
+    change: { storeIndex: 7, storeLagMs: null },
     says: 'The store is loading: it has applied 7 of 41 entries. To wait for it, run `raft-sidecar status --wait`.',
     fails: ['caught-up'],
+  },
+  {
+    when: 'the store has lacked a committed entry for over 3 s',
+    change: { storeIndex: 7, storeLagMs: 3001 },
+    says: 'The store is loading: it has applied 7 of 41 entries. To wait for it, run `raft-sidecar status --wait`.',
+    fails: ['caught-up'],
+  },
+  {
+    when: 'the store applies the newest commit in the next turn, as on every follower under load',
+    change: { storeIndex: 40, storeLagMs: 20 },
+    says: 'All is well: n2 leads, and all 3 members are reachable.',
   },
   {
     when: 'the node has not caught up since it found its leader',

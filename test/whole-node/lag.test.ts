@@ -2,9 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { findProblems } from '../../src/node/diagnosis.ts'
 import { Lags } from '../../src/node/lag.ts'
 import { follower, leader, testTimings } from '../node/node-kit.ts'
-import { appendEntries } from '../raft/entries.ts'
+import { appendEntries, logOf } from '../raft/entries.ts'
+import { settings } from '../statuses.ts'
 
 test('a reader that applies each command after 3 s has a lag of 3 s, whatever the rate of commands', () => {
   for (const perSecond of [1, 50_000]) {
@@ -69,4 +71,14 @@ test('a store that has every known commit lacks nothing, however long ago the la
   lags.observe(6, 60_000)
   assert.equal(lags.ofStore(5, 61_000), 61_000)
   assert.equal(lags.ofStore(6, 61_000), 0)
+})
+
+test('a follower that saves the next entry before it applies the last commit is caught up', async () => {
+  const kit = await follower()
+  await kit.receive(appendEntries({ term: 1, entries: logOf([1]) }))
+  kit.storage.holdsSaves = true
+  await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 1 }, entries: logOf([1], 2), leaderCommit: 1 }))
+  const status = kit.node.status()
+  assert.deepEqual([status.storeIndex, status.commitIndex], [0, 1])
+  assert(!findProblems(status, settings).some(({ fails }) => fails.includes('caught-up')))
 })

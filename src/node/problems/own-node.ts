@@ -48,10 +48,12 @@ export function logProblems(status: NodeStatus): readonly FoundProblem[] {
   const problems: FoundProblem[] = []
   const wait = 'To wait for it, run `raft-sidecar status --wait`.'
   const own = members.find((member) => member.self)
-  if (storeIndex < commitIndex) {
+  // Under load, the store of a follower is one turn behind the commit index most of the time.
+  const isBehind = storeLagMs === null || storeLagMs > maxStoreLagMs
+  if (isBehind && storeIndex < commitIndex) {
     const what = `The store is loading: it has applied ${storeIndex} of ${commitIndex} entries.`
     problems.push(warning('store-loading', what, wait, ['caught-up']))
-  } else if (leader !== null && (storeLagMs === null || storeLagMs > maxStoreLagMs)) {
+  } else if (isBehind && leader !== null) {
     const what = `${id} is catching up with ${leader.self ? 'the cluster' : leader.id}${missingPart(own)}.`
     problems.push(warning('catching-up', what, wait, ['caught-up']))
   } else if (leader !== null && own?.role === 'joining')
