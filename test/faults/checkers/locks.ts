@@ -48,11 +48,11 @@ export const locks: Checker = {
 
 function beliefsOf(history: History): readonly Belief[] {
   const signals = groupBy(eventsOf(history, 'signal'), ({ pid }) => pid)
-  const ends = new Map(eventsOf(history, 'let-go').map((end) => [`${end.pid} ${end.lock} ${end.token}`, end]))
+  const ends = groupBy(eventsOf(history, 'let-go'), ({ pid, lock, token }) => `${pid} ${lock} ${token}`)
   return eventsOf(history, 'held').flatMap((held) => {
     const own = signals.get(held.pid) ?? []
     const end =
-      ends.get(`${held.pid} ${held.lock} ${held.token}`) ??
+      ends.get(`${held.pid} ${held.lock} ${held.token}`)?.find(({ atMs }) => atMs >= held.atMs) ??
       own.find(({ signal }) => signal === 'SIGKILL' || signal === 'SIGTERM')
     const endMs = end?.atMs ?? Number.POSITIVE_INFINITY
     const beliefs: Belief[] = []
