@@ -40,7 +40,9 @@ export class Group {
       if (kept < this.entries.length) this.entries.length = Math.max(kept, 0)
       for (const entry of save.entries) {
         const last = this.entries.at(-1)
-        assert(last === undefined || entry.index === last.index + 1, `entry ${entry.index} follows ${last?.index}`)
+        // The message is built only when it is needed, because printing an index is slow.
+        if (last !== undefined && entry.index !== last.index + 1)
+          assert.fail(`entry ${entry.index} follows ${last.index}`)
         this.entries.push(entry)
       }
     }

@@ -125,7 +125,8 @@ export class Log {
       for (; from < through; from++) {
         const { index, record } = entries[from] as Entry
         if (index < limit) {
-          assert(index === this.#index.lastIndex + 1, `entry ${index} was written after ${this.#index.lastIndex}`)
+          const { lastIndex } = this.#index
+          if (index !== lastIndex + 1) assert.fail(`entry ${index} was written after ${lastIndex}`)
           this.#index.append(segment, at)
         }
         at += record.length
