@@ -19,7 +19,7 @@ interface Case {
   readonly through: 'leader' | 'follower'
   /** Every node delivers to an application, and one of these applications makes the calls. */
   readonly hasHooks?: true
-  /** Each caller has an HTTP connection instead of the client. etcd keeps its Go client. */
+  /** Each caller has an HTTP connection instead of the client, so the floor takes part. etcd keeps its Go client. */
   readonly hasConnections?: true
 }
 
@@ -56,8 +56,10 @@ export function measureApplication(
   return inScope(async (own) => {
     const subjects: Subject[] = []
     for (const system of systems) {
-      const hasClient = system.checkout !== undefined || (system.name === 'etcd' && buildEtcdClient())
-      if (hasClient) subjects.push(await start(own, system, applicationCases[title]))
+      const chosen: Case = applicationCases[title]
+      const takesPart =
+        system.name === 'etcd' ? buildEtcdClient() : system.checkout !== undefined || chosen.hasConnections
+      if (takesPart) subjects.push(await start(own, system, chosen))
     }
     for (const { run } of subjects) await run(Math.max(...clients), warmUpMs)
     const cases = new Map(clients.map((count) => [`${title} ${count}`, count]))
@@ -117,7 +119,7 @@ async function start(own: Own, system: System, { call, through, hasHooks, hasCon
   if (call === 'get') await send(cluster, 'keys', keys)
   const subject = { name, cluster, leader: await cluster.leader(), sizesMiB: [] }
   const node = await cluster[through]()
-  if (hasConnections && checkout !== undefined) {
+  if (hasConnections && name !== 'etcd') {
     const requests = cluster.requests('keys', keys, commandBytes)
     return { ...subject, pid: process.pid, run: (callers, forMs) => loadFor(node.apiPort, callers, requests, forMs) }
   }
