@@ -58,7 +58,8 @@ export async function buildPackage(): Promise<void> {
       format: 'cjs',
       outExtension: { '.js': '.cjs' },
       // Halves the size of the files. Errors and stack traces keep their names, and an uncaught error prints one short
-      // line of code instead of the whole file.
+      // line of code instead of the whole file. Keeping a name is slow, so code that runs for every call of the client
+      // creates no function with a name.
       minify: true,
       keepNames: true,
       lineLimit: 150,

@@ -108,9 +108,11 @@ export function createKeyValue(caller: Caller, transactions: Transactions, sessi
   return {
     async get(key, options) {
       if (options !== undefined) refuseUnknown('kv.get', options, read)
-      const alone = (left: CallOptions) => getAlone(key, { ...options, ...left })
       const gathering: Gathering | undefined = reads[options?.consistency ?? 'linearizable']
-      return await (gathering?.add<null>(JSON.stringify(`${key}`), options, alone) ?? alone({}))
+      if (gathering === undefined) return await getAlone(key, { ...options })
+      return await gathering.add<null>(JSON.stringify(`${key}`), options, (left) =>
+        getAlone(key, { ...options, ...left }),
+      )
     },
     async set(key, value, options) {
       if (options !== undefined) refuseUnknown('kv.set', options, set)

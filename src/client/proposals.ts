@@ -29,6 +29,8 @@ export function createPropose(caller: Caller): (command: unknown, options?: Prop
     applied: new Gathering(writeTogether(caller, batchTarget)),
     committed: new Gathering(writeTogether(caller, batchTarget, { wait: 'committed' })),
   }
+  const alone = (line: string, options: ProposeOptions) =>
+    caller.write<never, ProposeOptions>('propose', 'POST /v1/commands', options, places, line)
   return async (command, options) => {
     if (command instanceof Uint8Array)
       return await caller.write<never, ProposeOptions>(
@@ -40,14 +42,12 @@ export function createPropose(caller: Caller): (command: unknown, options?: Prop
         'application/octet-stream',
       )
     const line = jsonOf(caller.json, command)
-    const alone = (left: CallOptions) =>
-      caller.write<never, ProposeOptions>('propose', 'POST /v1/commands', { ...options, ...left }, places, line)
     if (options !== undefined) refuseUnknown('propose', options, places)
     const gathering: Gathering | undefined = gatherings[options?.wait ?? 'applied']
     // A request has only one key and one trace context.
     if (gathering === undefined || options?.key !== undefined || options?.traceparent !== undefined)
-      return await alone({})
-    return await gathering.add<never>(line, options, alone)
+      return await alone(line, { ...options })
+    return await gathering.add<never>(line, options, (left) => alone(line, { ...options, ...left }))
   }
 }
 

@@ -171,7 +171,6 @@ function segmentOf(what: string, text: string): string {
 
 /** The JSON of a change that adds a job, up to its data. */
 function headOf(addJob: string, { id, delay, at, group, priority }: JobOptions): string {
-  const textOf = (name?: string | number) => (typeof name === 'number' ? String(name) : name)
   const fields = {
     addJob,
     id: textOf(id),
@@ -181,6 +180,10 @@ function headOf(addJob: string, { id, delay, at, group, priority }: JobOptions):
     priority,
   }
   return `${JSON.stringify(fields).slice(0, -1)},"data":`
+}
+
+function textOf(name?: string | number): string | undefined {
+  return typeof name === 'number' ? String(name) : name
 }
 
 function* stepsOf(changes: readonly string[]): Generator<readonly string[], void, undefined> {
