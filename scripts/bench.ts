@@ -9,6 +9,7 @@ import { parseArgs } from 'node:util'
 import { applicationCases, measureApplication } from './bench/application.ts'
 import { pin } from './bench/cores.ts'
 import { measureFailOver } from './bench/fail-over.ts'
+import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
 import { measureBacklog, measureQueues } from './bench/jobs.ts'
 import { installedQueues } from './bench/other-queues.ts'
 import { measureRecovery } from './bench/recovery.ts'
@@ -28,11 +29,11 @@ interface Part {
 const usage = `npm run bench -- [OPTIONS]
   --against DIR     another checkout of raft-sidecar with its packages installed; it is built first
   --without NAMES   leaves out some of floor, etcd, bullmq and pg-boss: --without floor,etcd
-  --part PART       throughput (default), jobs, store, fail-over, log or snapshots
+  --part PART       throughput (default), jobs, store, fleet, fail-over, log or snapshots
   --rounds N        default 12, 6 where there are cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
-Only for --part throughput, jobs and store:
+Only for --part throughput, jobs, store and fleet:
   --load KIND       for throughput: application (one process with the client library), or plain connections that
                     send commands (default), keys, reads or batches
   --clients N,N,…   calls at a time: default 1,64,256, or 256 for an application, or 64 for jobs and watches
@@ -55,6 +56,11 @@ Cases of --part store:
   expiry              1,000,000 expiring keys, of which none is due
   locks               10,000 idle locks, ten in each session
   watches             1,000 watches of one prefix, with writes outside it and inside it
+Cases of --part fleet, which has five voters:
+  connections         15 more members, beside none, while plain connections send commands to the leader
+  application         15 more members, beside none, while one application proposes through the leader
+  idle                15 more members, beside none: CPU time without any load
+  join                100 MB of keys: time until a new node stands by
 Only for --part log and snapshots:
   --writes N        default 500,000 commands of 128 bytes, or 100,000 keys of 1 KiB`
 
@@ -83,8 +89,8 @@ if (options.help) {
   process.exit()
 }
 const part = options.part === 'throughput' && options.load === 'application' ? 'application' : options.part
-const hasCases = ['application', 'jobs', 'store'].includes(part)
-if (options.case !== undefined && !hasCases) refuse('--case without --load application, --part jobs or --part store')
+const hasCases = ['application', 'jobs', 'store', 'fleet'].includes(part)
+if (options.case !== undefined && !hasCases) refuse('--case without --load application, or --part jobs, store or fleet')
 const rounds = positive(options.rounds ?? (part === 'fail-over' ? '50' : hasCases ? '6' : '12'))
 const seconds = positive(options.seconds ?? (hasCases ? '2' : '1'))
 const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive(options['warm-up']) * 1000 }
@@ -132,6 +138,15 @@ a reset, it got the current items instead. lag: time from the end of the load un
         return measureWatches(ours, size ?? 1_000, clients, turns)
       }),
   },
+  fleet: {
+    columns: 'µs: CPU time of one node per command. %: share of one core. other: a member that stands by.',
+    measure: () =>
+      measureCases(['connections', 'application', 'idle', 'join'], (name) => {
+        if (name === 'idle') return measureIdle(size ?? 15)
+        if (name === 'join') return measureJoin(ours, size ?? 100, rounds)
+        return measureFleet(ours, name, size ?? 15, clients[0] ?? 64, turns)
+      }),
+  },
   'fail-over': {
     columns:
       'Time until a client of another node can write. all started: measured from the moment when the last node accepts connections.',
@@ -154,7 +169,7 @@ const systems: System[] = [ours]
 const other = options.against === undefined ? null : buildCheckout(resolve(options.against))
 if (other !== null) systems.push(other)
 if (!without.includes('floor')) systems.push(floor)
-if (!without.includes('etcd') && part !== 'jobs' && part !== 'store') {
+if (!without.includes('etcd') && !['jobs', 'store', 'fleet'].includes(part)) {
   const etcd = installedEtcd()
   if (etcd === null) console.log('etcd is left out because it is not installed: run "apt-get install etcd-server"')
   else systems.push(etcd)

@@ -2,12 +2,11 @@
 // every node can go back.
 
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
 import { until } from '../until.ts'
 import { command } from './command.ts'
-import { buildPreviousRelease, whyNoPreviousRelease } from './previous-release.ts'
+import { whyNoPreviousRelease } from './previous-release.ts'
 import type { ClusterProcesses, SidecarProcess } from './processes.ts'
 import { finishCalls } from './scenarios/calls.ts'
 import { scheduleUnderKills } from './scenarios/schedule.ts'
@@ -21,11 +20,10 @@ const often = { SNAPSHOT_THRESHOLD: '30', MAX_LOG_ENTRIES: '10', SEGMENT_BYTES: 
 test('a cluster is upgraded node by node under load, can go back before that, and loses nothing', {
   skip: whyNoPreviousRelease(),
 }, async (t) => {
-  const previous = await buildPreviousRelease()
-  t.after(() => rm(previous.directory, { recursive: true }))
-  const stage = await Stage.start({ program: previous.program, env: often })
+  const stage = await Stage.start({ isPrevious: true, env: often })
   t.after(() => stage.close())
   const { cluster } = stage
+  const previous = stage.previous ?? assert.fail()
   const [here, there] = await stage.ranked()
   // The sidecar of this client changes its release three times.
   const caller = stage.actor(here, { type: 'caller', lanes: 8, pauseMs: 200 })

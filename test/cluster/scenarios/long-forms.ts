@@ -1,6 +1,7 @@
 // The scenarios of `npm run test:faults -- --only NAME`. scenarios.test.ts has their short forms.
 
 import { callUnderKills } from './calls.ts'
+import { scale, upgradeTenVoters } from './fleet.ts'
 import { jobsUnderKills } from './jobs.ts'
 import { scheduleUnderKills } from './schedule.ts'
 import { blockOwner, cutOffHolder, heldLock, killOwners, restartAll, runningJob } from './sessions.ts'
@@ -65,6 +66,17 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
     jobs: {
       claim: '100,000 jobs are finished exactly once, while sidecars and workers are killed',
       run: (stage, { kills = 20 }) => jobsUnderKills(stage, 100_000, kills),
+    },
+    fleet: {
+      claim: 'a fleet scales from 3 to 15 machines and back three times, with machines that vanish, and loses nothing',
+      spares: 36,
+      run: (stage) => scale(stage, 15, 3),
+    },
+    'ten-voters': {
+      claim: 'a cluster of the previous release with ten voters shrinks to five when it is upgraded',
+      isPrevious: true,
+      spares: 7,
+      run: upgradeTenVoters,
     },
     soak: {
       claim: '256 calls at a time through one client take effect exactly once',

@@ -1,13 +1,14 @@
 // Where scenarios run: three sidecars with default timeouts, a state machine for each, and processes with the client.
 
 import assert from 'node:assert/strict'
-import { writeFile } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { freePorts } from '../../../scripts/demo/ports.ts'
 import { type Client, createClient } from '../../../src/client/client.ts'
 import { spokenVersions } from '../../../src/peers/protocol-version.ts'
 import { until } from '../../until.ts'
 import { Network } from '../network.ts'
+import { buildPreviousRelease, type Release } from '../previous-release.ts'
 import { ClusterProcesses } from '../processes.ts'
 import { Actor } from './actor.ts'
 import type { Part } from './actor-messages.ts'
@@ -23,8 +24,10 @@ export interface Figure {
 export interface StageOptions {
   /** Peers talk through relays, which `cutOff` needs. */
   readonly hasRelays?: boolean
-  /** The sidecars begin with this program of another release. */
-  readonly program?: string
+  /** The sidecars begin with the previous release. */
+  readonly isPrevious?: boolean
+  /** Number of nodes that can `join`. */
+  readonly spares?: number
   readonly env?: Readonly<Record<string, string>>
 }
 
@@ -40,21 +43,23 @@ export class Stage {
   readonly cluster: ClusterProcesses
   readonly nodes: Three
   readonly network = new Network()
+  previous: Release | null = null
+  readonly #joined: StageNode[] = []
+  #env: StageOptions['env']
   readonly #actors: Actor[] = []
   readonly #leave = () => {
-    for (const { id } of this.nodes) this.cluster.signal(id, 'SIGKILL')
+    for (const { id } of this.cluster.sidecars) this.cluster.signal(id, 'SIGKILL')
     for (const actor of this.#actors) void actor.kill()
   }
 
   private constructor(cluster: ClusterProcesses) {
-    const node = (id: string) => ({ id, client: createClient({ url: cluster.get(id).apiUrl }), tally: new Tally() })
     this.cluster = cluster
-    this.nodes = [node('n1'), node('n2'), node('n3')]
+    this.nodes = [this.#node('n1'), this.#node('n2'), this.#node('n3')]
     process.once('exit', this.#leave)
   }
 
   static async start(options: StageOptions = {}): Promise<Stage> {
-    const stage = new Stage(await ClusterProcesses.prepare({ size: 3 }))
+    const stage = new Stage(await ClusterProcesses.prepare({ size: 3 + (options.spares ?? 0), founders: 3 }))
     try {
       await stage.#start(options)
     } catch (error) {
@@ -64,8 +69,15 @@ export class Stage {
     return stage
   }
 
-  async #start({ hasRelays, program, env }: StageOptions): Promise<void> {
+  #node(id: string): StageNode {
+    return { id, client: createClient({ url: this.cluster.get(id).apiUrl }), tally: new Tally() }
+  }
+
+  async #start({ hasRelays, isPrevious, env }: StageOptions): Promise<void> {
     const { cluster } = this
+    this.#env = env
+    if (isPrevious) this.previous = await buildPreviousRelease()
+    const program = this.previous?.program
     for (const { id, tally } of this.nodes) {
       const sidecar = cluster.get(id)
       const [hooksPort = 0, nodePort = 0] = await freePorts(2)
@@ -77,6 +89,21 @@ export class Stage {
     }
     await cluster.serve()
     if (program === undefined) await this.upgraded()
+  }
+
+  /** Starts one more node, in one of three zones, which finds the cluster through these nodes. */
+  async join(through: readonly StageNode[], program?: string): Promise<StageNode> {
+    const { cluster } = this
+    const node = this.#node(`n${4 + this.#joined.length}`)
+    const ZONE = `zone-${this.#joined.push(node) % 3}`
+    const [hooksPort = 0] = await freePorts(1)
+    await node.tally.hooks.listen(hooksPort)
+    const sidecar = cluster.get(node.id)
+    const JOIN = through.map(({ id }) => cluster.get(id).peerAddress).join()
+    sidecar.env = { ...sidecar.env, APP_URL: `http://127.0.0.1:${hooksPort}/raft`, JOIN, ZONE, ...this.#env }
+    cluster.start(node.id, program)
+    await cluster.caughtUp(node.id)
+    return node
   }
 
   async upgraded(): Promise<void> {
@@ -137,9 +164,11 @@ export class Stage {
   async #end(): Promise<void> {
     this.network.close()
     await Promise.all(this.#actors.map((actor) => actor.kill()))
-    await Promise.all(this.nodes.map(({ client }) => client.close()))
+    const nodes = [...this.nodes, ...this.#joined]
+    await Promise.all(nodes.map(({ client }) => client.close()))
     await this.cluster.end()
-    await Promise.all(this.nodes.map(({ tally }) => tally.hooks.close()))
+    await Promise.all(nodes.map(({ tally }) => tally.hooks.close()))
+    if (this.previous !== null) await rm(this.previous.directory, { recursive: true, force: true })
     process.off('exit', this.#leave)
   }
 }
