@@ -5,11 +5,10 @@ import { setImmediate as macrotask } from 'node:timers/promises'
 import type { FatalError } from '../../src/errors.ts'
 import { RaftNode } from '../../src/node/node.ts'
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
-import type { Configuration } from '../../src/raft/configuration.ts'
+import { type Configuration, managedVersion } from '../../src/raft/configuration.ts'
 import { KnownPeersFile } from '../../src/storage/known-peers.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { openStorage } from '../../src/storage/storage.ts'
-import { coordinationVersion } from '../../src/store/coordination-command.ts'
 import { FakeTransport, ManualClock, testSettings } from '../../test/node/fakes.ts'
 import { MemoryDisk } from '../../test/storage/memory-disk.ts'
 
@@ -47,7 +46,7 @@ export class AttackedNode {
       if (this.#clock === clock) this.#failure ??= error
     }
     const transport = new FakeTransport([], ['n2', 'n3'])
-    for (const { id } of founding.members) transport.versions.set(id, coordinationVersion)
+    for (const { id } of founding.members) transport.versions.set(id, managedVersion)
     this.#clock = clock
     this.#transport = transport
     const storage = await openStorage({
@@ -75,7 +74,7 @@ export class AttackedNode {
       random: this.#random,
       encodeEntry,
       observer: { event: () => {} },
-      version: coordinationVersion,
+      version: managedVersion,
       release: testSettings.release,
       settings: testSettings.settings,
       raft: {

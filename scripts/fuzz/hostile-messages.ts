@@ -3,13 +3,14 @@
 
 import type { ForwardedProposal, PeerMessage } from '../../src/node/peer-messages.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'
-import { encodeConfiguration } from '../../src/raft/configuration.ts'
+import { type Configuration, encodeConfiguration } from '../../src/raft/configuration.ts'
 import type { Entry, EntryId, EntryKind } from '../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { SnapshotEncoder } from '../../src/storage/snapshot-file.ts'
 import type { StoreView } from '../../src/store/store.ts'
 import type { Random } from '../../test/raft/random.ts'
+import { report } from '../../test/statuses.ts'
 import { randomCommand, withOddValue } from '../../test/store/random-commands.ts'
 import { founding } from './attacked-node.ts'
 
@@ -52,6 +53,10 @@ const types = [
   'SnapshotChunk',
   'SnapshotChunk',
   'SnapshotAck',
+  'FetchEntries',
+  'CommittedEntries',
+  'CommittedEntries',
+  'MemberReport',
 ] as const satisfies readonly PeerMessage['type'][]
 
 const payloads = [
@@ -157,9 +162,38 @@ export class HostileMessages {
       }
       case 'SnapshotAck':
         return { type, ...envelope, lastIncluded: this.#entryId(view), offset: random.pick([0, 100, 300, max48]) }
+      case 'FetchEntries': {
+        const position = { commitIndex: this.#index(view), lastEntry: this.#entryId(view) }
+        return { type, ...envelope, fetchId: 1, ...position, leader: this.#name(), isEager: random.chance(0.5) }
+      }
+      case 'CommittedEntries': {
+        const prev = this.#entryId(view)
+        const content = { prev, entries: this.#entries(prev, envelope.term), sendsSnapshot: random.chance(0.2) }
+        return { type, ...envelope, fetchId: 1, ...content, leader: this.#name(), leaderCommit: this.#index(view) }
+      }
+      case 'MemberReport': {
+        const said = { leader: this.#name(), ...(random.chance(0.5) && { source: this.#name() }) }
+        const own = report({ ...said, ...(random.chance(0.2) && { isLeaving: true }) })
+        const progress = [{ id: envelope.from, matchIndex: this.#index(view), lag: 0, lagMs: 0, snapshotPercent: null }]
+        return { type, ...envelope, unixMs: 1_000_000, report: own, progress }
+      }
       default:
         return type satisfies never
     }
+  }
+
+  #name(): string | null {
+    return this.#random.pick(['n1', 'n2', 'n2', 'n3', 'n4', null])
+  }
+
+  /** The founding members. In a managed cluster, one of them may stand by. */
+  #configuration(): Configuration {
+    if (this.#random.chance(0.4)) return founding
+    const standby = this.#name()
+    const members = founding.members.map((member) =>
+      member.id === standby ? { ...member, role: 'standby' as const } : member,
+    )
+    return { members, maxVoters: 5 }
   }
 
   #term({ term }: View): number {
@@ -204,7 +238,7 @@ export class HostileMessages {
   #payload(): Uint8Array {
     const random = this.#random
     if (random.chance(0.4)) return Buffer.from(random.pick(payloads))
-    if (this.#store().version === 0) return Buffer.from('{"op":"version","version":6}')
+    if (this.#store().version === 0) return Buffer.from('{"op":"version","version":7}')
     const command = JSON.stringify(randomCommand(random, this.#store()))
     return Buffer.from(random.chance(0.3) ? withOddValue(random, command) : command)
   }
@@ -241,7 +275,7 @@ export class HostileMessages {
           sequence: random.integer(1000),
           key,
           traceparent: null,
-          payload: isValid ? encodeConfiguration(founding) : this.#payload(),
+          payload: isValid ? encodeConfiguration(this.#configuration()) : this.#payload(),
         }),
       )
     }
@@ -268,7 +302,7 @@ export class HostileMessages {
     const add = (chunks: Iterable<Uint8Array>) => {
       for (const chunk of chunks) parts.push(Buffer.from(chunk))
     }
-    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, 6])}}\nend 1\n`
+    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, 6, 7])}}\nend 1\n`
     add(encoder.addStore(Buffer.from(random.chance(0.8) ? store : random.pick(payloads))))
     if (random.chance(0.5)) add(encoder.addApplication(Buffer.from(random.pick(payloads))))
     add(encoder.end())
