@@ -111,8 +111,8 @@ export async function runSidecar(): Promise<void> {
   const shutDown = async (signal: string) => {
     logger.info({ event: 'stopping', signal }, `${signal}: transferring leadership and stopping`)
     await notifier.stopping()
-    if (config.leaveOnStop) await leave(config, sidecar.node, logger)
     await drain(config, sidecar.node)
+    if (config.leaveOnStop) await leave(config, sidecar.node, logger)
     await stop(config, sidecar)
     notifier.close()
     logger.info({ event: 'stopped' }, 'Stopped')

@@ -144,7 +144,7 @@ export class PeerEvents implements TransportEvents {
     this.#core.guard(() => {
       options.observer.event({ type: 'peer', id, connected: false })
       this.#core.enqueue({ type: 'peerDown', id })
-      if (id === raft.leader) this.#neighbours.readers.interrupt()
+      if (id === raft.leader || id === this.#neighbours.fetcher.source) this.#neighbours.readers.interrupt()
     })
   }
 
