@@ -100,6 +100,25 @@ export function member(id: string, change: Partial<MemberStatus> = {}): MemberSt
   }
 }
 
+/** 50 members in three zones: the voters n1 to n5, and w6 to w50, which stand by. `changeOf` gets their numbers. */
+export function fleet(changeOf: (number: number) => Partial<MemberStatus> = () => ({})): readonly MemberStatus[] {
+  return Array.from({ length: 50 }, (_, at) => {
+    const votes = at < 5
+    const zone = `eu-1${'abc'[at % 3]}`
+    const said = report({ application, zone, ...(!votes && { source: `n${3 + (at % 3)}` }) })
+    const usual = { role: votes ? 'voter' : 'standby', zone, matchIndex: 41, lag: 0, lagMs: 0, report: said } as const
+    return member(`${votes ? 'n' : 'w'}${at + 1}`, { ...usual, ...changeOf(at + 1) })
+  })
+}
+
+export const lost: Partial<MemberStatus> = { reachable: false, lostAtMs: sinceMs, sinceMs, report: null }
+
+/** The applications of w10 to w39 are blocked, and w43 to w50 are lost. */
+export const troubledFleet = fleet((number) => {
+  const blocked = report({ application: { ...application, blocked: 'it answered 503' }, source: 'n3' })
+  return number > 42 ? lost : number >= 10 && number < 40 ? { report: blocked } : {}
+})
+
 export function nodeStatus(change: Partial<NodeStatus> = {}): NodeStatus {
   return {
     id: 'n1',

@@ -13,7 +13,8 @@ import { type AddRoute, eventStream } from './route.ts'
 import { Checks, ConfiguredMembers, LeaderOrNone, orNull, Sentence, SnapshotOrNone, WaitQuery } from './schemas.ts'
 
 const healthIntervalMs = 250
-const maxQueuedBytes = 64 * 1024
+/** Room for two lists of 300 members with the longest names and addresses. */
+const maxQueuedBytes = 256 * 1024
 
 export const Events = Type.Object({
   leader: Type.Object({ leader: LeaderOrNone, term: Type.Integer() }, { $id: 'LeaderEvent' }),

@@ -38,7 +38,8 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext): void
           id: `${method === 'GET' ? 'health' : 'healthOptions'}${role[0]?.toUpperCase()}${role.slice(1)}`,
           tag: 'health',
           summary: `Check whether this node is a healthy ${role}`,
-          description: 'A leader is healthy while a quorum confirms it, and other nodes while they know a leader.',
+          description:
+            'A leader is healthy while a quorum confirms it, and other nodes while they know a leader. Every member without a vote counts as a learner.',
           query: NoQuery,
           answers: {
             200: json('The node has this role and is healthy', HealthResponse),

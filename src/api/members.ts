@@ -4,6 +4,7 @@ import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { parseAddress } from '../config/address.ts'
 import type { MemberStatus, MembershipChange, UnreachedMember } from '../node/contract.ts'
+import type { voterLimits } from '../raft/configuration.ts'
 import { readParameters, refuseBody } from './body.ts'
 import type { ApiContext } from './options.ts'
 import { type Code, Refusal } from './problem.ts'
@@ -16,6 +17,7 @@ import {
   DiskResponse,
   FoundCluster,
   flag,
+  MaxVoters,
   MemberRole,
   orNull,
   Sentence,
@@ -29,9 +31,22 @@ export const MemberResponse = Type.Object({
   role: MemberRole,
   self: Type.Boolean(),
   leader: Type.Boolean(),
-  reachable: Type.Boolean({ description: 'Whether it has answered this node within about the last second' }),
+  zone: Type.Optional(orNull(Type.String(), 'Its ZONE; null when it has none, and until it has reported')),
+  lostSince: Type.Optional(
+    orNull(
+      Type.String({ format: 'date-time' }),
+      'When the leader declared it lost, after a minute without contact. It leaves the list a day later. Null for a voter, and for a member that is present',
+    ),
+  ),
+  reachable: Type.Boolean({
+    description:
+      'Whether it has answered this node within about the last second. If the two need no connection, whether it answers the leader',
+  }),
   reachesBack: Type.Boolean({ description: 'Whether its own connection to this node works' }),
-  since: orNull(Type.String({ format: 'date-time' }), 'When `reachable` changed last; null for this node'),
+  since: orNull(
+    Type.String({ format: 'date-time' }),
+    'When `reachable` changed last; null for this node, and when it is unknown',
+  ),
   appUrl: orNull(
     Type.String(),
     'URL at which clients reach its application; null when it has none, or while it is unknown',
@@ -41,10 +56,7 @@ export const MemberResponse = Type.Object({
   matchIndex: orNull(Type.Integer(), 'Index through which its log matches that of the leader; null without a leader'),
   lag: orNull(Type.Integer(), 'Number of entries that its log lacks'),
   lagMs: orNull(Type.Number(), 'Age of its log'),
-  snapshotPercent: orNull(
-    Type.Integer(),
-    'How much of a snapshot it has received; null while the leader sends it none',
-  ),
+  snapshotPercent: orNull(Type.Integer(), 'How much of a snapshot it has received; null while it receives none'),
   report: Type.Union(
     [
       Type.Object({
@@ -60,11 +72,21 @@ export const MemberResponse = Type.Object({
         unreached: Type.Optional(
           Type.Unsafe<readonly UnreachedMember[]>(
             Type.Array(Type.Object({ id: Type.String(), refusal: Sentence }), {
-              description: 'The members that it does not reach; missing in version 0.4',
+              description: 'The members that it needs and does not reach; missing in version 0.4',
             }),
           ),
         ),
         otherCluster: Type.Optional(orNull(Type.Object(FoundCluster), 'A node of another cluster that it has found')),
+        zone: Type.Optional(Type.String({ description: 'Missing when it has no ZONE' })),
+        source: Type.Optional(
+          orNull(
+            Type.String(),
+            'The member from which it fetches the log; null while it has none, and missing when the leader sends it the log',
+          ),
+        ),
+        isLeaving: Type.Optional(
+          Type.Literal(true, { description: 'It stops, and leaves the cluster (LEAVE_ON_STOP)' }),
+        ),
       }),
       Type.Null(),
     ],
@@ -73,11 +95,15 @@ export const MemberResponse = Type.Object({
 })
 export type MemberResponse = Static<typeof MemberResponse>
 
-export function memberOf({ sinceMs, ...member }: MemberStatus): MemberResponse {
-  return { ...member, since: sinceMs === null ? null : new Date(sinceMs).toISOString() }
+export function memberOf({ sinceMs, lostAtMs, ...member }: MemberStatus): MemberResponse {
+  const timeOf = (unixMs: number | null) => (unixMs === null ? null : new Date(unixMs).toISOString())
+  return { ...member, since: timeOf(sinceMs), lostSince: timeOf(lostAtMs) }
 }
 
-export const MembersResponse = Type.Object({ members: Type.Array(MemberResponse) }, { $id: 'Members' })
+export const MembersResponse = Type.Object(
+  { members: Type.Array(MemberResponse), maxVoters: MaxVoters },
+  { $id: 'Members' },
+)
 export type MembersResponse = Static<typeof MembersResponse>
 
 const dryRun = flag('true: make all checks and change nothing')
@@ -95,16 +121,23 @@ const AddRequest = Type.Object(
   closed,
 )
 
+const limits: typeof voterLimits = [3, 5, 7, 9]
+
+const VotersRequest = Type.Object({ maxVoters: Type.Integer({ description: '3, 5, 7 or 9', examples: [7] }) }, closed)
+
 const failures = (description: string) => Type.Integer({ minimum: 0, description })
 
 export const MembershipResponse = Type.Object(
   {
     index: Type.Integer({ description: 'Index of the entry that holds these members. A dry run writes none' }),
     members: ConfiguredMembers,
+    maxVoters: MaxVoters,
     tolerance: Type.Object(
       {
         before: failures('Before the change'),
-        during: failures('The lowest number until the change is complete. An added node completes it by catching up'),
+        during: failures(
+          'The lowest number until an added node has caught up, and the leader has chosen the voters again',
+        ),
         after: failures('After the change'),
       },
       { description: 'How many more voters can fail without an interruption' },
@@ -127,8 +160,9 @@ const ofMember = {
 export function addMembers(route: AddRoute, context: ApiContext): void {
   const { node } = context
 
-  function answer({ query }: FastifyRequest, leftMs: number, change: MembershipChange) {
-    return node.changeMembers(change, leftMs, (query as Static<typeof ChangeQuery>).dryRun === 'true')
+  async function answer({ query }: FastifyRequest, leftMs: number, change: MembershipChange) {
+    const changed = await node.changeMembers(change, leftMs, (query as Static<typeof ChangeQuery>).dryRun === 'true')
+    return { ...changed, maxVoters: change.kind === 'voters' ? change.maxVoters : node.status().maxVoters }
   }
 
   function changer(kind: 'remove' | 'promote' | 'demote') {
@@ -150,7 +184,8 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     },
     async (request) => {
       await beginCall(node, request)
-      return { members: node.status().members.map(memberOf) } satisfies MembersResponse
+      const { members, maxVoters } = node.status()
+      return { members: members.map(memberOf), maxVoters } satisfies MembersResponse
     },
   )
   route(
@@ -160,7 +195,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
       tag: 'cluster',
       summary: 'Add a node that waits to join',
       description:
-        'The node gets the log as `joining`, and becomes a voter when it has caught up. It replaces a member of the same name. A node that knows the address of a member joins without this request.',
+        'The node gets the log as `joining`, and becomes a voter or stands by when it has caught up. It replaces a member of the same name. A node that knows the address of a member joins without this request.',
       query: AddQuery,
       headers: ['raft-min-index'],
       body: { 'application/json': AddRequest },
@@ -182,7 +217,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
       id: 'removeMember',
       summary: 'Remove a member',
       description:
-        'The node stops permanently. With an empty data directory, it can join again. The request also succeeds when the cluster has no such member.',
+        'The node stops permanently. With an empty data directory, it can join again. The request also succeeds when the cluster has no such member. The leader may then choose the voters again.',
       ...ofMember,
       answers: { 200: json('The cluster has no such member', MembershipResponse) },
       problems: [...problems, 'last-voter'],
@@ -193,7 +228,9 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     'POST /v1/members/:id/promote',
     {
       id: 'promoteMember',
-      summary: 'Make a learner a voter',
+      summary: 'Make a member a voter',
+      description:
+        'The leader keeps the number of voters odd and within the limit. So another voter may stand by afterwards, or another member may get a vote.',
       ...ofMember,
       answers: { 200: json('The member is a voter', MembershipResponse) },
       problems: [...problems, 'unknown-member', 'not-caught-up'],
@@ -204,12 +241,44 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     'POST /v1/members/:id/demote',
     {
       id: 'demoteMember',
-      summary: 'Make a voter a learner',
-      description: 'A learner gets the log, but neither votes nor counts towards a majority.',
+      summary: 'Make a member a learner',
+      description:
+        'A learner gets the log, but gets no vote until it is promoted. The leader may then choose the voters again.',
       ...ofMember,
       answers: { 200: json('The member is a learner', MembershipResponse) },
       problems: [...problems, 'unknown-member', 'last-voter'],
     },
     changer('demote'),
   )
+  route(
+    'PUT /v1/voters',
+    {
+      id: 'setMaxVoters',
+      tag: 'cluster',
+      summary: 'Set how many members vote at most',
+      description:
+        'The limit is 5 until it is set. The leader then changes the voters one at a time, so the answer still lists the earlier ones.',
+      query: ChangeQuery,
+      headers: ['raft-min-index'],
+      body: { 'application/json': VotersRequest },
+      answers: { 200: json('The limit is in the log', MembershipResponse) },
+      problems: [...problems, 'upgrade-pending', 'unsupported-media-type', 'too-many-proposals'],
+    },
+    async (request) => {
+      const leftMs = await beginCall(node, request)
+      const { maxVoters } = await readParameters(request, context, VotersRequest, '{"maxVoters":7}')
+      if (!limits.some((limit) => limit === maxVoters))
+        throw new Refusal(
+          'invalid-parameter',
+          `Cannot keep ${maxVoters} voters: ${whyNot(maxVoters)}. Give 3, 5, 7 or 9.`,
+        )
+      return await answer(request, leftMs, { kind: 'voters', maxVoters })
+    },
+  )
+}
+
+function whyNot(voters: number): string {
+  if (voters < Math.min(...limits)) return 'fewer than three survive no failure'
+  if (voters > Math.max(...limits)) return 'each write would wait for too many of them'
+  return `they survive no more failures than ${voters - 1}`
 }

@@ -52,7 +52,7 @@ export const codes = {
   'no-leader': [503, 'No leader is known, or no quorum confirms it', 1],
   'no-quorum': [409, 'No majority of the voters that would remain is reachable'],
   'not-a-member': [503, 'This node is not a member of the cluster', 5],
-  'not-caught-up': [503, 'The learner lacks too much of the log to become a voter', 5],
+  'not-caught-up': [503, 'The member lacks too much of the log to become a voter', 5],
   'not-found': [404, 'The path, check or command does not exist'],
   'not-founded': [503, 'This node waits for its cluster', 1],
   'not-leader': [409, 'Another node leads. Send the request to the leader'],

@@ -58,8 +58,20 @@ export type Leader = Static<typeof Leader>
 
 export const LeaderOrNone = orNull(Leader)
 
-export const Role = Type.Enum(['follower', 'precandidate', 'candidate', 'leader', 'learner'])
-export const MemberRole = Type.Enum(['voter', 'learner', 'joining', 'standby'])
+export const Role = Type.Enum(['follower', 'precandidate', 'candidate', 'leader', 'learner'], {
+  description: '`learner` stands for every member that does not vote',
+})
+export const MemberRole = Type.Enum(['voter', 'learner', 'joining', 'standby'], {
+  description:
+    'Only voters count towards a majority. `standby` gets a vote when the cluster needs one, and `learner` only by `promote`. `joining` is catching up after it was added',
+})
+
+export const MaxVoters = Type.Optional(
+  orNull(
+    Type.Integer(),
+    'The leader keeps an odd number of voters, up to this. Null before cluster version 7; missing in earlier releases',
+  ),
+)
 
 export const ConfiguredMembers = Type.Array(
   Type.Object({ id: Type.String(), peerAddress: Type.String(), role: MemberRole }),

@@ -14,6 +14,7 @@ import {
   DiskResponse,
   FoundCluster,
   LeaderOrNone,
+  MaxVoters,
   NoQuery,
   orNull,
   Role,
@@ -30,6 +31,9 @@ export const ProblemResponse = Type.Object({
       '`critical`: writes through this node fail or get no answer. `warning`: they succeed, within the limits of the store',
   }),
   member: orNull(Type.String(), 'The other member that the problem is about, if it is about one'),
+  others: Type.Optional(
+    Type.Array(Type.String(), { description: 'More members without a vote that have the same problem' }),
+  ),
   since: Type.String({ format: 'date-time', description: 'When the problem began, or when this node first saw it' }),
   what: Type.String(),
   next: orNull(Type.String(), 'What to do'),
@@ -89,6 +93,7 @@ export const StatusResponse = Type.Object(
     firstIndex: Type.Integer(),
     members: Type.Array(MemberResponse),
     configuration: Type.Object({ members: ConfiguredMembers }),
+    maxVoters: MaxVoters,
     pendingProposals: Type.Integer(),
     snapshot: SnapshotOrNone,
     compactionBlocked: Sentence,
@@ -121,7 +126,7 @@ export function describe(
   status: NodeStatus,
   problems: readonly KnownProblem[],
 ): Omit<StatusResponse, 'cluster' | 'version'> {
-  const { members, configuration, store, upgradeWaitsFor, ...rest } = status
+  const { members, configuration, store, upgradeWaitsFor, mayReturn: _, ...rest } = status
   return {
     ...rest,
     upgradeWaitsFor: [...upgradeWaitsFor],
@@ -130,8 +135,16 @@ export function describe(
     configuration: { members: [...configuration.members] },
     acceptsWrites: !problems.some((problem) => problem.severity === 'critical'),
     diagnosis: summarize(status, problems),
-    problems: problems.map(({ name, severity, member, sinceMs, what, next }) => {
-      return { name, severity, member, since: new Date(sinceMs).toISOString(), what, next }
+    problems: problems.map(({ name, severity, member, others, sinceMs, what, next }) => {
+      return {
+        name,
+        severity,
+        member,
+        ...(others && { others: [...others] }),
+        since: new Date(sinceMs).toISOString(),
+        what,
+        next,
+      }
     }),
   }
 }

@@ -136,16 +136,18 @@ export interface Client extends Coordination {
   status(options?: NowOptions): Promise<Status>
   members(options?: NowOptions): Promise<readonly Member[]>
   /**
-   * Adds the node that waits at this address (`host:port`). Its role is `joining` until it has caught up and becomes a
-   * voter.
+   * Adds the node that waits at this address (`host:port`). Its role is `joining` until it has caught up. Then it votes
+   * or stands by.
    */
   addMember(peerAddress: string, options?: AddMemberOptions): Promise<MembershipResponse>
   /** Resolves when the cluster has no member with this id, even if it had none before. */
   removeMember(id: string, options?: MembershipOptions): Promise<MembershipResponse>
-  /** Makes a learner a voter. */
+  /** Makes a member a voter. Another voter may then stand by, so that their number stays odd. */
   promoteMember(id: string, options?: MembershipOptions): Promise<MembershipResponse>
-  /** Makes a voter a learner, which gets the log but does not vote. */
+  /** Makes a member a learner, which gets no vote until it is promoted. */
   demoteMember(id: string, options?: MembershipOptions): Promise<MembershipResponse>
+  /** Sets how many members vote at most: 3, 5, 7 or 9. `status` shows the limit as `maxVoters`. */
+  setMaxVoters(maxVoters: number, options?: MembershipOptions): Promise<MembershipResponse>
   /** Skips a command that applications reject, on every node. */
   skip(index: number, options?: SkipOptions): Promise<SkipResponse>
   /** Transfers leadership to this voter, or by default to the most up-to-date one. Resolves with the new leader. */
@@ -178,8 +180,13 @@ export function createClient(options: ClientOptions = {}): Client {
   }
 
   /** The request states the wanted members, so repeating it is harmless. */
-  function changeMember(name: string, target: string, options?: MembershipOptions): Promise<MembershipResponse> {
-    return caller.call(name, target, { dryRun: false, ...options }, membership)
+  function changeMember(
+    name: string,
+    target: string,
+    options?: MembershipOptions,
+    body?: string,
+  ): Promise<MembershipResponse> {
+    return caller.call(name, target, { dryRun: false, ...options }, membership, body)
   }
 
   return {
@@ -205,6 +212,8 @@ export function createClient(options: ClientOptions = {}): Client {
     removeMember: (id, options) => changeMember('removeMember', `DELETE ${pathOf(id)}`, options),
     promoteMember: (id, options) => changeMember('promoteMember', `POST ${pathOf(id)}/promote`, options),
     demoteMember: (id, options) => changeMember('demoteMember', `POST ${pathOf(id)}/demote`, options),
+    setMaxVoters: (maxVoters, options) =>
+      changeMember('setMaxVoters', 'PUT /v1/voters', options, JSON.stringify({ maxVoters })),
     // A repeated request cannot skip another command.
     skip: (index, options) =>
       caller.call('skip', `POST /v1/commands/${index}/skip`, options, { ...call, force: '?force' }),

@@ -3,7 +3,7 @@
 
 import type { NodeStatus } from './contract.ts'
 import { applicationProblems } from './problems/application.ts'
-import { clusterProblems, notAMember } from './problems/cluster.ts'
+import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
 import { memberProblems } from './problems/members.ts'
 import { diskProblems, logProblems } from './problems/own-node.ts'
 import { type FoundProblem, type Problem, problemNames, warning } from './problems/problem.ts'
@@ -95,7 +95,9 @@ export function summarize({ leader, members }: NodeStatus, problems: readonly Pr
   const worst = problems[0]
   if (worst !== undefined) return sentencesOf(worst)
   if (members.length === 1) return 'All is well: the only member leads.'
-  return `All is well: ${leader?.id} leads, and all ${members.length} members are reachable.`
+  const { voters } = countVoters(members)
+  const votes = voters === members.length ? '' : ` ${voters} of them ${voters === 1 ? 'votes' : 'vote'}.`
+  return `All is well: ${leader?.id} leads, and all ${members.length} members are reachable.${votes}`
 }
 
 export function sentencesOf({ what, next }: Problem): string {

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { memberOf } from '../../src/api/members.ts'
 import { MembershipError, type MembershipErrorCode } from '../../src/errors.ts'
 import type { ChangedMembership } from '../../src/node/contract.ts'
+import { fleet, lost } from '../statuses.ts'
 import { jsonType, startApi } from './running-api.ts'
 
 const changed: ChangedMembership = {
@@ -17,7 +18,47 @@ test('GET /v1/members returns the members with their progress', async (t) => {
   const { node, send } = await startApi(t)
   const reply = await send('GET', '/v1/members')
   assert.equal(reply.status, 200)
-  assert.deepEqual(reply.json, { members: node.status().members.map(memberOf) })
+  assert.deepEqual(reply.json, { members: node.status().members.map(memberOf), maxVoters: 5 })
+})
+
+test('a lost member has its zone and the time since when it is lost', async (t) => {
+  const { node, send } = await startApi(t)
+  const status = { ...node.status(), members: fleet((number) => (number === 50 ? lost : {})) }
+  node.status = () => status
+  for (const path of ['/v1/members', '/v1/status']) {
+    const { members, maxVoters } = (await send('GET', path)).json
+    const [present, { role, zone, lostSince }] = members.slice(-2)
+    assert.deepEqual([maxVoters, role, zone, lostSince], [5, 'standby', 'eu-1b', '2026-11-23T05:00:00.123Z'])
+    assert.deepEqual([present.lostSince, present.report.source], [null, 'n3'])
+  }
+})
+
+test('PUT /v1/voters sets the limit, and says why it refuses other numbers', async (t) => {
+  const { node, send } = await startApi(t)
+  const asked: unknown[] = []
+  node.onMembers = async (...order) => {
+    asked.push(order)
+    return changed
+  }
+  const put = (value: string, query = '') =>
+    send('PUT', `/v1/voters${query}`, { headers: jsonType, body: `{"maxVoters":${value}}` })
+  assert.deepEqual((await put('7')).json, { ...changed, maxVoters: 7 })
+  await put('3', '?dryRun=true')
+  for (const [value, why] of [
+    ['6', /no more failures than 5\. Give 3, 5, 7 or 9/],
+    ['1', /survive no failure/],
+    ['11', /too many/],
+    ['"7"', /form/],
+    ['7.5', /form/],
+  ] as const) {
+    const { status, json } = await put(value)
+    assert.deepEqual([status, json.code], [400, 'invalid-parameter'])
+    assert.match(json.detail, why)
+  }
+  assert.deepEqual(asked, [
+    [{ kind: 'voters', maxVoters: 7 }, 5_000, false],
+    [{ kind: 'voters', maxVoters: 3 }, 5_000, true],
+  ])
 })
 
 for (const [method, path, kind] of [
@@ -33,7 +74,7 @@ for (const [method, path, kind] of [
       return changed
     }
     const reply = await send(method, `${path}?timeout=2s`)
-    assert.deepEqual([reply.status, reply.json], [200, changed])
+    assert.deepEqual([reply.status, reply.json], [200, { ...changed, maxVoters: 5 }])
     await send(method, `${path}?timeout=2s&dryRun=true`)
     assert.deepEqual(asked, [
       [{ kind, name: 'n2' }, 2_000, false],
@@ -51,7 +92,7 @@ test('POST /v1/members adds the node at an address', async (t) => {
   }
   const body = '{"peerAddress":"10.0.0.4:4000"}'
   const reply = await send('POST', '/v1/members', { headers: jsonType, body })
-  assert.deepEqual([reply.status, reply.json], [200, changed])
+  assert.deepEqual([reply.status, reply.json], [200, { ...changed, maxVoters: 5 }])
   await send('POST', '/v1/members?dryRun=true&force=true', { headers: jsonType, body })
   assert.deepEqual(asked, [
     [{ kind: 'add', peerAddress: '10.0.0.4:4000', isForced: false }, 5_000, false],

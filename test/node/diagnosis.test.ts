@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeStatus, OtherCluster } from '../../src/node/contract.ts'
 import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../src/node/diagnosis.ts'
-import { application, disk, member, nodeStatus, report, settings } from '../statuses.ts'
+import { application, disk, fleet, lost, member, nodeStatus, report, settings, troubledFleet } from '../statuses.ts'
 
 const down = { reachable: false, leader: false }
 const alone = [member('n1'), member('n2', down), member('n3', down)]
@@ -98,7 +98,7 @@ const cases: readonly Case[] = [
   {
     when: 'an election is due',
     change: { leader: null },
-    says: `No leader: an election is in progress. ${effect} If this lasts, run \`raft-sidecar why\` on every member.`,
+    says: `No leader: an election is in progress. ${effect} If this lasts, run \`raft-sidecar why\` on every voter.`,
     fails: ['leader', 'caught-up'],
     isCritical: true,
   },
@@ -219,9 +219,9 @@ const cases: readonly Case[] = [
     fails: ['caught-up'],
   },
   {
-    when: 'the node has joined, and is not a voter yet',
+    when: 'the node has joined, and has no role yet',
     change: { members: [member('n1', { role: 'joining' }), member('n2'), member('n3')] },
-    says: 'n1 has joined the cluster, but is not a voter yet. To wait for it, run `raft-sidecar status --wait`.',
+    says: 'n1 has joined the cluster, but the leader has not given it a role yet. To wait for it, run `raft-sidecar status --wait`.',
     fails: ['caught-up'],
   },
   {
@@ -333,7 +333,55 @@ const cases: readonly Case[] = [
       holdsQuorum: true,
       members: [member('n1'), member('n2'), member('n3', { role: 'joining', lag: 52_133, lagMs: 12_300 })],
     },
-    says: 'All is well: n1 leads, and all 3 members are reachable.',
+    says: 'All is well: n1 leads, and all 3 members are reachable. 2 of them vote.',
+  },
+  {
+    when: 'a new member cannot catch up, because its disk is full',
+    change: {
+      members: fleet((n) => (n === 9 ? { role: 'joining', report: report({ disk: { ...disk, isFull: true } }) } : {})),
+    },
+    says: 'The disk of w9 is full. Writes succeed, because another node leads. On the machine of w9, run `raft-sidecar why`.',
+  },
+  {
+    when: 'the application of a member that leaves has stopped',
+    change: {
+      members: fleet((n) =>
+        n === 9 ? { report: report({ isLeaving: true, application: { ...application, blocked: 'no' } }) } : {},
+      ),
+    },
+    says: 'All is well: n2 leads, and all 50 members are reachable. 5 of them vote.',
+  },
+  {
+    when: '30 members have the same problem',
+    change: { members: troubledFleet },
+    says: 'The application of w10 gets no commands: it answered 503. This also affects w11, w12, w13, w14, w15 and 24 more. On the machine of w10, run `raft-sidecar why`.',
+  },
+  {
+    when: 'two members without a vote have just stopped answering',
+    change: { members: fleet((n) => (n > 48 ? down : {})) },
+    says: `w49 and w50 do not answer. They have no vote. ${onBoth}`,
+  },
+  {
+    when: 'most members are lost',
+    change: { members: fleet((n) => (n > 5 ? lost : {})) },
+    says: 'w6, w7, w8, w9, w10 and 40 more are lost, and have no vote. The cluster continues, and survives 2 more failures. A lost member returns when it runs again, or leaves the list after a day. If all are gone permanently, run `raft-sidecar remove --lost`.',
+  },
+  {
+    when: 'a member without a vote reaches no majority',
+    change: { id: 'w6', role: 'learner', leader: null, members: fleet((n) => ({ self: n === 6, ...(n < 4 && down) })) },
+    says: `No leader: n1, n2 and n3 cannot be reached. w6 reaches 2 of 5 voters, and 3 are needed. ${effect} ${onBoth}`,
+    fails: ['leader', 'caught-up'],
+    isCritical: true,
+  },
+  {
+    when: 'a member without a vote learns that a voter is down',
+    change: { id: 'w6', role: 'learner', members: fleet((n) => ({ self: n === 6, ...(n === 4 && down) })) },
+    says: "The voter n4 does not answer. The cluster continues, and survives 1 more failure. On its machine, run `systemctl status 'raft-sidecar@*'`.",
+  },
+  {
+    when: 'a member keeps the cluster at version 6',
+    change: { clusterVersion: 6, maxVoters: null, upgradeWaitsFor: [{ id: 'n3', reason: 'older-release' }] },
+    says: 'Until cluster version 7, every node that joins becomes a voter, and lost voters are not replaced. The cluster stays at 6, because n3 runs an older release. Start this release on n3.',
   },
   {
     when: 'a clock is behind',
@@ -431,6 +479,22 @@ describe('the diagnosis', () => {
         ['member-unreachable', 'n3'],
         ['clock-wrong', 'n1'],
         ['insecure-peers', null],
+      ],
+    )
+  })
+
+  it('each voter has its own problem, and members without a vote share one', () => {
+    const slow = { report: report({ disk: { ...disk, syncMs: 250 } }) }
+    const misses = { report: report({ unreached: ['w20', 'w21'].map((id) => ({ id, refusal: null })) }) }
+    const members = fleet((n) => (n === 3 ? misses : n >= 4 && n <= 8 ? slow : n === 50 ? lost : {}))
+    assert.deepEqual(
+      findProblems(nodeStatus({ members }), settings).map(({ name, member, others }) => [name, member, others]),
+      [
+        ['member-unreachable', 'w20', ['w21']],
+        ['disk-slow', 'n4', undefined],
+        ['disk-slow', 'n5', undefined],
+        ['disk-slow', 'w6', ['w7', 'w8']],
+        ['member-lost', 'w50', undefined],
       ],
     )
   })

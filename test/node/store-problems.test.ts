@@ -107,7 +107,7 @@ test('the status names the members that keep the cluster version too low', () =>
     problemsOf({}, { clusterVersion: 5, upgradeWaitsFor }),
     /^upgrade-pending: .*stays at 5, because n2 runs an older release and n3 is not reachable\./,
   )
-  assert.equal(problemsOf({}, { clusterVersion: 6, upgradeWaitsFor }), '')
+  assert.equal(problemsOf({}, { clusterVersion: 7, upgradeWaitsFor }), '')
 })
 
 test('the status says when jobs wait because the clocks were set back', () => {

@@ -56,7 +56,8 @@ function besides({ id, peerAddress, continues }: OtherCluster): FoundProblem {
 function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
   const { id, leader, holdsQuorum, members } = status
   const { voters, missing, reachable, needed } = countVoters(members)
-  const count = `${id} reaches ${reachable} of ${voters} voters, itself included, and ${needed} are needed.`
+  const own = members.find((member) => member.self)
+  const count = `${id} reaches ${reachable} of ${voters} voters${own?.role === 'voter' ? ', itself included' : ''}, and ${needed} are needed.`
   const refusing = missing.find(({ refusal }) => refusal !== null)
   const next =
     refusing !== undefined
@@ -67,11 +68,10 @@ function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
     if (elsewhere !== null) return [elsewhere]
     if (reachable < needed)
       return [critical('no-leader', `No leader: ${whyMissing(id, missing)}. ${count} ${effect}`, next, withoutLeader)]
-    const patience = 'If this lasts, run `raft-sidecar why` on every member.'
+    const patience = 'If this lasts, run `raft-sidecar why` on every voter.'
     return [critical('no-leader', `No leader: an election is in progress. ${effect}`, patience, withoutLeader)]
   }
   // A member that does not vote learns of the leader from a follower, but writes and reads through the leader itself.
-  const own = members.find((member) => member.self)
   const cutOff = members.find((member) => member.leader && !member.reachable && own?.role !== 'voter')
   if (cutOff !== undefined) {
     const what = `${id} does not reach ${cutOff.id}, which leads. Writes through ${id} fail. Reads with \`consistency=local\` still work.`

@@ -12,27 +12,67 @@ const maxLagMs = 10_000
 /** Difference that a synchronized clock never has. */
 const maxClockErrorMs = 5_000
 
+/** Each voter has its own problems. Members without a vote share them, because there may be 200. */
 export function memberProblems(status: NodeStatus): readonly FoundProblem[] {
-  const { members } = status
-  const isGone = ({ role, reachable, refusal }: MemberStatus) =>
-    status.maxVoters !== null && role !== 'voter' && !reachable && refusal === null
-  const ofEach = members.flatMap((member) => (isGone(member) ? [] : problemsOf(status, member)))
-  return [...ofEach, ...gone(members, members.filter(isGone)), ...brokenLinks(status), ...differences(members)]
+  const { members, maxVoters } = status
+  const isAbsent = ({ role, reachable, refusal }: MemberStatus) =>
+    maxVoters !== null && role !== 'voter' && !reachable && refusal === null
+  const absent = members.filter(isAbsent)
+  const found = [
+    ...members.flatMap((member) => (isAbsent(member) ? [] : problemsOf(status, member))),
+    ...brokenLinks(status),
+  ]
+  const withoutVote = new Set(members.flatMap(({ id, role, self }) => (role === 'voter' || self ? [] : [id])))
+  const isShared = ({ member }: FoundProblem) => member !== null && withoutVote.has(member)
+  return [
+    ...found.filter((problem) => !isShared(problem)),
+    ...oneOfEachKind(found.filter(isShared)),
+    ...silent(absent.filter(({ lostAtMs }) => lostAtMs === null)),
+    ...lost(
+      members,
+      absent.filter(({ lostAtMs }) => lostAtMs !== null),
+    ),
+    ...differences(members),
+  ]
 }
 
-/** Members without a vote that do not answer. They are one problem, because an autoscaler removes many at a time. */
-function gone(members: readonly MemberStatus[], missing: readonly MemberStatus[]): readonly FoundProblem[] {
-  const [first] = missing
-  if (first === undefined) return []
-  const isOne = missing.length === 1
-  const names = some(missing.map(({ id }) => id))
-  const what = `${names} ${isOne ? 'does not answer. It has' : 'do not answer. They have'} no vote. ${toleranceOf(members)}`
-  const check = `On ${isOne ? 'its machine' : 'their machines'}, run \`systemctl status 'raft-sidecar@*'\`.`
-  const next = `${check} A machine that is gone leaves the list after a day, or now with \`raft-sidecar remove ${first.id}\`.`
-  return [{ ...warning('member-unreachable', what, next), member: isOne ? first.id : null }]
+/** Describes the first member that has a problem, and names some of the others. */
+function oneOfEachKind(problems: readonly FoundProblem[]): readonly FoundProblem[] {
+  return [...new Set(problems.map(({ name }) => name))].flatMap((kind) => {
+    const [first, ...rest] = problems.filter(({ name }) => name === kind)
+    if (first === undefined) return []
+    const others = [
+      ...new Set(rest.flatMap(({ member }) => (member === null || member === first.member ? [] : [member]))),
+    ]
+    return [
+      others.length === 0 ? first : { ...first, others, what: `${first.what} This also affects ${some(others)}.` },
+    ]
+  })
 }
 
-function problemsOf({ id: own, members, commitIndex }: NodeStatus, member: MemberStatus): readonly FoundProblem[] {
+function silent(absent: readonly MemberStatus[]): readonly FoundProblem[] {
+  const ids = absent.map(({ id }) => id)
+  const isOne = ids.length === 1
+  const what = `${some(ids)} ${isOne ? 'does not answer. It has' : 'do not answer. They have'} no vote.`
+  const next = `On ${isOne ? 'its machine' : 'their machines'}, run \`systemctl status 'raft-sidecar@*'\`.`
+  return ofAll(ids, warning('member-unreachable', what, next))
+}
+
+/** This is normal beside an autoscaler, so the problem has its own name, which raises no alert. */
+function lost(members: readonly MemberStatus[], absent: readonly MemberStatus[]): readonly FoundProblem[] {
+  const ids = absent.toSorted((a, b) => (a.lostAtMs ?? 0) - (b.lostAtMs ?? 0)).map(({ id }) => id)
+  const isOne = ids.length === 1
+  const what = `${some(ids)} ${isOne ? 'is lost, and has' : 'are lost, and have'} no vote. ${toleranceOf(members)}`
+  const next = `A lost member returns when it runs again, or leaves the list after a day. If ${isOne ? 'it is' : 'all are'} gone permanently, run \`raft-sidecar remove ${isOne ? ids[0] : '--lost'}\`.`
+  return ofAll(ids, warning('member-lost', what, next))
+}
+
+function ofAll([member, ...others]: readonly string[], problem: FoundProblem): readonly FoundProblem[] {
+  return member === undefined ? [] : [{ ...problem, member, ...(others.length > 0 && { others }) }]
+}
+
+function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundProblem[] {
+  const { id: own, commitIndex } = status
   const { id, role, self, leader, refusal, reachable, reachesBack, lag, lagMs, report } = member
   const problems: FoundProblem[] = []
   if (refusal !== null) {
@@ -40,14 +80,7 @@ function problemsOf({ id: own, members, commitIndex }: NodeStatus, member: Membe
     const next = `To see more, run \`journalctl -u 'raft-sidecar@*' -p warning\` on both.`
     problems.push(warning('member-refused', what, next))
   } else if (!reachable) {
-    const witness = members.find(
-      (other) => !other.self && other.id !== id && isLinked(other, member) && reaches(other, id),
-    )
-    const next =
-      witness === undefined
-        ? `On its machine, run \`systemctl status 'raft-sidecar@*'\`.`
-        : `${witness.id} reaches it, so check the network between ${own} and ${id}.`
-    problems.push(warning('member-unreachable', `${own} does not reach ${id}. ${toleranceOf(members)}`, next))
+    problems.push(unreachable(status, member))
   } else if (!self && !reachesBack) {
     const what = `${own} reaches ${id}, but hears nothing from it.`
     const next = `Check whether a firewall keeps ${id} from dialling ${own}.`
@@ -67,8 +100,26 @@ function problemsOf({ id: own, members, commitIndex }: NodeStatus, member: Membe
       warning('clock-wrong', what, 'Synchronize it, for example with NTP. On its machine, run `timedatectl`.'),
     )
   }
-  if (!self && role !== 'joining' && report !== null) problems.push(...reported(id, leader, report, commitIndex))
+  if (!self && report !== null) {
+    // The application of a member that joins or leaves is not expected to work.
+    const application = role === 'joining' || report.isLeaving ? null : report.application
+    problems.push(...reported(id, leader, { ...report, application }, commitIndex))
+  }
   return problems.map((problem) => ({ ...problem, member: id }))
+}
+
+function unreachable({ id: own, role, members, maxVoters }: NodeStatus, member: MemberStatus): FoundProblem {
+  const { id } = member
+  const check = `On its machine, run \`systemctl status 'raft-sidecar@*'\`.`
+  // Such a node has no connection to most voters, and repeats what the leader says.
+  if (role === 'learner' && maxVoters !== null)
+    return warning('member-unreachable', `The voter ${id} does not answer. ${toleranceOf(members)}`, check)
+  const witness = members.find(
+    (other) => !other.self && other.id !== id && isLinked(other, member) && reaches(other, id),
+  )
+  const next =
+    witness === undefined ? check : `${witness.id} reaches it, so check the network between ${own} and ${id}.`
+  return warning('member-unreachable', `${own} does not reach ${id}. ${toleranceOf(members)}`, next)
 }
 
 /**
@@ -95,10 +146,13 @@ function reported(
 }
 
 /** Members that do not reach each other, although this node reaches both. */
-function brokenLinks({ id: own, members }: NodeStatus): readonly FoundProblem[] {
+function brokenLinks({ id: own, role, members, maxVoters }: NodeStatus): readonly FoundProblem[] {
   const reachable = members.filter((member) => !member.self && member.reachable)
-  return reachable.flatMap((from, at) =>
-    reachable.slice(at + 1).flatMap((to) => {
+  const missed = reachable.flatMap(({ id, report }) => report?.unreached?.flatMap((other) => [id, other.id]) ?? [])
+  // Only these are compared in pairs, because most of 200 members have nothing to report.
+  const involved = reachable.filter(({ id }) => missed.includes(id))
+  return involved.flatMap((from, at) =>
+    involved.slice(at + 1).flatMap((to) => {
       const away = linkBetween(from, to)
       const back = linkBetween(to, from)
       if (away === null && back === null) return []
@@ -109,8 +163,14 @@ function brokenLinks({ id: own, members }: NodeStatus): readonly FoundProblem[] 
       const cutOff = [from, to].filter(({ report }) => report?.leader === null).map(({ id }) => id)
       const effect = cutOff.length === 0 ? '' : ` Writes through ${list(cutOff)} fail.`
       const next = refusal === null ? `Check the network between ${from.id} and ${to.id}.` : sentence(refusal)
-      const problem = warning('member-unreachable', `${link}, but ${own} reaches both.${effect}`, next)
-      return [{ ...problem, member: caller.id }]
+      const isDirect = maxVoters === null || (role !== 'learner' && from.role === 'voter' && to.role === 'voter')
+      const problem = warning(
+        'member-unreachable',
+        `${link}, ${isDirect ? `but ${own} reaches both` : 'although both run'}.${effect}`,
+        next,
+      )
+      // A voter that misses a member without a vote still does its work.
+      return [{ ...problem, member: caller.role === 'voter' && called.role !== 'voter' ? called.id : caller.id }]
     }),
   )
 }

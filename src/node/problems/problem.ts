@@ -46,6 +46,7 @@ export const problemNames = [
   'upgrade-pending',
   'settings-differ',
   'insecure-peers',
+  'member-lost',
 ] as const
 export type ProblemName = (typeof problemNames)[number]
 
@@ -73,6 +74,8 @@ export interface Problem {
   readonly severity: 'critical' | 'warning'
   /** The other member that the problem is about. Null when it is about this node or the whole cluster. */
   readonly member: NodeId | null
+  /** More members without a vote that have the same problem. Absent when there are none. */
+  readonly others?: readonly NodeId[]
   /** One or two sentences. */
   readonly what: string
   /**

@@ -1,9 +1,10 @@
 // The limits of the store, its schedules, and the cluster version that they need. These problems are warnings and fail
 // no check of /readyz, because their remedy is often a restart of one node after the other.
 
+import { managedVersion } from '../../raft/configuration.ts'
 import { coordinationVersion, limits } from '../../store/coordination-command.ts'
 import type { NodeStatus, StoreStatus } from '../contract.ts'
-import { type FoundProblem, list, plural, warning } from './problem.ts'
+import { type FoundProblem, list, plural, some, warning } from './problem.ts'
 
 const nearlyFull = 0.9
 const maxTimeAheadMs = 60_000
@@ -96,13 +97,21 @@ function others(count: number): string {
 /** When no member holds the version back, the leader raises it within a moment. */
 function versionProblems(status: NodeStatus): readonly FoundProblem[] {
   const { clusterVersion, upgradeWaitsFor } = status
-  if (clusterVersion >= coordinationVersion || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
-  const causes = upgradeWaitsFor.map(({ id, reason }) =>
-    reason === 'unreachable' ? `${id} is not reachable` : `${id} runs an older release`,
-  )
-  const need = `Jobs, locks, schedules, transactions and expiring keys need cluster version ${coordinationVersion}.`
+  if (clusterVersion >= managedVersion || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
+  const cause = (wanted: string, one: string, many: string) => {
+    const ids = upgradeWaitsFor.flatMap(({ id, reason }) => (reason === wanted ? [id] : []))
+    return ids.length === 0 ? [] : [`${some(ids)} ${ids.length === 1 ? one : many}`]
+  }
+  const causes = [
+    ...cause('older-release', 'runs an older release', 'run an older release'),
+    ...cause('unreachable', 'is not reachable', 'are not reachable'),
+  ]
+  const need =
+    clusterVersion < coordinationVersion
+      ? `Jobs, locks, schedules, transactions and expiring keys need cluster version ${coordinationVersion}.`
+      : `Until cluster version ${managedVersion}, every node that joins becomes a voter, and lost voters are not replaced.`
   const what = `${need} The cluster stays at ${clusterVersion}, because ${list(causes)}.`
-  const next = `Start this release on ${list(upgradeWaitsFor.map(({ id }) => id))}.`
+  const next = `Start this release on ${some(upgradeWaitsFor.map(({ id }) => id))}.`
   return [warning('upgrade-pending', what, next)]
 }
 
