@@ -30,6 +30,8 @@ const page = `<!doctype html>
 <button>Show</button>
 </form>
 <div id="content"></div>
+<p id="more" hidden><label><input id="all" type="checkbox"> Show every member</label></p>
+<div id="store"></div>
 <div id="curves"></div>
 <div id="node"></div>
 <footer><span id="age"></span> <a href="/readyz?verbose">readyz</a> <a href="/openapi.json">openapi.json</a></footer>

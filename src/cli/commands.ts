@@ -128,9 +128,9 @@ export async function transfer(client: Client, to: string | undefined, { timeout
   return { json: leader, text: leaderLine(leader) }
 }
 
-export async function showMembers(client: Client): Promise<Printed> {
+export async function showMembers(client: Client, { all = false }: { readonly all?: boolean }): Promise<Printed> {
   const members = await client.members()
-  return { json: members, text: memberTable(members).join('\n') }
+  return { json: members, text: memberTable(members, all).join('\n') }
 }
 
 export async function skip(client: Client, index: number, options: SkipOptions): Promise<Printed> {

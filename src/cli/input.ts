@@ -129,6 +129,11 @@ export function parseLimit(text: string): number | 'none' {
   return text === 'none' ? text : wholeNumber(1, 'Give a number from 1 on, or none.')(text)
 }
 
+/** The sidecar knows which numbers it accepts. */
+export function parseVoters(text: string): number {
+  return wholeNumber(0, 'Give 3, 5, 7 or 9.')(text)
+}
+
 export function parseName(text: string): string {
   if (text === '') throw new InvalidArgumentError('It is empty: check the variables of your script.')
   return text

@@ -1,12 +1,13 @@
 // The commands that change the members of the cluster.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Client, MembershipOptions, MembershipResponse } from '../client/client.ts'
+import type { Client, Member, MembershipOptions, MembershipResponse } from '../client/client.ts'
 import type { TimeoutOption } from './commands.ts'
 import { cliExitCodes } from './exit-codes.ts'
 import { CliFailure, usageError } from './failure.ts'
-import { progressOf } from './member-table.ts'
+import { byZone, fewMembers, isLost, progressOf, zoneOf } from './member-table.ts'
 import type { Printed } from './sidecar-call.ts'
+import { columns } from './terminal.ts'
 
 export interface ChangeOptions extends TimeoutOption {
   readonly dryRun?: boolean
@@ -16,9 +17,20 @@ export interface AddOptions extends ChangeOptions {
   readonly force?: boolean
 }
 
+export interface RemoveOptions extends ChangeOptions {
+  readonly lost?: boolean
+}
+
 const pollMs = 500
 
-/** Then yields the progress of the new member, until it is a voter. */
+const roleTexts: Readonly<Record<Member['role'], string>> = {
+  voter: 'is a voter',
+  standby: 'stands by: it serves its application, and gets a vote when the cluster needs one',
+  learner: 'is a learner',
+  joining: 'is catching up',
+}
+
+/** Then yields the progress of the new member, until it has caught up. */
 export async function* addMember(client: Client, peerAddress: string, options: AddOptions): AsyncGenerator<Printed> {
   const added = await client.addMember(peerAddress, { ...membershipOptions(options), force: options.force ?? false })
   const id = added.members.find((member) => member.peerAddress === peerAddress)?.id
@@ -26,54 +38,125 @@ export async function* addMember(client: Client, peerAddress: string, options: A
   for (let last = ''; options.dryRun !== true; await delay(pollMs)) {
     const member = (await client.members()).find((each) => each.id === id)
     if (member === undefined) return
+    if (isLost(member)) {
+      const message = `${id} was added, but has stopped answering. On its machine, run \`raft-sidecar status\``
+      throw new CliFailure(cliExitCodes.refused, 'member-unreachable', message)
+    }
     const isJoining = member.role === 'joining'
-    const text = isJoining ? `${id} is catching up, lag: ${progressOf(member)}` : `${id} is a ${member.role}`
+    const text = `${id} ${roleTexts[member.role]}${isJoining ? `, lag: ${progressOf(member)}` : ''}`
     if (text !== last) yield { json: member, text }
     if (!isJoining) return
     last = text
   }
 }
 
-const results = {
-  removeMember: 'is not a member',
-  promoteMember: 'is a voter',
-  demoteMember: 'is a learner',
-}
-
-export function changeMember(change: keyof typeof results) {
+export function changeRole(change: 'promoteMember' | 'demoteMember') {
   return async (client: Client, id: string, options: ChangeOptions): Promise<Printed> => {
-    const isKnown = await refuseMisspelt(client, id)
+    await knownAmong(client, [id])
     const changed = await client[change](id, membershipOptions(options))
-    if (options.dryRun && !isKnown) return { json: changed, text: `There is nothing to change: ${id} is not a member` }
-    return printed(changed, `${id} ${results[change]}`, options.dryRun)
+    return printed(changed, `${id} ${roleTexts[change === 'promoteMember' ? 'voter' : 'learner']}`, options.dryRun)
   }
 }
 
+/** Removes one member after the other, and stops at the first refusal. Only the last answer lists the members. */
+export async function* removeMembers(
+  client: Client,
+  given: readonly string[],
+  options: RemoveOptions,
+): AsyncGenerator<Printed> {
+  const { lost = false, dryRun = false } = options
+  if (lost === given.length > 0) throw usageError('Give either the names of members or --lost')
+  const known = lost ? (await client.members()).filter(isLost) : await knownAmong(client, given)
+  const ids = lost ? known.map(({ id }) => id) : [...new Set(given)]
+  if (ids.length === 0) yield { text: 'There is nothing to change: no member is lost' }
+  if (dryRun && known.filter(({ role }) => role === 'voter').length > 1)
+    throw usageError('--dry-run can check only one voter, because its removal changes the majority. Name one at a time')
+  for (const id of ids) {
+    const changed = await client.removeMember(id, membershipOptions(options))
+    if (dryRun && !known.some((member) => member.id === id))
+      yield { json: changed, text: `There is nothing to change: ${id} is not a member` }
+    else if (dryRun && ids.length > 1)
+      yield { json: changed, text: `Nothing was changed. The leader would remove ${id}` }
+    else if (id === ids.at(-1)) yield printed(changed, `${id} is not a member`, dryRun)
+    else yield { json: changed, text: `${id} is not a member` }
+  }
+}
+
+/** Sets the limit, or shows it with the voters. */
+export async function voters(client: Client, limit: number | undefined, options: ChangeOptions): Promise<Printed> {
+  if (limit !== undefined)
+    return printed(
+      await client.setMaxVoters(limit, membershipOptions(options)),
+      `At most ${limit} members vote`,
+      options.dryRun,
+    )
+  if (options.dryRun) throw usageError('--dry-run needs a number, as in `raft-sidecar voters 7 --dry-run`')
+  const { members, maxVoters = null } = await client.status()
+  const voting = members.filter(({ role }) => role === 'voter')
+  const spare = members.filter(({ role, reachable }) => role === 'standby' && reachable)
+  const rule =
+    maxVoters === null
+      ? 'There is no limit before cluster version 7'
+      : `The cluster keeps an odd number, at most ${maxVoters}`
+  const rows = voting.map((voter) => [
+    voter.id,
+    zoneOf(voter),
+    voter.leader ? 'leads' : voter.reachable ? 'follows' : 'UNREACHABLE',
+  ])
+  const lines = [
+    `Voters: ${voting.length} of ${members.length} members. ${rule}.`,
+    '',
+    ...columns([['VOTER', 'ZONE', 'STATE'], ...rows]),
+    ...(spare.length === 0
+      ? []
+      : ['', `${spare.length} ${spare.length === 1 ? 'stands' : 'stand'} by${byZone(spare)}`]),
+  ]
+  return { json: { maxVoters, voters: voting }, text: lines.join('\n') }
+}
+
 /**
- * Returns whether there is such a member. A member that was removed before is gone, so removing it again succeeds. But
- * a name that differs from that of a member only in case or separators is a mistake, and the member would stay.
+ * Returns the members with these names. A member that was removed before is gone, so removing it again succeeds. But a
+ * name that differs from that of a member only in case or separators is a mistake, and the member would stay.
  */
-async function refuseMisspelt(client: Client, id: string): Promise<boolean> {
-  if (!/^[\w.-]+$/.test(id))
-    throw usageError(`No member can have the id ${JSON.stringify(id)}: \`raft-sidecar members\` lists all of them`)
+async function knownAmong(client: Client, ids: readonly string[]): Promise<readonly Member[]> {
+  const impossible = ids.find((id) => !/^[\w.-]+$/.test(id))
+  if (impossible !== undefined)
+    throw usageError(
+      `No member can have the id ${JSON.stringify(impossible)}: \`raft-sidecar members --all\` lists all of them`,
+    )
   const letters = (name: string) => name.toLowerCase().replace(/[._-]/g, '')
-  const ids = (await client.members()).map((member) => member.id)
-  if (ids.includes(id)) return true
-  const meant = ids.find((each) => letters(each) === letters(id))
-  if (meant === undefined) return false
-  const message = `${id} is not a member, and nothing was changed: did you mean ${meant}?`
-  throw new CliFailure(cliExitCodes.refused, 'unknown-member', message)
+  const members = await client.members()
+  for (const id of ids.filter((each) => !members.some((member) => member.id === each))) {
+    const meant = members.find((member) => letters(member.id) === letters(id))
+    if (meant === undefined) continue
+    const message = `${id} is not a member, and nothing was changed: did you mean ${meant.id}?`
+    throw new CliFailure(cliExitCodes.refused, 'unknown-member', message)
+  }
+  return members.filter(({ id }) => ids.includes(id))
 }
 
 function printed(changed: MembershipResponse, done: string, isDryRun = false): Printed {
-  const { before, during, after } = changed.tolerance
-  const members = changed.members.map(({ id, role }) => (role === 'voter' ? id : `${id} (${role})`))
+  const { members, maxVoters, tolerance } = changed
+  const { before, during, after } = tolerance
+  const named = members.filter(({ role }) => role === 'voter' || members.length <= fewMembers)
+  const names = named.map(({ id, role }) => (role === 'voter' ? id : `${id} (${role})`))
+  if (named.length < members.length) names.push(`and ${members.length - named.length} without a vote`)
+  const again = `The leader may then choose the voters again, to keep an odd number up to ${maxVoters}: see \`raft-sidecar voters\``
   const lines = [
     isDryRun ? 'Nothing was changed. The leader would accept the change' : done,
-    `Members after the change: ${members.join(', ')}`,
+    `Members after the change: ${names.join(', ')}`,
+    ...(mayChooseAgain(changed) ? [again] : []),
     `Failures that the cluster survives: ${before} before the change, ${during} during it, ${after} after it`,
   ]
   return { json: changed, text: lines.join('\n') }
+}
+
+/** The answer does not say which of the members that stand by are fit to vote. */
+function mayChooseAgain({ members, maxVoters = null }: MembershipResponse): boolean {
+  const count = (wanted: Member['role']) => members.filter(({ role }) => role === wanted).length
+  const [voting, spare] = [count('voter'), count('standby')]
+  if (maxVoters === null || voting + spare < 3) return false
+  return voting % 2 === 0 || voting > maxVoters || (voting < maxVoters && spare >= 2)
 }
 
 function membershipOptions({ timeout, dryRun = false }: ChangeOptions): MembershipOptions {

@@ -38,11 +38,12 @@ import {
   parseIndex,
   parseKey,
   parseTimeoutMs,
+  parseVoters,
   parseWaitMs,
   readBytes,
   readText,
 } from './input.ts'
-import { addMember, changeMember } from './membership.ts'
+import { addMember, changeRole, removeMembers, voters } from './membership.ts'
 import { type Answer, type CommonOptions, callSidecar, printFailure, runHere } from './sidecar-call.ts'
 import { printable } from './terminal.ts'
 
@@ -165,27 +166,34 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .argument('[id]', 'the new leader (default: the voter with the longest log)')
     .action(call(transfer))
 
-  command('members', 'show the members, as this node sees them').action(call(showMembers))
+  command('members', 'show the members, as this node sees them')
+    .option('--all', 'also list each healthy member that stands by; --json always does')
+    .action(call(showMembers))
 
   const change = (usage: string, description: string) =>
     timed(usage, description, 10).option('--dry-run', 'make all checks and change nothing')
 
-  change('add', 'add a node that waits to join, and show its progress until it is a voter')
+  change('voters', 'show which members vote, or set how many do at most')
+    .argument('[limit]', '3, 5, 7 or 9; a cluster begins with 5', parseVoters)
+    .action(call(voters))
+
+  change('add', 'add a node that waits to join, and show its progress until it votes or stands by')
     .argument('<address>', 'the peer address of the node, as host:port')
     .option('--force', 'replace the member of the same name even if it still answers')
     .action(call(addMember))
 
-  change('remove', 'remove a member; its node stops permanently')
-    .argument('<id>')
-    .action(call(changeMember('removeMember')))
+  change('remove', 'remove members, one after the other; their nodes stop permanently')
+    .argument('[id...]')
+    .option('--lost', 'remove all members that the leader has declared lost')
+    .action(call(removeMembers))
 
-  change('promote', 'make a learner a voter')
+  change('promote', 'make a member a voter; another voter may then stand by')
     .argument('<id>')
-    .action(call(changeMember('promoteMember')))
+    .action(call(changeRole('promoteMember')))
 
-  change('demote', 'make a voter a learner, which gets the log but does not vote')
+  change('demote', 'make a member a learner, which gets no vote until it is promoted')
     .argument('<id>')
-    .action(call(changeMember('demoteMember')))
+    .action(call(changeRole('demoteMember')))
 
   const builders = { command, timed, call }
   program.commandsGroup('Jobs and schedules:')

@@ -2,7 +2,7 @@
 // node.
 
 import type { Member, Status } from '../client/client.ts'
-import { age } from './member-table.ts'
+import { age, byZone, fewMembers, inOrder, isLost } from './member-table.ts'
 import { columns, printable } from './terminal.ts'
 
 /** The size of the smallest usual terminal. */
@@ -10,15 +10,18 @@ const screen = { columns: 80, lines: 24 }
 /** Width of the severity in front of each problem. */
 const margin = 10
 const maxQueues = { status: 5, why: 30 }
+/** Lines for members. Voters and this node always get one. */
+const maxMembers = { status: 8, why: 60 }
 
 type Queue = NonNullable<Status['store']>['queues'][number]
 
-/** Fits the screen with up to seven members. Problems and queues that have no room are only counted. */
+/** Fits the screen with up to seven voters. Problems, queues and members that have no room are only counted. */
 export function statusScreen(status: Status, nowMs: number): string {
   const queues = status.store?.queues ?? []
-  // Queues take the room of the indexes, which `why` still shows.
-  const facts = [...nodeFacts(status), ...(queues.length > 0 ? [] : logFacts(status)), ...storeFacts(status)]
-  const below = ['', ...memberReports(status, nowMs), '', ...columns(facts)]
+  // Queues and many members take the room of the indexes, which `why` still shows.
+  const isCrowded = queues.length > 0 || status.members.length > fewMembers
+  const facts = [...nodeFacts(status), ...(isCrowded ? [] : logFacts(status)), ...storeFacts(status)]
+  const below = ['', ...memberReports(status, maxMembers.status, nowMs), '', ...columns(facts)]
   // Two lines above the problems, one that counts the rest, and the prompt of the shell.
   let room = screen.lines - below.length - 4
   const [worst] = status.problems
@@ -36,7 +39,13 @@ export function statusScreen(status: Status, nowMs: number): string {
     else hidden++
   }
   if (hidden > 0) shown.push(`${' '.repeat(margin)}and ${hidden} more: run \`raft-sidecar why\``)
-  return text([headline(status), '', ...(shown.length > 0 ? shown : [status.diagnosis]), ...table, ...below])
+  return text([
+    headline(status),
+    '',
+    ...(shown.length > 0 ? shown : wrapped(status.diagnosis, screen.columns)),
+    ...table,
+    ...below,
+  ])
 }
 
 /** Every problem in full, and what this node knows about itself. */
@@ -52,7 +61,15 @@ export function whyScreen(status: Status, nowMs: number): string {
   ]
   const found = problems.length > 0 ? problems : ['', status.diagnosis]
   const table = queueLines(status.store?.queues ?? [], maxQueues.why)
-  return text([headline(status), ...found, ...table, '', ...memberReports(status, nowMs), '', ...columns(facts)])
+  return text([
+    headline(status),
+    ...found,
+    ...table,
+    '',
+    ...memberReports(status, maxMembers.why, nowMs),
+    '',
+    ...columns(facts),
+  ])
 }
 
 function text(lines: readonly string[]): string {
@@ -107,18 +124,43 @@ function queueState({ isStuck, waitReason, isFailing, failed, paused }: Queue): 
   return failed > 0 ? 'FAILED JOBS' : reason
 }
 
-/** The members side by side, with what each says about itself. */
-function memberReports({ members, commitIndex }: Status, nowMs: number): readonly string[] {
-  const rows = members.map((member) => [member.id, ...reportOf(member, commitIndex, nowMs)])
-  return columns([['MEMBER', 'ROLE', 'FOR', 'LOG LACKS', 'FREE DISK', 'APPLICATION', 'RELEASE'], ...rows])
+/** The members side by side, with what each says about itself. Of many, the healthy and the lost ones are counted. */
+function memberReports({ members, problems, commitIndex }: Status, maxRows: number, nowMs: number): readonly string[] {
+  const named = new Set(problems.flatMap(({ member, others = [] }) => [member, ...others]))
+  const isFixed = ({ role, self }: Member) => role === 'voter' || self || members.length <= fewMembers
+  const fixed = inOrder(members).filter(isFixed)
+  const rest = members.filter((member) => !isFixed(member))
+  const lost = rest.filter(isLost)
+  const joining = rest.filter((member) => member.role === 'joining' && !named.has(member.id))
+  const well = rest.filter((member) => member.role !== 'joining' && !named.has(member.id))
+  const ill = rest.filter((member) => named.has(member.id) && !isLost(member))
+  const room = Math.max(maxRows - fixed.length, 0)
+  const shown = [...fixed, ...ill.slice(0, room)]
+  const rows = shown.map((member) => [member.id, ...reportOf(member, commitIndex, nowMs)])
+  const table = columns([['MEMBER', 'ROLE', 'FOR', 'LOG LACKS', 'FREE DISK', 'APPLICATION', 'RELEASE'], ...rows])
+  if (rest.length === 0) return table
+  const counts = [
+    [ill.length - room, 'more with a problem'],
+    [lost.length, 'lost'],
+    [joining.length, 'joining'],
+  ] as const
+  const others = counts.filter(([count]) => count > 0).map(([count, what]) => `${count} ${what}`)
+  return [
+    ...table,
+    ...(well.length === 0
+      ? []
+      : [`${well.length} without a vote ${well.length === 1 ? 'is' : 'are'} well${byZone(well)}`]),
+    `${others.length === 0 ? '' : `${others.join(', ')}. `}To see all: \`raft-sidecar members --all\``,
+  ]
 }
 
 function reportOf(member: Member, commitIndex: number, nowMs: number): readonly string[] {
   const { leader, role, since, refusal, reachable, lag, lagMs, snapshotPercent, report } = member
   const unknown = ['-', '-', '-', '-']
   if (refusal !== null) return ['REFUSED', '-', ...unknown]
-  if (!reachable) return ['UNREACHABLE', since === null ? '-' : durationSince(since, nowMs), ...unknown]
-  const name = leader ? 'leader' : role === 'voter' ? 'follower' : role
+  if (!reachable)
+    return [isLost(member) ? 'LOST' : 'UNREACHABLE', since === null ? '-' : durationSince(since, nowMs), ...unknown]
+  const name = report?.isLeaving ? 'leaving' : leader ? 'leader' : role === 'voter' ? 'follower' : role
   if (report === null) return [name, '-', ...unknown]
   const missing = lag === null ? '-' : lagMs === null || lagMs < 1000 ? 'nothing' : `${lag} entries`
   return [
@@ -161,10 +203,12 @@ type Facts = readonly (readonly string[])[]
 
 function nodeFacts(status: Status): Facts {
   const { leader, cluster, clusterVersion, id, role, uptimeMs, version } = status
+  // The role of a node is `learner` whenever it has no vote.
+  const own = role === 'learner' ? status.members.find(({ self }) => self)?.role : undefined
   const led = leader === null ? 'none' : `${leader.id}${leader.appUrl === null ? '' : `, ${leader.appUrl}`}`
   return [
     ['Cluster', `${cluster}, version ${clusterVersion}`],
-    ['Node', `${id}, ${role}, up ${duration(Math.floor(uptimeMs / 1000))}, release ${version}`],
+    ['Node', `${id}, ${own ?? role}, up ${duration(Math.floor(uptimeMs / 1000))}, release ${version}`],
     ['Leader', `${led} (term ${status.term})`],
   ]
 }

@@ -6,7 +6,8 @@ import { after, type TestContext, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import type { ApiOptions } from '../../src/api/options.ts'
 import type { NodeStatus } from '../../src/node/contract.ts'
-import { queue, store, withoutWorkers } from '../statuses.ts'
+import { findProblems } from '../../src/node/diagnosis.ts'
+import { nodeStatus, queue, settings, sinceMs, store, troubledFleet, withoutWorkers } from '../statuses.ts'
 import { openBrowser, skip } from './browser.ts'
 import { fullDisk } from './problems.ts'
 import { type RunningApi, startApi } from './running-api.ts'
@@ -111,6 +112,19 @@ test('the page shows which queue is stuck and why, and only counts most of 1,000
   const cells = await page.locator('#queues tbody tr').first().locator('th, td').allTextContents()
   assert.deepEqual(cells, ['▲ mails', 'stuck: no workers', '17', '4 min', '0', '0', '0', '70', '0'])
   await page.getByText('And 980 more').waitFor()
+})
+
+test('the page counts 50 members by zone, and lists all of them on request', { skip }, async (t) => {
+  const status = nodeStatus({ members: troubledFleet })
+  const problems = findProblems(status, settings).map((problem) => ({ ...problem, sinceMs }))
+  const { node, page } = await open(t, { problems: () => problems })
+  node.status = () => status
+  await page.getByText('50 members, of which 5 vote (at most 5)').waitFor()
+  const cells = await page.locator('#zones tbody tr').first().locator('th, td').allTextContents()
+  assert.deepEqual(cells, ['▲ eu-1a', '2', '2', '0', '10', '3'])
+  assert.equal(await page.locator('#members tbody tr').count(), 10)
+  await page.getByLabel('Show every member').check()
+  assert.match(String(await page.locator('#members tbody tr').nth(49).textContent()), /^▲ w50eu-1b.*lost for /)
 })
 
 test('the page shows data from other nodes as text', { skip }, async (t) => {

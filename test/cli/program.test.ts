@@ -696,7 +696,7 @@ describe('wrong command lines', () => {
     [['delete', '--prefix', 'a/', '--if-match', '3'], /--if-match needs a key/],
     [['set', 'k', '1', '--if-match', '3', '--if-none-match'], /Give either --if-match or --if-none-match\n$/],
     [['set', 'k', '1', '--if-match', 'x'], /Give the index of an entry, from 1 on\./],
-    [['remove', ''], /^raft-sidecar: No member can have the id "": `raft-sidecar members` lists all of them\n$/],
+    [['remove', ''], /^raft-sidecar: No member can have the id "": `raft-sidecar members --all` lists all of them\n$/],
     [['skip', '0'], /Give the index of an entry, from 1 on\./],
     [['commands', '--after', '-1'], /Give the index of an entry, or 0\./],
     [['propose', '1', '--key', 'a b'], /Give 1 to 255 visible ASCII characters\./],

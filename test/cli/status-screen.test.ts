@@ -3,7 +3,19 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { statusScreen, whyScreen } from '../../src/cli/status-screen.ts'
-import { application, disk, member, queue, report, sinceMs, statusOf, store, withoutWorkers } from '../statuses.ts'
+import {
+  application,
+  disk,
+  fleet,
+  member,
+  queue,
+  report,
+  sinceMs,
+  statusOf,
+  store,
+  troubledFleet,
+  withoutWorkers,
+} from '../statuses.ts'
 
 const down = { reachable: false, leader: false }
 const nowMs = sinceMs + 252_000
@@ -53,6 +65,20 @@ Data         4.0 KiB of 1.0 GiB, 12 keys, 0 schedules
       [],
     )
     assert.ok(lines.some((line) => /^ +and [1-6] more: run `raft-sidecar why`$/.test(line)))
+  })
+
+  it('the status screen of 50 healthy members shows the voters, and counts the others by zone', () => {
+    const screen = statusScreen(statusOf({ members: fleet() }), nowMs)
+    assert.match(screen, /^n5 .*\n45 without a vote are well: 15 in eu-1a, 15 in eu-1b, 15 in eu-1c\nTo see all: /m)
+  })
+
+  it('the status screen of 50 members with problems fits the terminal, and `why` lists each of those members', () => {
+    const status = statusOf({ members: troubledFleet })
+    const screen = statusScreen(status, nowMs)
+    const lines = screen.split('\n')
+    assert.ok(lines.length <= 24 && lines.every((line) => line.length <= 80), screen)
+    assert.match(screen, /^w12 +standby .* BLOCKED .*\n7 without a vote are well.*\n27 more with a problem, 8 lost\./m)
+    assert.equal(whyScreen(status, nowMs).match(/ BLOCKED /g)?.length, 30)
   })
 
   it('the status screen shows which queue is stuck and why', () => {

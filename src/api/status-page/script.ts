@@ -73,11 +73,13 @@ export const script = `'use strict'
 
   function cellsOf(member, commitIndex) {
     const { report, since } = member
-    const role = member.leader ? 'leader' : member.role === 'voter' ? 'follower' : member.role
+    const role = report?.isLeaving ? 'leaving' : member.leader ? 'leader' : member.role === 'voter' ? 'follower' : member.role
     if (member.refusal !== null) return [['critical', 'refused']]
-    if (!member.reachable) return [['critical', 'not reachable' + (since === null ? '' : ' for ' + ago(since))]]
+    if (isLost(member)) return [['warning', 'lost for ' + ago(member.lostSince)]]
+    if (!member.reachable) return [[member.role === 'standby' ? 'warning' : 'critical', 'not reachable' + (since === null ? '' : ' for ' + ago(since))]]
     if (report === null) return [role, 'unknown', 'unknown', 'unknown', 'unknown']
-    return [role + ' for ' + duration(report.roleMs), logOf(member), diskOf(report.disk), applicationOf(report.application, commitIndex), report.version]
+    const source = report.source ? ', log from ' + report.source : ''
+    return [member.role === 'voter' && !report.isLeaving ? role + ' for ' + duration(report.roleMs) : role + source, logOf(member), diskOf(report.disk), applicationOf(report.application, commitIndex), report.version]
   }
 
   function logOf({ lag, lagMs, snapshotPercent }) {
@@ -104,14 +106,58 @@ export const script = `'use strict'
     return lagMs < 1000 || appliedIndex >= commitIndex ? 'up to date' : ['warning', duration(lagMs) + ' behind']
   }
 
-  function memberRow(member, commitIndex) {
-    return rowOf(memberColumns, member.id, (member.self ? 'this node, ' : '') + member.peerAddress, cellsOf(member, commitIndex))
+  function memberRow(member, commitIndex, hasProblem) {
+    const note = [member.self ? 'this node' : null, member.zone, member.peerAddress].filter(Boolean).join(', ')
+    return rowOf(memberColumns, member.id, note, cellsOf(member, commitIndex), hasProblem ? 'warning' : 'good')
+  }
+
+  function isLost({ lostSince, reachable }) {
+    return Boolean(lostSince) && !reachable
+  }
+
+  const fewMembers = 7
+  const maxWithProblem = 5
+  const maxZones = 10
+  const zoneColumns = ['Zone', 'Voters', 'Others, well', 'Joining', 'With a problem', 'Lost']
+
+  /** Of many members, the voters, this node and the first ones with a problem get a row. All are counted by zone. */
+  function membersOf({ members, problems, maxVoters, commitIndex }) {
+    const named = new Set(problems.flatMap(({ member, others = [] }) => [member, ...others]))
+    const table = (some) => tableOf('members', memberColumns, some.map((member) => memberRow(member, commitIndex, named.has(member.id))))
+    byId('more').hidden = members.length <= fewMembers
+    if (members.length <= fewMembers) return [element('h2', {}, 'Members'), table(members)]
+    const kindOf = (member) => member.role === 'voter' ? 'voter' : isLost(member) ? 'lost' : named.has(member.id) ? 'ill' : member.role === 'joining' ? 'joining' : 'well'
+    const others = (kind) => members.filter((member) => kindOf(member) === kind && !member.self)
+    const voters = members.filter((member) => kindOf(member) === 'voter')
+    const first = [...voters, ...members.filter(({ self, role }) => self && role !== 'voter')]
+    const rows = byId('all').checked ? ['ill', 'joining', 'well', 'lost'].flatMap(others) : others('ill').slice(0, maxWithProblem)
+    const limit = maxVoters ? ' (at most ' + maxVoters + ')' : ''
+    return [
+      element('h2', {}, members.length + ' members, of which ' + voters.length + ' vote' + limit),
+      tableOf('zones', zoneColumns, zonesOf(members).map(([zone, inZone]) => {
+        const number = (kind) => inZone.filter((member) => kindOf(member) === kind).length
+        const level = (kind) => [number(kind) > 0 ? 'warning' : '', count(number(kind))]
+        const isIll = inZone.some(({ id }) => named.has(id))
+        return rowOf(zoneColumns, zone, '', [...['voter', 'well', 'joining'].map((kind) => count(number(kind))), level('ill'), level('lost')], isIll ? 'warning' : 'good')
+      })),
+      table([...first, ...rows]),
+    ]
+  }
+
+  /** ZONE may name a host, so the smallest zones share a row. */
+  function zonesOf(members) {
+    const zones = new Map()
+    for (const member of members) zones.set(member.zone ?? 'no zone known', [...(zones.get(member.zone ?? 'no zone known') ?? []), member])
+    const sorted = [...zones].sort(([a], [b]) => a.localeCompare(b))
+    if (sorted.length <= maxZones) return sorted
+    const rest = sorted.sort(([, a], [, b]) => b.length - a.length).splice(maxZones - 1)
+    return [...sorted, [rest.length + ' more zones', rest.flatMap(([, inZone]) => inZone)]]
   }
 
   /** Each cell is a text, or a level and a text. A single cell takes the whole row. */
-  function rowOf(columns, name, note, given) {
+  function rowOf(columns, name, note, given, otherwise = 'good') {
     const cells = given.map((cell) => typeof cell === 'string' ? ['', cell] : cell)
-    const level = ['critical', 'warning'].find((each) => cells.some(([found]) => found === each)) ?? 'good'
+    const level = ['critical', 'warning'].find((each) => cells.some(([found]) => found === each)) ?? otherwise
     const values = cells.map(([found, text], at) =>
       element('td', { class: found, 'data-name': columns[at + 1], ...(cells.length === 1 ? { colspan: columns.length - 1 } : {}) }, text))
     return element('tr', { class: level },
@@ -253,13 +299,12 @@ export const script = `'use strict'
     const problems = element('ul', { class: 'problems' }, ...others.map(problemOf))
     byId('content').replaceChildren(
       ...(status.acceptsWrites && queues[0]?.isStuck ? [...queuesOf(queues), problems] : [problems, ...queuesOf(queues)]),
-      element('h2', {}, 'Members'),
-      tableOf('members', memberColumns, status.members.map((member) => memberRow(member, status.commitIndex))),
-      ...(status.store === undefined ? [] : storeOf(status.store)))
+      ...membersOf(status))
+    byId('store').replaceChildren(...(status.store === undefined ? [] : storeOf(status.store)))
     byId('node').replaceChildren(
       element('h2', {}, 'This node'),
       facts([
-        ['Role', status.role],
+        ['Role', status.role === 'learner' ? status.members.find(({ self }) => self)?.role ?? status.role : status.role],
         ['Leader', status.leader === null ? 'none' : status.leader.id],
         ['Runs for', duration(status.uptimeMs)],
         ['Proposals waiting', status.pendingProposals],
@@ -303,6 +348,7 @@ export const script = `'use strict'
     sessionStorage.setItem('token', token)
     void refresh()
   })
+  byId('all').addEventListener('change', () => void refresh())
   // Also while the page is hidden, because its title shows whether there is a problem.
   setInterval(() => {
     showAge()

@@ -25,6 +25,8 @@ ul, ol { list-style: none; margin: 0; padding: 0 }
 table { width: 100%; border-collapse: collapse; background: var(--card); border: 1px solid var(--line) }
 th, td { text-align: left; vertical-align: top; padding: .45rem .7rem; border-top: 1px solid var(--line); overflow-wrap: break-word }
 thead th { color: var(--faint); font-size: .85rem; font-weight: 400; border-top: 0 }
+#zones + #members, #more { margin-top: .6rem }
+#zones tbody th { overflow-wrap: anywhere }
 #queues tbody th { overflow-wrap: anywhere; min-width: 9rem }
 #queues td + td { white-space: nowrap }
 small { display: block; color: var(--faint); font-weight: 400; font-size: .8rem }
@@ -50,8 +52,8 @@ input, button { font: inherit; padding: .3rem .5rem; max-width: 100% }
   tr:first-child { border-top: 0 }
   th, td { display: block; border: 0; padding: .1rem .7rem }
   td { display: grid; grid-template-columns: 6.5rem 1fr }
-  #queues tr { display: grid; grid-template-columns: 1fr 1fr }
-  #queues th, #queues th + td { grid-column: 1 / -1 }
+  #queues tr, #zones tr { display: grid; grid-template-columns: 1fr 1fr }
+  #queues th, #queues th + td, #zones th { grid-column: 1 / -1 }
   #queues td { grid-template-columns: 5rem 1fr }
   td::before { content: attr(data-name); color: var(--faint); font-weight: 400 }
 }
