@@ -23,6 +23,7 @@ export interface MetricsOptions {
 }
 
 const roles: readonly NodeStatus['role'][] = ['follower', 'precandidate', 'candidate', 'leader', 'learner']
+const memberRoles: readonly MemberStatus['role'][] = ['voter', 'standby', 'joining', 'learner']
 const leaderChangeReasons: readonly (LostLeader['reason'] | 'start')[] = [
   'start',
   'disconnected',
@@ -75,6 +76,21 @@ const gauges: readonly (readonly [name: string, help: string, read: Reading])[] 
     ({ disk }) => disk.room?.totalBytes ?? Number.NaN,
   ],
   ['proposals_pending', 'Proposals that wait for their answer.', (status) => status.pendingProposals],
+  [
+    'max_voters',
+    'Limit of the number of voters. NaN before cluster version 7.',
+    ({ maxVoters }) => maxVoters ?? Number.NaN,
+  ],
+  [
+    'voters_reachable',
+    'Voters that are reachable, including this node if it votes.',
+    ({ members }) => members.filter(({ role, reachable }) => role === 'voter' && reachable).length,
+  ],
+  [
+    'members_lost',
+    'Members without a vote that the leader has not heard for a minute.',
+    ({ members }) => members.filter(isLost).length,
+  ],
 ]
 
 type MemberReading = (member: MemberStatus, status: NodeStatus) => number | null
@@ -83,22 +99,22 @@ type MemberReading = (member: MemberStatus, status: NodeStatus) => number | null
 const memberGauges: readonly (readonly [name: string, help: string, read: MemberReading])[] = [
   [
     'member_reachable',
-    '1 when the member has answered this node within about the last second.',
+    '1 when the member has answered within about the last second. Members that stand by or are lost: only on the leader.',
     ({ self, reachable }) => (self ? null : Number(reachable)),
   ],
   [
     'member_lag_entries',
     'Entries of the leader that are missing in the log of a member. Only on the leader.',
-    ({ lag }, { role }) => (role === 'leader' ? lag : null),
+    (member, { role }) => (role === 'leader' && !isLost(member) ? member.lag : null),
   ],
   [
     'member_lag_seconds',
     'Age of the log of a member. Only on the leader.',
-    ({ lagMs }, { role }) => (role === 'leader' && lagMs !== null ? lagMs / 1000 : null),
+    (member, { role }) => (role === 'leader' && !isLost(member) && member.lagMs !== null ? member.lagMs / 1000 : null),
   ],
   [
     'member_clock_ahead_seconds',
-    "How far the wall clock of a member is ahead of the quorum's.",
+    "How far the wall clock of a member is ahead of the quorum's. Other members that stand by or are lost: only on the leader.",
     ({ clockAheadMs }) => clockAheadMs && clockAheadMs / 1000,
   ],
 ]
@@ -128,7 +144,7 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
       registers,
       collect() {
         this.reset()
-        for (const member of status?.members ?? []) {
+        for (const member of status === null ? [] : membersWithSeries(status)) {
           const value = status && read(member, status)
           if (value !== null) this.set({ member: member.id }, value)
         }
@@ -145,8 +161,18 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
     },
   })
   new Gauge({
+    name: 'raft_sidecar_members',
+    help: 'Members by role, without the lost ones.',
+    labelNames: ['role'],
+    registers,
+    collect() {
+      const present = status?.members.filter((member) => !isLost(member)) ?? []
+      for (const role of memberRoles) this.set({ role }, present.filter((member) => member.role === role).length)
+    },
+  })
+  new Gauge({
     name: 'raft_sidecar_problem',
-    help: '1 for each problem that the status shows. `member` is empty when the problem is not about another member.',
+    help: '1 for each problem that the status shows. `member` is empty when the problem is not about another member. Of members without a vote that share a problem, it is the first.',
     labelNames: ['name', 'severity', 'member'],
     registers,
     collect() {
@@ -196,10 +222,10 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
     'Time that the application takes to answer a request with commands.',
     deliveryOutcomes,
   )
-  const snapshotsSent = counter('snapshots_sent_total', 'Snapshots that this node has sent to followers.')
+  const snapshotsSent = counter('snapshots_sent_total', 'Snapshots that this node has sent to other members.')
   const snapshotsInstalled = counter(
     'snapshots_installed_total',
-    'Snapshots of a leader that replaced the log of this node.',
+    'Snapshots of another node that replaced the log of this node.',
   )
   const snapshotSeconds = histogram('snapshot_duration_seconds', 'Time to take a snapshot and make it durable.')
   let lastLeader: { readonly leader: string; readonly term: number } | null = null
@@ -276,6 +302,16 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
       }
     },
   }
+}
+
+function isLost({ lostAtMs }: MemberStatus): boolean {
+  return lostAtMs !== null
+}
+
+/** If every node described every member, 200 members would give Prometheus 40,000 series for each metric. */
+function membersWithSeries({ role, members }: NodeStatus): readonly MemberStatus[] {
+  if (role === 'leader') return members
+  return members.filter((member) => member.self || (member.role !== 'standby' && !isLost(member)))
 }
 
 function totals(counters: ProposalCounters | null): readonly (readonly [outcome: string, total: number])[] {

@@ -1,10 +1,11 @@
 // Logs the events of a node and updates its metrics: one line per event, and none for what happens per command.
 
 import type { NodeEvent, NodeObserver, SnapshotFile } from '../node/ports.ts'
-import { nodeName } from '../raft/configuration.ts'
+import { type Configuration, nodeName } from '../raft/configuration.ts'
 import type { LostLeader, RoleName } from '../raft/work.ts'
 import type { Activity } from './activity.ts'
 import type { Logger } from './logger.ts'
+import { describeChanges, describeMembers } from './member-changes.ts'
 import type { Metrics } from './metrics.ts'
 
 export interface ObserverOptions {
@@ -15,11 +16,38 @@ export interface ObserverOptions {
 
 export function createObserver({ logger, metrics, activity }: ObserverOptions): NodeObserver {
   const connected = new Map<string, boolean>()
+  let configuration: Configuration | null = null
   let lastRole: RoleName = 'follower'
 
   function tell(level: 'info' | 'warn' | 'error', event: NodeEvent, sentence: string): void {
     logger[level](fields(event), sentence)
     activity.tell(sentence)
+  }
+
+  function membersChanged(event: Extract<NodeEvent, { readonly type: 'configuration' }>): void {
+    const changes =
+      configuration === null
+        ? describeMembers(event.configuration)
+        : describeChanges(configuration, event.configuration)
+    configuration = event.configuration
+    const ids = new Set(configuration.members.map(({ id }) => id))
+    for (const id of connected.keys()) if (!ids.has(id)) connected.delete(id)
+    if (changes !== '') tell('info', event, `Members since index ${event.index}: ${changes}`)
+  }
+
+  function connectionChanged(event: Extract<NodeEvent, { readonly type: 'peer' }>): void {
+    const before = connected.get(event.id)
+    // Repeated failures to connect are one event.
+    if (before === event.connected) return
+    const member = configuration?.members.find(({ id }) => id === event.id)
+    const matters = configuration?.maxVoters === undefined || member?.role === 'voter'
+    if (matters || member !== undefined) connected.set(event.id, event.connected)
+    const sentence = `${event.connected ? 'Connected' : 'Not connected'} to ${nodeName(event.id)}`
+    // Each new leader connects to all members, and an autoscaler ends many connections.
+    const isRoutine = member === undefined || member.lostAtMs !== undefined || before === undefined
+    if (matters) tell(event.connected ? 'info' : 'warn', event, sentence)
+    else if (isRoutine) logger.debug(fields(event), sentence)
+    else tell('info', event, sentence)
   }
 
   return {
@@ -42,17 +70,11 @@ export function createObserver({ logger, metrics, activity }: ObserverOptions): 
             tell('warn', event, `No leader is known in term ${event.term}${whyLost(event.lost)}`)
           else tell('info', event, `${nodeName(event.leader)} leads in term ${event.term}${whyLost(event.lost)}`)
           return
-        case 'configuration': {
-          const members = event.configuration.members.map(({ id, role }) => (role === 'voter' ? id : `${id} (${role})`))
-          tell('info', event, `Members since index ${event.index}: ${members.join(', ')}`)
+        case 'configuration':
+          membersChanged(event)
           return
-        }
         case 'peer':
-          // Repeated failures to connect are one event.
-          if (connected.get(event.id) === event.connected) return
-          connected.set(event.id, event.connected)
-          if (event.connected) tell('info', event, `Connected to ${event.id}`)
-          else tell('warn', event, `Not connected to ${event.id}`)
+          connectionChanged(event)
           return
         case 'snapshotTaken':
           tell('info', event, `Took a snapshot through ${entryOf(event.file)}`)
@@ -61,10 +83,10 @@ export function createObserver({ logger, metrics, activity }: ObserverOptions): 
           tell('warn', event, event.reason)
           return
         case 'snapshotSent':
-          tell('info', event, `Sent ${event.to} the snapshot through ${entryOf(event.file)}`)
+          tell('info', event, `Sent ${nodeName(event.to)} the snapshot through ${entryOf(event.file)}`)
           return
         case 'snapshotInstalled':
-          tell('info', event, `Installed the snapshot of ${event.from} through ${entryOf(event.file)}`)
+          tell('info', event, `Installed the snapshot of ${nodeName(event.from)} through ${entryOf(event.file)}`)
           return
         case 'storage':
           if (event.isFull || event.isStalled) tell('error', event, storageSentence(event))
@@ -113,6 +135,13 @@ function isAsking(role: RoleName): boolean {
   return role === 'follower' || role === 'precandidate'
 }
 
-function fields({ type, ...rest }: NodeEvent): object {
+function fields(event: NodeEvent): object {
+  if (event.type === 'configuration' && event.configuration.maxVoters !== undefined) {
+    // The whole list would make each line of a large cluster many kilobytes long.
+    const { members, maxVoters } = event.configuration
+    const voters = members.flatMap(({ id, role }) => (role === 'voter' ? [id] : []))
+    return { event: event.type, index: event.index, voters, maxVoters, members: members.length }
+  }
+  const { type, ...rest } = event
   return { event: type, ...rest }
 }

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { LostLeader } from '../../src/raft/work.ts'
 import { createMetrics, type Metrics } from '../../src/telemetry/metrics.ts'
+import { nodeStatus, troubledFleet } from '../statuses.ts'
 import { lint, parseExposition } from './exposition.ts'
 import { counters, status } from './fake-node.ts'
 
@@ -70,6 +71,33 @@ describe('metrics', () => {
   it('the metrics show the state of the node', async () => {
     const shown = await values(metricsOf())
     for (const [name, value] of expected) assert.equal(shown.get(name), value, name)
+  })
+
+  it('every node counts the members, and only the leader has series for those that stand by', async () => {
+    const follower = await values(metricsOf(() => nodeStatus({ members: troubledFleet })))
+    const counts = [
+      'members voter',
+      'members standby',
+      'members joining',
+      'members_lost',
+      'max_voters',
+      'voters_reachable',
+    ]
+    assert.deepEqual(
+      counts.map((name) => follower.get(`raft_sidecar_${name}`)),
+      [5, 37, 0, 8, 5, 5],
+    )
+    assert.deepEqual(
+      [...follower.keys()].filter((series) => / w\d+$/.test(series)),
+      [],
+    )
+    assert.equal(follower.get('raft_sidecar_member_reachable n5'), 1)
+    const leader = await values(metricsOf(() => ({ ...status, members: troubledFleet })))
+    const series = ['reachable w6', 'lag_entries w6', 'reachable w50', 'lag_entries w50']
+    assert.deepEqual(
+      series.map((name) => leader.get(`raft_sidecar_member_${name}`)),
+      [1, 0, 0, undefined],
+    )
   })
 
   it('each scrape reads the status of the node once', async () => {

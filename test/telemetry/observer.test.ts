@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeEvent } from '../../src/node/ports.ts'
+import type { Configuration, Member } from '../../src/raft/configuration.ts'
+import { changed, type MemberChange } from '../../src/raft/membership.ts'
 import { createObserver } from '../../src/telemetry/observer.ts'
 import { loggerWithLines } from './log-lines.ts'
 
@@ -111,6 +113,73 @@ describe('events', () => {
       linesOf(events, 'debug').map((line) => line.level),
       ['debug', 'debug', 'debug', 'info', 'info'],
     )
+  })
+})
+
+describe('a cluster of 50', () => {
+  const fleet: Configuration = {
+    maxVoters: 5,
+    members: Array.from({ length: 50 }, (_, at): Member => {
+      return { id: `n${at + 1}~0a`, peerAddress: 'a:1', role: at < 3 ? 'voter' : 'standby' }
+    }),
+  }
+  const listed = (configuration: Configuration): NodeEvent => ({ type: 'configuration', index: 7, configuration })
+  const peer = (number: number, connected: boolean): NodeEvent => ({ type: 'peer', id: `n${number}~0a`, connected })
+
+  it('the log names the voters once, and then only what has changed', () => {
+    const id = 'n9~0a'
+    const changes: readonly MemberChange[] = [
+      { kind: 'lose', id, atMs: 1 },
+      { kind: 'lose', id, atMs: null },
+      { kind: 'promote', id },
+      { kind: 'stand-by', id },
+      { kind: 'depart', id },
+      { kind: 'add', member: { id: 'n8~0b', peerAddress: 'b:1', role: 'joining' } },
+      { kind: 'voters', maxVoters: 7 },
+    ]
+    const steps = [fleet]
+    for (const change of changes) steps.push(changed(steps.at(-1) ?? fleet, change))
+    const lines = linesOf(steps.map(listed))
+    assert.deepEqual(
+      lines.map(({ msg }) => msg.replace('Members since index 7: ', '')),
+      [
+        'n1, n2, n3, and 47 without a vote',
+        'n9 lost',
+        'n9 returned',
+        'n9 promoted to voter',
+        'n9 standing by',
+        'n9 left',
+        'n8 removed; n8 added',
+        'at most 7 vote',
+      ],
+    )
+    assert.ok(lines.every((line) => JSON.stringify(line).length < 400))
+  })
+
+  it('many changes at once are counted', () => {
+    const [, line] = linesOf([listed(fleet), listed({ ...fleet, members: fleet.members.slice(0, 3) })])
+    assert.match(String(line?.msg), /: n4, .*, n12 and 38 more removed$/)
+  })
+
+  it('only the connection to a voter is worth a warning, and the first one to another member is not logged', () => {
+    const lines = linesOf([
+      listed(fleet),
+      peer(9, true),
+      peer(9, false),
+      peer(9, true),
+      peer(2, false),
+      peer(99, false),
+    ])
+    assert.deepEqual(
+      lines.slice(1).map(({ level, msg }) => `${level} ${msg}`),
+      ['info Not connected to n9', 'info Connected to n9', 'warn Not connected to n2'],
+    )
+  })
+
+  it('the connection to a former member is forgotten', () => {
+    const without = changed(fleet, { kind: 'remove', id: 'n2~0a' })
+    const lines = linesOf([listed(fleet), peer(2, true), listed(without), listed(fleet), peer(2, true)])
+    assert.equal(lines.filter(({ msg }) => msg === 'Connected to n2').length, 2)
   })
 })
 
