@@ -10,6 +10,7 @@ Usage: raft-sidecar-install NAME [SETTING=VALUE ...]   install, change or start 
        raft-sidecar-install --uninstall                remove the services, and keep their data, settings and secrets
 
 The settings go to /etc/raft-sidecar/NAME.env. NODE_ID is the name of the machine, and CLUSTER is NAME, unless you give them.
+On machines that an autoscaler removes, give JOIN, ZONE and LEAVE_ON_STOP=true.
 PEER_SECRET_FILE, TLS_CERT, TLS_KEY, TLS_CA, API_TOKEN_FILE and APP_SECRET_FILE name files. They are copied to /etc/raft-sidecar, where only root can
 read them.
 END
@@ -203,22 +204,22 @@ start() { # NAME
   fail "raft-sidecar@$1 did not start. To see more: systemctl status raft-sidecar@$1"
 }
 
-# Prints `yes` when the other nodes have a majority without this one, `idle` when there is no majority to lose,
-# `unknown` when the node does not answer, and otherwise why not. A node does not answer when it runs with another
-# API_LISTEN or API_TOKEN than its settings have now.
+# Prints `yes` when this node has no vote or the other voters have a majority without it, `idle` when there is no
+# majority to lose, `unknown` when the node does not answer, and otherwise why not. A node does not answer when it runs
+# with another API_LISTEN or API_TOKEN than its settings have now.
 can_stop() { # NAME
   # shellcheck disable=SC2016 # These are expressions of JavaScript.
   timeout 10 "$node" "$program" status --instance "$1" --json 2>&1 | "$node" -e '
     const [text = "{}"] = /^\{.*/m.exec(require("node:fs").readFileSync(0, "utf8")) ?? []
     const { error, leader = null, members = [], problems = [] } = JSON.parse(text)
     const voters = members.filter(({ role }) => role === "voter")
-    const ill = problems.filter(({ name, member }) => member !== null && name.startsWith("member-"))
+    const ill = problems.filter(({ name, member }) => voters.some(({ id }) => id === member) && name.startsWith("member-"))
     const others = voters.filter(({ self }) => !self)
     const well = others.filter(({ id, reachable }) => reachable && !ill.some(({ member }) => member === id))
     if (text === "{}" || (error && error.code !== "not-founded")) console.log("unknown")
     else if (leader === null) console.log("idle")
-    else if (well.length === others.length || well.length > voters.length / 2) console.log("yes")
-    else console.log(ill.map(({ what, next }) => `${what} ${next}`).join(" ") || "Not every other node is reachable.")
+    else if (others.length === voters.length || well.length === others.length || well.length > voters.length / 2) console.log("yes")
+    else console.log(ill.map(({ what, next }) => `${what} ${next}`).join(" ") || "Not every other voter is reachable.")
   '
 }
 

@@ -1,6 +1,7 @@
 # Alert rules for Prometheus. Scrape /metrics on STATUS_LISTEN of every node with the job name raft-sidecar. Each
 # problem that `raft-sidecar status` shows is one alert: the label `name` says which one, and `raft-sidecar why` on that
 # node says what to do. If you scrape several clusters, give the targets of each the label `cluster`.
+# Machines that an autoscaler removes raise no alert, if your service discovery drops them within five minutes.
 groups:
   - name: raft-sidecar
     rules:
@@ -17,16 +18,35 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'No node{{ with $labels.cluster }} of {{ . }}{{ end }} answers, so writes and reads fail. Run `systemctl status raft-sidecar@NAME` on each machine.'
-      # The problems that this rule leaves out have their own rules below.
+      # Only voters count. A lost voter is replaced after a minute, if a member stands by.
+      - alert: RaftSidecarMajorityAtRisk
+        expr: >-
+          count by (job, cluster) (
+            raft_sidecar_voters_reachable < ignoring (role) raft_sidecar_members{role="voter"}
+            and raft_sidecar_voters_reachable <= ignoring (role) floor(raft_sidecar_members{role="voter"} / 2) + 1
+            and raft_sidecar_holds_quorum == 1
+          )
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Voters{{ with $labels.cluster }} of {{ . }}{{ end }} are missing, and one more failure stops all writes. Run `raft-sidecar voters`.'
+      # The problems that this rule leaves out have their own rules below. `member-lost` has none.
       - alert: RaftSidecarProblem
-        expr: raft_sidecar_problem{severity="warning",name!~"store-full|queue-.*|group-blocked|jobs-failed"} == 1
+        expr: raft_sidecar_problem{severity="warning",member="",name!~"store-full|queue-.*|group-blocked|jobs-failed|member-lost"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} reports {{ $labels.name }}{{ with $labels.member }} for {{ . }}{{ end }}. Run `raft-sidecar why` there.'
+          summary: '{{ $labels.instance }} reports {{ $labels.name }}. Run `raft-sidecar why` there.'
+      # Every node reports the problems of the other members, so this rule alerts once for a member.
+      - alert: RaftSidecarMemberProblem
+        expr: max by (job, cluster, name, member) (raft_sidecar_problem{severity="warning",member!="",name!="member-lost"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Nodes report {{ $labels.name }} for {{ $labels.member }}. Run `raft-sidecar why`.'
       - alert: RaftSidecarDown
         expr: up{job="raft-sidecar"} == 0
-        for: 1m
+        for: 5m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} does not answer. Run `systemctl status raft-sidecar@NAME` there.'

@@ -34,6 +34,7 @@ describe('Prometheus', { skip }, () => {
       'queue-behind',
       'group-blocked',
       'jobs-failed',
+      'member-lost',
     ]
     const severities = [
       ['critical', 'RaftSidecarWritesFail', (name: string) => `Writes through n1 fail: ${name}.`],

@@ -9,6 +9,8 @@ tests:
         values: 1x40
       - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="member-unreachable",severity="warning",member="n2"}
         values: 1x40
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n3",name="member-unreachable",severity="warning",member="n2"}
+        values: 1x40
     alert_rule_test:
       - { eval_time: 15s, alertname: RaftSidecarWritesFail, exp_alerts: [] }
       - eval_time: 30s
@@ -17,26 +19,75 @@ tests:
           - exp_labels: { job: raft-sidecar, instance: n1, name: no-leader, severity: critical }
             exp_annotations:
               summary: "Writes through n1 fail: no-leader. Run `raft-sidecar why` there."
-      - { eval_time: 4m, alertname: RaftSidecarProblem, exp_alerts: [] }
+      - { eval_time: 4m, alertname: RaftSidecarMemberProblem, exp_alerts: [] }
       - eval_time: 5m
-        alertname: RaftSidecarProblem
+        alertname: RaftSidecarMemberProblem
         exp_alerts:
-          - exp_labels: { job: raft-sidecar, instance: n1, name: member-unreachable, severity: warning, member: n2 }
+          - exp_labels: { job: raft-sidecar, name: member-unreachable, severity: warning, member: n2 }
             exp_annotations:
-              summary: "n1 reports member-unreachable for n2. Run `raft-sidecar why` there."
-  - name: a node that cannot be scraped alerts after a minute
+              summary: "Nodes report member-unreachable for n2. Run `raft-sidecar why`."
+  - name: a node that cannot be scraped alerts after five minutes
     interval: 15s
     input_series:
       - series: up{job="raft-sidecar",instance="n3"}
-        values: 1 0x20
+        values: 1 0x40
     alert_rule_test:
-      - { eval_time: 1m, alertname: RaftSidecarDown, exp_alerts: [] }
-      - eval_time: 2m
+      - { eval_time: 4m, alertname: RaftSidecarDown, exp_alerts: [] }
+      - eval_time: 6m
         alertname: RaftSidecarDown
         exp_alerts:
           - exp_labels: { job: raft-sidecar, instance: n3, severity: warning }
             exp_annotations:
               summary: "n3 does not answer. Run `systemctl status raft-sidecar@NAME` there."
+  - name: machines that an autoscaler removes raise no alert, even if two of them voted
+    interval: 1m
+    input_series:
+      - series: up{job="raft-sidecar",instance="n1"}
+        values: 1x20
+      - series: up{job="raft-sidecar",instance="w9"}
+        values: 1 0 0 0 stale
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="member-unreachable",severity="warning",member="w9"}
+        values: _ 1 stale
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="member-lost",severity="warning",member="w9"}
+        values: _ _ 1x20
+      - series: raft_sidecar_holds_quorum{job="raft-sidecar",instance="n1"}
+        values: 1x20
+      - series: raft_sidecar_members{job="raft-sidecar",instance="n1",role="voter"}
+        values: 5x20
+      - series: raft_sidecar_members{job="raft-sidecar",instance="n1",role="standby"}
+        values: 45 45 2x20
+      - series: raft_sidecar_voters_reachable{job="raft-sidecar",instance="n1"}
+        values: 5 3 3 5x20
+    promql_expr_test:
+      - { eval_time: 15m, expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])', exp_samples: [] }
+  - name: the majority is at risk when two of five voters stay away, but not with one, and not in a cluster of one
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_holds_quorum{job="raft-sidecar",cluster="orders"}
+        values: 1x5
+      - series: raft_sidecar_members{job="raft-sidecar",cluster="orders",role="voter"}
+        values: 5x5
+      - series: raft_sidecar_voters_reachable{job="raft-sidecar",cluster="orders"}
+        values: 3x5
+      - series: raft_sidecar_holds_quorum{job="raft-sidecar",cluster="users"}
+        values: 1x5
+      - series: raft_sidecar_members{job="raft-sidecar",cluster="users",role="voter"}
+        values: 5x5
+      - series: raft_sidecar_voters_reachable{job="raft-sidecar",cluster="users"}
+        values: 4x5
+      - series: raft_sidecar_holds_quorum{job="raft-sidecar",cluster="single"}
+        values: 1x5
+      - series: raft_sidecar_members{job="raft-sidecar",cluster="single",role="voter"}
+        values: 1x5
+      - series: raft_sidecar_voters_reachable{job="raft-sidecar",cluster="single"}
+        values: 1x5
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RaftSidecarMajorityAtRisk
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, cluster: orders, severity: warning }
+            exp_annotations:
+              summary: "Voters of orders are missing, and one more failure stops all writes. Run `raft-sidecar voters`."
   - name: a total outage is critical, and a single node that is down is not
     interval: 15s
     input_series:
