@@ -8,6 +8,7 @@ import { copyFile, readdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
 import { compiledDirectory } from '../../../scripts/build/compile.ts'
+import type { Member } from '../../../src/client/client.ts'
 import { beginningAfter } from '../../../src/founding/beginning.ts'
 import type { ApplicationState } from '../../cluster/application/main.ts'
 import { until } from '../../until.ts'
@@ -136,6 +137,29 @@ class Scenario {
     await assert.rejects(this.#operator.paste(`machines=n6\n${install}`), /Unsupported engine/)
     assert.ok(!existsSync(join(this.#operator.home, 'peer.secret')))
     await machine.close()
+  }
+
+  /** A further machine stands by, leaves, returns, and vanishes. */
+  async #comeAndGo(add: string, removeLost: string): Promise<void> {
+    const [n1] = this.#members as [Machine]
+    const n6 = new Machine(this.#site, 6)
+    const listed = async () => {
+      const members = JSON.parse(await n1.sh('raft-sidecar members --instance orders --json')) as readonly Member[]
+      return members.find(({ id }) => id === n6.name)
+    }
+    await this.#boot(n6)
+    await this.#operator.paste(add)
+    await until('n6 to report its zone', async () => (await listed())?.zone === 'eu-1c')
+    await n6.sh('systemctl stop raft-sidecar@orders')
+    await until('n6 to leave', async () => (await listed()) === undefined)
+    await n6.sh('systemctl start raft-sidecar@orders && raft-sidecar status --instance orders --wait')
+    await n6.sh('raft-sidecar-install --restart orders')
+    await n6.crash()
+    await until('n6 to be lost', async () => typeof (await listed())?.lostSince === 'string')
+    await this.#operator.paste(removeLost)
+    await until('n6 to be removed', async () => (await listed()) === undefined)
+    await n6.close()
+    await this.#settled()
   }
 
   async #leader(): Promise<Machine> {
@@ -272,6 +296,7 @@ class Scenario {
           Array(5).fill('voter'),
         )
       },
+      'Add machines that come and go': (add = '', removeLost = '') => this.#comeAndGo(add, removeLost),
       'Use certificates': async (authority = '', commands = '') => {
         await this.#operator.paste(authority)
         await this.#operator.paste(commands)
