@@ -56,8 +56,8 @@ export const hunts: readonly Hunt[] = [
   },
   {
     checker: 'recovery',
-    bug: planted('waiting write not repeated when there is room'),
-    only: 'full-disk',
+    bug: planted('job not announced after a restart or a snapshot'),
+    only: 'kill-sidecar,isolate',
     minutes: 0.5,
   },
   { checker: 'crashes', bug: planted('full disk taken for a fatal error'), only: 'full-disk', minutes: 0.5 },

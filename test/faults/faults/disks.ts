@@ -22,6 +22,14 @@ async function cutPower(scene: Scene, machines: readonly Machine[]): Promise<voi
   for (const machine of machines) machine.start()
 }
 
+/** The clients alone write so little that the segments which a node has prepared would last through the fault. */
+async function growLog({ client }: Machine): Promise<void> {
+  const value = 'x'.repeat(12_000)
+  await Promise.allSettled(
+    Array.from({ length: 10 }, (_, i) => client.kv.set(`ballast/${i}`, value, { timeoutMs: 500 })),
+  )
+}
+
 /** Flips a bit in the used part of a file. Returns its name and the offset. */
 function flipBit(directory: string, random: Random): { readonly name: string; readonly offset: number } {
   const kind = random.pick([
@@ -63,10 +71,11 @@ export const diskFaults: readonly Fault[] = [
     async run(scene) {
       const machines = some(scene)
       scene.tell(`the disk of ${names(machines)} is full`)
-      // The later turns also take the space that the node frees, such as its reserve.
-      for (let turn = scene.random.pick([1, 6]), part = 1 / turn; turn > 0; turn--) {
-        await Promise.all(machines.map(({ disk }) => disk?.fill()))
-        await scene.last(part)
+      // Another program may also take the space that the node frees, such as its reserve.
+      const isGreedy = scene.random.chance(0.7)
+      for (let turn = 0; turn < 8; turn++) {
+        if (turn === 0 || isGreedy) await Promise.all(machines.map(({ disk }) => disk?.fill()))
+        await Promise.all([growLog(scene.cluster.leader ?? scene.drawn[0]), scene.last(1 / 8)])
       }
       await Promise.all(machines.map(({ disk }) => disk?.empty()))
     },
