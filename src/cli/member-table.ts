@@ -30,7 +30,11 @@ export function memberTable(members: readonly Member[], showsAll: boolean): read
   ])
   const rest = members.filter((member) => !isShown(member))
   if (rest.length === 0) return table
-  return [...table, `${rest.length} more stand by${byZone(rest)}`, 'To see all: `raft-sidecar members --all`']
+  return [
+    ...table,
+    `${rest.length} more ${rest.length === 1 ? 'stands' : 'stand'} by${byZone(rest)}`,
+    'To see all: `raft-sidecar members --all`',
+  ]
 }
 
 function isNotable({ role, self, reachable, refusal, lagMs, snapshotPercent, report }: Member): boolean {

@@ -56,6 +56,13 @@ const cases: readonly Case[] = [
     isCritical: true,
   },
   {
+    when: 'the node has left, and runs again',
+    change: { mayReturn: true, members: [member('n2'), member('n3')] },
+    says: 'n1 is not a member yet: it is joining, or returns after it has left the cluster. While it runs, the leader adds it. If this lasts, run `raft-sidecar status` on n2 and n3.',
+    fails: ['leader', 'caught-up'],
+    isCritical: true,
+  },
+  {
     when: 'the node was removed, and nothing shows that the cluster continues',
     change: { leader: null, members: [member('n2', down), member('n3', down)] },
     says: 'n1 is not a member of its cluster any more, and knows no leader. Keep its data until the cluster accepts writes. To see whether it does, run `raft-sidecar status` on n2 and n3.',

@@ -8,7 +8,7 @@ const withoutLeader = ['leader', 'caught-up'] as const
 
 export function notAMember({ id, leader, members, mayReturn }: NodeStatus): FoundProblem {
   if (mayReturn) {
-    const what = `${id} has left the cluster, or is still receiving the entry that added it.`
+    const what = `${id} is not a member yet: it is joining, or returns after it has left the cluster.`
     const next = `While it runs, the leader adds it. If this lasts, run \`raft-sidecar status\` on ${some(members.map((member) => member.id))}.`
     return critical('not-a-member', what, next, withoutLeader)
   }
