@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { PlantedBug } from '../../test/sim/bugs/bug.ts'
 import { plantedBugs } from '../../test/sim/bugs/planted-bugs.ts'
-import { sessionSeedStep } from '../../test/sim/profile.ts'
+import { fleetSeedStep, sessionSeedStep } from '../../test/sim/profile.ts'
 import type { Report } from '../../test/sim/worker.ts'
 import { project } from '../build/compile.ts'
 import { failsDirected } from './directed-test.ts'
@@ -16,6 +16,7 @@ import { runSeeds, seedsFrom } from './pool.ts'
 const usage = `Usage: npm run sim:bugs -- [options]
   --only TEXT    only the bugs whose name contains this text
   --sessions     only the bugs of sessions, locks, keys, queues and schedules
+  --fleets       only the bugs that need a fleet
   --seeds N      maximum number of histories per bug (default 3000)
   --fresh        ignore the known seeds: shows how many histories each bug takes
   --from N       with --fresh: the first seed (default: random)
@@ -49,15 +50,15 @@ function writeSeeds(known: Readonly<Record<string, number>>): void {
 
 /** Runs seeds, beginning with `from`, until one of them fails. Rejects when the bug cannot be planted. */
 export async function hunt(
-  bug: Pick<PlantedBug, 'patches' | 'needsSessions'>,
+  bug: Pick<PlantedBug, 'patches' | 'needsSessions' | 'needsFleet'>,
   from: number,
   seeds: number,
 ): Promise<Catch> {
   let histories = 0
   let caught: Report | null = null
   await runSeeds({
-    seeds: seedsFrom(from, seeds, bug.needsSessions ? sessionSeedStep : 1),
-    without: bug.needsSessions ? [] : ['sessions'],
+    seeds: seedsFrom(from, seeds, bug.needsFleet ? fleetSeedStep : bug.needsSessions ? sessionSeedStep : 1),
+    without: bug.needsFleet ? ['sessions'] : bug.needsSessions ? ['fleets'] : ['sessions', 'fleets'],
     jobs: 1,
     patches: bug.patches,
     onReport: (report) => {
@@ -79,6 +80,7 @@ export async function main(args: readonly string[]): Promise<number> {
       from: { type: 'string', default: String(Math.floor(Math.random() * 1_000_000_000)) },
       jobs: { type: 'string', default: String(availableParallelism()) },
       sessions: { type: 'boolean', default: false },
+      fleets: { type: 'boolean', default: false },
       only: { type: 'string', default: '' },
       help: { type: 'boolean', default: false },
     },
@@ -90,7 +92,8 @@ export async function main(args: readonly string[]): Promise<number> {
   const seeds = Number(values.seeds)
   const known = knownSeeds()
   const chosen = plantedBugs.filter(
-    ({ name, needsSessions }) => name.includes(values.only) && (needsSessions || !values.sessions),
+    ({ name, needsSessions, needsFleet }) =>
+      name.includes(values.only) && (needsSessions || !values.sessions) && (needsFleet || !values.fleets),
   )
   const waiting = [...chosen]
   let missed = 0

@@ -3,17 +3,20 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { situations } from '../../test/sim/model/findings.ts'
-import { sessionSeedStep } from '../../test/sim/profile.ts'
+import { fleetSeedStep, sessionSeedStep } from '../../test/sim/profile.ts'
 import { type AnyFaultKind, anyFaultKinds, runSeed } from '../../test/sim/seed.ts'
 import { shrink } from '../../test/sim/shrink.ts'
 import { type Report, reportOf } from '../../test/sim/worker.ts'
 import { runSeeds, seedsFrom } from './pool.ts'
+import { printTraffic } from './traffic.ts'
 
 const usage = `Usage: npm run sim -- [options]
   --seeds N        how many histories to run (default 1000)
   --from N         the first seed (default: random)
   --jobs N         how many processes (default: one per core)
   --sessions       only the seeds with sessions, locks, queues and schedules
+  --fleets         only the seeds with about 20 machines that come and go
+  --traffic        run no histories, but print what the leader sends per command
   --keep-going     do not stop at the first failure
   --seed N         run one history
   --trace          with --seed: print every event
@@ -30,6 +33,8 @@ export async function main(args: readonly string[]): Promise<number> {
       jobs: { type: 'string', default: String(availableParallelism()) },
       'keep-going': { type: 'boolean', default: false },
       sessions: { type: 'boolean', default: false },
+      fleets: { type: 'boolean', default: false },
+      traffic: { type: 'boolean', default: false },
       seed: { type: 'string' },
       trace: { type: 'boolean', default: false },
       without: { type: 'string', default: '' },
@@ -41,12 +46,17 @@ export async function main(args: readonly string[]): Promise<number> {
     console.log(usage)
     return 0
   }
+  if (values.traffic) {
+    await printTraffic()
+    return 0
+  }
   const without = values.without
     .split(',')
     .filter((kind): kind is AnyFaultKind => anyFaultKinds.some((known) => known === kind))
   if (values.seed === undefined) {
     const from = values.from === undefined ? Math.floor(Math.random() * 1_000_000_000) : whole(values.from)
-    const seeds = seedsFrom(from, whole(values.seeds), values.sessions ? sessionSeedStep : 1)
+    const step = (values.sessions ? sessionSeedStep : 1) * (values.fleets ? fleetSeedStep : 1)
+    const seeds = seedsFrom(from, whole(values.seeds), step)
     return runMany({ seeds, jobs: whole(values.jobs), keepGoing: values['keep-going'] })
   }
   const seed = whole(values.seed)

@@ -94,7 +94,7 @@ export class Clients {
     this.#isOver = true
   }
 
-  /** Repeats a write at this member until it is acknowledged. */
+  /** Repeats a write at this member until it is acknowledged, and then a read until it is answered. */
   async probe(member: Member): Promise<void> {
     for (;;) {
       const { node } = member
@@ -107,10 +107,11 @@ export class Clients {
           true,
           1000 * this.#world.pace,
         )
-        if (type !== 'open') return
+        if (type !== 'open') break
       }
       await this.#pause(20)
     }
+    while (!(await this.#read(member, 1000 * this.#world.pace))) await this.#pause(20)
   }
 
   /** Repeats some keyed proposals at this member, and checks the answers. `others` are the other healthy members. */
@@ -300,9 +301,10 @@ export class Clients {
     }
   }
 
-  async #read(member: Member, timeoutMs: number): Promise<void> {
+  /** Resolves with whether the read was answered. */
+  async #read(member: Member, timeoutMs: number): Promise<boolean> {
     const { node, app } = member
-    if (node === null) return
+    if (node === null) return false
     const reader: Reader = app !== null && this.#random.chance(0.5) ? 'application' : 'store'
     const key = `k${this.#random.below(this.#profile.keys)}`
     const id = this.history.called('read', `${reader} ${key}`, null)
@@ -311,21 +313,23 @@ export class Clients {
     const mode = this.#profile.raft.leaseReads && this.#random.chance(0.6) ? 'lease' : 'read-index'
     try {
       const index = await this.#orLost(member, node.readBarrier(reader, timeoutMs, mode))
-      if (index === null) return
+      if (index === null) return false
       member.tellCommitIndex()
       this.#invariants.barrier(member.id, index, committedBefore)
       const value =
         app !== null && reader === 'application'
           ? this.#valueInApplication(member.id, app, index, key, calledMs)
           : { json: node.store.get(key)?.valueJson ?? null }
-      if (value === null) return
+      if (value === null) return false
       this.history.saw(id, value.json)
       this.counts.reads++
       if (mode === 'lease' && this.#world.nowMs === calledMs) this.counts.leasedReads++
+      return true
     } catch (error) {
       if (!(error instanceof ReadError))
         this.#world.violated('reads fail with ReadError', `${member.id}: ${String(error)}`)
       this.counts.failedReads++
+      return false
     }
   }
 

@@ -4,8 +4,8 @@
 import { quorum, voterIds } from '../../src/raft/configuration.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { Member } from './member.ts'
-import type { Operator } from './operator.ts'
 import { type FaultKind, faultKinds, type Profile } from './profile.ts'
+import type { Site } from './site.ts'
 import type { Application } from './world/application.ts'
 import { epochMs } from './world/clock.ts'
 import type { DiskImage } from './world/disk.ts'
@@ -29,57 +29,61 @@ export class Nemesis {
   readonly #profile: Profile
   readonly #network: Network
   readonly #members: readonly Member[]
-  readonly #operator: Operator
+  readonly #site: Site
   readonly #downUntilMs = new Map<Member, number>()
   /** Members that have lost data or have a corrupt disk. The other voters were a quorum at that time. */
   readonly #lost = new Set<Member>()
   /** Earlier copies of the disks. */
   readonly #images = new Map<Member, DiskImage>()
   readonly #watch: Random
+  readonly #skew: Random
+  /** Number of members whose clocks were set. */
+  #skewed = 0
   readonly #invariants: Invariants
   /**
    * The only member that may have a wrong clock: two wrong clocks of three would leave no majority with the right time.
    */
   readonly #mayHaveWrongClock: Member
-  #isOver = false
 
-  constructor(
-    world: World,
-    profile: Profile,
-    network: Network,
-    members: readonly Member[],
-    operator: Operator,
-    invariants: Invariants,
-  ) {
+  constructor(site: Site) {
+    const { world, profile, network, members, invariants } = site
+    this.#site = site
     this.#world = world
     this.#profile = profile
     this.#network = network
     this.#members = members
-    this.#operator = operator
+    this.#skew = world.random('skew')
     this.#invariants = invariants
     this.#watch = world.random('watch')
     this.#mayHaveWrongClock = world.random('wrong clock').pick(members)
   }
 
-  get isOver(): boolean {
-    return this.#isOver
+  get #isOver(): boolean {
+    return this.#site.isHealed
   }
 
   start(): void {
     const { faults } = this.#profile
-    const skew = this.#world.random('skew')
-    for (const member of this.#members) {
-      if (faults.has('clock-skew')) {
+    this.#setClocks()
+    for (const member of this.#members) member.start()
+    for (const kind of faultKinds) if (faults.has(kind)) this.#schedule(kind, this.#world.random(`fault ${kind}`))
+    this.#keepRunning()
+    if ((this.#profile.app?.rejectedShare ?? 0) > 0) this.#lookAfterRejected()
+  }
+
+  /** Sets the clocks of the machines that are new. */
+  #setClocks(): void {
+    const { faults } = this.#profile
+    const skew = this.#skew
+    for (const member of this.#members.slice(this.#skewed)) {
+      if (faults.has('clock-skew') && !this.#isOver) {
         member.clock.rate = this.#rate(skew)
         member.clock.wallOffsetMs = skew.between(-10_000, 10_000)
       }
       if (faults.has('wrong-clock') && member === this.#mayHaveWrongClock && skew.chance(0.5))
         member.clock.wallOffsetMs = wrongOffsetMs(skew)
-      member.start()
     }
-    for (const kind of faultKinds) if (faults.has(kind)) this.#schedule(kind, this.#world.random(`fault ${kind}`))
-    this.#keepRunning()
-    if ((this.#profile.app?.rejectedShare ?? 0) > 0) this.#lookAfterRejected()
+    this.#skewed = this.#members.length
   }
 
   /** With lease reads or sessions, no clock drifts by more than `maxClockDriftPpm`. */
@@ -106,8 +110,32 @@ export class Nemesis {
    * make progress. There are none when the leader has given most votes to members that have lost data.
    */
   heal(): readonly Member[] {
-    this.#isOver = true
-    this.#operator.stop()
+    this.#site.isHealed = true
+    this.#site.operator.stop()
+    this.#network.heal()
+    for (const member of this.#members) {
+      member.disk.heal()
+      member.app?.heal()
+      member.clock.latenessMs = 0
+      if (member.owner !== null) this.#world.resume(member.owner)
+    }
+    return this.#profile.fleet === null ? this.#chooseCore() : this.#switchOnQuorums()
+  }
+
+  /** The machines of a fleet that are switched off stay so, unless a majority needs them. */
+  #switchOnQuorums(): readonly Member[] {
+    this.#downUntilMs.clear()
+    this.#site.await('machines stop', 60_000, () => this.#members.find(({ isLeaving }) => isLeaving)?.id ?? null)
+    this.#world.run(this.#world.nowMs + unnoticedMs, () => false)
+    const able = this.#members.filter(({ hasRefused }) => !hasRefused)
+    const present = able.filter(({ isOff }) => !isOff)
+    const core = this.#withQuorums(present, able) ?? []
+    for (const member of core) member.switchOn()
+    this.#world.tell('', `HEALED: ${core.map(({ id }) => id).join(', ')}`)
+    return core
+  }
+
+  #chooseCore(): readonly Member[] {
     const random = this.#world.random('heal')
     // A node may exit at any time when it finds its disk corrupt, and a node that has lost data is refused.
     const able = random.shuffled(this.#members.filter((member) => !member.disk.hasRotted && !member.hasForgotten))
@@ -118,13 +146,6 @@ export class Nemesis {
       ...needed,
       ...(changesMembers || random.chance(0.5) ? others : others.slice(0, random.below(others.length + 1))),
     ]
-    this.#network.heal()
-    for (const member of this.#members) {
-      member.disk.heal()
-      member.app?.heal()
-      member.clock.latenessMs = 0
-      if (member.owner !== null) this.#world.resume(member.owner)
-    }
     // A node that reaches only one of the healthy nodes must not stop their progress.
     const hasBridge = this.#profile.faults.has('bridge-partition') && !changesMembers && random.chance(0.7)
     const bridge = hasBridge && first.length > 0 ? random.pick(first) : null
@@ -184,8 +205,9 @@ export class Nemesis {
 
   /** Starts stopped members again, as a supervisor does. */
   #keepRunning(): void {
+    this.#setClocks()
     for (const member of this.#members) {
-      if (member.isRunning || member.hasRefused) continue
+      if (member.isRunning || member.hasRefused || member.isOff) continue
       const downUntilMs = this.#downUntilMs.get(member) ?? this.#world.nowMs + this.#watch.between(1, 50)
       this.#downUntilMs.set(member, downUntilMs)
       if (this.#world.nowMs < downUntilMs) continue
@@ -272,7 +294,7 @@ export class Nemesis {
       case 'quick-restart':
         return null
       case 'membership':
-        void this.#operator.changeMembers(random)
+        void this.#site.operator.changeMembers(random)
         // Often a node dies before the change is complete.
         if (random.chance(0.4)) {
           this.#world.after(this.#world.nature, random.exponential(10), () => {

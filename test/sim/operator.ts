@@ -62,16 +62,20 @@ export class Operator {
     const { id } = random.pick(this.#invariants.configuration.members)
     const name = nodeName(id)
     const kind = random.pick(['join', 'replace', 'replace', 'move', 'transfer', 'remove', 'promote', 'demote'] as const)
-    if (kind === 'join') await this.#add(`j${this.#newcomers + 1}`, random)
-    else if (kind === 'replace') await this.#add(name, random)
+    if ((kind === 'join' || kind === 'replace') && ++this.#newcomers > maxNewcomers) return
+    if (kind === 'join') await this.add(`j${this.#newcomers}`, random)
+    else if (kind === 'replace') await this.add(name, random)
     else if (kind === 'move') this.#network.move(id, `${name}-${random.below(1000)}.example:7400`)
     else if (kind === 'transfer') await this.#transfer(random.chance(0.5) ? name : null)
     else await this.#ask(random, (node) => node.changeMembers({ kind, name }, this.#timeoutMs, false))
   }
 
+  async limitVoters(maxVoters: number, random: Random): Promise<void> {
+    await this.#ask(random, (node) => node.changeMembers({ kind: 'voters', maxVoters }, this.#timeoutMs, false))
+  }
+
   /** A machine with an empty disk asks to join, or an operator adds it, until it is a member. */
-  async #add(name: string, random: Random): Promise<void> {
-    if (++this.#newcomers > maxNewcomers) return
+  async add(name: string, random: Random): Promise<void> {
     const incarnation = (2 ** 47 + random.below(2 ** 47)).toString(16)
     const newcomer: Newcomer = { name, incarnation, peerAddress: `${incarnation}.example:7400` }
     this.#network.wait(newcomer)

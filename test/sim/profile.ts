@@ -78,6 +78,10 @@ export interface Profile extends NodeSettings {
   readonly seed: number
   /** Clients also use sessions, locks, transactions, queues and schedules. */
   readonly hasSessions: boolean
+  /** Null: the machines stay the same, unless an operator changes the members. */
+  readonly fleet: FleetProfile | null
+  /** The settings that every report of a node holds. Default: none. */
+  readonly shared?: NodeOptions['settings']
   /** See World.pace. */
   readonly pace: number
   readonly members: number
@@ -110,6 +114,17 @@ export interface Profile extends NodeSettings {
   readonly idempotency: IdempotencyProfile
 }
 
+/** What happens to a fleet in the end: see fleet/fleet.ts. */
+export const finales = ['attrition', 'scale-in', 'next-day'] as const
+
+export interface FleetProfile {
+  /** Number of machines after the first wave. */
+  readonly size: number
+  /** Each machine gets one of these. The empty name stands for no zone. */
+  readonly zones: readonly string[]
+  readonly finale: (typeof finales)[number]
+}
+
 export interface IdempotencyProfile {
   /** Share of writes that have a key. */
   readonly keyedShare: number
@@ -140,28 +155,54 @@ export const tickMs = 3
 /** Every seed that is a multiple of this number gives a history with sessions. */
 export const sessionSeedStep = 4
 
+/** Every seed that is a multiple of this number gives a history of a fleet. */
+export const fleetSeedStep = 25
+
+/** At the pace of long histories, each sync of a slow cluster would take almost a second. */
+const tooSlow = 'slow-cluster'
+
 export function drawProfile(seed: number, without: readonly string[] = []): Profile {
-  if (seed % sessionSeedStep !== 0 || without.includes('sessions')) return drawShortProfile(seed, without)
-  // At the pace of these histories, each sync of a slow cluster would take almost a second.
-  return withSessions(drawShortProfile(seed, [...without, 'slow-cluster']), without)
+  const hasSessions = seed % sessionSeedStep === 0 && !without.includes('sessions')
+  if (seed % fleetSeedStep === 0 && !without.includes('fleets')) return drawFleetProfile(seed, without)
+  if (!hasSessions) return drawShortProfile(seed, without)
+  return withSessions(lengthened(drawShortProfile(seed, [...without, tooSlow])), without)
 }
 
-/** Makes the faults last for 45 s, with elections of 1.5 to 3 s, and with clocks that run up to 10 % wrong. */
-function withSessions(short: Profile, without: readonly string[]): Profile {
-  const { seed, raft, network, snapshots, limits, idempotency } = short
-  const random = new Random(seed, 'sessions')
+/** The waves of a fleet change the members, and take the place of machines that lose their data. */
+function drawFleetProfile(seed: number, without: readonly string[]): Profile {
+  const random = new Random(seed, 'fleet')
+  const long = lengthened(drawShortProfile(seed, [...without, tooSlow, 'membership', 'bit-rot', 'amnesia']))
+  const base = seed % 2 === 0 && !without.includes('sessions') ? withSessions(long, without) : long
+  const founders = random.pick([1, 3, 3, 5])
+  // Longer than two pauses between the reports of a member that does not vote.
+  const replaceAfterMs = 3.5 * base.raft.electionTimeoutMaxMs
+  return {
+    ...base,
+    fleet: {
+      size: random.pick([12, 18, 20]),
+      zones: random.pick([[''], ['a', 'b'], ['a', 'b', 'c'], ['a', 'a', 'a', 'b', 'c'], ['a', 'b', 'c', 'd', '']]),
+      finale: random.pick(finales),
+    },
+    // In an earlier release, every member votes.
+    members: base.faults.has('mixed-versions') ? 10 : founders,
+    learners: 0,
+    safetyMs: 60_000 / base.pace,
+    faultEveryMs: random.pick([100, 250, 600]),
+    raft: { ...base.raft, replaceAfterMs },
+    calmReplaceAfterMs: replaceAfterMs,
+    snapshots: { ...base.snapshots, threshold: random.pick([30, 100, 300]), chunkBytes: random.pick([1024, 262_144]) },
+    clients: 4,
+    operationEveryMs: 200,
+  }
+}
+
+/** Makes the faults last for 45 s, with elections of 1.5 to 3 s. */
+function lengthened(short: Profile): Profile {
+  const { raft, network, idempotency } = short
   const pace = 10
-  const added = [...sessionFaultKinds, 'clock-skew' as const].filter(
-    (kind) => random.chance(0.5) && !without.includes(kind),
-  )
   return {
     ...short,
-    hasSessions: true,
     pace,
-    faults: new Set([...short.faults, ...added]),
-    // With 0 kinds, the added `clock-skew` would strike endlessly at the same moment.
-    drawnKinds: Math.max(short.drawnKinds, 1),
-    faultEveryMs: random.pick([100, 250, 600]),
     safetyMs: 45_000 / pace,
     calmReplaceAfterMs: short.calmReplaceAfterMs * pace,
     raft: {
@@ -170,10 +211,28 @@ function withSessions(short: Profile, without: readonly string[]): Profile {
       electionTimeoutMaxMs: raft.electionTimeoutMaxMs * pace,
       heartbeatIntervalMs: raft.heartbeatIntervalMs * pace,
       replaceAfterMs: raft.replaceAfterMs * pace,
-      maxClockDriftPpm: 100_000,
     },
     // The store is much larger than in a short history.
     network: { ...network, bulkBytesPerMs: network.bulkBytesPerMs * pace },
+    idempotency: { ...idempotency, keysExpire: true },
+  }
+}
+
+/** Adds sessions to a long history, with clocks that run up to 10 % wrong. */
+function withSessions(long: Profile, without: readonly string[]): Profile {
+  const { seed, raft, snapshots, limits } = long
+  const random = new Random(seed, 'sessions')
+  const added = [...sessionFaultKinds, 'clock-skew' as const].filter(
+    (kind) => random.chance(0.5) && !without.includes(kind),
+  )
+  return {
+    ...long,
+    hasSessions: true,
+    faults: new Set([...long.faults, ...added]),
+    // With 0 kinds, the added `clock-skew` would strike endlessly at the same moment.
+    drawnKinds: Math.max(long.drawnKinds, 1),
+    faultEveryMs: random.pick([100, 250, 600]),
+    raft: { ...raft, maxClockDriftPpm: 100_000 },
     snapshots: { ...snapshots, threshold: snapshots.threshold * 5, chunkBytes: random.pick([1024, 262_144]) },
     limits: {
       ...limits,
@@ -182,7 +241,6 @@ function withSessions(short: Profile, without: readonly string[]): Profile {
     },
     clients: 1,
     operationEveryMs: 100,
-    idempotency: { ...idempotency, keysExpire: true },
   }
 }
 
@@ -200,6 +258,7 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
   return {
     seed,
     hasSessions: false,
+    fleet: null,
     pace: 1,
     members,
     learners: members > 1 && random.chance(0.15) ? 1 : 0,
@@ -309,6 +368,7 @@ export function drawSettings(profile: Profile, random: Random): NodeSettings {
 
 export function describeProfile({
   hasSessions,
+  fleet,
   members,
   learners,
   app,
@@ -326,5 +386,6 @@ export function describeProfile({
   const { maxIdempotencyKeys: maxKeys } = limits
   const keys = share === 0 ? '' : `, ${share}% with a key${maxKeys < 1000 ? ` of ${maxKeys} kept` : ''}`
   const compaction = `a snapshot every ${snapshots.threshold}, ${raft.maxLogEntries} older entries kept`
-  return `${members} nodes${learners > 0 ? ` (${learners} a learner)` : ''}, ${application}, ${compaction}${keys}${hasSessions ? ', sessions' : ''}; faults: ${[...faults].join(', ') || 'none'}`
+  const growth = fleet === null ? '' : ` that become a fleet of ${fleet.size} (${fleet.finale})`
+  return `${members} nodes${learners > 0 ? ` (${learners} a learner)` : ''}${growth}, ${application}, ${compaction}${keys}${hasSessions ? ', sessions' : ''}; faults: ${[...faults].join(', ') || 'none'}`
 }

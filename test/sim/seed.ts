@@ -7,12 +7,13 @@ import { describeProfile, type FaultKind, faultKinds, sessionFaultKinds } from '
 import { type HistoryResult, runHistory } from './simulation.ts'
 import { Random } from './world/random.ts'
 
-/** The two kinds of history share some names, such as `crash`. Without `sessions`, every history is short. */
-export type AnyFaultKind = FaultKind | ClusterFaultKind | 'sessions'
+/** The two kinds of history share some names, such as `crash`. Without `sessions` and `fleets`, all are short. */
+export type AnyFaultKind = FaultKind | ClusterFaultKind | 'sessions' | 'fleets'
 
 export const anyFaultKinds: readonly AnyFaultKind[] = [
   ...new Set([...faultKinds, ...sessionFaultKinds, ...clusterFaultKinds]),
   'sessions',
+  'fleets',
 ]
 
 export interface SeedOptions {
@@ -32,7 +33,7 @@ export function runSeed(seed: number, { without = [], listener }: SeedOptions = 
   const told = listener === undefined ? {} : { listener }
   const { profile, ...first } = runHistory(seed, { without, ...told })
   const only = { ...first, profile: describeProfile(profile), faults: profile.faults, clusters: 0 }
-  if (first.violation !== null || !new Random(seed, 'has clusters').chance(0.25)) return only
+  if (first.violation !== null || profile.fleet !== null || !new Random(seed, 'has clusters').chance(0.25)) return only
   const second = runClusters(seed, { without, ...told })
   return {
     ...only,

@@ -1,21 +1,19 @@
 // One history. A cluster of production nodes runs under the faults of its seed. Then the faults end, and a quorum must
 // elect a leader, commit and apply. The invariants are checked after every event.
 
-import type { NodeId } from '../../src/raft/entry.ts'
 import { type ClientCounts, Clients } from './clients.ts'
 import { Coordination } from './coordination/coordination.ts'
 import { Stage } from './coordination/stage.ts'
+import { Fleet } from './fleet/fleet.ts'
 import { checkHistory } from './history/linearizability.ts'
-import { Invariants } from './invariants/invariants.ts'
+import type { Invariants } from './invariants/invariants.ts'
 import type { SnapshotCounts } from './invariants/snapshots.ts'
-import { Member } from './member.ts'
+import type { Member } from './member.ts'
 import type { SituationCounts } from './model/findings.ts'
 import { Nemesis } from './nemesis.ts'
-import { Operator } from './operator.ts'
 import { drawProfile, type Profile, tickMs } from './profile.ts'
-import { Rollout } from './rollout.ts'
+import { Site } from './site.ts'
 import { assertDrains } from './world/drain.ts'
-import { Network } from './world/network.ts'
 import { withTrap } from './world/trap.ts'
 import { type Violation, World } from './world/world.ts'
 
@@ -71,65 +69,28 @@ class Simulation {
   readonly #world: World
   readonly #profile: Profile
   readonly #invariants: Invariants
-  /** The members, those that were removed, and nodes that are about to join. */
-  readonly #members: Member[]
-  readonly #operator: Operator
+  readonly #site: Site
+  readonly #members: readonly Member[]
   readonly #nemesis: Nemesis
   readonly #clients: Clients
   readonly #coordination: Coordination | null
+  readonly #fleet: Fleet | null
 
   constructor(world: World, profile: Profile) {
+    const site = new Site(world, profile)
+    const { members, invariants } = site
     this.#world = world
     this.#profile = profile
-    // The addresses are so long that the hard state, which follows them in the metafile, is in another sector than its
-    // checksum.
-    const founders = Array.from({ length: profile.members }, (_, at) => ({
-      id: `n${at + 1}`,
-      peerAddress: `n${at + 1}.${'simulated.'.repeat(20)}example:7400`,
-      role: at < profile.members - profile.learners ? ('voter' as const) : ('learner' as const),
-    }))
-    const founding = { members: founders }
-    this.#invariants = new Invariants(world, {
-      founding,
-      application: profile.app,
-      onCommit: () => this.#coordination?.beliefs.committed(),
-      leases: () => (profile.raft.leaseReads ? this.#members.flatMap((member) => member.lease ?? []) : []),
-    })
-    const invariants = this.#invariants
-    const network = new Network(world, world.random('network'), profile.network, {
-      sent: (owner, message) => {
-        if (!owner.isAlive)
-          world.violated('dead processes send nothing', `${message.from} sends ${message.type} after its end`)
-        invariants.sent(message)
-        this.#coordination?.faults.sent(message)
-        world.trace.mix(message.term)
-        world.trace.mix(message.type.length)
-      },
-      received: (message) => {
-        this.#coordination?.beliefs.received(message)
-        invariants.received(message, this.#memberOf(message.to)?.node?.leader()?.self === true)
-      },
-      accepted: (id, by, standing) => {
-        if (invariants.accepted(id, by, standing)) this.#memberOf(id)?.takeAway()
-      },
-    })
-    const { faults } = profile
-    const rollout = new Rollout(
-      world.random('rollout'),
-      faults.has('mixed-versions'),
-      !faults.has('membership'),
-      profile.hasSessions,
-    )
-    const around = { world, profile, network, invariants, founding, rollout, isHealed: () => this.#nemesis.isOver }
-    this.#members = founders.map(({ id }, number) => new Member(around, id, number))
-    this.#operator = new Operator(world, network, this.#members, invariants, (id, joining) => {
-      this.#members.push(new Member(around, id, this.#members.length, joining))
-    })
-    this.#nemesis = new Nemesis(world, profile, network, this.#members, this.#operator, invariants)
-    this.#clients = new Clients(world, profile, this.#members, invariants)
+    this.#site = site
+    this.#members = members
+    this.#invariants = invariants
+    this.#nemesis = new Nemesis(site)
+    this.#clients = new Clients(world, profile, members, invariants)
     this.#coordination = profile.hasSessions
-      ? new Coordination(new Stage(world, this.#members, invariants), network)
+      ? new Coordination(new Stage(world, members, invariants), site.network)
       : null
+    if (this.#coordination !== null) site.watchers.push(this.#coordination.beliefs, this.#coordination.faults)
+    this.#fleet = profile.fleet === null ? null : new Fleet(site, profile.fleet, this.#clients)
   }
 
   run(): void {
@@ -137,6 +98,7 @@ class Simulation {
     this.#nemesis.start()
     this.#clients.start()
     this.#coordination?.start(this.#profile)
+    this.#fleet?.start()
     this.#world.run(safetyMs, () => false)
     if (this.#world.violation === null) this.#live()
     if (this.#world.violation === null) this.#checkHistory()
@@ -144,11 +106,14 @@ class Simulation {
   }
 
   #live(): void {
-    this.#clients.stop()
+    if (this.#fleet === null) this.#clients.stop()
     this.#coordination?.heal()
     const healthy = this.#nemesis.heal()
     if (healthy.length === 0) return
-    const core = this.#profile.faults.has('membership') ? this.#settleMembers(healthy) : healthy
+    const core = this.#profile.faults.has('membership')
+      ? this.#settleMembers(healthy)
+      : (this.#fleet?.complete() ?? healthy)
+    this.#clients.stop()
     this.#coordination?.complete(core)
     let unproved = core.length
     for (const member of core) {
@@ -182,7 +147,7 @@ class Simulation {
     const running = () => this.#members.filter((member) => !outside.includes(member))
     const isSettled = () => {
       const leader = running().find(({ node }) => node?.leader()?.self && node.holdsQuorum())
-      return leader !== undefined && this.#operator.isIdle && this.#invariants.hasSettledMembers(leader.id)
+      return leader !== undefined && this.#site.operator.isIdle && this.#invariants.hasSettledMembers(leader.id)
     }
     this.#runUntil(isSettled, 'changes of the members are completed', healthy)
     return running().filter(({ isMember }) => isMember)
@@ -202,10 +167,6 @@ class Simulation {
 
   get #boundMs(): number {
     return (this.#profile.app?.rejectedShare ?? 0) > 0 ? fixedBoundMs : livenessBoundMs
-  }
-
-  #memberOf(id: NodeId): Member | undefined {
-    return this.#members.find((member) => member.id === id)
   }
 
   #describe(core: readonly Member[]): string {

@@ -8,8 +8,8 @@ import { hunt, knownSeeds } from '../../scripts/sim/bugs-cli.ts'
 import { runSeeds, seedsFrom } from '../../scripts/sim/pool.ts'
 import { plantedBugs } from './bugs/planted-bugs.ts'
 import { clusterFaultKinds, drawClusterProfile } from './clusters/profile.ts'
-import { situations } from './model/findings.ts'
-import { drawProfile, faultKinds, sessionFaultKinds, sessionSeedStep } from './profile.ts'
+import { sessionSituations } from './model/findings.ts'
+import { drawProfile, faultKinds, fleetSeedStep, sessionFaultKinds, sessionSeedStep } from './profile.ts'
 import type { Report } from './worker.ts'
 
 const jobs = 2
@@ -19,7 +19,8 @@ const jobs = 2
  * seeds do. The last one has sessions.
  */
 const repeated = [41, 87, 364]
-const fresh = seedsFrom(1000 + Math.floor(Math.random() * 1_000_000_000), 8)
+/** The first one is a fleet without sessions, which would take twice as long. */
+const fresh = seedsFrom(fleetSeedStep * (101 + 2 * Math.floor(Math.random() * 20_000_000)), 8)
 
 // All histories run in one call, because a process needs seconds before it runs them at full speed.
 const histories = run([...repeated, ...fresh, ...repeated.toReversed()])
@@ -65,9 +66,11 @@ test('the same seed gives the same history, in any process and after any other s
 test('histories with sessions reach every situation that their checks are about', async () => {
   const earlier = await histories
   const missing = (reports: readonly Report[]) =>
-    situations.filter((situation) => ![...earlier, ...reports].some((report) => situation in report.situations))
+    sessionSituations.filter((situation) => ![...earlier, ...reports].some((report) => situation in report.situations))
   // The first two seeds complete the list. After a change of the code, it may take a few of the others.
-  const small = seedsFrom(400, 300, sessionSeedStep).filter((seed) => drawProfile(seed).members === 3)
+  const small = seedsFrom(400, 300, sessionSeedStep).filter(
+    (seed) => drawProfile(seed).members === 3 && seed % fleetSeedStep !== 0,
+  )
   const seeds = [28, 104, ...small]
   const reports = await run(seeds, (sofar) => missing(sofar).length === 0)
   assertKept(reports)
@@ -109,6 +112,7 @@ const smoke = [
   'position of another cluster counts',
   'lock freed before its holder can know',
   'job finished with an old token',
+  'relay passes on uncommitted entries',
 ]
 
 test('a few hundred seeds cover every fault of clusters', () => {

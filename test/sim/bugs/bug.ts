@@ -6,8 +6,10 @@ export interface PlantedBug {
   readonly name: string
   readonly patches: readonly Patch[]
   readonly directed?: string
-  /** Only histories with sessions reach the bug. All other bugs are hunted in short histories. */
+  /** Only histories with sessions reach the bug. */
   readonly needsSessions?: boolean
+  /** Only histories of fleets reach the bug. All other bugs are hunted in short histories. */
+  readonly needsFleet?: boolean
 }
 
 export function bug(name: string, file: string, find: string, replace: string): PlantedBug {

@@ -139,7 +139,12 @@ export const coordinationBugs: readonly PlantedBug[] = [
   bug('due time follows the deletion of its schedule', 'store/command.ts', " || command?.op === 'unschedule'", ''),
   bug('due times dropped after a short outage', 'node/scheduler.ts', 'maxLateMs = 60_000', 'maxLateMs = 1000'),
   bug('due times begin again with the same definition', 'store/schedules.ts', '= isSame ? old', '= false ? old'),
-  bug('due times of a new schedule never found', 'node/scheduler.ts', 'this.#idle.changeCount === changeCount && ', ''),
+  bug(
+    'due times of a new schedule never found',
+    'node/scheduler.ts',
+    ' && idle.changeCount === schedules.changeCount',
+    '',
+  ),
 
   // Jobs
   bug(

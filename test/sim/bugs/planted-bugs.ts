@@ -3,6 +3,7 @@
 // that fails with the bug, because a seed catches it only until the code changes.
 import { bug, bugs, type PlantedBug } from './bug.ts'
 import { coordinationBugs } from './coordination-bugs.ts'
+import { fleetBugs } from './fleet-bugs.ts'
 
 export const plantedBugs: readonly PlantedBug[] = [
   // Elections (§5.2, §5.4.1)
@@ -155,8 +156,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'replaced member still counted',
       'raft/membership.ts',
-      'members.filter(({ id }) => nodeName(id) !== name)',
-      'members',
+      '[...members.filter(isOther), change.member]',
+      '[...members, change.member]',
     ),
     directed: 'test/raft/membership.test.ts: has a replacement instead of the member whose name is taken',
   },
@@ -1417,4 +1418,5 @@ export const plantedBugs: readonly PlantedBug[] = [
     directed: 'test/founding/judge.test.ts: one wrong clock does not change where the cluster begins',
   },
   ...coordinationBugs,
+  ...fleetBugs,
 ]

@@ -33,7 +33,7 @@ export class Applications {
     while (this.hosts.length > 0) {
       await this.#stage.sleep(500)
       for (const { member, owner, session } of this.all) {
-        const isStranded = member.hasRefused && (session?.untilMs ?? 0) < this.#stage.world.trueMs
+        const isStranded = (member.hasRefused || member.isOff) && (session?.untilMs ?? 0) < this.#stage.world.trueMs
         if (isStranded || !this.hosts.includes(member)) owner.die()
       }
       this.all = this.all.filter(({ owner }) => owner.isAlive)

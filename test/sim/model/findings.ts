@@ -1,7 +1,7 @@
 // What models and clients report: broken rules, and the situations that a history has reached. A check proves nothing
 // unless its situation occurs, so a test demands each of them.
 
-export const situations = [
+export const sessionSituations = [
   'version raised from 5',
   'transaction applied',
   'condition failed',
@@ -43,6 +43,19 @@ export const situations = [
   'late copy refused',
   'snapshot with locks and jobs installed',
 ] as const
+
+export const fleetSituations = [
+  'member left in order',
+  'leader gave up its vote',
+  'lost voter stood by',
+  'snapshot relayed',
+  'departed member returned',
+  'lost member left the list',
+  'six of nine machines lost',
+  'fleet scaled in to three',
+] as const
+
+export const situations = [...sessionSituations, ...fleetSituations] as const
 
 export type Situation = (typeof situations)[number]
 export type SituationCounts = Partial<Record<Situation, number>>

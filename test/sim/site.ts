@@ -1,0 +1,111 @@
+// The machines of one cluster, with their network, their operator and the invariants that watch them.
+
+import type { PeerMessage } from '../../src/node/peer-messages.ts'
+import type { NodeId } from '../../src/raft/entry.ts'
+import { Invariants } from './invariants/invariants.ts'
+import type { Change } from './invariants/truth.ts'
+import { Member } from './member.ts'
+import { Operator } from './operator.ts'
+import type { Profile } from './profile.ts'
+import { Rollout } from './rollout.ts'
+import { Network } from './world/network.ts'
+import type { World } from './world/world.ts'
+
+/** Another part of the history that watches the cluster. */
+export interface Watcher {
+  sent?(message: PeerMessage): void
+  received?(message: PeerMessage): void
+  committed?(): void
+  changed?(change: Change): void
+}
+
+export class Site {
+  readonly world: World
+  readonly profile: Profile
+  readonly invariants: Invariants
+  readonly network: Network
+  /** The members, former members, and nodes that are about to join. */
+  readonly members: Member[]
+  readonly operator: Operator
+  readonly watchers: Watcher[] = []
+  /** Whether the faults have ended. */
+  isHealed = false
+
+  constructor(world: World, profile: Profile) {
+    this.world = world
+    this.profile = profile
+    // The addresses are so long that the hard state, which follows them in the metafile, is in another sector than its
+    // checksum.
+    const domain = `${'simulated.'.repeat(profile.fleet === null ? 20 : 1)}example`
+    const founders = Array.from({ length: profile.members }, (_, at) => ({
+      id: `n${at + 1}`,
+      peerAddress: `n${at + 1}.${domain}:7400`,
+      role: at < profile.members - profile.learners ? ('voter' as const) : ('learner' as const),
+    }))
+    const founding = { members: founders }
+    const { watchers } = this
+    const invariants = new Invariants(world, {
+      founding,
+      application: profile.app,
+      onCommit: () => {
+        for (const watcher of watchers) watcher.committed?.()
+      },
+      onChange: (change) => {
+        for (const watcher of watchers) watcher.changed?.(change)
+      },
+      leases: () => (profile.raft.leaseReads ? this.members.flatMap((member) => member.lease ?? []) : []),
+    })
+    const network = new Network(world, world.random('network'), profile.network, {
+      sent: (owner, message) => {
+        if (!owner.isAlive)
+          world.violated('dead processes send nothing', `${message.from} sends ${message.type} after its end`)
+        invariants.sent(message)
+        for (const watcher of watchers) watcher.sent?.(message)
+        world.trace.mix(message.term)
+        world.trace.mix(message.type.length)
+      },
+      received: (message) => {
+        for (const watcher of watchers) watcher.received?.(message)
+        invariants.received(message, this.memberOf(message.to)?.node?.leader()?.self === true)
+      },
+      accepted: (id, by, standing) => {
+        if (invariants.accepted(id, by, standing)) this.memberOf(id)?.takeAway()
+      },
+    })
+    const { faults } = profile
+    const rollout = new Rollout(
+      world.random('rollout'),
+      faults.has('mixed-versions'),
+      !faults.has('membership'),
+      profile.hasSessions || profile.fleet !== null,
+    )
+    const around = { world, profile, network, invariants, founding, rollout, isHealed: () => this.isHealed }
+    this.invariants = invariants
+    this.network = network
+    this.members = founders.map(({ id }, number) => new Member(around, id, number))
+    this.operator = new Operator(world, network, this.members, invariants, (id, joining) => {
+      this.members.push(new Member(around, id, this.members.length, joining))
+    })
+  }
+
+  /** The member that leads with a quorum. */
+  get leader(): Member | undefined {
+    return this.members.find(({ node }) => node?.holdsQuorum())
+  }
+
+  memberOf(id: NodeId): Member | undefined {
+    return this.members.find((member) => member.id === id)
+  }
+
+  /** Runs the world until nothing is missing. Otherwise the invariant is violated. `withinMs` is true time. */
+  await(invariant: string, withinMs: number, missing: () => string | null): void {
+    const { world } = this
+    const endMs = world.trueMs + withinMs
+    while (world.violation === null) {
+      const what = missing()
+      if (what === null) return
+      if (world.trueMs >= endMs) world.violated(invariant, `after ${withinMs} ms: ${what}`)
+      world.run(world.nowMs + 15, () => false)
+    }
+  }
+}
