@@ -36,6 +36,8 @@ export class Fetcher {
   /** Since when this node wants a source and has none. Null while it has one, or needs none. */
   #lacksSinceMs: number | null = null
   #leaderSeenMs: number
+  /** When this node last heard the leader itself, and not only its name from a source. */
+  #leaderHeardMs: number
   /** When each source failed last. */
   readonly #failedMs = new Map<NodeId, number>()
   #lastFetchId = 0
@@ -50,6 +52,7 @@ export class Fetcher {
     this.#proposals = proposals
     this.#reads = reads
     this.#leaderSeenMs = core.startedMs
+    this.#leaderHeardMs = core.startedMs
   }
 
   /** Null without a source. Undefined when this node does not fetch. */
@@ -88,6 +91,7 @@ export class Fetcher {
     const { raft, options } = this.#core
     const { electionTimeoutMinMs, electionTimeoutMaxMs } = options.raft
     if (raft.leader !== null) this.#leaderSeenMs = nowMs
+    if (raft.hearsLeader) this.#leaderHeardMs = nowMs
     if (!this.#isNeeded(nowMs)) {
       this.#source = null
       this.#lacksSinceMs = null
@@ -136,13 +140,13 @@ export class Fetcher {
     })
   }
 
-  /** A voter without a leader asks, too, because it may have lost its vote while it was away. */
+  /** Any member that does not hear a leader asks, too. It may have missed that it must fetch the log. */
   #isNeeded(nowMs: number): boolean {
     const { raft, options } = this.#core
     if (raft.role.name === 'leader' || options.version < managedVersion) return false
     const { configuration } = raft.log.configuration
     if (!isMember(configuration, raft.id) || (this.#core.isManaged && !isVoter(configuration, raft.id))) return true
-    return raft.leader === null && nowMs - this.#leaderSeenMs > options.raft.electionTimeoutMaxMs
+    return !raft.hearsLeader && nowMs - this.#leaderHeardMs > options.raft.electionTimeoutMaxMs
   }
 
   /** The voters, and all connected nodes, because the voters that this node knows may be gone. The best come first. */

@@ -1,0 +1,26 @@
+// Bugs of fleets that the simulator found, each as a short script.
+
+import { test } from 'node:test'
+import type { Member } from '../member.ts'
+import { calmProfile, Scene } from '../scene.ts'
+
+// The learner stopped fetching as soon as its source named the leader, because its own log still said that the leader
+// sends it everything.
+test('a learner that has missed the upgrade receives a snapshot that takes long', () => {
+  const calm = calmProfile(4)
+  const snapshots = { threshold: 10, bytesPerSecond: 1000, chunkBytes: 1024 }
+  return Scene.play({ ...calm, learners: 1, snapshots, raft: { ...calm.raft, maxLogEntries: 0 } }, (scene) => {
+    const learner = scene.members[3] as Member
+    scene.watchers.push({ committed: () => scene.invariants.model.version === 7 && !scene.isHealed && learner.crash() })
+    const leader = scene.untilManaged()
+    const write = () => scene.world.soon(scene.world.nature, () => void scene.write(leader))
+    for (let count = 0; count < 100; count++) {
+      write()
+      scene.run(100)
+    }
+    scene.isHealed = true
+    const index = scene.invariants.commitIndex
+    learner.start()
+    scene.until('the learner catches up', () => learner.isAt(index), 20_000)
+  })
+})
