@@ -107,7 +107,12 @@ async function settle(cluster: Cluster): Promise<void> {
     const indexes = await recordStores(cluster, 10_000)
     return indexes.every((index) => index !== null && index === indexes[0])
   })
-  for await (const { key, createdIndex, modifiedIndex } of client.kv.list({ prefix: receiptPrefix })) {
+  const receipts = new Map<string, { readonly createdIndex: number; readonly modifiedIndex: number }>()
+  await cluster.until('the list of receipts', async () => {
+    for await (const item of client.kv.list({ prefix: receiptPrefix })) receipts.set(item.key, item)
+    return true
+  })
+  for (const [key, { createdIndex, modifiedIndex }] of receipts) {
     const [data = '', job = '', token] = key.slice(receiptPrefix.length).split('/')
     history.record('receipt', '', { job, data, token: Number(token), createdIndex, modifiedIndex })
   }

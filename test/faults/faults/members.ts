@@ -1,6 +1,11 @@
-// Members join, leave, move and are replaced, and the cluster is upgraded. The cluster decides which members vote.
+// Members join, leave, move, stay away and are replaced, and the cluster is upgraded. It decides which members vote.
 
-import type { Fault, Scene } from './fault.ts'
+import { setTimeout as pause } from 'node:timers/promises'
+import { between, treatments } from '../site/network.ts'
+import { type Fault, names, type Scene } from './fault.ts'
+
+/** After this time without contact, the cluster takes the vote from a member. */
+const absenceMs = 60_000
 
 async function join({ cluster, random, program, tell }: Scene): Promise<void> {
   const spare = random.pick(cluster.spares)
@@ -46,6 +51,23 @@ export const memberFaults: readonly Fault[] = [
       await last(0.3)
       machine.sidecar.start()
       await cluster.untilReady(machine)
+    },
+  },
+  {
+    name: 'long-absence',
+    group: 'members',
+    needs: ['nftables'],
+    async run(scene) {
+      const { cluster, drawn, tell, last } = scene
+      // A fourth node can take the place of the absent one.
+      if (cluster.members.length <= 3) await join(scene)
+      const absent = drawn.slice(0, cluster.members.length > 4 && scene.random.chance(0.5) ? 2 : 1)
+      tell(`${names(absent)} cut off for over a minute`)
+      const heal = cluster.network.treat(between(absent, cluster.machines), treatments.drop)
+      await pause(absenceMs)
+      await last()
+      heal()
+      await Promise.all(absent.map((machine) => cluster.untilReady(machine)))
     },
   },
   {
