@@ -259,7 +259,7 @@ function reasonOf(
     case 'last-voter':
       return ['none', refused, `${name} is the last voter. Add or promote another member first`]
     case 'unknown-member':
-      return ['none', refused, `the cluster has no member ${name}. \`raft-sidecar members\` lists all of them`]
+      return ['none', refused, `the cluster has no member ${name}. \`raft-sidecar members --all\` lists all of them`]
     case 'still-reachable': {
       const present = `the leader heard the present ${name} a moment ago. If it is lost, try again in a minute`
       return ['none', refused, `${present}. If it works, give the new node another NODE_ID`]

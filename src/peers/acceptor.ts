@@ -88,8 +88,8 @@ export class Acceptor {
       },
       // A ping can be stuck behind large frames. A pong for anything that arrives keeps a slow link from looking
       // stalled.
-      tick: () => {
-        if (link.socket.bytesRead > (answeredBytes.get(link) ?? 0)) sendPong(link)
+      tick: (silentTicks) => {
+        if (silentTicks === 0 && link.socket.bytesRead > (answeredBytes.get(link) ?? 0)) sendPong(link)
       },
       closed: (end) => {
         this.#logEnd(caller?.id ?? null, remote, end)
@@ -159,7 +159,8 @@ export class Acceptor {
   #refuse({ link, remote }: Call, id: NodeId | null, refusal: Refusal): void {
     const caller = id ?? remote
     const sentence = `Refused a connection from ${caller} (${refusal.code}): ${refusal.sentence}`
-    this.#log(id, remote, refusal.code, sentence)
+    // A member that leaves or returns is nothing to warn about.
+    if (refusal.code !== departedCode) this.#log(id, remote, refusal.code, sentence)
     this.#events.refused(caller, sentence)
     // A node that gets an index has named the founding digest of this cluster, which strangers do not know.
     const isTold = isProven(link.socket) || refusal.committedIndex !== undefined

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../until.ts'
-import { type Bench, connected, members, type TestNode, withBench } from './peer-kit.ts'
+import { type Bench, connected, HandPeer, identity, members, type TestNode, withBench } from './peer-kit.ts'
 
 const ids = ({ transport }: TestNode) => transport.peers().map(({ id }) => id)
 
@@ -59,4 +59,15 @@ test('a member that has departed learns that it may return, and is reported as a
     b.transport.setMembers(members({ a: a.address, b: b.address }))
     await until('b is refused', () => b.events.departures > 0)
     assert.deepEqual([b.events.removers, a.events.callers[0]], [[], b.address])
+  }))
+
+test('a caller that is still checking the answer to its greeting gets no pong', () =>
+  withBench(async (bench) => {
+    const a = await bench.node('a', { rpcTimeoutMs: 1500 })
+    a.transport.setWanted(new Set(['b']))
+    a.transport.setMembers(members({ a: a.address, b: await bench.server(() => {}) }))
+    const peer = new HandPeer(await bench.dial(a.address))
+    peer.hello(identity('b'), 'a')
+    await until('a closes the silent link', () => peer.ended)
+    assert.deepEqual([peer.greetings.length, peer.frames], [1, []])
   }))
