@@ -111,7 +111,6 @@ export class Nemesis {
    */
   heal(): readonly Member[] {
     this.#site.isHealed = true
-    this.#site.operator.stop()
     this.#network.heal()
     for (const member of this.#members) {
       member.disk.heal()
@@ -122,20 +121,21 @@ export class Nemesis {
     return this.#profile.fleet === null ? this.#chooseCore() : this.#switchOnQuorums()
   }
 
-  /** The machines of a fleet that are switched off stay so, unless a majority needs them. */
+  /** The machines of a fleet that are switched off stay so, unless a majority needs them. New ones still join. */
   #switchOnQuorums(): readonly Member[] {
     this.#downUntilMs.clear()
     this.#site.await('machines stop', 60_000, () => this.#members.find(({ isLeaving }) => isLeaving)?.id ?? null)
     this.#world.run(this.#world.nowMs + unnoticedMs, () => false)
     const able = this.#members.filter(({ hasRefused }) => !hasRefused)
     const present = able.filter(({ isOff }) => !isOff)
-    const core = this.#withQuorums(present, able) ?? []
+    const core = this.#withQuorums(present, able) ?? able
     for (const member of core) member.switchOn()
     this.#world.tell('', `HEALED: ${core.map(({ id }) => id).join(', ')}`)
     return core
   }
 
   #chooseCore(): readonly Member[] {
+    this.#site.operator.stop()
     const random = this.#world.random('heal')
     // A node may exit at any time when it finds its disk corrupt, and a node that has lost data is refused.
     const able = random.shuffled(this.#members.filter((member) => !member.disk.hasRotted && !member.hasForgotten))
@@ -157,6 +157,7 @@ export class Nemesis {
     // Sending members away was the last fault. A change of the voters that began before it was noticed may need them.
     this.#world.run(this.#world.nowMs + unnoticedMs, () => false)
     const core = this.#withQuorums(first, able) ?? []
+    if (core.length === 0) this.#world.reached('majority lost its data')
     for (const member of core) if (!first.includes(member)) this.#bringBack(member, core)
     if (bridge === null || core.length === 0) return core
     const away = running.filter((member) => !core.includes(member)).map(({ id }) => id)

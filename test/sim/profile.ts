@@ -173,7 +173,8 @@ function drawFleetProfile(seed: number, without: readonly string[]): Profile {
   const random = new Random(seed, 'fleet')
   const long = lengthened(drawShortProfile(seed, [...without, tooSlow, 'membership', 'bit-rot', 'amnesia']))
   const base = seed % 2 === 0 && !without.includes('sessions') ? withSessions(long, without) : long
-  const founders = random.pick([1, 3, 3, 5])
+  // A lone founder with a wrong clock would refuse every new machine.
+  const founders = random.pick([base.faults.has('wrong-clock') ? 3 : 1, 3, 3, 5])
   // Longer than two pauses between the reports of a member that does not vote.
   const replaceAfterMs = 3.5 * base.raft.electionTimeoutMaxMs
   return {

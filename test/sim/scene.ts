@@ -64,6 +64,17 @@ export class Scene extends Site {
     this.#assertKept()
   }
 
+  /** Runs the world until a request to a node is answered. Throws when it fails. */
+  result<T>(request: Promise<T> | undefined): T {
+    const outcomes: PromiseSettledResult<T | undefined>[] = []
+    void Promise.allSettled([request]).then((settled) => outcomes.push(...settled))
+    this.until('the request is answered', () => outcomes.length > 0)
+    const [outcome] = outcomes
+    if (outcome?.status === 'rejected') throw outcome.reason
+    if (outcome?.value === undefined) throw new Error('The node does not run')
+    return outcome.value
+  }
+
   /** Returns the leader. */
   untilManaged(): Member {
     this.until('the cluster is managed', () => isManaged(this.invariants.configuration) && this.leader !== undefined)

@@ -39,7 +39,7 @@ export class Waves {
     const { invariants, members, profile } = this.#site
     if (profile.faults.has('mixed-versions')) await this.#upgrade([...members])
     while (!isManaged(invariants.configuration)) await this.#sleep(300)
-    if (!this.#site.isHealed) this.#come(this.#size - members.length)
+    this.#come(this.#size - members.length)
     for (;;) {
       await this.#sleep(this.#random.exponential(everyMs))
       if (this.#site.isHealed) return

@@ -55,7 +55,7 @@ export const fleetSituations = [
   'fleet scaled in to three',
 ] as const
 
-export const situations = [...sessionSituations, ...fleetSituations] as const
+export const situations = [...sessionSituations, ...fleetSituations, 'majority lost its data'] as const
 
 export type Situation = (typeof situations)[number]
 export type SituationCounts = Partial<Record<Situation, number>>
