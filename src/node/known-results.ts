@@ -4,6 +4,7 @@
 import type { EntryId } from '../raft/entry.ts'
 import type { KeyedCommand } from '../store/idempotency-table.ts'
 import type { Store, StoreResult } from '../store/store.ts'
+import type { Contacts } from './contacts.ts'
 import type { CommandResult } from './contract.ts'
 import type { Core } from './core.ts'
 import type { ForwardedProposal, ResultsRequest } from './peer-messages.ts'
@@ -57,21 +58,28 @@ const maxIndexes = 200
  */
 export class ResultsOfOthers {
   readonly #core: Core
+  readonly #contacts: Contacts
   #askedMs = Number.NEGATIVE_INFINITY
   /** The next request begins after this index. Otherwise results that no node knows would fill every request. */
   #askedThrough = 0
+  /** The oldest command whose result is wanted, and since when. */
+  #oldest: { readonly index: number; readonly sinceMs: number } | null = null
 
-  constructor(core: Core) {
+  constructor(core: Core, contacts: Contacts) {
     this.#core = core
+    this.#contacts = contacts
   }
 
   /** `indexes`: the commands whose results are wanted. */
   ask(indexes: readonly number[], nowMs: number): void {
     const { raft, options } = this.#core
     const { id, transport } = options
+    if (indexes.length === 0) this.#oldest = null
     if (indexes.length === 0 || nowMs - this.#askedMs < options.raft.heartbeatIntervalMs) return
     this.#askedMs = nowMs
-    const wanted = this.#next([...new Set(indexes)].sort((a, b) => a - b))
+    const sorted = [...new Set(indexes)].sort((a, b) => a - b)
+    this.#reachAllIfLate(sorted[0] ?? 0, nowMs)
+    const wanted = this.#next(sorted)
     for (const peer of transport.peers()) {
       if (peer.connected)
         transport.send({ type: 'ResultsRequest', from: id, to: peer.id, term: raft.currentTerm, indexes: wanted })
@@ -86,6 +94,16 @@ export class ResultsOfOthers {
       if (answer?.type === 'known') results.push({ index, resultJson: answer.json })
     }
     if (results.length > 0) transport.send({ type: 'ResultsResponse', from: id, to: from, term, results })
+  }
+
+  /** The only member that knows a result may be one to which this node usually has no connection. */
+  #reachAllIfLate(index: number, nowMs: number): void {
+    const { members, options } = this.#core
+    const { electionTimeoutMinMs } = options.raft
+    if (this.#oldest?.index !== index) this.#oldest = { index, sinceMs: nowMs }
+    if (nowMs - this.#oldest.sinceMs < electionTimeoutMinMs) return
+    const present = members.flatMap(({ id, lostAtMs }) => (lostAtMs === undefined ? [id] : []))
+    this.#contacts.reach(present, electionTimeoutMinMs)
   }
 
   #next(indexes: readonly number[]): readonly number[] {

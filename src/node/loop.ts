@@ -44,12 +44,12 @@ function createParts(core: Core) {
   const { id, clock } = core.options
   const lags = new Lags()
   const proposals = new Proposals(core)
-  const resultsOfOthers = new ResultsOfOthers(core)
   const reports = new MemberReports(core)
   const snapshots = new Snapshots(core)
   const reads = new Reads(core, core.randomId())
   const events = new Events(core, reads)
   const contacts = new Contacts(core)
+  const resultsOfOthers = new ResultsOfOthers(core, contacts)
   const fetcher = new Fetcher(core, reports, contacts, proposals, reads)
   const relay = new Relay(core, snapshots, lags)
   const roster = new Roster(core, reports, contacts, lags)

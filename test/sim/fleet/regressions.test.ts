@@ -1,5 +1,6 @@
 // Bugs of fleets that the simulator found, each as a short script.
 
+import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Member } from '../member.ts'
 import { calmProfile, Scene } from '../scene.ts'
@@ -22,5 +23,33 @@ test('a learner that has missed the upgrade receives a snapshot that takes long'
     const index = scene.invariants.commitIndex
     learner.start()
     scene.until('the learner catches up', () => learner.isAt(index), 20_000)
+  })
+})
+
+// The member asked only the nodes to which it was connected: the leader and its source.
+test('a member without a vote gets a result that only another such member knows', () => {
+  const app = {
+    memory: 'durable',
+    hidesPosition: false,
+    offersSnapshots: true,
+    rejectedShare: 0,
+    rejecting: 'all',
+  } as const
+  return Scene.play({ ...calmProfile(5), learners: 2, app }, (scene) => {
+    const [asking, knowing] = scene.members.slice(3) as [Member, Member]
+    const command = { kind: 'json', key: 'once', payload: Buffer.from('{"op":"set","key":"a","value":1}') } as const
+    const propose = ({ node }: Member) => scene.result(node?.propose(command, 5000))
+    const { index, result } = propose(scene.untilManaged())
+    scene.until('every member has applied it', () => scene.members.every((member) => member.knows(index)))
+    for (const member of scene.members.filter((each) => each !== knowing)) {
+      member.crash()
+      member.start()
+    }
+    scene.run(20_000)
+    assert.deepEqual(
+      scene.members.filter((member) => member.knows(index)),
+      [knowing],
+    )
+    assert.deepEqual(propose(asking).result, result)
   })
 })
