@@ -16,11 +16,14 @@ import { sortedBy } from './voter-plan.ts'
 const avoidFactor = 5
 /** Without a connected voter, this many other members are tried at a time. */
 const maxGuesses = 3
+/** With the default timeouts, the largest batch of entries then still arrives over a link of 50 KB/s. */
+const maxSlowness = 8
 
 interface Source {
   readonly id: NodeId
   /** When it was chosen, or when it last proved useful. */
   usefulMs: number
+  hasAnswered: boolean
   sendsSnapshot: boolean
   /** The request that it has not answered yet. */
   open: (Pick<FetchEntries, 'fetchId' | 'isEager' | 'leader'> & { readonly sentMs: number }) | null
@@ -40,6 +43,11 @@ export class Fetcher {
   #leaderHeardMs: number
   /** When each source failed last. */
   readonly #failedMs = new Map<NodeId, number>()
+  /**
+   * Stretches the waits for an answer, after sources were silent. On a slow link, this node would otherwise leave each
+   * source before its first batch has arrived.
+   */
+  #slowness = 1
   #lastFetchId = 0
   /** The commit index when the last request was sent. */
   #askedAfter = 0
@@ -77,7 +85,10 @@ export class Fetcher {
     this.#leaderCommit = leaderCommit
     if (leader !== null || entries.length > 0) source.usefulMs = nowMs
     source.sendsSnapshot = sendsSnapshot
-    if (source.open?.fetchId === fetchId) source.open = null
+    source.hasAnswered = true
+    if (source.open?.fetchId !== fetchId) return true
+    if (nowMs - source.open.sentMs <= this.#core.options.raft.electionTimeoutMinMs) this.#slowness = 1
+    source.open = null
     return true
   }
 
@@ -95,6 +106,7 @@ export class Fetcher {
     if (!this.#isNeeded(nowMs)) {
       this.#source = null
       this.#lacksSinceMs = null
+      this.#slowness = 1
       this.#contacts.useSources([])
       return
     }
@@ -102,13 +114,15 @@ export class Fetcher {
       if (nowMs - atMs >= avoidFactor * electionTimeoutMaxMs) this.#failedMs.delete(id)
     const current = this.#source
     if (current !== null) {
-      const hasFailed = nowMs - current.usefulMs > electionTimeoutMinMs + electionTimeoutMaxMs
+      const hasFailed = nowMs - current.usefulMs > this.#slowness * (electionTimeoutMinMs + electionTimeoutMaxMs)
+      if (hasFailed && !current.hasAnswered) this.#slowness = Math.min(2 * this.#slowness, maxSlowness)
       if (hasFailed) this.#failedMs.set(current.id, nowMs)
       if (hasFailed || !this.#isUsable(current.id)) this.#source = null
     }
     const ranked = this.#rank()
     const id = this.#choose(ranked, nowMs)
-    if (id !== null && id !== this.#source?.id) this.#source = { id, usefulMs: nowMs, sendsSnapshot: false, open: null }
+    if (id !== null && id !== this.#source?.id)
+      this.#source = { id, usefulMs: nowMs, hasAnswered: false, sendsSnapshot: false, open: null }
     this.#lacksSinceMs = id === null ? (this.#lacksSinceMs ?? nowMs) : null
     const isGood = id !== null && raft.leader !== null
     this.#contacts.useSources(isGood ? ranked.slice(0, ranked.indexOf(id) + 1) : ranked)
@@ -122,7 +136,7 @@ export class Fetcher {
     const { raft, options } = this.#core
     const isEager = this.#proposals.size > 0 || this.#reads.awaitsEntries || this.#core.isLeaving
     const { open } = source
-    const isLate = open !== null && nowMs - open.sentMs > 1.5 * options.raft.electionTimeoutMinMs
+    const isLate = open !== null && nowMs - open.sentMs > this.#slowness * 1.5 * options.raft.electionTimeoutMinMs
     if (open !== null && !isLate && open.leader === raft.leader && (open.isEager || !isEager)) return
     // A slow disk holds the requests back. Otherwise the entries would fill the memory.
     if (raft.log.durableIndex < this.#askedAfter) return

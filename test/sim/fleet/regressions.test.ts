@@ -53,3 +53,17 @@ test('a member without a vote gets a result that only another such member knows'
     assert.deepEqual(propose(asking).result, result)
   })
 })
+
+// The member left each source after three seconds of silence, and ignored the answer when it arrived.
+test('a member without a vote catches up although each answer takes four seconds', () =>
+  Scene.play({ ...calmProfile(4), learners: 1 }, (scene) => {
+    const learner = scene.members[3] as Member
+    const leader = scene.untilManaged()
+    scene.run(6000)
+    learner.crash()
+    assert.ok(scene.result(scene.write(leader)))
+    for (const { id } of scene.members) scene.network.clog(id, learner.id, 4000)
+    const index = scene.invariants.commitIndex
+    learner.start()
+    scene.until('the learner catches up', () => learner.isAt(index))
+  }))
