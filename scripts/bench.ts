@@ -144,7 +144,7 @@ a reset, it got the current items instead. lag: time from the end of the load un
       measureCases(['connections', 'application', 'idle', 'join'], (name) => {
         if (name === 'idle') return measureIdle(size ?? 15)
         if (name === 'join') return measureJoin(ours, size ?? 100, rounds)
-        return measureFleet(ours, name, size ?? 15, clients[0] ?? 64, turns)
+        return measureFleet(ours, name, size ?? 15, clients, turns)
       }),
   },
   'fail-over': {

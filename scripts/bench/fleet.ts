@@ -28,7 +28,7 @@ export function measureFleet(
   system: System,
   kind: 'connections' | 'application',
   others: number,
-  clients: number,
+  clients: readonly number[],
   { rounds, forMs, warmUpMs }: Turns,
 ): Promise<Measurement[]> {
   return inScope(async (own) => {
@@ -38,21 +38,22 @@ export function measureFleet(
       const request = (number: number) => (system.requests.commands as Request)(number % keys, commandBytes)
       const client =
         kind === 'application' && own(await Program.start<Application>('application', [`${system.checkout}`, apiPort]))
-      const run = (forMs: number): Promise<Served> =>
+      const run = (callers: number, forMs: number): Promise<Served> =>
         client
-          ? client.call('run', { call: 'propose', callers: clients, forMs, keys, bytes: commandBytes })
-          : loadFor(apiPort, clients, request, forMs)
-      await run(warmUpMs)
+          ? client.call('run', { call: 'propose', callers, forMs, keys, bytes: commandBytes })
+          : loadFor(apiPort, callers, request, forMs)
+      await run(Math.max(...clients), warmUpMs)
       subjects.push({ ...subject, run })
     }
-    return await measureInTurn(subjects, new Map([[`${kind} ${clients}`, null]]), rounds, async ({ cluster, run }) => {
+    const cases = new Map(clients.map((count) => [`${kind} ${count}`, count]))
+    return await measureInTurn(subjects, cases, rounds, async ({ cluster, run }, callers) => {
       const spent = await countCpuMs(cluster)
-      const { requests, perSecond, p99Ms } = await run(forMs)
+      const { apiUrl } = await cluster.leader()
+      const { requests, perSecond, p99Ms } = await run(callers, forMs)
       // Work that the other members put off would otherwise count for nothing, and disturb the next measurement.
-      const endedMs = performance.now()
-      await Promise.all(cluster.sidecars.map(({ id }) => cluster.caughtUp(id)))
-      const caughtUpMs = performance.now() - endedMs
-      return { 'per second': perSecond, 'p99 ms': p99Ms, ...spent('µs', 1000 / requests), 'caught up ms': caughtUpMs }
+      const commitIndex = Number((await fetch(`${apiUrl}/v1/kv/none`, { method: 'HEAD' })).headers.get('raft-index'))
+      await Promise.all(cluster.sidecars.map((sidecar) => waitForIndex(sidecar, commitIndex)))
+      return { 'per second': perSecond, 'p99 ms': p99Ms, ...spent('µs', 1000 / requests) }
     })
   })
 }
@@ -94,6 +95,15 @@ export function measureJoin(system: System, megabytes: number, rounds: number): 
       return { 'snapshot MB': (snapshot?.sizeBytes ?? 0) / 1e6, 'stands by s': seconds }
     })
   })
+}
+
+/** One request, because each status would cost the node as much as hundreds of commands. */
+async function waitForIndex({ apiUrl }: SidecarProcess, index: number): Promise<void> {
+  const response = await fetch(`${apiUrl}/v1/kv/none?consistency=local&timeout=50s`, {
+    headers: { 'raft-min-index': `${index}` },
+  })
+  const text = await response.text()
+  if (response.status !== 404) throw new Error(`A node has not caught up: ${text}`)
 }
 
 async function startBoth(own: Own, others: number): Promise<readonly Subject[]> {
