@@ -139,10 +139,12 @@ test('the status has every field of the node status, and the cluster, the versio
   const { node, send } = await startApi(t, { problems: () => [fullDisk] })
   const reply = await send('GET', '/v1/status')
   assert.equal(reply.status, 200)
+  // It only chooses the sentence of a problem.
+  const { mayReturn: _, ...fields } = node.status()
   assert.deepEqual(reply.json, {
     cluster: 'orders',
     version: '1.2.3',
-    ...node.status(),
+    ...fields,
     members: node.status().members.map(memberOf),
     acceptsWrites: false,
     diagnosis: 'The disk of n1 is full. Free some space.',
