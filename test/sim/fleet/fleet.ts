@@ -62,6 +62,7 @@ export class Fleet {
   #scaleInAndOut(): void {
     this.#scaleTo(3)
     this.#site.world.reached('fleet scaled in to three')
+    this.#scaleTo(4)
     this.#scaleTo(8)
   }
 
