@@ -16,6 +16,8 @@ export interface ServiceOptions {
 }
 
 const restartAfterMs = 1000
+/** A node cannot start on a full disk after its reserve was taken, too. A running node must survive that. */
+const refusedStart = /^raft-sidecar: Cannot lock the data directory .*ENOSPC/
 
 export class Service {
   /** Exit codes that a fault explains. After one of them, the program stays down until the next `start`. */
@@ -84,6 +86,7 @@ export class Service {
     const child = spawn(argv[0], argv.slice(1), { env, cwd: '/', stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     this.#child = child
     this.#exitCode = null
+    this.#lastLine = ''
     for (const input of [child.stdout, child.stderr]) {
       if (input === null) continue
       createInterface({ input }).on('line', (line) => {
@@ -102,10 +105,12 @@ export class Service {
     log(how)
     if (this.expectedCodes.includes(code ?? -1)) return
     const wasAsked = this.#doomed.has(child) && (code === 0 || signal === 'SIGKILL' || signal === 'SIGTERM')
-    if (!wasAsked) {
+    // The last line may still be in the pipe.
+    child.once('close', () => {
+      if (wasAsked || refusedStart.test(this.#lastLine)) return
       this.crashes++
       history.record('crash', node, { what: `The ${name} of ${node} ${how}. Its last line: ${this.#lastLine}` })
-    }
+    })
     setTimeout(() => this.hasGivenUp || this.#spawn(), restartAfterMs)
   }
 }
