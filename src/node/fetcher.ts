@@ -16,6 +16,7 @@ import { sortedBy } from './voter-plan.ts'
 const avoidFactor = 5
 /** Without a connected voter, this many other members are tried at a time. */
 const maxGuesses = 3
+const maxRecent = 4
 /** With the default timeouts, the largest batch of entries then still arrives over a link of 50 KB/s. */
 const maxSlowness = 8
 
@@ -36,7 +37,9 @@ export class Fetcher {
   readonly #proposals: Proposals
   readonly #reads: Reads
   #source: Source | null = null
-  /** Since when this node wants a source and has none. Null while it has one, or needs none. */
+  /** The last sources, whose answers may still arrive. */
+  #recent: readonly NodeId[] = []
+  /** Since when this node lacks a working source. Null while it has one, or needs none. */
   #lacksSinceMs: number | null = null
   #leaderSeenMs: number
   /** When this node last heard the leader itself, and not only its name from a source. */
@@ -78,10 +81,10 @@ export class Fetcher {
     return this.#source === null ? this.#lacksSinceMs !== null : !this.#isUsable(this.#source.id)
   }
 
-  /** Returns whether the answer is from the source. Other nodes must not change the log. */
+  /** Returns whether the answer is from a source, now or lately. Other nodes must not change the log. */
   answered({ from, fetchId, entries, sendsSnapshot, leader, leaderCommit }: CommittedEntries, nowMs: number): boolean {
     const source = this.#source
-    if (source?.id !== from) return false
+    if (source?.id !== from) return this.#recent.includes(from)
     this.#leaderCommit = leaderCommit
     if (leader !== null || entries.length > 0) source.usefulMs = nowMs
     source.sendsSnapshot = sendsSnapshot
@@ -105,6 +108,7 @@ export class Fetcher {
     if (raft.hearsLeader) this.#leaderHeardMs = nowMs
     if (!this.#isNeeded(nowMs)) {
       this.#source = null
+      this.#recent = []
       this.#lacksSinceMs = null
       this.#slowness = 1
       this.#contacts.useSources([])
@@ -116,15 +120,20 @@ export class Fetcher {
     if (current !== null) {
       const hasFailed = nowMs - current.usefulMs > this.#slowness * (electionTimeoutMinMs + electionTimeoutMaxMs)
       if (hasFailed && !current.hasAnswered) this.#slowness = Math.min(2 * this.#slowness, maxSlowness)
-      if (hasFailed) this.#failedMs.set(current.id, nowMs)
-      if (hasFailed || !this.#isUsable(current.id)) this.#source = null
+      if (hasFailed) {
+        this.#failedMs.set(current.id, nowMs)
+        this.#source = null
+      }
     }
     const ranked = this.#rank()
     const id = this.#choose(ranked, nowMs)
-    if (id !== null && id !== this.#source?.id)
+    if (id !== null && id !== this.#source?.id) {
       this.#source = { id, usefulMs: nowMs, hasAnswered: false, sendsSnapshot: false, open: null }
-    this.#lacksSinceMs = id === null ? (this.#lacksSinceMs ?? nowMs) : null
-    const isGood = id !== null && raft.leader !== null
+      this.#recent = [...this.#recent.filter((each) => each !== id), id].slice(-maxRecent)
+    }
+    const works = id !== null && this.#isUsable(id)
+    this.#lacksSinceMs = works ? null : (this.#lacksSinceMs ?? nowMs)
+    const isGood = works && raft.leader !== null
     this.#contacts.useSources(isGood ? ranked.slice(0, ranked.indexOf(id) + 1) : ranked)
     this.#guess(nowMs)
   }
@@ -167,7 +176,9 @@ export class Fetcher {
   #rank(): readonly NodeId[] {
     const { voters, options } = this.#core
     const connected = options.transport.peers().flatMap(({ id, connected }) => (connected ? [id] : []))
-    const ids = [...new Set([...voters, ...connected])].filter((id) => id !== options.id)
+    const ids = [...new Set([...voters, ...connected, ...(this.#source === null ? [] : [this.#source.id])])].filter(
+      (id) => id !== options.id,
+    )
     return sortedBy(ids, (id) => {
       const report = this.#reports.of(id)
       const votes = report === null ? voters.includes(id) : report.source === undefined
@@ -190,13 +201,15 @@ export class Fetcher {
   #choose(ranked: readonly NodeId[], nowMs: number): NodeId | null {
     const { heartbeatIntervalMs, electionTimeoutMinMs } = this.#core.options.raft
     // Another source would begin again with its own snapshot.
-    if (this.#source?.sendsSnapshot && ranked.includes(this.#source.id)) return this.#source.id
+    if (this.#source?.sendsSnapshot) return this.#source.id
+    // On a busy machine, every link is stalled now and then. So a stalled source is better than none.
+    const current = this.#source?.id ?? null
     const id = ranked.find((each) => this.#isUsable(each))
-    if (id === undefined) return null
-    if (this.#source !== null || id === ranked[0]) return id
+    if (id === undefined) return current
+    if (id === ranked[0] || (current !== null && this.#isUsable(current))) return id
     // A better source may be connected in a moment.
     const patienceMs = this.#leads(id) ? electionTimeoutMinMs : heartbeatIntervalMs
-    return nowMs - (this.#lacksSinceMs ?? nowMs) >= patienceMs ? id : null
+    return nowMs - (this.#lacksSinceMs ?? nowMs) >= patienceMs ? id : current
   }
 
   #isUsable(id: NodeId): boolean {

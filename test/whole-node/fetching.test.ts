@@ -61,6 +61,19 @@ describe('a member that stands by', () => {
     assert.equal(sourceOf(kit), 'n5')
   })
 
+  test('takes the answers of its source while all links are stalled, and after it has chosen another one', async () => {
+    const kit = await standby()
+    for (const id of voters) kit.transport.connected.delete(id)
+    await kit.advance(2000)
+    await kit.receive(committedEntries(kit, { entries: logOf([1]) }))
+    assert.deepEqual([sourceOf(kit), kit.node.commitIndex], ['n5', 1])
+    const late = committedEntries(kit, { entries: logOf([1], 2) })
+    kit.transport.connected.add('n3')
+    await kit.advance(400)
+    await kit.receive(late)
+    assert.deepEqual([sourceOf(kit), kit.node.commitIndex], ['n3', 2])
+  })
+
   test('leaves a source that names no leader', async () => {
     const kit = await standby()
     for (let second = 0; second < 5; second++) {
