@@ -22,6 +22,7 @@ export interface RemoveOptions extends ChangeOptions {
 }
 
 const pollMs = 500
+const unchanged = 'Nothing was changed. The leader would accept the change'
 
 const roleTexts: Readonly<Record<Member['role'], string>> = {
   voter: 'is a voter',
@@ -73,23 +74,23 @@ export async function* removeMembers(
     throw usageError('--dry-run can check only one voter, because its removal changes the majority. Name one at a time')
   for (const id of ids) {
     const changed = await client.removeMember(id, membershipOptions(options))
-    if (dryRun && !known.some((member) => member.id === id))
-      yield { json: changed, text: `There is nothing to change: ${id} is not a member` }
+    const isKnown = known.some((member) => member.id === id)
+    const done = isKnown ? `${id} was removed` : `${id} is not a member`
+    if (dryRun && !isKnown) yield { json: changed, text: `There is nothing to change: ${id} is not a member` }
     else if (dryRun && ids.length > 1)
       yield { json: changed, text: `Nothing was changed. The leader would remove ${id}` }
-    else if (id === ids.at(-1)) yield printed(changed, `${id} is not a member`, dryRun)
-    else yield { json: changed, text: `${id} is not a member` }
+    else if (id === ids.at(-1)) yield printed(changed, done, dryRun)
+    else yield { json: changed, text: done }
   }
 }
 
 /** Sets the limit, or shows it with the voters. */
 export async function voters(client: Client, limit: number | undefined, options: ChangeOptions): Promise<Printed> {
-  if (limit !== undefined)
-    return printed(
-      await client.setMaxVoters(limit, membershipOptions(options)),
-      `At most ${limit} members vote`,
-      options.dryRun,
-    )
+  if (limit !== undefined) {
+    const changed = await client.setMaxVoters(limit, membershipOptions(options))
+    const done = `From now on, at most ${limit} members vote. In a few seconds, \`raft-sidecar voters\` shows which`
+    return { json: changed, text: [options.dryRun ? unchanged : done, toleranceOf(changed)].join('\n') }
+  }
   if (options.dryRun) throw usageError('--dry-run needs a number, as in `raft-sidecar voters 7 --dry-run`')
   const { members, maxVoters = null } = await client.status()
   const voting = members.filter(({ role }) => role === 'voter')
@@ -136,19 +137,22 @@ async function knownAmong(client: Client, ids: readonly string[]): Promise<reado
 }
 
 function printed(changed: MembershipResponse, done: string, isDryRun = false): Printed {
-  const { members, maxVoters, tolerance } = changed
-  const { before, during, after } = tolerance
+  const { members, maxVoters } = changed
   const named = members.filter(({ role }) => role === 'voter' || members.length <= fewMembers)
   const names = named.map(({ id, role }) => (role === 'voter' ? id : `${id} (${role})`))
   if (named.length < members.length) names.push(`and ${members.length - named.length} without a vote`)
   const again = `The leader may then choose the voters again, to keep an odd number up to ${maxVoters}: see \`raft-sidecar voters\``
   const lines = [
-    isDryRun ? 'Nothing was changed. The leader would accept the change' : done,
+    isDryRun ? unchanged : done,
     `Members after the change: ${names.join(', ')}`,
     ...(mayChooseAgain(changed) ? [again] : []),
-    `Failures that the cluster survives: ${before} before the change, ${during} during it, ${after} after it`,
+    toleranceOf(changed),
   ]
   return { json: changed, text: lines.join('\n') }
+}
+
+function toleranceOf({ tolerance: { before, during, after } }: MembershipResponse): string {
+  return `Failures that the cluster survives: ${before} before the change, ${during} during it, ${after} after it`
 }
 
 /** The answer does not say which of the members that stand by are fit to vote. */

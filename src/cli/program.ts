@@ -139,7 +139,9 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   program
     .command('run')
-    .description('run a sidecar with the settings from the environment and .env')
+    .description(
+      'run a sidecar with the settings from the environment and .env; .env.example in the package lists them',
+    )
     .action(() => environment.run())
 
   command('status', 'show whether writes succeed, what is wrong, and the members; exit code 1 when writes fail')

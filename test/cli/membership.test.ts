@@ -47,7 +47,7 @@ it('`voters 7` sets the limit, and says that the voters change afterwards', asyn
     changes.map(({ method, path, query, body }) => [method, path, query.dryRun, body]),
     [['PUT', '/v1/voters', 'false', '{"maxVoters":7}']],
   )
-  assert.match(stdout, /^At most 7 members vote\n.*: n1, n2, n3, n4, n5, and 45 without a vote\n.*voters again/)
+  assert.match(stdout, /^From now on, at most 7 members vote\. .*\nFailures that the cluster survives: .*\n$/)
   const dry = await run('voters 7 --dry-run')
   assert.equal(dry.changes[0]?.query.dryRun, 'true')
   assert.match(dry.stdout, /^Nothing was changed/)
@@ -68,7 +68,7 @@ it('`add` ends when the new member stands by, and fails when it is lost', async 
 it('`remove` takes several names, or all lost members', async () => {
   const { stdout, paths } = await run('remove w6 w7 w6')
   assert.deepEqual(paths, ['/v1/members/w6', '/v1/members/w7'])
-  assert.match(stdout, /^w6 is not a member\nw7 is not a member\nMembers after .*\nFailures .*\n$/)
+  assert.match(stdout, /^w6 was removed\nw7 was removed\nMembers after .*\nFailures .*\n$/)
   assert.deepEqual((await run('remove --lost')).paths, ['/v1/members/w49', '/v1/members/w50'])
 })
 
