@@ -136,7 +136,7 @@ function parse(
      * name the cluster.
      */
     join: readJoin(given, problems),
-    zone: given.ZONE ?? null,
+    zone: given.ZONE?.toLowerCase() ?? null,
     leaveOnStop: given.LEAVE_ON_STOP === 'true',
     /** Where other nodes can dial this one. Null: the address that its connections come from. */
     peerAddress: own?.peerAddress ?? listensAt,

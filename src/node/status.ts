@@ -185,11 +185,14 @@ export class Status {
     const isNew = !reachable || sinceMs === null || options.clock.unixMs() - sinceMs < firstReportMs
     // Voters do not report to the other members.
     const isSilent = this.#core.isManaged && !voters.includes(raft.id)
+    const progress = this.#progressOf(id, nowMs) ?? reports.progressOf(id) ?? unknownProgress
     const report = self ? this.#ownReport(nowMs) : reports.of(id)
     return {
       peerAddress,
       role,
-      ...(this.#progressOf(id, nowMs) ?? reports.progressOf(id) ?? unknownProgress),
+      ...progress,
+      // A new leader does not know how old the log of a member is that has not answered it.
+      lagMs: !reachable && progress.matchIndex === 0 ? null : progress.lagMs,
       id: nodeName(id),
       self,
       leader: raft.leader === id,

@@ -95,14 +95,17 @@ export class UsefulLeader {
     return zone !== this.#core.options.zone && !this.#isFailing(zone)
   }
 
-  /** Whether at least half of the members in the zone are not connected. Those that are lost count no more. */
+  /**
+   * Whether at least half of the members in the zone are not connected. One alone says nothing about its zone, and
+   * those that are lost count no more.
+   */
   #isFailing(zone: string | null | undefined): boolean {
     if (typeof zone !== 'string') return false
     const { members, options } = this.#core
     const there = members.filter(({ id, lostAtMs }) => lostAtMs === undefined && this.#reports.of(id)?.zone === zone)
     const connected = new Set(options.transport.peers().flatMap(({ id, connected }) => (connected ? [id] : [])))
     const missing = there.filter(({ id }) => !connected.has(id))
-    return missing.length > 0 && 2 * missing.length >= there.length + Number(options.zone === zone)
+    return missing.length > 1 && 2 * missing.length >= there.length + Number(options.zone === zone)
   }
 
   #observe(nowMs: number): void {

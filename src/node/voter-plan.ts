@@ -63,7 +63,10 @@ function changeOfVoters(members: readonly Observed[], maxVoters: number): Member
   const staying = voters.filter(({ state, isLeaving }) => state !== 'lost' && !isLeaving)
   const spare = members.filter(isSpare)
   const wanted = wantedVoters(voters.length, staying.length, spare.length, maxVoters)
-  const crowd = ({ zone }: Observed) => staying.filter((voter) => voter.zone === zone).length
+  // A member without a zone may be in any of them, so it votes only if the others would share one.
+  const doubt = members.some(({ zone }) => zone !== null) ? 1.5 : 0
+  const crowd = ({ zone }: Observed) =>
+    staying.filter((voter) => voter.zone === zone).length + (zone === null ? doubt : 0)
   const [best] = sortedBy(spare, (member) => [crowd(member), Number(!member.isSteady)])
   // Of equal voters, the one that joined last goes first.
   const [worst] = sortedBy(voters.toReversed(), (voter) => [

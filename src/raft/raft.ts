@@ -498,5 +498,6 @@ function whyReplaced(s: RaftState, message: Received): LostLeader['reason'] {
       ? s.role.transfer?.to === message.from
       : message.type === 'RequestVote' && message.leadershipTransfer
   if (isTransfer) return 'transferred'
-  return hearsLeader(s) ? 'replaced' : 'silent'
+  // A member that fetches the log never hears the leader itself.
+  return hearsLeader(s) || message.type === 'CommittedEntries' ? 'replaced' : 'silent'
 }

@@ -8,6 +8,8 @@ import type { Logger } from './logger.ts'
 import { describeChanges, describeMembers } from './member-changes.ts'
 import type { Metrics } from './metrics.ts'
 
+const maxListed = 7
+
 export interface ObserverOptions {
   readonly logger: Logger
   readonly metrics: Pick<Metrics, 'observe'>
@@ -136,7 +138,7 @@ function isAsking(role: RoleName): boolean {
 }
 
 function fields(event: NodeEvent): object {
-  if (event.type === 'configuration' && event.configuration.maxVoters !== undefined) {
+  if (event.type === 'configuration' && event.configuration.members.length > maxListed) {
     // The whole list would make each line of a large cluster many kilobytes long.
     const { members, maxVoters } = event.configuration
     const voters = members.flatMap(({ id, role }) => (role === 'voter' ? [id] : []))

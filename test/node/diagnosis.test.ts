@@ -451,6 +451,11 @@ const cases: readonly Case[] = [
     says: 'Settings differ between the members: HEARTBEAT_INTERVAL_MS is 300 on n1, 500 on n2. Give every member the same value in /etc/raft-sidecar, and restart one member at a time.',
   },
   {
+    when: 'only some members have a zone',
+    change: { members: [member('n1', { zone: 'a', report: report() }), member('n2', { report: report() })] },
+    says: 'ZONE is not set on n2. Set it on every member, so that the voters can be spread over the zones.',
+  },
+  {
     when: 'the log is not compacted',
     change: { compactionBlocked: 'The application offers no snapshots' },
     says: 'The log grows. The application offers no snapshots. To try it now, run `raft-sidecar snapshot`.',

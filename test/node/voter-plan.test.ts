@@ -154,18 +154,23 @@ test('voters move to a zone that has too few, once its members are steady', () =
   assert.deepEqual(fleet.voters, ['n1', 'n2', 'n6', 'n7', 'n8'])
 })
 
+test('a member without a zone takes no vote from the zones, unless one of them has a majority', () => {
+  assert.deepEqual(new Fleet(5, 1).zones('abcab').settle(), [])
+  assert.deepEqual(new Fleet(5, 1).zones('abcaa').settle(), ['promote n6', 'stand-by n5'])
+})
+
 test('from any state, the plan ends with the most voters that are odd and possible, spread over the zones', () => {
   const member = fc.record({
     role: fc.constantFrom('voter', 'standby', 'joining', 'learner'),
     state: fc.constantFrom('ready', 'ready', 'ready', 'lost'),
-    zone: fc.constantFrom('a', 'b', 'c', null),
+    zone: fc.constantFrom('a', 'b', 'c', 'd'),
     isLeaving: fc.constantFrom(false, false, false, true),
   })
   const property = fc.property(
     fc.array(member, { maxLength: 20 }),
     fc.constantFrom(...voterLimits),
     (others, limit) => {
-      const fleet = new Fleet(3)
+      const fleet = new Fleet(3).zones('ddd')
       fleet.configuration = { ...fleet.configuration, maxVoters: limit }
       for (const [at, { role, ...facts }] of others.entries()) fleet.add(1, role).set(facts, `n${at + 4}`)
       fleet.settle()

@@ -134,11 +134,18 @@ test('the number of voters cannot be set before every member supports it', async
 })
 
 test('leadership leaves a zone in which half of the members have failed, and avoids another such zone', async () => {
-  const standbys = ['a1', 'a2', 'b1']
+  const standbys = ['a1', 'a2', 'b1', 'b2']
   const kit = await leading(standbys, { zone: 'a', raft: { replaceAfterMs: 60_000 } })
-  await meet(kit, { n2: { zone: 'b' }, n3: { zone: 'c' }, a1: { zone: 'a' }, a2: { zone: 'a' }, b1: { zone: 'b' } })
+  await meet(kit, {
+    n2: { zone: 'b' },
+    n3: { zone: 'c' },
+    a1: { zone: 'a' },
+    a2: { zone: 'a' },
+    b1: { zone: 'b' },
+    b2: { zone: 'b' },
+  })
   const successors = () => kit.sent('TimeoutNow').map(({ to }) => to)
-  for (const id of ['a1', 'b1']) kit.transport.connected.delete(id)
+  for (const id of ['a1', 'b1', 'b2']) kit.transport.connected.delete(id)
   await pass(kit, 4000, ['n2', 'n3'])
   assert.deepEqual(successors(), [])
   kit.transport.connected.delete('a2')

@@ -203,6 +203,11 @@ function differences(members: readonly MemberStatus[]): readonly FoundProblem[] 
     const values = valuesOf(members, ({ settings }) => settings[name])
     return values.size > 1 ? [`${name} is ${byValue(values)}`] : []
   })
+  const withoutZone = members.flatMap(({ id, zone, report }) => (zone === null && report !== null ? [id] : []))
+  if (differing.length === 0 && withoutZone.length > 0 && members.some(({ zone }) => zone !== null)) {
+    const next = 'Set it on every member, so that the voters can be spread over the zones.'
+    problems.push(warning('settings-differ', `ZONE is not set on ${some(withoutZone)}.`, next))
+  }
   if (differing.length > 0) {
     const next = 'Give every member the same value in /etc/raft-sidecar, and restart one member at a time.'
     problems.push(warning('settings-differ', `Settings differ between the members: ${differing.join('; ')}.`, next))

@@ -23,7 +23,7 @@ class Traffic {
   constructor(node: StageNode, lane: number, works: boolean) {
     this.node = node
     this.lane = lane
-    if (works) node.client.queue('fleet').work(async () => node.id, { slots: 2 })
+    if (works) node.client.queue('fleet').work(async () => node.id, { slots: 2, onError: () => {} })
     this.#running = this.#run(works).catch((error: unknown) => {
       if (!this.hasVanished) this.failure = error
     })

@@ -84,7 +84,8 @@ export class Stage {
       await tally.hooks.listen(hooksPort)
       if (hasRelays) await this.network.relay(this.#peerPort(id), nodePort)
       const address = hasRelays ? `127.0.0.1:${nodePort}` : sidecar.peerAddress
-      sidecar.env = { ...sidecar.env, APP_URL: `http://127.0.0.1:${hooksPort}/raft`, PEER_LISTEN: address, ...env }
+      const own = { APP_URL: `http://127.0.0.1:${hooksPort}/raft`, PEER_LISTEN: address, ZONE: zoneOf(id) }
+      sidecar.env = { ...sidecar.env, ...own, ...env }
       cluster.start(id, program)
     }
     await cluster.serve()
@@ -95,7 +96,8 @@ export class Stage {
   async join(through: readonly StageNode[], program?: string): Promise<StageNode> {
     const { cluster } = this
     const node = this.#node(`n${4 + this.#joined.length}`)
-    const ZONE = `zone-${this.#joined.push(node) % 3}`
+    const ZONE = zoneOf(node.id)
+    this.#joined.push(node)
     const [hooksPort = 0] = await freePorts(1)
     await node.tally.hooks.listen(hooksPort)
     const sidecar = cluster.get(node.id)
@@ -171,4 +173,8 @@ export class Stage {
     if (this.previous !== null) await rm(this.previous.directory, { recursive: true, force: true })
     process.off('exit', this.#leave)
   }
+}
+
+function zoneOf(id: string): string {
+  return `zone-${Number(id.slice(1)) % 3}`
 }
