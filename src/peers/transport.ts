@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import { parseAddress } from '../config/address.ts'
 import type { PeerMessage } from '../node/peer-messages.ts'
 import type { Peer, Transport, TransportEvents, Visited } from '../node/ports.ts'
-import type { Member } from '../raft/configuration.ts'
+import { type Member, nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import { Acceptor } from './acceptor.ts'
 import { type Channel, channelOf } from './channel.ts'
@@ -167,6 +167,8 @@ export class TcpTransport implements Transport {
   }
 
   #wants(id: NodeId): boolean {
+    // A new node begins with old members. The one that it replaces has its name, and usually its address.
+    if (nodeName(id) === nodeName(this.#settings.identity.id)) return false
     return this.#wanted?.has(id) ?? true
   }
 

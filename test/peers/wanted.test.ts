@@ -71,3 +71,12 @@ test('a caller that is still checking the answer to its greeting gets no pong', 
     await until('a closes the silent link', () => peer.ended)
     assert.deepEqual([peer.greetings.length, peer.frames], [1, []])
   }))
+
+test('a node that replaces a member does not dial that member, whose address is its own', () =>
+  withBench(async (bench) => {
+    const [a, b] = [await bench.node('a~00000002'), await bench.node('b')]
+    b.transport.setMembers(members({ 'a~00000002': a.address, b: b.address }))
+    a.transport.setMembers(members({ 'a~00000001': a.address, b: b.address }))
+    await until('a connects to b', () => connected(a, 'b'))
+    assert.deepEqual(ids(a), ['b'])
+  }))
