@@ -45,8 +45,8 @@ export interface DiallerEvents {
   up(hello: Hello, address: string, version: number): void
   /** An established connection ended, or the peer's machine refused an attempt. */
   down(): void
-  /** This node refused the peer, or the peer refused this node. */
-  refused(sentence: string): void
+  /** This node refused the peer, or the peer refused this node. `isWaiting`: the peer has no cluster yet. */
+  refused(sentence: string, isWaiting?: boolean): void
   /** The peer says that this node has lost data. `standing` is that of the peer. */
   accusedOfLostData(standing: Standing, sentence: string): void
   /** The newest committed configuration of the peer has this index, and does not hold this node. */
@@ -327,7 +327,7 @@ export class Dialler {
 
   /** The peer is about to found or join the cluster. It logs what it waits for, so this node only tries again soon. */
   #founds({ sentence }: LinkEnd): void {
-    this.#events.refused(sentence)
+    this.#events.refused(sentence, true)
     if (!this.#closed) this.#attemptAfter(backoffMs(this.#failures, this.#settings.random))
   }
 

@@ -94,7 +94,13 @@ export class Link {
   expectWithin(timeoutMs: number, what: string): void {
     if (this.#deadline !== null) clearTimeout(this.#deadline)
     const sentence = `${what} within ${timeoutMs} ms`
-    this.#deadline = setTimeout(() => this.end({ cause: 'late', code: null, sentence }), timeoutMs).unref()
+    // After a busy or paused event loop, timers run before sockets are read. The step may have come long ago.
+    const deadline = setTimeout(() => {
+      setImmediate(() => {
+        if (this.#deadline === deadline) this.end({ cause: 'late', code: null, sentence })
+      })
+    }, timeoutMs).unref()
+    this.#deadline = deadline
   }
 
   /**

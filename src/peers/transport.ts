@@ -38,6 +38,8 @@ interface Links extends Conversation {
   /** The newest version that both nodes support. */
   version: number | null
   refusal: string | null
+  /** The last refusal which said that the member has no cluster yet. A call of the member disproves it. */
+  waitingRefusal: string | null
   /** Whether the member wants this node, as its last ping says. */
   isCalled: boolean
   /** Set while neither node wants the other. */
@@ -265,7 +267,8 @@ export class TcpTransport implements Transport {
       down: () => {
         if (channel === 'consensus' && this.#isNeeded(id, links)) this.#events?.peerDown(id)
       },
-      refused: (sentence) => {
+      refused: (sentence, isWaiting) => {
+        if (isWaiting) links.waitingRefusal = sentence
         // A reason that this node found itself says more than a refusal without a reason.
         if (links.refusal === null || !sentence.endsWith(undisclosed.sentence)) links.refusal = sentence
       },
@@ -289,6 +292,7 @@ export class TcpTransport implements Transport {
       address: null,
       version: null,
       refusal: null,
+      waitingRefusal: null,
       isCalled: false,
       removal: null,
     }
@@ -325,6 +329,7 @@ export class TcpTransport implements Transport {
     const links = this.#linksOf(hello)
     this.#dropFormer(links, hello)
     links.accepted.set(link, hello)
+    if (links.refusal === links.waitingRefusal) links.refusal = null
     links.version = link.version
     const same = acceptedOf(links, hello.channel)
     if (same.length > maxAccepted) same[0]?.closeGracefully()

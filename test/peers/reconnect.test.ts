@@ -7,6 +7,7 @@ import { compiledPath } from '../../scripts/build/compile.ts'
 import { freePorts } from '../../scripts/demo/ports.ts'
 import { parseAddress } from '../../src/config/address.ts'
 import { backoffMs, refusedBackoffMs } from '../../src/peers/backoff.ts'
+import { encodeRefusal, waiting } from '../../src/peers/handshake.ts'
 import { entry } from '../entries.ts'
 import { appendEntries } from '../raft/entries.ts'
 import { until } from '../until.ts'
@@ -366,3 +367,28 @@ describe('processes', () => {
       }
     }))
 })
+
+test('a node whose event loop is blocked past the connect timeout sees that its connection was accepted', () =>
+  withBench(async (bench) => {
+    const a = await bench.node('a', { rpcTimeoutMs: 100 })
+    const address = await bench.server(() => {})
+    await new Promise(setImmediate)
+    a.transport.setMembers(members({ b: address }))
+    // The socket connects in the next tick. Timers then run before the event loop looks at sockets.
+    await new Promise(process.nextTick)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120)
+    assert.match(await until('an attempt ends', () => a.lines[0]), /it accepted the connection/)
+  }))
+
+test('a member that has called is no longer said to wait for its cluster', () =>
+  withBench(async (bench) => {
+    const a = await bench.node('a')
+    let refusals = 0
+    const address = await bench.server((socket) => {
+      if (refusals++ === 0) new HandPeer(socket).say(encodeRefusal({ code: waiting, sentence: 'b waits' }))
+    })
+    a.transport.setMembers(members({ b: address }))
+    await until('b refuses', () => a.transport.peers()[0]?.refusal)
+    new HandPeer(await bench.dial(a.address)).hello(identity('b'), 'a')
+    await until('the refusal is gone', () => a.transport.peers()[0]?.refusal === null)
+  }))
