@@ -83,7 +83,13 @@ export class Service {
   #spawn(): void {
     if (this.#stops > 0 || this.#child !== null) return
     const { argv, env } = this.#options.command()
-    const child = spawn(argv[0], argv.slice(1), { env, cwd: '/', stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    // Linux shares the processors among sessions. In one session, the cluster would starve on a busy machine.
+    const child = spawn(argv[0], argv.slice(1), {
+      env,
+      cwd: '/',
+      detached: true,
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    })
     this.#child = child
     this.#exitCode = null
     this.#lastLine = ''
