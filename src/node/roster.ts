@@ -23,6 +23,8 @@ export class Roster {
   #term = 0
   /** When this leader first saw each member in the configuration, in that term. */
   #knownMs = new Map<NodeId, number>()
+  /** When each member without a vote was last fit for one. */
+  readonly #fitMs = new Map<NodeId, number>()
   #chosen: readonly NodeId[] = []
   /** The configuration of the last plan. Null: the next tick plans again. */
   #planned: { readonly index: number; readonly atMs: number } | null = null
@@ -67,6 +69,7 @@ export class Roster {
       this.#chosen = []
     }
     this.#knownMs = new Map(members.map(({ id }) => [id, this.#knownMs.get(id) ?? nowMs]))
+    for (const id of this.#fitMs.keys()) if (!this.#knownMs.has(id)) this.#fitMs.delete(id)
     const unixMs = this.#core.unixMs()
     const observed = members.map((member) => this.#observe(member, role, nowMs))
     for (const change of planChanges(configuration, observed, { unixMs, forgetAfterMs: forgetFactor * replaceAfterMs }))
@@ -110,8 +113,12 @@ export class Roster {
     if (lostAtMs !== undefined && reportedMs < knownMs) return isNew ? 'unknown' : 'lost'
     const matchIndex = this.#reports.progressOf(id)?.matchIndex ?? 0
     if (matchIndex < role.noopIndex) return isNew && lostAtMs === undefined ? 'unknown' : 'unready'
-    const keepsUp = this.#lags.ofMember(matchIndex, reportedMs) <= electionTimeoutMinMs
+    const keepsUp = this.#lags.ofMember(matchIndex, reportedMs) <= 2 * electionTimeoutMaxMs
     const isHere = this.#contacts.connectedMs(id, nowMs) !== null && this.#reports.heard(id, nowMs)
-    return isHere && keepsUp && hasDisk ? 'ready' : 'unready'
+    if (isHere && keepsUp) this.#fitMs.set(id, nowMs)
+    // A busy member is late now and then, which must not undo a change of the voters halfway. The algorithm promotes it
+    // only when it has really caught up.
+    const wasFit = nowMs - (this.#fitMs.get(id) ?? Number.NEGATIVE_INFINITY) <= 3 * electionTimeoutMaxMs
+    return wasFit && hasDisk ? 'ready' : 'unready'
   }
 }

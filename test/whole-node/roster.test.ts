@@ -94,6 +94,18 @@ test('a member whose disk is full, or that does not answer the leader itself, is
   assert.match(roles(kit), /n4 voter, n5 voter/)
 })
 
+test('the fourth voter keeps its vote while the link to the fifth is stalled for a moment', async () => {
+  const kit = await leading(['n4', 'n5'], { raft: { replaceAfterMs: 60_000 } })
+  const progress = [{ id: 'n5', matchIndex: kit.lastIndex, lag: 0, lagMs: 0, snapshotPercent: null }]
+  await kit.receive({ ...memberReport('n5', { source: 'n2' }), progress })
+  await pass(kit, 1500, ['n2', 'n3'], { n4: {} })
+  kit.transport.connected.delete('n5')
+  await pass(kit, 2000, ['n2', 'n3', 'n4'])
+  assert.match(roles(kit), /n4 voter, n5 standby/)
+  await pass(kit, 5000, ['n2', 'n3', 'n4'])
+  assert.match(roles(kit), /n4 standby, n5 standby/)
+})
+
 test('the leader replicates to a member with a newer term, so that one of them gives way', async () => {
   const kit = await leading(['n4'])
   await kit.receive({ ...memberReport('n4', { source: 'n2' }), term: 5 })
