@@ -18,10 +18,6 @@ interface Members {
   readonly members: readonly { readonly id: string; readonly role: string }[]
 }
 
-interface Removal {
-  readonly tolerance: { readonly before: number; readonly after: number }
-}
-
 const startTimeoutMs = 30_000
 const workTimeoutMs = 60_000
 /**
@@ -140,22 +136,27 @@ async function replacement(
     spare,
   )
   screen.event(`${spare.id}, a new machine, was started`)
-  let isVoter = false
-  await monitor.until(`${spare.id} to become a voter`, startTimeoutMs, () => {
-    void getJson<Members>(`${spare.apiUrl}/v1/members`).then((answer) => {
-      isVoter ||= answer?.members.some(({ id, role }) => id === spare.id && role === 'voter') === true
-    })
-    return isVoter
-  })
-  screen.event(`${spare.id} has caught up, and votes`)
-  const removal = await deleteJson<Removal>(`${spare.apiUrl}/v1/members/${dead}?timeout=10s`, startTimeoutMs)
+  await getsRole(spare, ['standby', 'voter'], monitor)
+  screen.event(`${spare.id} has caught up, and stands by`)
+  // The cluster would replace the dead voter by itself, but only after a minute.
+  const removal = await deleteJson(`${spare.apiUrl}/v1/members/${dead}?timeout=10s`, startTimeoutMs)
   if (removal === null) throw new Error(`Cannot remove ${dead} from the cluster`)
-  const { before, after } = removal.tolerance
-  screen.event(`${dead} was removed: the cluster survives ${after} more failure, and survived ${before} before`)
+  await getsRole(spare, ['voter'], monitor)
+  screen.event(`${dead} was removed, and ${spare.id} votes: the cluster survives one more failure again`)
   await monitor.until(`the end of the session of ${dead}`, workTimeoutMs, () => {
     return monitor.leader()?.queue?.workers === machines.length
   })
   screen.event(`the session of ${dead} has ended, and its tasks go to the other workers`)
+}
+
+async function getsRole({ id, apiUrl }: Machine, roles: readonly string[], monitor: Monitor): Promise<void> {
+  let hasRole = false
+  await monitor.until(`${id} to become a ${roles[0]}`, startTimeoutMs, () => {
+    void getJson<Members>(`${apiUrl}/v1/members`).then((answer) => {
+      hasRole ||= answer?.members.some((member) => member.id === id && roles.includes(member.role)) === true
+    })
+    return hasRole
+  })
 }
 
 function leaderOf(monitor: Monitor): string {
