@@ -47,7 +47,7 @@ test('a backup from any node starts a new cluster, which refuses the nodes of th
   const restored = await command(n2.sidecar, 'restore', file, '--force')
   assert.equal(restored.exitCode, 0, restored.error)
   for (const { id } of [n2, n3]) processes.start(id)
-  await joins(n3)
+  await joins(n3, 'standby')
   await until('the new cluster to refuse the old node', async () => {
     return (await processes.status('n1'))?.members.find(({ id }) => id === 'n2')?.refusal ?? null
   })
@@ -57,7 +57,7 @@ test('a backup from any node starts a new cluster, which refuses the nodes of th
 
   await loseData(n1)
   processes.start('n1')
-  await joins(n1)
+  for (const node of [n1, n3]) await joins(node, 'voter')
   const next = await n1.client.propose('after the restore')
   assert(next.index > lost.index && next.term > lost.term)
   await cluster.isWhole()
@@ -82,10 +82,10 @@ async function loseData({ id, sidecar }: HookedNode): Promise<void> {
   await rename(sidecar.dataDir, `${sidecar.dataDir}.old`)
 }
 
-/** Waits until the new cluster has added this node as a voter. */
-async function joins({ id }: HookedNode): Promise<void> {
+/** Waits until the new cluster has given this role to the node. */
+async function joins({ id }: HookedNode, role: 'standby' | 'voter'): Promise<void> {
   await until(`${id} to join`, async () => {
     const members = (await cluster.processes.status('n2'))?.members ?? []
-    return members.some((member) => member.id === id && member.role === 'voter')
+    return members.some((member) => member.id === id && member.role === role)
   })
 }

@@ -77,7 +77,7 @@ describe('the demo', { timeout: 180_000 }, () => {
   it('replaces the machine of the killed leader, and proves that nothing was lost', async (t) => {
     const run = await start(t, '--replace', '--tasks', '100', '--rate', '50')
     assert.equal(await run.exitCode(), 0, run.output())
-    assert.match(run.output(), /n4 has caught up, and votes\n.*was removed: the cluster survives 1 more failure/)
+    assert.match(run.output(), /n4 has caught up, and stands by\n[\s\S]*was removed, and n4 votes/)
     assert.match(run.output(), /runs, [1-9]\d* tasks taken back/)
     assert.equal(run.output().match(/^PROVED /gm)?.length, 6, run.output())
   })

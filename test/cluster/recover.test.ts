@@ -122,9 +122,9 @@ test('the last machine of a cluster continues alone, and nothing of the old clus
   const emptied = join(machines, 'n1/var/lib/private/raft-sidecar/orders')
   for (const name of await readdir(emptied)) await rm(join(emptied, name), { recursive: true })
   processes.start('n1')
-  await until('n1 to be a voter', async () => {
+  await until('n1 to stand by', async () => {
     const members = (await processes.status('n3'))?.members ?? []
-    return members.some(({ id, role }) => id === 'n1' && role === 'voter') ? true : null
+    return members.some(({ id, role }) => id === 'n1' && role === 'standby') ? true : null
   })
   await n1.client.barrier()
   assert.deepEqual(n1.application.effects, n3.application.effects)

@@ -90,7 +90,9 @@ test('after `recover` on both survivors, one accepts writes, and the other joins
   assert.equal(await put(loser, 'b'), 503)
   await rejoin(loser)
   await accepts(loser, 'c')
-  await shows(winner.id, 'both voters', ({ members }) => members.filter(({ role }) => role === 'voter').length === 2)
+  await shows(winner.id, 'that the other stands by', ({ members }) =>
+    members.some(({ id, role }) => id === loser.id && role === 'standby'),
+  )
 })
 
 test('a node that is reverted to the time when it was the only voter accepts no write, and joins again', async () => {
