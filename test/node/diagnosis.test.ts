@@ -226,6 +226,15 @@ const cases: readonly Case[] = [
     fails: ['caught-up'],
   },
   {
+    when: 'a new leader does not know the log of the node yet',
+    change: {
+      storeLagMs: null,
+      members: [member('n1', { matchIndex: 0, lag: 3848 }), member('n2'), member('n3')],
+    },
+    says: 'n1 is catching up with n2. To wait for it, run `raft-sidecar status --wait`.',
+    fails: ['caught-up'],
+  },
+  {
     when: 'the node has joined, and has no role yet',
     change: { members: [member('n1', { role: 'joining' }), member('n2'), member('n3')] },
     says: 'n1 has joined the cluster, but the leader has not given it a role yet. To wait for it, run `raft-sidecar status --wait`.',

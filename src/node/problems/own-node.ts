@@ -71,7 +71,9 @@ export function logProblems(status: NodeStatus): readonly FoundProblem[] {
 }
 
 function missingPart(own: NodeStatus['members'][number] | undefined): string {
-  const { snapshotPercent = null, lag = null } = own ?? {}
+  const { snapshotPercent = null, lag = null, matchIndex = null } = own ?? {}
   if (snapshotPercent !== null) return `: it has ${snapshotPercent} % of the snapshot that it needs`
+  // A new leader assumes that a member has nothing until the member has answered it.
+  if (matchIndex === 0) return ''
   return lag === null || lag === 0 ? '' : `: its log lacks ${plural(lag, 'entry', 'entries')}`
 }
