@@ -95,6 +95,23 @@ test('after `recover` on both survivors, one accepts writes, and the other joins
   )
 })
 
+test('when all voters are lost, a member that stood by continues with their data', async () => {
+  cluster = await ClusterProcesses.start({ size: 4, founders: 3, env })
+  const [n1, n4] = [cluster.get('n1'), cluster.get('n4')]
+  await accepts(n1, 'before')
+  cluster.start(n4.id)
+  await shows(n4.id, 'that it stands by', ({ members }) => members.some(({ role }) => role === 'standby'))
+  await accepts(n4, 'last')
+  const read = async (key: string) => (await (await fetch(`${n4.apiUrl}/v1/kv/${key}?timeout=50s`)).json()).value
+  assert.equal(await read('last'), 'last')
+  await Promise.all(['n1', 'n2', 'n3'].map((id) => cluster.kill(id)))
+  await recoverAlone(n4)
+  cluster.start(n4.id)
+  await accepts(n4, 'after')
+  assert.deepEqual([await read('before'), await read('last')], ['before', 'last'])
+  await shows(n4.id, 'one voter', ({ members }) => members.map(({ id, role }) => `${id} ${role}`).join() === 'n4 voter')
+})
+
 test('a node that is reverted to the time when it was the only voter accepts no write, and joins again', async () => {
   cluster = await ClusterProcesses.start({ size: 3, founders: 1, env })
   const [n1, n2, n3] = cluster.sidecars as [SidecarProcess, SidecarProcess, SidecarProcess]
