@@ -16,7 +16,7 @@ import { hasPassed } from '../test/faults/verdict.ts'
 const usage = `Usage: npm run test:faults -- [options]
 Without options: two minutes of faults in namespaces, and then 200 SIGKILLs on loopback.
   --seed N      decides which faults happen, and when (default: random); timing still differs between runs
-Only the faults in namespaces:
+Only the faults in namespaces (Linux; test/README.md lists the tools that they need; disks and delays need root):
   --minutes N   how long new faults begin (default 2)
   --nodes N     3 or 5 (default: 5 for an even seed)
   --only A,B    only these faults, or groups of faults
@@ -30,7 +30,7 @@ Only one scenario, which does not use --seed and --clients:
   --minutes N   length of soak (default 10) and schedule (default 2); with --kills 0, soak shows whether memory is flat
 Faults:
 ${[...groupBy(allFaults, ({ group }) => group)].map(([group, faults]) => `  ${group.padEnd(16)} ${faults.map(({ name }) => name).join(', ')}`).join('\n')}
-Bugs:
+Bugs, each after the checker that must catch it:
 ${hunts.map(({ checker, bug }) => `  ${checker.padEnd(16)} ${bug.name}`).join('\n')}
 Scenarios:
 ${[...scenarios].map(([name, { claim }]) => `  ${name.padEnd(16)} ${claim}`).join('\n')}`
