@@ -162,15 +162,27 @@ test('three nodes, each with its own disk', { skip }, async (t) => {
       const full = await cluster.leader()
       const { child } = full
       full.log = []
-      const workload = new Workload(cluster, 'no-byte').start(others(full.id).map(({ id }) => id))
-      await workload.acknowledges(20)
-      // The node frees its reserve file to continue, so the disk has to be filled again.
+      const writers = others(full.id).map(({ id }) => id)
+      const before = new Workload(cluster, 'last-bytes').start(writers)
+      await before.acknowledges(20)
+      await diskOf(full.id).fill()
+      const leader = await ledByAnotherThan(full.id)
+      await before.stop()
+      await cluster.caughtUp(full.id)
+      // The node frees its reserve file to continue, so the disk has to be filled again. It must get each segment
+      // before the next one is written: a node that falls behind waits for a snapshot, and writes nothing to its log.
       await until(`writes of ${full.id} to wait for room`, async () => {
         await diskOf(full.id).fill()
-        await writeSegment(await ledByAnotherThan(full.id))
-        const status = await cluster.status(full.id)
-        return status?.disk.isFull && status.disk.isStalled ? true : null
+        await writeSegment(leader)
+        const { commitIndex } = await until('the status of the leader', () => cluster.status(leader.id))
+        const { disk } = await until(`${full.id} to store the segment, or to wait`, async () => {
+          const status = await cluster.status(full.id)
+          const own = status?.members.find(({ id }) => id === full.id)
+          return status?.disk.isStalled || (own?.matchIndex ?? 0) >= commitIndex ? status : null
+        })
+        return disk.isFull && disk.isStalled
       })
+      const workload = new Workload(cluster, 'no-byte').start(writers)
       await workload.acknowledges(200)
       const { text } = await storageCheck(full)
       assert.match(text, /is full\. Writes succeed, because another node leads\. Free some space/)
@@ -178,7 +190,7 @@ test('three nodes, each with its own disk', { skip }, async (t) => {
       await statusThat('has room again', full.id, ({ disk }) => !disk.isFull && !disk.isStalled)
       await workload.stop()
       assert.equal(full.child, child)
-      await assertKept(workload.acknowledged)
+      await assertKept([...before.acknowledged, ...workload.acknowledged])
       assert.match(full.log.join(''), /Installed the snapshot of/)
     },
   )
