@@ -1415,7 +1415,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'after: beginsLater ? beginningAfter(noEntry, agreedUnixMs(clocks)) : noEntry',
       'after: noEntry',
     ),
-    directed: 'test/founding/judge.test.ts: one wrong clock does not change where the cluster begins',
+    directed: 'test/founding/judge.test.ts: the founder lists the directories of all nodes',
   },
   ...coordinationBugs,
   ...fleetBugs,
