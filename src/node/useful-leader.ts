@@ -58,7 +58,8 @@ export class UsefulLeader {
     // The last leader may have moved leadership here for the same reason.
     const movedMs = lostLeader?.reason === 'transferred' ? this.#term.sinceMs : Number.NEGATIVE_INFINITY
     if (nowMs - Math.max(movedMs, this.#triedMs) < restMs) return
-    const to = this.successor(failure?.commitIndex ?? 0)
+    // A failure that began as silence may have gone on to a command that was committed later.
+    const to = this.successor(Math.max(failure?.commitIndex ?? 0, options.delivery?.rejected?.index ?? 0))
     if (to === null || (failure === null && !this.#isSafer(to))) return
     this.#triedMs = nowMs
     const reason =

@@ -49,6 +49,15 @@ test('a command that every application rejects does not move leadership, even be
   assert.deepEqual(successors(kit), [])
 })
 
+test('neither does such a command when the application of the leader was already failing before it', async () => {
+  const kit = await leader()
+  kit.delivery.blocked = broken
+  await pass(kit, 1000, { n2: {}, n3: {} })
+  kit.delivery.rejected = { index: kit.lastIndex + 1, reason: 'bad' }
+  await pass(kit, 10_000, { n2: {}, n3: {} })
+  assert.deepEqual(successors(kit), [])
+})
+
 test('an application that recovers within 3 s keeps its leader', async () => {
   const kit = await leader()
   for (let i = 0; i < 5; i++) {
