@@ -115,6 +115,8 @@ describe('a leader whose application does not work', () => {
   it('keeps leadership while every application rejects the same command, and gives it away when only its own hangs', async () => {
     // A node that is elected after a kill has not been given leadership within the last minute.
     await cluster.restart([(await cluster.ranked())[0]])
+    // The tests above may have moved leadership, because only one application rejected their commands.
+    for (const { sidecar } of cluster.nodes) sidecar.log = []
     const given = () => cluster.nodes.filter(({ sidecar }) => / does not work, and that of /.test(sidecar.log.join('')))
     const index = await committed(cluster.nodes[0], everyone)
     await until('the command to be rejected for longer than leadership waits', async () => {
