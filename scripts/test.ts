@@ -30,7 +30,7 @@ const longest = [
 ]
 
 /** Most test processes wait for timers and for other processes. With fewer of them, cores would be idle. */
-const concurrency = availableParallelism() + 6
+const concurrency = availableParallelism() + 3
 
 const parts = process.argv.slice(2)
 const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
