@@ -9,8 +9,11 @@ import type { Lags } from './lag.ts'
 import type { FetchEntries } from './peer-messages.ts'
 import type { Snapshots } from './snapshots.ts'
 
-/** The log grows to at most this many times MAX_LOG_ENTRIES for members that lag. */
-const maxKeptFactor = 100
+/**
+ * The log keeps at most this many entries for members that lag. It does not depend on MAX_LOG_ENTRIES: with a low value
+ * there, a member that lacks one batch would need a snapshot again and again.
+ */
+const maxKeptEntries = 1_000_000
 
 interface Fetching {
   request: FetchEntries
@@ -64,7 +67,7 @@ export class Relay {
   neededFrom(nowMs: number): number {
     const { raft, options } = this.#core
     if (options.storage.isFull) return Number.POSITIVE_INFINITY
-    const oldest = Math.max(raft.log.base.index, raft.commitIndex - maxKeptFactor * options.raft.maxLogEntries)
+    const oldest = Math.max(raft.log.base.index, raft.commitIndex - maxKeptEntries)
     const sinceMs = nowMs - 10 * options.raft.electionTimeoutMaxMs
     const forEntries = this.#firstNeeded(({ index, advancedMs }) => index >= oldest && advancedMs >= sinceMs)
     return Math.min(forEntries, this.#snapshots.firstRelayedIndex + 1)

@@ -219,6 +219,17 @@ describe('a follower that relays the log', () => {
     assert.equal(kit.node.status().firstIndex, 10)
   })
 
+  test('keeps the log for a member that fetches, also when MAX_LOG_ENTRIES is 0', async () => {
+    const kit = await relay({ raft: { maxLogEntries: 0 } })
+    await append(kit, 2)
+    await kit.receive(fetchEntries('n4', 0))
+    await append(kit, 8)
+    await kit.finish(kit.node.takeSnapshot())
+    await kit.advance(momentMs)
+    await kit.receive(fetchEntries('n4', 2, { isEager: true }))
+    assert.deepEqual(relayed(kit, 'n4').at(-1), [3, 4, 5, 6, 7, 8, 9, 10])
+  })
+
   test('offers its snapshot to a member that needs entries from before its log', async () => {
     const kit = await relay()
     await append(kit, 5)
