@@ -26,6 +26,8 @@ export class Roster {
   /** When each member without a vote was last fit for one. */
   readonly #fitMs = new Map<NodeId, number>()
   #chosen: readonly NodeId[] = []
+  /** The last search for a lost member, and how many there were. */
+  #searched = { count: 0, atMs: Number.NEGATIVE_INFINITY }
   /** The configuration of the last plan. Null: the next tick plans again. */
   #planned: { readonly index: number; readonly atMs: number } | null = null
 
@@ -70,10 +72,30 @@ export class Roster {
     }
     this.#knownMs = new Map(members.map(({ id }) => [id, this.#knownMs.get(id) ?? nowMs]))
     for (const id of this.#fitMs.keys()) if (!this.#knownMs.has(id)) this.#fitMs.delete(id)
+    this.#searchLost(nowMs)
     const unixMs = this.#core.unixMs()
     const observed = members.map((member) => this.#observe(member, role, nowMs))
     for (const change of planChanges(configuration, observed, { unixMs, forgetAfterMs: forgetFactor * replaceAfterMs }))
       if (raft.changeMembers(nowMs, { change, unixMs }).accepted !== null) return
+  }
+
+  /** A lost member that returns may know only machines that are gone. So the leader visits one of them at a time. */
+  #searchLost(nowMs: number): void {
+    const { members, options } = this.#core
+    const { electionTimeoutMinMs, electionTimeoutMaxMs } = options.raft
+    if (nowMs - this.#searched.atMs < electionTimeoutMinMs) return
+    const lost = members.filter(({ id, lostAtMs }) => lostAtMs !== undefined && !this.#contacts.wants(id))
+    const member = lost[this.#searched.count % lost.length]
+    if (member === undefined) return
+    this.#searched = { count: this.#searched.count + 1, atMs: nowMs }
+    options.transport.visit(member.peerAddress, true).then(
+      (visited) => {
+        if (this.#core.state === 'stopped' || visited.type !== 'member' || visited.id !== member.id) return
+        this.#core.guard(() => this.#contacts.reach([member.id], 5 * electionTimeoutMaxMs))
+      },
+      // It is still away.
+      () => {},
+    )
   }
 
   #observe(member: Member, role: Readonly<Leader>, nowMs: number): Observed {

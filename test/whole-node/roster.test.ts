@@ -79,6 +79,17 @@ test('the leader keeps dialling a lost founder, which would otherwise found a se
   assert.deepEqual(wanted(kit), ['n2', 'n3', 'n4'])
 })
 
+test('the leader finds a lost member that has returned and calls no member', async () => {
+  const kit = await leading(['n4', 'n5'])
+  await pass(kit, 8000, ['n2', 'n3'])
+  assert.deepEqual([roles(kit).split(', ')[4], wanted(kit)], ['n5 standby (lost)', ['n2', 'n3']])
+  const founding = { digest: 'same', after: { term: 0, index: 0 } }
+  kit.transport.places.set('n4:1', { type: 'member', id: 'stranger', founding, cluster: null })
+  kit.transport.places.set('n5:1', { type: 'member', id: 'n5', founding, cluster: null })
+  await pass(kit, 3000, ['n2', 'n3'])
+  assert.deepEqual(wanted(kit), ['n2', 'n3', 'n5'])
+})
+
 test('a member whose disk is full, or that does not answer the leader itself, is not promoted', async () => {
   const kit = await leading(['n4', 'n5'])
   await pass(kit, 2000, ['n2', 'n3'], { n4: {}, n5: { disk: { ...disk, isFull: true } } })

@@ -19,6 +19,7 @@ export function whyUnbalanced({ members, maxVoters }: Configuration, running: re
   if (voters.length !== wanted) return `${voters.length} of ${running.length} machines vote, and not ${wanted}`
   const votesIn = ({ zone }: Member) => voters.filter((voter) => voter.zone === zone).length
   const most = Math.max(...voters.map(votesIn))
-  const better = running.find((member) => !member.isVoter && votesIn(member) + 1 < most)
+  // A machine without a zone may be in the crowded one, so a change to it needs a larger difference.
+  const better = running.find((member) => !member.isVoter && votesIn(member) + (member.zone === null ? 2 : 1) < most)
   return better === undefined ? null : `a zone has ${most} voters, and that of ${better.id} only ${votesIn(better)}`
 }
