@@ -219,7 +219,7 @@ async function assemble(
     const sample = () => {
       const status = node.status()
       activity.sample(status)
-      return `${config.nodeId} of ${config.cluster}, ${status.role}. ${summarize(status, diagnosis.problems())}`
+      return `${config.nodeId} of ${config.cluster}, ${status.role}. ${summarize(status, diagnosis.problems(status))}`
     }
     const sidecar = { node, api, application, knownPeers, unlock, sample }
     node.subscribe((change) => {

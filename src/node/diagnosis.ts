@@ -51,9 +51,9 @@ export class Diagnosis {
    * The problems that exist now, the worst first. Call this regularly, because many problems begin when they are first
    * seen.
    */
-  problems(): readonly KnownProblem[] {
+  problems(status = this.#status()): readonly KnownProblem[] {
     const nowMs = this.#unixMs()
-    const found = findProblems(this.#status(), this.#settings).map(({ ageMs, ...problem }) => {
+    const found = findProblems(status, this.#settings).map(({ ageMs, ...problem }) => {
       const sinceMs = this.#sinceMs.get(keyOf(problem)) ?? nowMs - ageMs
       return { ...problem, sinceMs }
     })

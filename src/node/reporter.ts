@@ -11,8 +11,8 @@ import type { Relay } from './relay.ts'
 import type { Status } from './status.ts'
 
 const tellEveryMs = 500
-/** Each member gets the reports of all members, so the pause grows with their number: 5 s with 50 members. */
-const relayMsPerMember = 100
+/** Each member gets the reports of all members, so the pause grows with their number: 7.5 s with 50 members. */
+const relayMsPerMember = 150
 
 export class Reporter {
   readonly #core: Core

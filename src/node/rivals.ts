@@ -41,6 +41,8 @@ export type Strength = Pick<FoundCluster, 'digest' | 'after' | 'voters' | 'confi
 const visitEveryMs = 1000
 /** A caller that does not belong to another cluster is not visited again for this time. */
 const ignoreCallerMs = 10_000
+/** A member without a vote answers the visit of another member with its own at most this often. */
+const ignoreMemberMs = 60_000
 const maxCallers = 8
 /** How long the first leader waits for answers. */
 const firstRoundMs = 2000
@@ -127,15 +129,21 @@ export class Rivals {
   tick(nowMs: number): void {
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + decideEveryMs
-    const { raft } = this.#core
-    // Only voters lead, so the other members need not look for rivals while they have a leader.
-    const looks =
-      !this.#core.isManaged || raft.leader === null || isVoter(raft.log.configuration.configuration, raft.id)
     for (const place of this.#places.values()) {
-      const isDue = !place.isVisiting && nowMs >= place.dueMs && (looks || place.hasCalled)
-      if (isDue && !this.#isMet(place)) void this.#visit(place, nowMs)
+      if (this.#isDue(place, nowMs) && !this.#isMet(place)) void this.#visit(place, nowMs)
     }
     this.#decide(nowMs)
+  }
+
+  #isDue({ isVisiting, dueMs, isNamed, hasCalled, member }: Place, nowMs: number): boolean {
+    const { raft, members, isManaged } = this.#core
+    if (isVisiting || nowMs < dueMs) return false
+    if (!isManaged || raft.leader === null) return true
+    // Each visit is a call, too. Without these limits, two members would keep each other busy.
+    const isOfMember = dueMs > 0 && members.some(({ id }) => id === member)
+    if (isVoter(raft.log.configuration.configuration, raft.id)) return isNamed || hasCalled || !isOfMember
+    // Only voters lead, so the other members need not look for rivals.
+    return hasCalled && (!isOfMember || nowMs >= dueMs + ignoreMemberMs)
   }
 
   /**

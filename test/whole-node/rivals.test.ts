@@ -8,6 +8,7 @@ import { exitCodes, ProposalError } from '../../src/errors.ts'
 import type { ClusterState, Visited } from '../../src/node/ports.ts'
 import { couldBeWeaker, isStronger, type Strength } from '../../src/node/rivals.ts'
 import { command, type KitSetup, leader, memberReport, NodeKit, testTimings, tickMs } from '../node/node-kit.ts'
+import { managed } from './fleet-kit.ts'
 
 const own: Strength = { digest: '5', after: { index: 100, term: 10 }, voters: 3, configurationIndex: 7 }
 
@@ -54,12 +55,13 @@ test('a cluster could be the weaker one only if it misses most of the machines',
 })
 
 const digest = '5a'
+const founding = { digest, after: { index: 0, term: 0 } }
 const [n2, n3] = ['n2.test:4000', 'n3.test:4000']
 type Places = Readonly<Record<string, Visited | 'hangs'>>
 
 /** A node whose MEMBERS names the addresses of n2 and n3, where these places answer. */
 async function startedBeside(places: Places, setup: KitSetup = {}): Promise<NodeKit> {
-  const surroundings = { founding: { digest, after: { index: 0, term: 0 } }, addresses: [n2, n3] }
+  const surroundings = { founding, addresses: [n2, n3] }
   const kit = new NodeKit({ surroundings, ...setup })
   answer(kit, places)
   const start = kit.node.start()
@@ -212,6 +214,17 @@ test('a node that calls from an unknown address is visited there, and only rarel
   assert.ok(visitsTo('n9.test:4000') > 5)
   events?.called('n8.test:4000')
   assert.equal(visitsTo('n8.test:4000'), 1)
+})
+
+test('a voter visits a member without a vote only after its call', async () => {
+  const kit = await leader(managed(['n1', 'n2', 'n3'], ['n4'], { surroundings: { founding, addresses: [] } }))
+  kit.transport.connected.delete('n4')
+  answer(kit, { 'n4:1': member('n4', { digest }) })
+  for (const visits of [1, 2]) {
+    kit.transport.events?.called('n4:1')
+    await kit.advanceAnswered(25_000, 'n2', 'n3')
+    assert.equal(kit.transport.visits.filter((each) => each === 'n4:1').length, visits)
+  }
 })
 
 test('a machine that did not answer is visited as soon as it calls', async () => {
