@@ -192,7 +192,8 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       if (headers['if-match'] !== undefined) throw meaningless('If-Match')
       const key = keyOf(request)
       const leftMs = await waitForMinIndex(node, request)
-      if (query.consistency !== 'local') await node.readBarrier('store', leftMs)
+      if (query.consistency === 'local') node.noteLocalRead()
+      else await node.readBarrier('store', leftMs)
       const item = node.store.get(key)
       if (item === null) throw new Refusal('key-not-found', `The key ${JSON.stringify(key)} does not exist.`)
       const etag = etagOf(item.modifiedIndex)
@@ -233,7 +234,8 @@ export function addKv(route: AddRoute, context: ApiContext): void {
         const open = () => openKeys(node, prefix, lastId)
         return sendEvents(reply, streamOf(isLocal ? open() : whenConfirmed(node, open), logger), context)
       }
-      if (!isLocal) await node.readBarrier('store', leftMs)
+      if (isLocal) node.noteLocalRead()
+      else await node.readBarrier('store', leftMs)
       const { store } = node
       return answerJson(
         reply,

@@ -52,8 +52,8 @@ export const changeProblems: readonly Code[] = [...proposalProblems, 'read-timeo
 /** Resolves with the store when it is as new as the request asks. */
 export async function readStore({ node }: ApiContext, request: FastifyRequest): Promise<StoreView> {
   const leftMs = await beginCall(node, request)
-  if ((request.query as { readonly consistency?: string }).consistency !== 'local')
-    await node.readBarrier('store', leftMs)
+  if ((request.query as { readonly consistency?: string }).consistency === 'local') node.noteLocalRead()
+  else await node.readBarrier('store', leftMs)
   return node.store
 }
 

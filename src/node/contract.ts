@@ -504,6 +504,8 @@ export interface Node {
    * is aborted. Rejects with ReadError.
    */
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number>
+  /** A client reads the store without a barrier. A member without a vote then keeps its store more current. */
+  noteLocalRead(): void
   /**
    * Transfers leadership to this voter. When `to` is null, it chooses a voter with a long log, if possible one whose
    * application works. Resolves with the new leader. Rejects with TransferError.

@@ -1,5 +1,6 @@
 // A member that does not vote fetches the committed log from a follower, if possible from one in its own zone
 // (relay.ts answers). One request is open at a time. The member keeps its source until a better one is connected.
+// While nothing uses the member, it pauses between requests, because each batch costs as much as hundreds of entries.
 
 import { isMember, isVoter, managedVersion, nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
@@ -9,7 +10,7 @@ import type { Core } from './core.ts'
 import type { MemberReports } from './member-reports.ts'
 import type { FetchEntries } from './peer-messages.ts'
 import type { Proposals } from './proposals.ts'
-import type { Reads } from './reads.ts'
+import { type Reads, usedForMs } from './reads.ts'
 import { sortedBy } from './voter-plan.ts'
 
 /** A source that does not name a leader is avoided for this many of the longest election timeouts. */
@@ -19,6 +20,8 @@ const maxGuesses = 3
 const maxRecent = 4
 /** With the default timeouts, the largest batch of entries then still arrives over a link of 50 KB/s. */
 const maxSlowness = 8
+/** The pause of an unused member, as a share of the shortest election timeout. */
+const pauseShare = 0.8
 
 interface Source {
   readonly id: NodeId
@@ -26,6 +29,8 @@ interface Source {
   usefulMs: number
   hasAnswered: boolean
   sendsSnapshot: boolean
+  /** When it last sent all the entries that it had, and the leader that it named then. Null after any other answer. */
+  complete: { readonly atMs: number; readonly leader: NodeId } | null
   /** The request that it has not answered yet. */
   open: (Pick<FetchEntries, 'fetchId' | 'isEager' | 'leader'> & { readonly sentMs: number }) | null
 }
@@ -55,6 +60,7 @@ export class Fetcher {
   /** The commit index when the last request was sent. */
   #askedAfter = 0
   #leaderCommit = 0
+  #eagerMs = Number.NEGATIVE_INFINITY
 
   constructor(core: Core, reports: MemberReports, contacts: Contacts, proposals: Proposals, reads: Reads) {
     this.#core = core
@@ -82,13 +88,16 @@ export class Fetcher {
   }
 
   /** Returns whether the answer is from a source, now or lately. Other nodes must not change the log. */
-  answered({ from, fetchId, entries, sendsSnapshot, leader, leaderCommit }: CommittedEntries, nowMs: number): boolean {
+  answered(message: CommittedEntries, nowMs: number): boolean {
+    const { from, fetchId, prev, entries, sendsSnapshot, leader, leaderCommit } = message
     const source = this.#source
     if (source?.id !== from) return this.#recent.includes(from)
     this.#leaderCommit = leaderCommit
     if (leader !== null || entries.length > 0) source.usefulMs = nowMs
     source.sendsSnapshot = sendsSnapshot
     source.hasAnswered = true
+    const isComplete = leader !== null && entries.length > 0 && prev.index + entries.length >= leaderCommit
+    source.complete = isComplete ? { atMs: nowMs, leader } : null
     if (source.open?.fetchId !== fetchId) return true
     if (nowMs - source.open.sentMs <= this.#core.options.raft.electionTimeoutMinMs) this.#slowness = 1
     source.open = null
@@ -128,7 +137,7 @@ export class Fetcher {
     const ranked = this.#rank()
     const id = this.#choose(ranked, nowMs)
     if (id !== null && id !== this.#source?.id) {
-      this.#source = { id, usefulMs: nowMs, hasAnswered: false, sendsSnapshot: false, open: null }
+      this.#source = { id, usefulMs: nowMs, hasAnswered: false, sendsSnapshot: false, complete: null, open: null }
       this.#recent = [...this.#recent.filter((each) => each !== id), id].slice(-maxRecent)
     }
     const works = id !== null && this.#isUsable(id)
@@ -145,6 +154,8 @@ export class Fetcher {
     const { raft, options } = this.#core
     const isEager = this.#proposals.size > 0 || this.#reads.awaitsEntries || this.#core.isLeaving
     const { open } = source
+    if (isEager) this.#eagerMs = nowMs
+    if (this.pauseMs(nowMs) > 0) return
     const isLate = open !== null && nowMs - open.sentMs > this.#slowness * 1.5 * options.raft.electionTimeoutMinMs
     if (open !== null && !isLate && open.leader === raft.leader && (open.isEager || !isEager)) return
     // A slow disk holds the requests back. Otherwise the entries would fill the memory.
@@ -161,6 +172,16 @@ export class Fetcher {
       lastEntry: raft.log.lastEntry,
       ...request,
     })
+  }
+
+  /** For how long the next request can still wait. */
+  pauseMs(nowMs: number): number {
+    const { raft, members, options } = this.#core
+    const complete = this.#source?.open === null ? this.#source.complete : null
+    if (complete === null || complete.leader !== raft.leader) return 0
+    if (options.delivery !== null || this.#reads.isUsed(nowMs) || nowMs - this.#eagerMs < usedForMs) return 0
+    if (!members.some(({ id, role }) => id === raft.id && (role === 'standby' || role === 'learner'))) return 0
+    return Math.max(complete.atMs + pauseShare * options.raft.electionTimeoutMinMs - nowMs, 0)
   }
 
   /** Any member that does not hear a leader asks, too. It may have missed that it must fetch the log. */

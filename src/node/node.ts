@@ -111,11 +111,16 @@ export class RaftNode implements Node {
   }
 
   readCommitted(after: number, limit: number, maxBytes: number): Promise<CommittedRead> {
+    this.noteLocalRead()
     return readCommitted(this.#core, after, limit, maxBytes)
   }
 
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number> {
     return this.#parts.reads.waitCommitted(after, timeoutMs, signal)
+  }
+
+  noteLocalRead(): void {
+    this.#parts.reads.noteLocalRead()
   }
 
   readBarrier(reader: Reader, timeoutMs: number, mode: ReadMode = 'read-index'): Promise<number> {

@@ -15,6 +15,9 @@ import { IndexWaits, stopping } from './index-waits.ts'
  */
 const maxQuestions = 1000
 
+/** After a read or a proposal, a node expects more of them for this time. */
+export const usedForMs = 5000
+
 interface Question {
   readonly readId: number
   readonly askedMs: number
@@ -43,6 +46,7 @@ export class Reads {
   #lastArrival = 0
   /** Number of the last read that a quorum has confirmed, and the index in the answer. */
   #confirmed = { through: 0, index: 0 }
+  #lastReadMs = Number.NEGATIVE_INFINITY
 
   /** `firstReadId` is random, because an answer to an earlier process may still arrive. */
   constructor(core: Core, firstReadId: number) {
@@ -56,7 +60,8 @@ export class Reads {
 
   /** See Node.readBarrier. */
   async barrier(reader: Reader, timeoutMs: number, mode: ReadMode): Promise<number> {
-    const deadlineMs = this.#nowMs + timeoutMs
+    this.#lastReadMs = this.#nowMs
+    const deadlineMs = this.#lastReadMs + timeoutMs
     const index = (mode === 'lease' ? this.#core.leaseReadIndex() : null) ?? (await this.#askQuorum(deadlineMs))
     await this.#waitFor(reader, index, deadlineMs, 'read-timeout')
     if (reader === 'application') await this.#confirmApplication(index, deadlineMs)
@@ -70,7 +75,21 @@ export class Reads {
 
   /** See Node.waitCommitted. */
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number> {
+    this.noteLocalRead()
     return this.#followers.wait(after + 1, this.#core.appliedIndex('store'), this.#nowMs + timeoutMs, null, signal)
+  }
+
+  /** See Node.noteLocalRead. */
+  noteLocalRead(): void {
+    const nowMs = this.#nowMs
+    // The next turn asks for entries, if this node has put that off.
+    if (!this.isUsed(nowMs)) this.#core.schedule()
+    this.#lastReadMs = nowMs
+  }
+
+  /** Whether a client follows the log, or has read lately. */
+  isUsed(nowMs: number): boolean {
+    return this.#followers.newest > 0 || nowMs - this.#lastReadMs < usedForMs
   }
 
   /** Whether a read waits for entries that this node does not know to be committed. */

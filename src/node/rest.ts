@@ -46,7 +46,8 @@ export class Rest {
     if (state !== 'running' || isLeaving || raft.leader === null) return 0
     if (proposals.size > 0 || !reads.isIdle || relay.hasBatch || fetcher.isSearching || rivals.isHurried) return 0
     // Only its own clients depend on a member that fetches the log.
-    if (fetcher.source !== undefined) return Math.min(1.5 * electionTimeoutMinMs, sessions.restMs)
+    if (fetcher.source !== undefined)
+      return Math.min(fetcher.pauseMs(nowMs) || 1.5 * electionTimeoutMinMs, sessions.restMs)
     if (store.appliedIndex < log.lastIndex || nowMs - this.#end.sinceMs < electionTimeoutMinMs) return 0
     // A follower has its tick when the next heartbeat arrives.
     const longestMs = Math.min(1.5 * heartbeatIntervalMs, sessions.restMs)

@@ -72,6 +72,7 @@ export class FakeNode implements Node {
   readonly applied: Record<Reader, number> = { store: 41, application: 41 }
   store = emptyStoreAt(41)
   firstIndex = 1
+  localReads = 0
   commitIndex = 41
   currentTerm = 3
   role: NodeStatus['role'] = 'leader'
@@ -180,6 +181,9 @@ export class FakeNode implements Node {
     })
     const isCut = commands.length < behind.length
     return { commands, through: isCut ? (commands.at(-1)?.index ?? after) : Math.max(after, this.commitIndex) }
+  }
+  noteLocalRead(): void {
+    this.localReads++
   }
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number> {
     if (this.commitIndex > after || signal?.aborted) return Promise.resolve(this.commitIndex)

@@ -145,6 +145,7 @@ test('GET is linearizable unless the request has consistency=local, and returns 
     assert.deepEqual([reply.headers.etag, reply.headers['raft-index']], ['"43"', '43'])
     assert.equal(node.barriers.length, barriers)
   }
+  assert.equal(node.localReads, 1)
   assert.ok(node.barriers.every(({ reader }) => reader === 'store'))
   node.onBarrier = () => Promise.reject(new ReadError('no-leader', 'There is no leader.'))
   assert.equal((await send('GET', '/v1/kv/a/k')).status, 503)

@@ -109,6 +109,53 @@ describe('a member that stands by', () => {
     assert.deepEqual([passedOn(kit).to, kit.sent('FetchEntries').at(-1)?.isEager], ['n2', true])
   })
 
+  describe('without an application', () => {
+    /** The source answers with the next entry, and says that the log is committed through `ahead` more. */
+    async function isAskedAgain(kit: NodeKit, ahead = 0): Promise<boolean> {
+      const { length } = kit.sent('FetchEntries')
+      const index = kit.lastIndex + 1
+      await kit.receive(committedEntries(kit, { entries: logOf([1], index), leaderCommit: index + ahead }))
+      await kit.advance(momentMs)
+      return kit.sent('FetchEntries').length > length
+    }
+
+    async function unused(more: KitSetup = {}): Promise<NodeKit> {
+      const kit = await standby(more)
+      const readId = kit.sent('ReadIndexRequest').at(-1)?.readId ?? 0
+      await kit.receive({ type: 'ReadIndexResponse', from: 'n2', to: 'n1', term: 1, readId, index: 0 })
+      await pass(kit, 6)
+      return kit
+    }
+
+    test('pauses between its requests while nothing uses it, but not while it lacks entries', async () => {
+      const kit = await unused()
+      assert.deepEqual([await isAskedAgain(kit, 1), await isAskedAgain(kit)], [true, false])
+      await kit.advance(800)
+      assert.equal(kit.sent('FetchEntries').at(-1)?.commitIndex, 2)
+    })
+
+    const uses: Readonly<Record<string, (kit: NodeKit) => unknown>> = {
+      'a local read': ({ node }) => node.noteLocalRead(),
+      'a linearizable read': ({ node }) => watch(node.readBarrier('store', timeoutMs)),
+      'a watch': ({ node }) => watch(node.waitCommitted(1, timeoutMs)),
+      'a proposal': ({ node }) => watch(node.propose(command(), timeoutMs)),
+    }
+    for (const [name, use] of Object.entries(uses)) {
+      test(`ends its pause for ${name}, and makes none after the next answer`, async () => {
+        const kit = await unused()
+        assert.equal(await isAskedAgain(kit), false)
+        use(kit)
+        await kit.advance(momentMs)
+        assert.equal(kit.sent('FetchEntries').at(-1)?.commitIndex, 1)
+        assert.equal(await isAskedAgain(kit), true)
+      })
+    }
+
+    test('is the only kind of member that pauses', async () => {
+      assert.equal(await isAskedAgain(await unused({ hasApplication: true })), true)
+    })
+  })
+
   test('answers a read only when it has fetched the index that the leader names', async () => {
     const kit = await standby()
     await kit.catchUp()
