@@ -22,6 +22,8 @@ export class StoreApplier {
   #generation = 0
   #loading: Promise<void> | null = null
   #isReading = false
+  /** Committed entries that were too many for one turn. The log may drop them from memory before their turn comes. */
+  #backlog: readonly Entry[] = []
   #postponed: { readonly commitIndex: number; readonly entries: readonly Entry[] } | null = null
   /** The node has stopped: releases everything that waits for a snapshot. */
   stop: () => void = () => {}
@@ -64,7 +66,10 @@ export class StoreApplier {
     this.#commitIndex = commitIndex
     const isNext = this.#loading === null && !this.#isReading && entries[0]?.index === this.#core.store.appliedIndex + 1
     if (isNext && entries.length <= maxEntriesInTurn) this.#apply(entries)
-    else this.#follow()
+    else {
+      if (isNext) this.#backlog = entries
+      this.#follow()
+    }
   }
 
   /** Like `applyThrough`, but only when `applyPostponed` is called. Call that before anything else of this class. */
@@ -82,6 +87,7 @@ export class StoreApplier {
   install(index: number, durable: Promise<void>): void {
     this.#commitIndex = index
     this.#generation++
+    this.#backlog = []
     const generation = this.#generation
     const isCurrent = () => this.#generation === generation && !this.#isStopped
     this.#loading = durable.then(async () => {
@@ -121,7 +127,7 @@ export class StoreApplier {
     while (this.#core.store.appliedIndex < this.#commitIndex) {
       const from = this.#core.store.appliedIndex + 1
       const through = Math.min(this.#commitIndex, from + maxEntriesInTurn - 1)
-      const entries = await this.#core.readLog(from, through, maxReadBytes)
+      const entries = await (this.#takeBacklog() ?? this.#core.readLog(from, through, maxReadBytes))
       if (this.#isStopped || this.#generation !== generation) return
       // The log is compacted only up to a snapshot, and a snapshot never includes more than the store has applied.
       assert(entries[0]?.index === from, () => `The committed entry ${from} is not in the log`)
@@ -129,6 +135,12 @@ export class StoreApplier {
       await this.#core.nextTurn()
       if (this.#isStopped || this.#generation !== generation) return
     }
+  }
+
+  #takeBacklog(): readonly Entry[] | null {
+    const backlog = this.#backlog
+    this.#backlog = backlog.slice(maxEntriesInTurn)
+    return backlog.length === 0 ? null : backlog.slice(0, maxEntriesInTurn)
   }
 
   /** A release that is too old may not understand what follows, and its store would differ from the others. */

@@ -108,12 +108,13 @@ test('after a start, the store applies every entry of the log once and in order,
   assert.deepEqual([bench.applied, bench.failures], [[1, 2, 3, 4, 5, 6, 7, 8, 9], []])
 })
 
-test('many entries that are committed together do not block the event loop', async () => {
+test('many entries that are committed together do not block the event loop, and are not read again', async () => {
   const bench = new Bench()
-  bench.log = keyedLog(5000)
-  bench.applier.applyThrough(5000, bench.log)
+  bench.applier.applyThrough(5000, keyedLog(5000))
+  bench.log = [keyed(5001)]
+  bench.applier.applyThrough(5001, bench.log)
   await bench.settle()
-  assert.equal(bench.appliedIndex, 5000)
+  assert.deepEqual([bench.appliedIndex, bench.failures], [5001, []])
   assert(bench.turns >= 4, `${bench.turns} turns`)
 })
 
