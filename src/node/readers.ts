@@ -63,7 +63,7 @@ export class Readers implements DeliveryEvents {
     const { raft, options } = this.#core
     const from = this.#commitIndex + 1
     this.#commitIndex = commitIndex
-    if (this.#core.configurations.committedIndex >= from) this.#disconnectLater()
+    if (this.#core.configurations.committedIndex >= from) this.#followCommittedMembers()
     // Entries that arrived since the start are handled here before they can leave memory, so no pending proposal misses
     // its commit.
     const entries =
@@ -227,9 +227,12 @@ export class Readers implements DeliveryEvents {
     return raft.cachedEntries(raft.log.cachedFrom, commitIndex, Number.POSITIVE_INFINITY) ?? []
   }
 
-  /** A removed member stays connected for a moment, so that it gets the answer to its request. */
-  #disconnectLater(): void {
-    const { options } = this.#core
+  /** Another configuration is committed. */
+  #followCommittedMembers(): void {
+    const { raft, options } = this.#core
+    // After a start, the commit index passes old configurations. A member of one must not be told that it was removed.
+    if (raft.log.configuration.index > raft.commitIndex) options.transport.setMembers(this.#core.connectedMembers)
+    // A removed member stays connected for a moment, so that it gets the answer to its request.
     options.clock.after(options.raft.heartbeatIntervalMs, () => {
       if (this.#core.state !== 'stopped') options.transport.setMembers(this.#core.connectedMembers)
     })

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { findProblems } from '../../src/node/diagnosis.ts'
+import type { Configuration } from '../../src/raft/configuration.ts'
 import {
   command,
   follower,
@@ -15,7 +16,7 @@ import {
   timeoutMs,
 } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
-import { appendEntries, logOf, requestPreVote } from '../raft/entries.ts'
+import { appendEntries, configurationEntry, logOf, requestPreVote } from '../raft/entries.ts'
 import { committedEntries, fetchEntries, managed, meet, wanted } from './fleet-kit.ts'
 
 const voters = ['n2', 'n3', 'n4', 'n5', 'n6']
@@ -193,6 +194,20 @@ describe('a member that stands by', () => {
     await meet(kit, { n2: { unreached: [{ id: 'n7', refusal: null }] } })
     assert.equal(isReachable(), false)
   })
+})
+
+test('a node that replays its log knows each member of the configuration that it calls committed', async () => {
+  const kit = await follower(managed(['n1', 'n2', 'n3'], []), 1)
+  const entries = [['n4'], []].map((standbys, at) =>
+    configurationEntry(
+      { term: 1, index: at + 1 },
+      managed(['n1', 'n2', 'n3'], standbys).configuration as Configuration,
+    ),
+  )
+  await kit.receive(appendEntries({ term: 1, entries }))
+  await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 2 }, leaderCommit: 1 }))
+  assert.equal(kit.transport.events?.configurations().committedIndex, 1)
+  assert.ok(kit.transport.members.some(({ id }) => id === 'n4'))
 })
 
 test('a voter without a leader asks for entries, but does not follow a leader that it cannot hear', async () => {
