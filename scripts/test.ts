@@ -1,5 +1,6 @@
-// `npm test [-- PART ...]`: runs all tests, or the test files whose path contains one of the given parts. Compiles
-// once, then runs the files of a folder in one process. Fails when no test ran.
+// `npm test [-- PART ...]`: runs the test files whose path contains one of the given parts, or else all but the slow
+// ones, which `npm run test:slow` runs. Compiles once, then runs the files of a folder in one process. Fails when no
+// test ran.
 
 import { readdirSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -15,14 +16,24 @@ const waiting = ['test/cluster/', 'test/apps/', 'test/sim/', 'test/storage/real-
 /** These compute so little that V8's optimiser costs more than it saves. */
 const unoptimised = ['test/cluster/', 'test/apps/', 'test/cli/', 'test/client/', 'test/package/', 'test/delivery/']
 
+/** Each of these takes a quarter of a minute of CPU time or more. With them, `npm test` would exceed four minutes. */
+const slow = [
+  'test/cluster/failing-disks',
+  'test/package/',
+  'test/sim/bugs/smoke',
+  'test/cluster/rivals',
+  'test/cluster/fleet',
+  'test/cluster/demo',
+  'test/cluster/scenarios/',
+]
+
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
 const longest = [
-  'test/cluster/failing-disks',
+  ...slow,
   'test/storage',
   'test/api',
   'test/cli',
   'test/peers',
-  'test/package',
   'test/sim/simulator',
   'test/fuzz',
   'test/cluster/',
@@ -32,11 +43,12 @@ const longest = [
 /** Most test processes wait for timers and for other processes. With fewer of them, cores would be idle. */
 const concurrency = availableParallelism() + 3
 
-const parts = process.argv.slice(2)
+const parts = process.argv.slice(2).flatMap((part) => (part === '--slow' ? slow : [part]))
+const isAmong = (file: string, some: readonly string[]) => some.some((part) => file.includes(part))
 const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.test.ts'))
   .map((file) => `test/${file}`)
-  .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
+  .filter((file) => (parts.length === 0 ? !isAmong(file, slow) : isAmong(file, parts)))
   .sort()
 
 const groups = new Map<string, string[]>()
@@ -44,7 +56,7 @@ for (const file of files) {
   const name = waiting.some((prefix) => file.startsWith(prefix)) ? file : file.split('/').slice(0, 2).join('/')
   groups.set(name, [...(groups.get(name) ?? []), file])
 }
-const rank = (name: string) => [...longest, ''].findIndex((prefix) => name.startsWith(prefix))
+const rank = (name: string) => [...longest, ''].findIndex((prefix) => `${name}/`.startsWith(prefix))
 const names = [...groups.keys()].sort((a, b) => rank(a) - rank(b))
 
 await buildAll()

@@ -1,12 +1,10 @@
 // New seeded histories of the production code, and the guarantees of the simulator: the same seed gives the same
-// history, a history reaches nothing real, and planted bugs are caught. `npm run sim` runs more histories, and
-// `npm run sim:bugs` plants every bug.
+// history, and a history reaches nothing real. `npm run sim` runs more histories.
 
 import assert from 'node:assert/strict'
-import { describe, test } from 'node:test'
-import { hunt, knownSeeds } from '../../scripts/sim/bugs-cli.ts'
+import { test } from 'node:test'
+import { hunt } from '../../scripts/sim/bugs-cli.ts'
 import { runSeeds, seedsFrom } from '../../scripts/sim/pool.ts'
-import { plantedBugs } from './bugs/planted-bugs.ts'
 import { clusterFaultKinds, drawClusterProfile } from './clusters/profile.ts'
 import { sessionSituations } from './model/findings.ts'
 import { drawProfile, faultKinds, fleetSeedStep, sessionFaultKinds, sessionSeedStep } from './profile.ts'
@@ -96,39 +94,7 @@ test('the hunt for a bug whose anchor is missing fails', async () => {
   await assert.rejects(hunt({ patches }, 1, 1), /its anchor occurs 0 times, not once/)
 })
 
-/** A different part of the simulator catches each of these bugs, within a few histories. */
-const smoke = [
-  'double vote after a restart',
-  'ack before it is synced',
-  'proposal that may still commit queued again',
-  'acquired before the application has caught up',
-  'lease promises ignored',
-  'compacts past the snapshot',
-  'commands lost after a restore',
-  'member with an emptied disk accepted',
-  'lost acknowledgement never corrected',
-  'moved members never dialled',
-  'clusters accept writes side by side',
-  'position of another cluster counts',
-  'lock freed before its holder can know',
-  'job finished with an old token',
-  'relay passes on uncommitted entries',
-]
-
 test('a few hundred seeds cover every fault of clusters', () => {
   const profiles = Array.from({ length: 300 }, (_, seed) => drawClusterProfile(seed))
   for (const kind of clusterFaultKinds) assert.ok(profiles.filter(({ faults }) => faults.has(kind)).length > 30, kind)
-})
-
-describe('a planted bug is caught', { concurrency: jobs }, () => {
-  const known = knownSeeds()
-  for (const name of smoke) {
-    test(name, async () => {
-      const bug = plantedBugs.find((planted) => planted.name === name)
-      assert.ok(bug !== undefined, 'it is not among the planted bugs')
-      // After a change of the code, the known seed may miss the bug, but hardly all seeds after it do.
-      const { report } = await hunt(bug, known[name] ?? 1, 300)
-      assert.ok(report !== null, 'no history caught it')
-    })
-  }
 })
