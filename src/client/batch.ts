@@ -30,6 +30,8 @@ export async function sendBatch(
   const errors = new Map<number, SidecarError>()
   const isDone = new Uint8Array(count)
   let hasResults = false
+  /** Whether a sidecar has said that it has accepted the lines. */
+  let wasAccepted = false
   const note = (at: number, error: SidecarError) => errors.set(at, afterEarlier(errors.get(at) ?? null, error))
 
   async function attempt(attemptMs: number): Promise<void> {
@@ -38,11 +40,14 @@ export async function sendBatch(
       results = resultsOf(await caller.attempt(request, attemptMs, options?.signal), count)
     } catch (error) {
       if (!(error instanceof SidecarError)) throw error
+      // An invalid request was invalid in earlier attempts, too. So those whose answer was lost had no effect.
+      if (!wasAccepted && isInvalid(error)) errors.clear()
+      wasAccepted ||= error.status !== 0 && error.outcome !== 'not_applied'
       for (let at = 0; at < count; at++) if (!isDone[at]) note(at, error)
       if (!hasResults && errors.get(0)?.outcome === 'not_applied' && givesUp(error)) return
       throw error
     }
-    hasResults = true
+    hasResults = wasAccepted = true
     for (let at = 0; at < count; at++) {
       if (isDone[at]) continue
       const result = results[at] as object
@@ -64,6 +69,10 @@ export async function sendBatch(
     if (!(error instanceof SidecarError)) throw error
     return { errors, failure: hasResults ? null : error }
   }
+}
+
+function isInvalid({ code }: SidecarError): boolean {
+  return code === 'invalid-command' || code === 'invalid-parameter'
 }
 
 /** A refused line is not final, because it may take effect when the request is repeated for another line. */
@@ -98,10 +107,16 @@ export function writeTogether(caller: Caller, target: string, query: ApiRequest[
       return [...errors].flatMap(([at, error]) => {
         // Another line may have caused the refusal.
         if (error.outcome === 'not_applied' && (!isTransient(error) || error.status === 429)) return calls[at] ?? []
-        answered(at, error)
+        answered(at, isInvalid(error) || error.status === 413 ? refusedRepeat(error) : error)
         return []
       })
     })
+}
+
+/** The refusal may be about another call, so it must not tell this call that it is invalid. */
+function refusedRepeat(refusal: SidecarError): SidecarError {
+  const message = 'The call got no result, and the sidecar refused the repeat of the request that it shared with others'
+  return new SidecarError(message, { ...refusal, code: 'no-answer', status: 0, cause: refusal })
 }
 
 /**

@@ -64,6 +64,24 @@ test('one invalid command fails alone', async (t) => {
   assert.deepEqual([error.code, error.outcome, answer.result], ['command-too-large', 'not_applied', 'good'])
 })
 
+test('one invalid command fails alone, also when the first answer to its request was lost', async (t) => {
+  const refused = problem(400, 'invalid-command', { outcome: 'not_applied' })
+  let requests = 0
+  const { client } = await scene(t, (request) => {
+    if (++requests === 1) return null
+    return request.body.includes('bad') ? refused : echo(request)
+  })
+  const [error, answer] = await Promise.all([failure(client.propose('bad')), client.propose('good')])
+  assert.deepEqual([error.code, error.outcome, answer.result], ['invalid-command', 'not_applied', 'good'])
+})
+
+test('calls get no error of another call when a lower limit refuses the repeat of their request', async (t) => {
+  const { client, sidecar } = await scene(t, [null, problem(413, 'command-too-large', { outcome: 'not_applied' })])
+  const errors = await Promise.all([1, 2].map((command) => failure(client.propose(command))))
+  for (const { code, outcome } of errors) assert.deepEqual([code, outcome], ['no-answer', 'unknown'])
+  assert.equal(keysOf(sidecar).size, 1)
+})
+
 test('calls that may have taken effect are never sent with another key', async (t) => {
   const answers = [
     problem(503, 'leadership-lost', { outcome: 'unknown' }),
