@@ -109,7 +109,8 @@ export async function runSidecar(): Promise<void> {
     `raft-sidecar ${version} serves: API on ${api}, peers on ${peers}`,
   )
   const shutDown = async (signal: string) => {
-    logger.info({ event: 'stopping', signal }, `${signal}: transferring leadership and stopping`)
+    const doing = sidecar.node.leader()?.self ? 'transferring leadership and stopping' : 'stopping'
+    logger.info({ event: 'stopping', signal }, `${signal}: ${doing}`)
     await notifier.stopping()
     await drain(config, sidecar.node)
     if (config.leaveOnStop) await leave(config, sidecar.node, logger)
@@ -251,7 +252,7 @@ function surroundingsOf({ nodeId, members, join }: Config, identity: Identity): 
 async function leave({ electionTimeoutMaxMs }: Config, node: RaftNode, logger: Logger): Promise<void> {
   const why = await node.leave(5 * electionTimeoutMaxMs)
   if (why === null) logger.info({ event: 'left' }, 'Left the cluster. The next start joins it again')
-  else logger.warn({ event: 'stayed' }, `This node stays a member despite LEAVE_ON_STOP, because ${why}`)
+  else logger.warn({ event: 'stayed' }, `This node may still be a member despite LEAVE_ON_STOP, because ${why}`)
 }
 
 /** Transfers leadership, and still serves the requests that a load balancer sends to this node meanwhile. */

@@ -148,7 +148,7 @@ ${examples(
 export function addScheduleCommands({ timed, call }: Builders): void {
   timed('schedule', 'add a job, or propose a command, once for each due time')
     .argument('<name>', 'a schedule of this name is replaced', parseName)
-    .option('--cron <fields>', 'minute, hour, day, month and weekday, in quotes')
+    .option('--cron <fields>', 'minute, hour, day, month and weekday, in quotes; seconds may come first')
     .addOption(new Option('--timezone <zone>', 'time zone of --cron (default: UTC)').conflicts(['every', 'at']))
     .addOption(new Option('--every <duration>', 'an interval, such as 5m').conflicts('cron'))
     .addOption(new Option('--at <time>', `a single time, ${timeHelp}`).conflicts(['cron', 'every']))

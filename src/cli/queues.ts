@@ -111,7 +111,8 @@ export async function retry(
   const queue = client.queue(name)
   const call = { timeoutMs: timeout }
   const answer = id === undefined ? await queue.retryAll(call) : await queue.retry(id, call)
-  return { json: answer, text: `${counted(answer.count, 'job')} of ${name} will be tried again` }
+  const hint = answer.count === 0 ? '. `raft-sidecar queues` shows which queues have failed jobs' : ''
+  return { json: answer, text: `${counted(answer.count, 'job')} of ${name} will be tried again${hint}` }
 }
 
 export async function cancel(

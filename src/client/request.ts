@@ -48,7 +48,7 @@ export function requestOf<Options extends object>(
 export function jsonOf(json: Json, value: unknown): string {
   if (value instanceof Uint8Array) throw new TypeError('Cannot send bytes here: only `propose` takes them')
   const text = json.stringify(value)
-  if (text === undefined) throw new TypeError(`Cannot send a ${typeof value}: it has no JSON form`)
+  if (text === undefined) throw new TypeError(`Cannot send a value of the type ${typeof value}: it has no JSON form`)
   return text
 }
 

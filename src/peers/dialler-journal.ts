@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../raft/entry.ts'
 import type { Channel } from './channel.ts'
+import { departedCode } from './handshake.ts'
 import type { LinkEnd } from './link.ts'
 import type { Settings } from './settings.ts'
 
@@ -54,7 +55,10 @@ export class DiallerJournal {
   /** Returns the sentence that it logged. */
   refused(address: string, end: LinkEnd): string {
     const sentence = refusalSentence(`${this.#id} at ${address}`, end)
-    this.#warn(address, `${end.cause} ${end.code}`, sentence)
+    const state = `${end.cause} ${end.code}`
+    // This node leaves or returns, which is nothing to warn about.
+    if (end.code === departedCode) this.#settings.journal.info(this.#subject, state, this.#fields(address), sentence)
+    else this.#warn(address, state, sentence)
     return sentence
   }
 
@@ -74,6 +78,7 @@ export class DiallerJournal {
 }
 
 function refusalSentence(peer: string, { cause, code, sentence }: LinkEnd): string {
+  if (cause === 'refusedByPeer' && code === departedCode) return `${peer} says: ${sentence}`
   if (cause === 'refusedByPeer') return `Connection refused by ${peer} (${code}), it says: ${sentence}`
   if (cause === 'refusedByUs') return `Refused the node that answers as ${peer} (${code}): ${sentence}`
   return `The process that answers as ${peer} is not a peer: ${sentence}; check the members' addresses`

@@ -70,7 +70,10 @@ export function createObserver({ logger, metrics, activity }: ObserverOptions): 
         case 'leader':
           if (event.leader === null)
             tell('warn', event, `No leader is known in term ${event.term}${whyLost(event.lost)}`)
-          else tell('info', event, `${nodeName(event.leader)} leads in term ${event.term}${whyLost(event.lost)}`)
+          else {
+            const why = event.lost?.id === event.leader ? '' : whyLost(event.lost)
+            tell('info', event, `${nodeName(event.leader)} leads in term ${event.term}${why}`)
+          }
           return
         case 'configuration':
           membersChanged(event)
