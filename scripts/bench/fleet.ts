@@ -56,11 +56,9 @@ export function measureFleet(
     const cases = new Map(clients.map((count) => [`${kind} ${count}`, count]))
     return await measureInTurn(subjects, cases, rounds, async ({ cluster, run }, callers) => {
       const spent = await countCpuMs(cluster)
-      const { apiUrl } = await cluster.leader()
       const { requests, perSecond, p99Ms } = await run(callers, forMs)
       // Work that the other members put off would otherwise count for nothing, and disturb the next measurement.
-      const commitIndex = Number((await fetch(`${apiUrl}/v1/kv/none`, { method: 'HEAD' })).headers.get('raft-index'))
-      await Promise.all(cluster.sidecars.map((sidecar) => waitForIndex(sidecar, commitIndex)))
+      await untilCaughtUp(cluster)
       return { 'per second': perSecond, 'p99 ms': p99Ms, ...spent('µs', 1000 / requests) }
     })
   })
@@ -110,13 +108,14 @@ async function lowerStandbys(cluster: ClusterProcesses): Promise<void> {
   for (const { id, role } of members) if (role === 'standby') lowerPriority(cluster.get(id).child?.pid ?? 0)
 }
 
-/** One request, because each status would cost the node as much as hundreds of commands. */
-async function waitForIndex({ apiUrl }: SidecarProcess, index: number): Promise<void> {
-  const response = await fetch(`${apiUrl}/v1/kv/none?consistency=local&timeout=50s`, {
-    headers: { 'raft-min-index': `${index}` },
+/** Asks only the leader, because a member that serves requests is not idle, and fetches the log more often. */
+async function untilCaughtUp(cluster: ClusterProcesses): Promise<void> {
+  const { id } = await cluster.leader()
+  const { commitIndex = 0 } = (await cluster.status(id)) ?? {}
+  await until('all members to catch up', async () => {
+    await pause(250)
+    return (await cluster.status(id))?.members.every(({ matchIndex }) => (matchIndex ?? 0) >= commitIndex)
   })
-  const text = await response.text()
-  if (response.status !== 404) throw new Error(`A node has not caught up: ${text}`)
 }
 
 async function startBoth(own: Own, others: number): Promise<readonly Subject[]> {
