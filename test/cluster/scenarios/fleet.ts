@@ -164,6 +164,8 @@ export async function scale(stage: Stage, size: number, rounds: number): Promise
       await fleet.isServing()
       voters = await fleet.voters(remaining)
       slowestMs = Math.max(slowestMs, performance.now() - vanishedMs)
+      // The leader shows the last voter before that change is committed. Until then, two failures stop the cluster.
+      await fleet.isServing()
     }
   }
   return [
