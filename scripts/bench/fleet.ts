@@ -14,8 +14,8 @@ import type { Request, System } from './systems.ts'
 import { commandBytes, keys } from './throughput.ts'
 
 const voters = 5
-/** V8 compiles and collects garbage for a while after a start. */
-const idleAfterMs = 45_000
+/** V8 compiles and collects garbage for minutes after a start, because an idle node runs its code so rarely. */
+const idleAfterMs = 300_000
 const idleForMs = 20_000
 const valueBytes = 1000
 
