@@ -19,7 +19,7 @@ async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs =
   const streams: ServerResponse[] = []
   const send = (type: string, data: unknown) => {
     streams.at(-1)?.write(`event: ${type}\ndata: ${JSON.stringify(data)}\n\n`)
-    streams.at(-1)?.uncork()
+    streams.at(-1)?.socket?.uncork()
   }
   const { client, sidecar } = await scene(
     t,
