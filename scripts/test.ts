@@ -25,6 +25,8 @@ const slow = [
   'test/cluster/fleet',
   'test/cluster/demo',
   'test/cluster/scenarios/',
+  'test/cluster/upgrade',
+  'test/cluster/applications',
 ]
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
