@@ -42,7 +42,6 @@ Only for --part throughput, jobs, store and fleet:
   --case NAMES      some of the cases below; default: all
   --warm-up N       seconds of load before the first round of a case, default 4
   --size N          replaces the first number in the description of a case
-  --nice            for fleets: members that stand by get only the CPU time that the voters leave
   --packages DIR    the directory of "npm install --prefix DIR bullmq@5 pg-boss@10"
 Cases of --load application, beside the Go client of etcd:
   propose, follower   propose through the leader, or through a follower
@@ -80,7 +79,6 @@ const { values: options } = parseArgs({
     profile: { type: 'string' },
     case: { type: 'string' },
     size: { type: 'string' },
-    nice: { type: 'boolean', default: false },
     packages: { type: 'string' },
     'warm-up': { type: 'string', default: '4' },
     writes: { type: 'string' },
@@ -146,7 +144,7 @@ a reset, it got the current items instead. lag: time from the end of the load un
       measureCases(['connections', 'application', 'idle', 'join'], (name) => {
         if (name === 'idle') return measureIdle(size ?? 15)
         if (name === 'join') return measureJoin(ours, size ?? 100, rounds)
-        return measureFleet(ours, name, { count: size ?? 15, isNice: options.nice }, clients, turns)
+        return measureFleet(ours, name, size ?? 15, clients, turns)
       }),
   },
   'fail-over': {

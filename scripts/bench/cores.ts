@@ -1,8 +1,6 @@
 // Pins processes to cores with taskset. Cores are written as taskset takes them, such as `0`, `0,2` or `2-3`.
 
 import { spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
-import { constants, setPriority } from 'node:os'
 
 /** The program and the arguments that run a command on these cores, or on any. */
 export function onCores(cores: string | undefined, command: readonly string[]): [string, string[]] {
@@ -13,9 +11,4 @@ export function onCores(cores: string | undefined, command: readonly string[]): 
 /** Moves all threads of a running process. Returns whether that worked. */
 export function pin(pid: number, cores: string): boolean {
   return spawnSync('taskset', ['--all-tasks', '--cpu-list', '--pid', cores, String(pid)]).status === 0
-}
-
-/** On Linux, each thread has its own priority. */
-export function lowerPriority(pid: number): void {
-  for (const thread of readdirSync(`/proc/${pid}/task`)) setPriority(Number(thread), constants.priority.PRIORITY_LOW)
 }

@@ -3,7 +3,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { ClusterProcesses, type SidecarProcess } from '../../test/cluster/processes.ts'
 import { until } from '../../test/until.ts'
-import { lowerPriority } from './cores.ts'
 import { Load, loadFor, type Served } from './load.ts'
 import { cpuMs } from './process-usage.ts'
 import { Program } from './program.ts'
@@ -24,25 +23,18 @@ interface Subject {
   readonly cluster: ClusterProcesses
 }
 
-export interface Others {
-  readonly count: number
-  /** They get only the CPU time that the voters leave, as if they had machines of their own. */
-  readonly isNice: boolean
-}
-
 /** `kind`: plain connections, or one application with the client. */
 export function measureFleet(
   system: System,
   kind: 'connections' | 'application',
-  others: Others,
+  others: number,
   clients: readonly number[],
   { rounds, forMs, warmUpMs }: Turns,
 ): Promise<Measurement[]> {
   return inScope(async (own) => {
     const subjects = []
-    for (const subject of await startBoth(own, others.count)) {
+    for (const subject of await startBoth(own, others)) {
       const { apiPort } = await subject.cluster.leader()
-      if (others.isNice) await lowerStandbys(subject.cluster)
       const request = (number: number) => (system.requests.commands as Request)(number % keys, commandBytes)
       const client =
         kind === 'application' && own(await Program.start<Application>('application', [`${system.checkout}`, apiPort]))
@@ -101,11 +93,6 @@ export function measureJoin(system: System, megabytes: number, rounds: number): 
       return { 'snapshot MB': (snapshot?.sizeBytes ?? 0) / 1e6, 'stands by s': seconds }
     })
   })
-}
-
-async function lowerStandbys(cluster: ClusterProcesses): Promise<void> {
-  const { members = [] } = (await cluster.status((await cluster.leader()).id)) ?? {}
-  for (const { id, role } of members) if (role === 'standby') lowerPriority(cluster.get(id).child?.pid ?? 0)
 }
 
 /** Asks only the leader, because a member that serves requests is not idle, and fetches the log more often. */
