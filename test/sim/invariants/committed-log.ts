@@ -41,8 +41,6 @@ export class CommittedLog {
   readonly #indexOfCommand = new Map<string, number>()
   /** How many proposals of a command are in the log, or may still get there. */
   readonly #proposals = new Map<string, number>()
-  /** The last index of each node before its current turn. */
-  readonly #lastIndexBefore = new Map<NodeId, number>()
 
   constructor(truth: Truth, keys: Keys, store: ReferenceStore, hasApplication: boolean, onCommit: () => void) {
     this.#truth = truth
@@ -84,12 +82,7 @@ export class CommittedLog {
 
   advanced(id: NodeId, commitIndex: number): void {
     const record = this.#truth.record(id)
-    if (commitIndex !== record.commitIndex) this.#advance(record, commitIndex)
-    this.#lastIndexBefore.set(id, record.lastIndex)
-  }
-
-  #advance(record: NodeRecord, commitIndex: number): void {
-    const { id } = record
+    if (commitIndex === record.commitIndex) return
     if (commitIndex < record.commitIndex)
       this.#truth.world.violated('commitIndex rises', `${id} goes from ${record.commitIndex} to ${commitIndex}`)
     if (commitIndex > record.lastIndex) {
@@ -176,18 +169,13 @@ export class CommittedLog {
   #checkHolders(record: NodeRecord, { term, index }: EntryId): void {
     const { world, records, configurations } = this.#truth
     const name = `${record.id} commits entry ${index} of term ${term}`
-    const holds = (id: NodeId) => {
+    const voters = voterIds(configurations.of(record.issued))
+    const holders = voters.filter((id) => {
       const { promised, durable } = this.#truth.record(id)
       return (promised ?? durable)[index] === term
-    }
-    const isOnMajority = (terms: NodeRecord['issued']) => {
-      const voters = voterIds(configurations.of(terms))
-      return voters.filter(holds).length >= quorum(voters.length)
-    }
-    // In one turn, a leader may commit the entry, and then append a change of the voters.
-    const before = () => record.issued.slice(0, Math.max(this.#lastIndexBefore.get(record.id) ?? 0, index) + 1)
-    if (!isOnMajority(record.issued) && !isOnMajority(before())) {
-      const names = voterIds(configurations.of(record.issued)).filter(holds).join(', ') || 'none of the voters'
+    })
+    if (holders.length < quorum(voters.length)) {
+      const names = holders.join(', ') || 'none of the voters'
       world.violated('committed is durable on a majority', `${name}, durable on ${names}`)
     }
     // Each node counts the voters of its own latest configuration. A node that has lost data is refused by the others.
