@@ -30,7 +30,7 @@ export async function sendBatch(
   const errors = new Map<number, SidecarError>()
   const isDone = new Uint8Array(count)
   let hasResults = false
-  /** Whether a sidecar has said that it has accepted the lines. */
+  /** Whether an error of the whole request has said that its lines may have taken effect. */
   let wasAccepted = false
   const note = (at: number, error: SidecarError) => errors.set(at, afterEarlier(errors.get(at) ?? null, error))
 
@@ -41,13 +41,13 @@ export async function sendBatch(
     } catch (error) {
       if (!(error instanceof SidecarError)) throw error
       // An invalid request was invalid in earlier attempts, too. So those whose answer was lost had no effect.
-      if (!wasAccepted && isInvalid(error)) errors.clear()
+      if (!hasResults && !wasAccepted && isInvalid(error)) errors.clear()
       wasAccepted ||= error.status !== 0 && error.outcome !== 'not_applied'
       for (let at = 0; at < count; at++) if (!isDone[at]) note(at, error)
       if (!hasResults && errors.get(0)?.outcome === 'not_applied' && givesUp(error)) return
       throw error
     }
-    hasResults = wasAccepted = true
+    hasResults = true
     for (let at = 0; at < count; at++) {
       if (isDone[at]) continue
       const result = results[at] as object

@@ -135,11 +135,12 @@ export class Rivals {
     this.#decide(nowMs)
   }
 
+  /** Each visit is a call, too. Without limits for members, two of them would keep each other busy. */
   #isDue({ isVisiting, dueMs, isNamed, hasCalled, member }: Place, nowMs: number): boolean {
     const { raft, members, isManaged } = this.#core
     if (isVisiting || nowMs < dueMs) return false
     if (!isManaged || raft.leader === null) return true
-    // Each visit is a call, too. Without these limits, two members would keep each other busy.
+    // `dueMs` is 0 after the call of a machine that was silent or has departed. That one is visited immediately.
     const isOfMember = dueMs > 0 && members.some(({ id }) => id === member)
     if (isVoter(raft.log.configuration.configuration, raft.id)) return isNamed || hasCalled || !isOfMember
     // Only voters lead, so the other members need not look for rivals.

@@ -63,7 +63,7 @@ function changeOfVoters(members: readonly Observed[], maxVoters: number): Member
   const staying = voters.filter(({ state, isLeaving }) => state !== 'lost' && !isLeaving)
   const spare = members.filter(isSpare)
   const wanted = wantedVoters(voters.length, staying.length, spare.length, maxVoters)
-  // A member without a zone may be in any of them, so it votes only if the others would share one.
+  // A member without a zone may be in any of them, so it votes only if one zone would otherwise have three.
   const doubt = members.some(({ zone }) => zone !== null) ? 1.5 : 0
   const crowd = ({ zone }: Observed) =>
     staying.filter((voter) => voter.zone === zone).length + (zone === null ? doubt : 0)

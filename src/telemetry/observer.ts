@@ -68,12 +68,8 @@ export function createObserver({ logger, metrics, activity }: ObserverOptions): 
           return
         }
         case 'leader':
-          if (event.leader === null)
-            tell('warn', event, `No leader is known in term ${event.term}${whyLost(event.lost)}`)
-          else {
-            const why = event.lost?.id === event.leader ? '' : whyLost(event.lost)
-            tell('info', event, `${nodeName(event.leader)} leads in term ${event.term}${why}`)
-          }
+          if (event.leader === null) tell('warn', event, `No leader is known in term ${event.term}${whyLost(event)}`)
+          else tell('info', event, `${nodeName(event.leader)} leads in term ${event.term}${whyLost(event)}`)
           return
         case 'configuration':
           membersChanged(event)
@@ -123,8 +119,8 @@ function storageSentence({ isFull, isStalled }: { readonly isFull: boolean; read
   return [...(isStalled ? [hang] : []), ...(isFull ? [full] : [])].join('. ')
 }
 
-function whyLost(lost: LostLeader | null): string {
-  if (lost === null) return ''
+function whyLost({ leader, lost }: { readonly leader: string | null; readonly lost: LostLeader | null }): string {
+  if (lost === null || lost.id === leader) return ''
   const id = nodeName(lost.id)
   const sentences = {
     disconnected: `the connection to ${id} was lost`,
