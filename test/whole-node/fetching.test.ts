@@ -168,6 +168,19 @@ describe('a member that stands by', () => {
     assert.equal(read.state, 'resolved')
   })
 
+  test('answers the calls of another member with one visit per minute', async () => {
+    const founding = { digest: 'same', after: { term: 0, index: 0 } }
+    const kit = await standby({ surroundings: { founding, addresses: [] } })
+    kit.transport.places.set('n7:1', { type: 'member', id: 'n7', founding, cluster: null })
+    const visits: number[] = []
+    for (const seconds of [20, 20, 40]) {
+      kit.transport.events?.called('n7:1')
+      await pass(kit, seconds)
+      visits.push(kit.transport.visits.length)
+    }
+    assert.deepEqual(visits, [1, 1, 2])
+  })
+
   test('does not refuse a vote because of a leader that it has not heard itself', async () => {
     const kit = await standby()
     await kit.receive(requestPreVote({ term: 2, from: 'n3' }))
@@ -269,28 +282,19 @@ describe('a follower that relays the log', () => {
     )
   })
 
-  test('keeps the log for a member that fetches, but not for one that has stopped', async () => {
-    const kit = await relay({ raft: { maxLogEntries: 1 } })
-    await append(kit, 2)
-    await kit.receive(fetchEntries('n4', 0))
-    await append(kit, 8)
-    await kit.finish(kit.node.takeSnapshot())
-    await kit.advance(momentMs)
-    assert.equal(kit.node.status().firstIndex, 3)
-    await kit.advance(7000)
-    assert.equal(kit.node.status().firstIndex, 10)
-  })
-
-  test('keeps the log for a member that fetches, also when MAX_LOG_ENTRIES is 0', async () => {
-    const kit = await relay({ raft: { maxLogEntries: 0 } })
-    await append(kit, 2)
-    await kit.receive(fetchEntries('n4', 0))
-    await append(kit, 8)
-    await kit.finish(kit.node.takeSnapshot())
-    await kit.advance(momentMs)
-    await kit.receive(fetchEntries('n4', 2, { isEager: true }))
-    assert.deepEqual(relayed(kit, 'n4').at(-1), [3, 4, 5, 6, 7, 8, 9, 10])
-  })
+  for (const maxLogEntries of [0, 1]) {
+    test(`keeps more than ${maxLogEntries} entries for a member that fetches, but not for one that has stopped`, async () => {
+      const kit = await relay({ raft: { maxLogEntries } })
+      await append(kit, 2)
+      await kit.receive(fetchEntries('n4', 0))
+      await append(kit, 8)
+      await kit.finish(kit.node.takeSnapshot())
+      await kit.advance(momentMs)
+      assert.equal(kit.node.status().firstIndex, 3)
+      await kit.advance(7000)
+      assert.equal(kit.node.status().firstIndex, 11 - maxLogEntries)
+    })
+  }
 
   test('offers its snapshot to a member that needs entries from before its log', async () => {
     const kit = await relay()
