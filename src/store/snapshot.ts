@@ -207,6 +207,8 @@ class StoreReader {
       !isIndex(jobSequence)
     )
       throw this.invalid(`is not the head "${format}…"`)
+    // Beyond 2^53, adding 1 changes nothing, so the search for a free job id would never end.
+    if (jobSequence > 2 ** 52) throw this.invalid('has an impossible count of jobs')
     // A time in the future would keep every key for too long.
     if (clusterTimeMs > this.#lastClusterTimeMs) throw this.invalid('has a cluster time that the log has not reached')
     Object.assign(tables, { maxKeys, version, maxBytes })

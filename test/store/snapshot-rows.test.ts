@@ -51,6 +51,7 @@ for (const [damage, before, after] of [
   ['two jobs with one id', 'j ["b"', 'j ["a"'],
   ['two jobs with one place', '"b",true,2', '"b",true,1'],
   ['a job after the last one', '"jobSequence":2', '"jobSequence":1'],
+  ['a count of jobs that cannot rise any more', '"jobSequence":2', `"jobSequence":${Number.MAX_SAFE_INTEGER}`],
   ['a running job without a session', '0,"waiting"', '0,"running"'],
   ['a running job of a session that does not work', '"session":"s","token"', '"session":"t","token"'],
   ['the token of a job from the future', '"token":7', '"token":99'],
