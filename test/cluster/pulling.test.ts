@@ -102,6 +102,11 @@ describe('a client that was away while the log was compacted', () => {
 
     written.push((await n1.propose('after')).index)
     const last = Math.max(...written)
+    // A snapshot may still be due, which would move the first index between the two reads.
+    const snapshot = await n1.snapshot()
+    await until('the last compaction', async () => {
+      return (await n1.status()).firstIndex > snapshot.index - Number(often.MAX_LOG_ENTRIES)
+    })
 
     const { code, status, firstIndex } = await compacted(collectUntil(n1, last, known))
     assert.deepEqual([code, status], ['compacted', 410])
