@@ -2,18 +2,13 @@
 // entry only to the voters. A request stays open until there is something to say. Members that wait for nothing get
 // their entries together, ten times per second by default, because large batches cost little.
 
+import { maxKeptEntries } from '../raft/compaction.ts'
 import { isVoter } from '../raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../raft/entry.ts'
 import type { Core } from './core.ts'
 import type { Lags } from './lag.ts'
 import type { FetchEntries } from './peer-messages.ts'
 import type { Snapshots } from './snapshots.ts'
-
-/**
- * The log keeps at most this many entries for members that lag. It does not depend on MAX_LOG_ENTRIES: with a low value
- * there, a member that lacks one batch would need a snapshot again and again.
- */
-const maxKeptEntries = 1_000_000
 
 interface Fetching {
   request: FetchEntries

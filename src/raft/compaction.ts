@@ -1,8 +1,15 @@
 // Removes entries from the log (§7) when a snapshot holds them and no follower is about to need them.
 
 import { assert } from './assert.ts'
+import { isSilent } from './replication.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
 import type { RaftState } from './state.ts'
+
+/**
+ * The log keeps at most this many entries for a member that is catching up. It does not depend on MAX_LOG_ENTRIES: with
+ * a low value there, the member would need a snapshot again and again.
+ */
+export const maxKeptEntries = 1_000_000
 
 /** This node has taken a snapshot of its own state. */
 export function handleSnapshotTaken(s: RaftState, snapshot: SnapshotMetadata): void {
@@ -31,6 +38,7 @@ export function compact(s: RaftState, neededFrom: number): void {
     s.log.durableIndex,
     neededFrom - 1,
     ...snapshotsInTransfer(s),
+    ...recoveringFollowers(s),
   )
   if (through <= s.log.base.index) return
   s.log.compactTo(through)
@@ -46,4 +54,17 @@ function snapshotsInTransfer(s: RaftState): number[] {
   return [...s.role.progress.values()]
     .filter((progress) => progress.state === 'snapshot' && progress.hasRoom)
     .map((progress) => progress.nextIndex - 1)
+}
+
+/**
+ * Last indexes of the followers that have received a snapshot, and now get the entries after it. Without these entries,
+ * a follower whose transfer took long would need the next snapshot immediately.
+ */
+function recoveringFollowers(s: RaftState): number[] {
+  if (s.role.name !== 'leader' || s.storage.isFull) return []
+  const oldest = Math.max(s.log.base.index, s.commitIndex - maxKeptEntries)
+  return [...s.role.progress.values()]
+    .filter((progress) => progress.isRecovering && progress.hasRoom && !isSilent(s, progress))
+    .map((progress) => progress.matchIndex)
+    .filter((index) => index >= oldest)
 }

@@ -29,6 +29,8 @@ export class Progress {
   lost = false
   /** Whether, at the last heartbeat, the follower held everything that was committed at the heartbeat before. */
   hasCaughtUp = false
+  /** Whether the follower needed a snapshot, and has not reached the commit index since. */
+  isRecovering = false
   /** The commit index that the follower was last sent. */
   sentCommitIndex = 0
   /**
@@ -90,6 +92,7 @@ export class Progress {
       () => `A snapshot through ${index} is useless for a follower that matches through ${this.matchIndex}`,
     )
     this.#become('snapshot', index + 1)
+    this.isRecovering = true
   }
 
   probeSent(): void {

@@ -213,6 +213,7 @@ export function recordAnswer(s: RaftState, progress: Progress, message: AppendEn
 
 function handleMatch(s: RaftState, progress: Progress, matchIndex: number): boolean {
   const isNew = progress.matched(matchIndex, s.nowMs)
+  if (progress.matchIndex >= s.commitIndex) progress.isRecovering = false
   // The follower answered a probe, or it received the snapshot or did not need it. Its durable log may still end before
   // this log begins, because later entries are not on its disk yet. Then do not send a snapshot, but ask again at the
   // next heartbeat.

@@ -196,6 +196,49 @@ describe('while a follower is being sent a snapshot', () => {
   })
 })
 
+describe('after a follower has received a snapshot', () => {
+  /** n2 has the snapshot through entry 6. The leader has taken a newer one, through entry 8. */
+  function recovering(): TestNode {
+    const node = withLaggard()
+    node.propose(1, 1)
+    node.receive(accepted(2, 8, 'n3'))
+    node.takeSnapshot()
+    node.receive(accepted(2, 6, 'n2'))
+    node.tick()
+    return node
+  }
+
+  test('the log keeps the entries that the follower lacks, so it needs no second snapshot', () => {
+    const node = recovering()
+    assert.equal(node.raft.log.base.index, 6)
+    node.receive(accepted(2, 7, 'n2'))
+    node.tick(heartbeatIntervalMs)
+    assert.deepEqual([node.raft.log.base.index, node.isSendingSnapshot('n2')], [7, false])
+  })
+
+  const releases: Readonly<Record<string, (node: TestNode) => void>> = {
+    'the follower has caught up once': (node) => node.receive(accepted(2, 8, 'n2')),
+    'the disk of the follower is full': (node) => node.receive(acceptedByFull(2, 6, 'n2')),
+    'the disk of the leader is full': (node) => node.storage(true),
+    'the follower has been silent for ten election timeouts': (node) => {
+      for (let waitedMs = 0; waitedMs <= 10 * electionTimeoutMaxMs; waitedMs += heartbeatIntervalMs) {
+        node.receive(accepted(2, 9, 'n3'))
+        node.tick(heartbeatIntervalMs)
+      }
+    },
+  }
+  for (const [what, release] of Object.entries(releases)) {
+    test(`the log keeps those entries only until ${what}`, () => {
+      const node = recovering()
+      node.propose(1)
+      release(node)
+      node.receive(accepted(2, 9, 'n3'))
+      node.takeSnapshot()
+      assert.equal(node.raft.log.base.index, 9)
+    })
+  }
+})
+
 describe('on a full disk', () => {
   test('the log immediately drops every entry that the snapshot covers', () => {
     const node = tenCommitted(5)

@@ -874,6 +874,10 @@ export const plantedBugs: readonly PlantedBug[] = [
     directed: 'test/raft/compaction.test.ts: while a follower is being sent a snapshot',
   },
   {
+    ...bug('log compacted while a follower catches up', 'raft/compaction.ts', '...recoveringFollowers(s),', ''),
+    directed: 'test/raft/compaction.test.ts: after a follower has received a snapshot',
+  },
+  {
     ...bug(
       'install acknowledged before it is durable',
       'raft/install-snapshot.ts',
