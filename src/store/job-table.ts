@@ -2,7 +2,7 @@
 
 import type { JobState } from './coordination-command.ts'
 import { hasEnded, type Job, jobBytes } from './job.ts'
-import { shardOf } from './key-values.ts'
+import { JobIndex } from './job-index.ts'
 import { compareTexts, Ordered } from './ordered.ts'
 
 /** The position of a job among those of its state. */
@@ -31,8 +31,7 @@ export class JobTable {
   readonly #grouped = new Ordered<Job, GroupPlace>(
     (a, b) => compareTexts(a.group ?? '', b.group ?? '') || a.sequence - b.sequence,
   )
-  /** In shards, for the same reason as keys. */
-  readonly #byId: (Map<string, Job> | undefined)[] = []
+  readonly #byId = new JobIndex()
   #sizeBytes = 0
 
   get sizeBytes(): number {
@@ -40,7 +39,7 @@ export class JobTable {
   }
 
   get(id: string): Job | undefined {
-    return this.#byId[shardOfId(id)]?.get(id)
+    return this.#byId.get(id)
   }
 
   /** The job for which the other jobs of this group wait. */
@@ -49,9 +48,12 @@ export class JobTable {
     return first?.group === group ? first : undefined
   }
 
-  /** `old` is null for a new job, and `next` for a deleted one. Both have the same id and group. */
+  /**
+   * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id and
+   * group.
+   */
   replace(old: Job | null, next: Job | null): void {
-    const { id, group } = (old ?? next) as Job
+    const { group } = (old ?? next) as Job
     const readyBefore = group === null ? old : this.firstOf(group)
     if (old !== null) {
       this.byState[old.state].remove(old)
@@ -59,11 +61,8 @@ export class JobTable {
       if (group !== null && !hasEnded(old)) this.#grouped.remove(old)
       this.#sizeBytes -= jobBytes(old)
     }
-    const shard = shardOfId(id)
-    this.#byId[shard] ??= new Map()
-    if (next === null) this.#byId[shard].delete(id)
-    else {
-      this.#byId[shard].set(id, next)
+    this.#byId.replace(old, next)
+    if (next !== null) {
       this.byState[next.state].add(next)
       this.#clockOf(next)?.add(next)
       if (group !== null && !hasEnded(next)) this.#grouped.add(next)
@@ -80,11 +79,6 @@ export class JobTable {
     if (state !== 'done' && state !== 'cancelled') return null
     return isNamed ? this.namedResults : this.results
   }
-}
-
-/** Ids that were counted up share a shard. So the jobs of one entry touch little memory, which is much faster. */
-function shardOfId(id: string): number {
-  return shardOf(id, id.length - 2)
 }
 
 function byTime(a: JobPlace, b: JobPlace): number {

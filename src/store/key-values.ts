@@ -231,8 +231,8 @@ function bytesOf(key: string, valueJson: string | null): number {
 }
 
 /** Only so many characters of the key count. */
-export function shardOf(key: string, length = key.length): number {
+export function shardOf(key: string): number {
   let hash = 0
-  for (let i = 0; i < length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0
+  for (let i = 0; i < key.length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0
   return (hash ^ (hash >>> 8) ^ (hash >>> 16)) & (shardCount - 1)
 }

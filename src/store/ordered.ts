@@ -14,6 +14,11 @@ export class Ordered<Value extends Place, Place = Value> {
   readonly #chunks: Value[][] = []
   readonly #compare: (a: Place, b: Place) => number
   #size = 0
+  /**
+   * Number of empty places at the beginning of the first chunk. A queue mostly removes its first value, and moving the
+   * others each time is slow.
+   */
+  #gap = 0
 
   constructor(compare: (a: Place, b: Place) => number) {
     this.#compare = compare
@@ -24,7 +29,7 @@ export class Ordered<Value extends Place, Place = Value> {
   }
 
   get first(): Value | undefined {
-    return this.#chunks[0]?.[0]
+    return this.#chunks[0]?.[this.#gap]
   }
 
   /** Adds a value whose place is free. */
@@ -45,16 +50,32 @@ export class Ordered<Value extends Place, Place = Value> {
 
   /** Removes the value at this place, if there is one. */
   remove(place: Place): void {
-    const isFirst = this.first === place
-    const at = isFirst ? 0 : this.#chunkOf(place)
+    if (this.first === place) {
+      this.#removeFirst()
+      return
+    }
+    const at = this.#chunkOf(place)
     const chunk = this.#chunks[at]
     if (chunk === undefined) return
-    const within = isFirst ? 0 : firstFrom(chunk, place, this.#compare)
-    if (!isFirst && this.#compare(chunk[within] as Value, place) !== 0) return
+    const within = firstFrom(chunk, place, this.#compare)
+    if (this.#compare(chunk[within] as Value, place) !== 0) return
     this.#size--
     if (chunk.length === 1) this.#chunks.splice(at, 1)
-    else if (within === 0) chunk.shift()
     else chunk.splice(within, 1)
+  }
+
+  #removeFirst(): void {
+    const chunk = this.#chunks[0] as (Value | undefined)[]
+    this.#size--
+    chunk[this.#gap++] = undefined
+    if (this.#gap < chunk.length) return
+    this.#chunks.shift()
+    this.#gap = 0
+  }
+
+  #closeGap(): void {
+    if (this.#gap > 0) this.#chunks[0]?.splice(0, this.#gap)
+    this.#gap = 0
   }
 
   /** The value at this place, or the next one after it. */
@@ -75,11 +96,13 @@ export class Ordered<Value extends Place, Place = Value> {
 
   /** All values, as a copy. It copies only references, so a million take a few milliseconds. */
   all(): readonly Value[] {
+    this.#closeGap()
     return ([] as Value[]).concat(...this.#chunks)
   }
 
-  /** Position of the first chunk that does not end before this place. */
+  /** Position of the first chunk that does not end before this place. The chunks have no gap afterwards. */
   #chunkOf(place: Place): number {
+    this.#closeGap()
     let low = 0
     let high = this.#chunks.length
     while (low < high) {

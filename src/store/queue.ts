@@ -55,6 +55,12 @@ export class Queue {
   #settings: QueueSettings = defaultSettings
   /** Cluster times of the last starts, while there is a rate. */
   #startsMs: number[] = []
+  /**
+   * The last start and the last end of an attempt. Jobs that start and end together share their `Runs`, which halves
+   * the objects that each job keeps alive.
+   */
+  #started: { readonly before: Runs; readonly runs: Runs } | null = null
+  #stopped: { readonly before: Runs; readonly index: number; readonly runs: Runs } | null = null
 
   constructor(name: string, sessions: Sessions) {
     this.name = name
@@ -143,9 +149,13 @@ export class Queue {
     const { clusterTimeMs, timestampMs: endedMs } = now
     this.workers.stop(session, id, outcome === 'failed' || outcome === 'timed-out' ? clusterTimeMs : null)
     this.#sessions.notify({ about: 'job', session, queue: this.name, id })
+    const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
+    if (last?.history.at(-1)?.outcome === outcome && last.history.at(-1)?.error === error) return last
     const attempt = { token, outcome, error, endedMs }
     const history = runs.history.length === 0 ? [attempt] : runs.history.slice(1 - maxHistory).concat(attempt)
-    return { attempts, session: null, token: 0, clusterTimeMs, history }
+    const stopped = { attempts, session: null, token: 0, clusterTimeMs, history }
+    this.#stopped = { before: runs, index: now.index, runs: stopped }
+    return stopped
   }
 
   // What people do
@@ -205,7 +215,8 @@ export class Queue {
     this.#assign(now, budget)
   }
 
-  #assign({ index: token, clusterTimeMs, timestampMs }: Now, budget: Budget): void {
+  #assign(now: Now, budget: Budget): void {
+    const { index: token, clusterTimeMs, timestampMs } = now
     while (budget.left > 0 && this.#nextStartMs <= clusterTimeMs) {
       budget.left--
       const session = this.workers.next as string
@@ -214,7 +225,7 @@ export class Queue {
         continue
       }
       const job = this.jobs.ready.first as Job
-      const runs = { attempts: job.runs.attempts + 1, session, token, clusterTimeMs, history: job.runs.history }
+      const runs = this.#runsOfStart(job.runs, session, now)
       this.jobs.replace(job, jobWith(job, 'running', timestampMs, runs, job.json))
       this.workers.start(session, job.id, token)
       this.#sessions.notify({ about: 'job', session, queue: this.name, id: job.id })
@@ -222,6 +233,14 @@ export class Queue {
       if (rate !== null && this.#startsMs.push(clusterTimeMs) >= 2 * rate.jobs)
         this.#startsMs = this.#startsMs.slice(-rate.jobs)
     }
+  }
+
+  #runsOfStart(before: Runs, session: string, { index: token, clusterTimeMs }: Now): Runs {
+    const last = this.#started
+    if (last?.before === before && last.runs.token === token && last.runs.session === session) return last.runs
+    const runs = { attempts: before.attempts + 1, session, token, clusterTimeMs, history: before.history }
+    this.#started = { before, runs }
+    return runs
   }
 
   /** Cluster time from which the next job may start. */

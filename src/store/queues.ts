@@ -6,6 +6,8 @@ import { compareTexts } from './ordered.ts'
 import { Queue } from './queue.ts'
 import type { Session, Sessions } from './sessions.ts'
 
+type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
+
 export class Queues {
   /** Counts the jobs that were added or retried. */
   sequence = 0
@@ -87,24 +89,10 @@ export class Queues {
   }
 
   /** The running job that a worker wants to finish, or why it cannot. */
-  findRunning({
-    queue: name,
-    id,
-    token,
-    outcome,
-  }: FinishJob): { readonly queue: Queue; readonly job: Job } | RefusalCode {
-    const queues = name === undefined ? this.#sorted : [this.get(name)]
-    let found: ReturnType<Queues['findRunning']> | null = null
-    for (const queue of queues) {
-      const job = queue?.jobs.get(id)
-      if (queue === undefined || job === undefined) continue
-      const isRunning = job.state === 'running' && job.runs.token === token
-      const ended = job.runs.history.find((attempt) => attempt.token === token)
-      if (!isRunning && ended === undefined) continue
-      if (found !== null) return 'job-ambiguous'
-      found = isRunning ? { queue, job } : ended?.outcome === outcome ? 'job-finished' : 'job-passed-on'
-    }
-    return found ?? 'job-passed-on'
+  findRunning(finish: FinishJob): Found {
+    if (finish.queue !== undefined) return attemptIn(this.get(finish.queue), finish) ?? 'job-passed-on'
+    const found = this.#sorted.flatMap((queue) => attemptIn(queue, finish) ?? [])
+    return found.length > 1 ? 'job-ambiguous' : (found[0] ?? 'job-passed-on')
   }
 
   /** Takes back the jobs of an ended session, as far as the budget allows. */
@@ -113,4 +101,15 @@ export class Queues {
       if (workers.has(id)) this.change(name).dismiss(id, state === 'closed', now, budget)
     }
   }
+}
+
+/** Null when the queue does not know this attempt. */
+function attemptIn(queue: Queue | undefined, { id, token, outcome }: FinishJob): Found | null {
+  const job = queue?.jobs.get(id)
+  if (queue === undefined || job === undefined) return null
+  if (job.state === 'running' && job.runs.token === token) return { queue, job }
+  for (const ended of job.runs.history) {
+    if (ended.token === token) return ended.outcome === outcome ? 'job-finished' : 'job-passed-on'
+  }
+  return null
 }

@@ -14,17 +14,15 @@ type ObjectOf<All extends Fields> = {
   readonly [Name in OptionalNames<All>]?: ValueOf<All[Name]>
 }
 
-/** An object with these fields. Other fields are ignored. */
+/**
+ * An object with these fields. Other fields are ignored. The check is compiled, because a loop over the names is
+ * several times slower, and every node runs it for each job.
+ */
 export function object<All extends Fields>(fields: All): Shape<ObjectOf<All>> {
   const names = Object.keys(fields)
-  const shapes = Object.values(fields)
-  return (value): value is ObjectOf<All> => {
-    if (typeof value !== 'object' || value === null) return false
-    for (let i = 0; i < names.length; i++) {
-      if (!shapes[i]?.((value as Record<string, unknown>)[names[i] as string])) return false
-    }
-    return true
-  }
+  const checks = names.map((name, at) => ` && shape${at}(value[${JSON.stringify(name)}])`).join('')
+  const body = `return (value) => typeof value === 'object' && value !== null${checks}`
+  return new Function(...names.map((_, at) => `shape${at}`), body)(...Object.values(fields))
 }
 
 export function tuple<All extends readonly Shape<unknown>[]>(...shapes: All) {
@@ -37,7 +35,10 @@ export function listOf<Value>(shape: Shape<Value>, maxLength: number): Shape<rea
 }
 
 export function either<All extends readonly Shape<unknown>[]>(...shapes: All): Shape<ValueOf<All[number]>> {
-  return (value): value is ValueOf<All[number]> => shapes.some((shape) => shape(value))
+  return (value): value is ValueOf<All[number]> => {
+    for (const shape of shapes) if (shape(value)) return true
+    return false
+  }
 }
 
 export function oneOf<const Values extends readonly unknown[]>(...values: Values): Shape<Values[number]> {

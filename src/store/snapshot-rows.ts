@@ -42,12 +42,21 @@ export function* encodeRows({ sessions, claims, schedules, queues }: RowsCopy): 
   for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
   for (const { head, jobs } of queues) {
     yield `q ${JSON.stringify(head)}\n`
-    for (const ofState of jobs) for (const job of ofState) yield jobLine(job)
+    for (const ofState of jobs) yield* jobLines(ofState)
   }
 }
 
-function jobLine({ id, isNamed, sequence, group, priority, state, atMs, runs, json }: Job): string {
-  return `j ${JSON.stringify([id, isNamed, sequence, group, priority, state, atMs, runs === noRuns ? null : runs])}\t${json}\n`
+/** Neighbours usually share their time and their runs, which take most of the time to print. */
+function* jobLines(jobs: readonly Job[]): Generator<string, void, undefined> {
+  let last: Job | undefined
+  let end = ''
+  for (const job of jobs) {
+    const { id, isNamed, sequence, group, priority, state, atMs, runs, json } = job
+    if (last?.runs !== runs || last.atMs !== atMs || last.state !== state)
+      end = JSON.stringify([state, atMs, runs === noRuns ? null : runs]).slice(1)
+    last = job
+    yield `j [${JSON.stringify(id)},${isNamed},${sequence},${group === null ? null : JSON.stringify(group)},${priority},${end}\t${json}\n`
+  }
 }
 
 /** Refuses every row that would break a rule of its table, because a snapshot may come from anywhere. */

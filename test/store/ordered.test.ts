@@ -7,6 +7,21 @@ import { Ordered } from '../../src/store/ordered.ts'
 
 const ascending = (a: number, b: number) => a - b
 
+test('the set stays sorted while its first values leave and others arrive before, among and after them', () => {
+  const ordered = new Ordered(ascending)
+  const model = Array.from({ length: 700 }, (_, at) => at)
+  for (const value of model) ordered.add(value)
+  for (let round = 1; model.length > 0; round++) {
+    ordered.remove(model.shift() as number)
+    const arriving = round % 7 === 0 ? [[-round], [round + 3.5], [1000 + round]][round % 3] : []
+    for (const value of arriving ?? []) ordered.add(value)
+    model.push(...(arriving ?? []))
+    model.sort(ascending)
+    assert.deepEqual([ordered.size, ordered.first], [model.length, model[0]])
+    if (round % 50 === 0) assert.deepEqual(ordered.all(), model)
+  }
+})
+
 test('the set behaves like a sorted array', () => {
   const range = fc.record({
     adds: fc.boolean(),

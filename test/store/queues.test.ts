@@ -60,6 +60,19 @@ test('a finish and its changes take effect once, and only with the token of the 
   assert.deepEqual([attempts, kit.job('a').json, kit.store.get('k')?.valueJson], [1, '2', '2'])
 })
 
+test('jobs that start and end in the same entries keep their own outcomes and errors', () => {
+  const kit = working(0)
+  const ends = [['done'], ['done'], ['failed', 'x'], ['failed', 'y'], ['released'], ['done']] as const
+  const ids = ends.map(() => kit.add())
+  kit.work('w', ends.length)
+  const token = kit.index
+  kit.transact(ends.map(([outcome, error], at) => ({ op: 'finish', id: ids[at] as string, token, outcome, error })))
+  assert.deepEqual(
+    ids.map((id) => kit.job(id).runs.history.map(({ outcome, error }) => [outcome, error ?? undefined])),
+    ends.map(([outcome, error]) => [[outcome, error]]),
+  )
+})
+
 test('a finish must name its queue when two jobs have the same id and token, also after one has ended', () => {
   const kit = working(1)
   kit.run({ op: 'work', queue: 'r', session: 'w', slots: 1 })
