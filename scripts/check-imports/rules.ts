@@ -78,6 +78,7 @@ const folders: Readonly<Record<string, Folder>> = {
     values: [
       'errors',
       'json',
+      'json-syntax',
       'schema',
       'telemetry',
       'config/address.ts',

@@ -4,6 +4,8 @@
 import type { FastifyReply } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../errors.ts'
+import { maxJsonDepth } from '../json.ts'
+import { isJson } from '../json-syntax.ts'
 import { keyProblem } from '../store/command.ts'
 import {
   type AddJob,
@@ -16,7 +18,7 @@ import {
 import type { ChangeResult } from '../store/transactions.ts'
 import { answerWrite } from './answer.ts'
 import { proposalHeaders } from './commands.ts'
-import { checked, parseExact, quoted } from './exact-body.ts'
+import { checked, onOneLine, parseExact, quoted } from './exact-body.ts'
 import { Duration, durationOf, nameOf, queueNameOf, Time, timeOf } from './fields.ts'
 import type { ApiContext } from './options.ts'
 import { refuseConditions } from './parameters.ts'
@@ -228,7 +230,35 @@ function changeText(result: ChangeResult): string {
 
 const exactFields = ['value', 'data', 'result']
 
-function transactionOf(body: Buffer, what: string): Transaction {
+/** How the client library begins a change without options. The JSON of the user follows, if there is any. */
+const usualChanges = [
+  /set":"([\w ./:@-]+)","value":/,
+  /addJob":"([\w.:-]+)","data":/,
+  /finishJob":"([\w.:@-]+)","queue":"([\w.:-]+)","token":([1-9]\d{0,14})(,"result":)?/,
+]
+const usualHead = new RegExp(`^\\{"then":\\[\\{"(?:${usualChanges.map(({ source }) => source).join('|')})`)
+const usualEnd = '}]}'
+
+/** Reads a transaction of one such change, in half the time of the general way. Null for every other text. */
+function usualChangeOf(body: Buffer, what: string): TransactionChange | null {
+  const text = body.toString()
+  const found = usualHead.exec(text)
+  // Invalid UTF-8 has become the replacement character.
+  if (found === null || !text.endsWith(usualEnd) || text.includes('\uFFFD')) return null
+  const [{ length }, key, addJob, id = '', queue = '', token, result] = found
+  const json = text.slice(length, -usualEnd.length)
+  if (token !== undefined && result === undefined)
+    return json === '' ? finishOf(id, { token: Number(token), queue }, [], what) : null
+  if (!isJson(body.subarray(length, -usualEnd.length), maxJsonDepth)) return null
+  if (key !== undefined) return setOf(keyOf(key, `${what}: change 1`), onOneLine(json), {})
+  if (addJob !== undefined) return additionOf(addJob, onOneLine(json), {})
+  return finishOf(id, { token: Number(token), queue, result: 0 }, [onOneLine(json)], what)
+}
+
+/** Throws Refusal, with `what` as the subject. */
+export function transactionOf(body: Buffer, what: string): Transaction {
+  const usual = usualChangeOf(body, what)
+  if (usual !== null) return { changes: [usual] }
   const { parsed, texts } = parseExact(body, what, exactFields)
   const outline = checked(Outline, parsed, what)
   const conditions = outline.if?.map((one, at) => conditionOf(one, `${what}: condition ${at + 1}`))
@@ -316,7 +346,7 @@ export function finishOf(
   what: string,
 ): FinishJob {
   const { token, queue, result, error, retryIn, release } = fields
-  if ([result, error, release].filter((one) => one !== undefined).length > 1)
+  if (Number(result !== undefined) + Number(error !== undefined) + Number(release !== undefined) > 1)
     throw new Refusal('invalid-command', `${what} has more than one of result, error and release: give one of them.`)
   if (retryIn !== undefined && error === undefined)
     throw new Refusal('invalid-command', `${what} has \`retryIn\` without \`error\`: say what went wrong.`)
