@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events'
 import type { Outcome } from '../errors.ts'
 import { afterEarlier, errorOf, parse, SidecarError } from './error.ts'
 import { exactJson, type Json } from './exact-json.ts'
-import { type Fetch, type Send, sendOver } from './http.ts'
+import { type Fetch, type Send, sendOver, type Use } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
 import { NumberedKeys } from './numbered-keys.ts'
 import type { OnError } from './reports.ts'
@@ -163,8 +163,9 @@ export class Caller {
    * Makes one attempt of a call that may be repeated, and asks the sidecar to answer within `attemptMs`. Every method
    * but GET may propose something.
    */
-  attempt({ method, path, query, headers, body }: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
-    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body }
+  attempt(request: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
+    const { method, path, query, headers, body, isShared } = request
+    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body, isShared }
     return this.#ask(this.json, timed, attemptMs, signal, method !== 'GET')
   }
 
@@ -199,7 +200,7 @@ export class Caller {
     const limited = new LimitedSignal(this.#closing.signal, signal)
     try {
       limited.limit(timeoutMs + graceMs)
-      const response = await this.#open(request, limited, false)
+      const response = await this.#open(request, limited, request.isShared ? 'shared' : 'call')
       return await textOf(response)
     } catch (cause) {
       throw this.#failure(cause, signal, proposes)
@@ -222,7 +223,7 @@ export class Caller {
     const limited = new LimitedSignal(this.#closing.signal, signal)
     try {
       limited.limit(timeoutMs)
-      const response = await this.#open(request, limited, true)
+      const response = await this.#open(request, limited, 'stream')
       if (response.status >= 300) throw problemOf(await textOf(response))
       opened(response)
       // The time that the reader needs for a part does not count as idle.
@@ -241,11 +242,11 @@ export class Caller {
     }
   }
 
-  #open({ method, path, query, headers, body }: ApiRequest, limited: LimitedSignal, isStream: boolean) {
+  #open({ method, path, query, headers, body }: ApiRequest, limited: LimitedSignal, use: Use) {
     const search = new URLSearchParams(query).toString()
     const all = { ...this.#authorization, ...headers }
     const init = body === undefined ? { method, headers: all } : { method, headers: all, body }
-    return this.#send(search === '' ? path : `${path}?${search}`, init, limited, isStream)
+    return this.#send(search === '' ? path : `${path}?${search}`, init, limited, use)
   }
 
   /** The SidecarError for a failed exchange. Rethrows errors of the caller. */

@@ -3,6 +3,7 @@
 
 import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http'
 import { urlToHttpOptions } from 'node:url'
+import { DirectConnections, maxIdleMs } from './direct-connections.ts'
 import type { LimitedSignal } from './limited-signal.ts'
 
 /** Uint8Array<ArrayBuffer>, written so that TypeScript before 5.7 also reads the types of the package. */
@@ -25,25 +26,32 @@ export type Fetch = (
   readonly body?: unknown
 }>
 
-/** Streams have their own connections, so they do not count towards the limit for other calls. */
+/**
+ * `shared`: a request of gathered writes. It and streams have their own connections, so they do not count towards the
+ * limit for other calls.
+ */
+export type Use = 'call' | 'shared' | 'stream'
+
 export type Send = (
   path: string,
   init: Omit<Parameters<Fetch>[1], 'signal'>,
   limited: LimitedSignal,
-  isStream: boolean,
+  use: Use,
 ) => ReturnType<Fetch>
 
 /** `closing` closes all connections. */
 export function sendOver(url: string, closing: AbortSignal): Send {
   const { hostname, port, auth, socketPath } = targetOf(url)
-  // The sidecar closes an idle connection after 75 s. The client closes it earlier, so that it never sends a request on
-  // a closed connection.
-  const agent = new Agent({ keepAlive: true, timeout: 60_000, maxSockets: 64 })
+  const agent = new Agent({ keepAlive: true, timeout: maxIdleMs, maxSockets: 64 })
   closing.addEventListener('abort', () => agent.destroy())
-  return async (path, { method, headers: given, body }, limited, isStream) => {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+  const direct = socketPath
+    ? new DirectConnections({ path: socketPath }, 'localhost', closing)
+    : new DirectConnections({ host: hostname as string, port: Number(port ?? 80) }, new URL(url).host, closing)
+
+  function throughNode(...[path, { method, headers, body }, limited, use]: Parameters<Send>): Promise<IncomingMessage> {
+    return new Promise((resolve, reject) => {
       limited.throwIfAborted()
-      const options = { hostname, port, auth, socketPath, method, path, headers: given, agent: !isStream && agent }
+      const options = { hostname, port, auth, socketPath, method, path, headers, agent: use !== 'stream' && agent }
       const sent = request(options, resolve)
       sent.on('error', reject)
       // The request's own option `signal` does not reject while the request waits for a connection.
@@ -53,6 +61,12 @@ export function sendOver(url: string, closing: AbortSignal): Send {
       }
       sent.end(body)
     })
+  }
+
+  return async (path, init, limited, use) => {
+    const posted = use === 'shared' && !auth ? direct.post(path, init.headers, init.body as string, limited) : null
+    const response = await (posted ?? throughNode(path, init, limited, use))
+    if (typeof response === 'string') return { status: 200, headers: { get: () => null }, text: async () => response }
     // An error before the first read must not end the process.
     response.on('error', () => {})
     const { statusCode = 0, headers } = response
