@@ -10,7 +10,13 @@ import { itemsOf, type PageOptions, paged, read } from './pages.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
 import { call, jsonOf, once, requestOf } from './request.ts'
 import { Retries } from './retries.ts'
-import { type Duration, durationText, type JobOptions, type Transactions } from './transactions.ts'
+import {
+  type Duration,
+  durationText,
+  type JobOptions,
+  type TransactionResponse,
+  type Transactions,
+} from './transactions.ts'
 import type { Worker, Workers, WorkOptions } from './workers.ts'
 
 export type JobState = JobResponse['state']
@@ -109,9 +115,9 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
     return answer as { readonly count: number }
   }
 
-  async function add(changes: string, options?: AddOptions): Promise<readonly AddedJob[]> {
+  function add(changes: string, options?: AddOptions): Promise<TransactionResponse> {
     const own = options && { timeoutMs: options.timeoutMs, signal: options.signal, minIndex: options.minIndex }
-    return (await transactions.send(`{"then":[${changes}]}`, own as CallOptions)).results as AddedJob[]
+    return transactions.send(`{"then":[${changes}]}`, own as CallOptions)
   }
 
   return (name) => {
@@ -130,13 +136,13 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
       name,
       async add(data, options) {
         const head = options === undefined ? plainHead : headOf(name, refuseUnknown('add', options, forOne))
-        return (await add(`${head}${jsonOf(caller.json, data ?? null)}}`, options))[0] as AddedJob
+        return (await add(`${head}${jsonOf(caller.json, data ?? null)}}`, options)).results[0] as AddedJob
       },
       async addMany(data, options) {
         const head = headOf(name, refuseUnknown('addMany', options, forMany))
         const added: AddedJob[] = []
         for (const step of stepsOf(data.map((one) => `${head}${jsonOf(caller.json, one ?? null)}}`))) {
-          added.push(...(await add(step.join(','), options)))
+          added.push(...((await add(step.join(','), options)).results as AddedJob[]))
         }
         return added
       },

@@ -44,9 +44,9 @@ interface LocalWorker {
   readonly stopped: Deferred<void>
   state: 'starting' | 'working' | 'stopping'
   /** Attempts whose handlers run. */
-  readonly running: Set<Attempt>
+  running: Set<Attempt>
   /** Attempts that the worker still waits for. */
-  readonly unfinished: Set<Attempt>
+  unfinished: Set<Attempt>
 }
 
 interface LocalQueue {
@@ -64,6 +64,7 @@ const maxSlots = 10_000
 const defaultGraceMs = 20_000
 const releasePatienceMs = 5000
 const offerAgainMs = 5000
+const renewAfterJobs = 500
 
 export class Workers {
   readonly #session: Session
@@ -71,7 +72,9 @@ export class Workers {
   readonly #json: Json
   readonly #report: OnError
   readonly #queues = new Map<string, LocalQueue>()
-  readonly #attempts = new Map<string, Attempt>()
+  #attempts = new Map<string, Attempt>()
+  /** Jobs that have arrived since the collections of attempts were renewed. */
+  #arrived = 0
   /** Attempts that a new stream may repeat, even after the answer to their finish has arrived. */
   #known = new Set<string>()
   #isClosed = false
@@ -155,6 +158,7 @@ export class Workers {
   #take(job: SessionEvents['job'], text: string): void {
     const key = keyOf(job)
     if (this.#attempts.has(key) || this.#known.has(key)) return
+    if (++this.#arrived > renewAfterJobs + this.#attempts.size) this.#renewCollections()
     const attempt = new Attempt(job, text)
     const queue = this.#queueOf(job.queue)
     const worker = freestOf(queue)
@@ -166,20 +170,30 @@ export class Workers {
     }
   }
 
+  /** An old Map or Set keeps deleted attempts alive until a full garbage collection. See node/pending.ts. */
+  #renewCollections(): void {
+    this.#arrived = 0
+    this.#attempts = new Map(this.#attempts)
+    for (const worker of this.#all()) {
+      worker.running = new Set(worker.running)
+      worker.unfinished = new Set(worker.unfinished)
+    }
+  }
+
   async #run(worker: LocalWorker, attempt: Attempt, key: string): Promise<void> {
-    const { running, unfinished, handler, report } = worker
-    running.add(attempt)
-    unfinished.add(attempt)
+    const { handler, report } = worker
+    worker.running.add(attempt)
+    worker.unfinished.add(attempt)
     // The events that arrived together come first, because one of them may end the job.
     await undefined
     const line = attempt.state === 'open' ? await attempt.run(handler, this.#json, report) : ''
-    running.delete(attempt)
+    worker.running.delete(attempt)
     if (attempt.state === 'open') {
       await attempt.finish(this.#transactions, report, line)
       this.#attempts.delete(key)
     } else if (worker.state !== 'stopping') this.#offer(worker.queue)
-    unfinished.delete(attempt)
-    if (worker.state === 'stopping' && unfinished.size === 0) worker.drained.resolve()
+    worker.unfinished.delete(attempt)
+    if (worker.state === 'stopping' && worker.unfinished.size === 0) worker.drained.resolve()
   }
 
   /** The session no longer has the job. */
@@ -248,22 +262,22 @@ export class Workers {
 
   /** A second call can shorten the grace. */
   async #stop(worker: LocalWorker, graceMs: number): Promise<void> {
-    const { queue, running, unfinished, drained, stopped } = worker
+    const { queue, drained, stopped } = worker
     const reason = ownError('worker-stopped', 'The worker has stopped')
     if (!queue.workers.has(worker)) return
     if (worker.state !== 'stopping') this.#offer(queue)
     worker.state = 'stopping'
     worker.ready.reject(reason)
-    if (unfinished.size > 0) await within(Promise.race([drained.promise, stopped.promise]), graceMs)
-    for (const attempt of running) {
-      unfinished.delete(attempt)
+    if (worker.unfinished.size > 0) await within(Promise.race([drained.promise, stopped.promise]), graceMs)
+    for (const attempt of worker.running) {
+      worker.unfinished.delete(attempt)
       if (attempt.state !== 'open') continue
       attempt.state = 'finishing'
       attempt.abort(reason)
       queue.surplus.push(attempt)
       this.#offer(queue)
     }
-    if (unfinished.size === 0) drained.resolve()
+    if (worker.unfinished.size === 0) drained.resolve()
     await within(Promise.all([drained.promise, allOffers(queue)]), releasePatienceMs)
     if (queue.workers.delete(worker)) this.#session.leave()
     stopped.resolve()

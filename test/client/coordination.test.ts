@@ -222,6 +222,20 @@ test('`close` releases jobs, and frees locks and keys only after the work has st
   )
 })
 
+test('a worker that has done many jobs still waits for a long one when it stops', async (t) => {
+  const { raft, errors } = start(t)
+  const queue = raft.queue<number>('many')
+  const mayEnd = deferred()
+  await queue.addMany(Array.from({ length: 1200 }, (_, at) => at))
+  const worker = queue.work(({ data }) => data > 0 || mayEnd.promise, { slots: 50 })
+  await until(async () => (await queue.info()).done === 1199)
+  const stopped = worker.stop()
+  await until(async () => (await queue.info()).slots === 0)
+  mayEnd.resolve()
+  await stopped
+  assert.deepEqual([(await queue.info()).done, errors], [1200, []])
+})
+
 test('after the end of a session, its work is aborted and continues in a new one', async (t) => {
   const { raft, errors } = start(t)
   const signals: AbortSignal[] = []
