@@ -216,7 +216,7 @@ export class Loop implements Turns {
   turn(): void {
     const { raft } = this.core
     const { saves, routing, readers, reads, snapshots, events, fetcher, relay, contacts } = this.parts
-    this.parts.storeApplier.applyPostponed()
+    if (this.#isTickDue || this.#isStoreDue) this.parts.storeApplier.applyPostponed()
     const nowMs = this.#options.clock.monotonicMs()
     const { leader } = raft
     // A node that rests has its tick when something wakes it anyway.
@@ -239,6 +239,17 @@ export class Loop implements Turns {
     if (this.core.state === 'stopped' || !(isTick || isResting)) return
     const delayMs = Math.max(this.parts.rest.lengthMs(nowMs), this.#tickIntervalMs)
     if (isTick || nowMs + delayMs < this.#nextTickMs - this.#tickIntervalMs) this.#scheduleTick(nowMs, delayMs)
+  }
+
+  /**
+   * Whether the store must not wait for the next tick. On a follower that no client uses, it may: applying the entries
+   * of a whole tick together takes less time, and delays fewer acknowledgements.
+   */
+  get #isStoreDue(): boolean {
+    const { proposals, reads, sessions, fetcher, storeApplier } = this.parts
+    if (this.core.raft.role.name !== 'follower' || fetcher.source !== undefined) return true
+    if (this.#options.delivery !== null || proposals.size > 0 || storeApplier.hasManyPostponed) return true
+    return reads.isUsed(this.#options.clock.monotonicMs()) || sessions.needsNotices
   }
 
   /** What depends only on time. */
@@ -315,12 +326,12 @@ export class Loop implements Turns {
       )
     }
     const committed = readers.takeCommitted(work.commitIndex, nowMs)
-    if (committed !== null && work.saves.length === 0) storeApplier.applyThrough(work.commitIndex, committed)
-    else if (committed !== null) {
-      // The next commit waits for the messages and saves of this turn, and they begin only after it. So the store
-      // waits for the next turn. If no client waits here, the end of the save or a tick brings that turn.
+    if (committed !== null) {
       storeApplier.postpone(work.commitIndex, committed)
-      if (raft.role.name === 'leader' || this.parts.proposals.size > 0) this.core.schedule()
+      // The next commit waits for the messages and saves of this turn, and they begin only after it. So the store
+      // waits for a later turn. If no client waits here, the end of the save or a tick brings that turn.
+      if (work.saves.length === 0) storeApplier.applyPostponed()
+      else if (raft.role.name === 'leader' || this.parts.proposals.size > 0) this.core.schedule()
     }
     for (const { readId, index } of work.reads) reads.answered(readId, index)
   }

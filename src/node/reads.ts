@@ -60,7 +60,7 @@ export class Reads {
 
   /** See Node.readBarrier. */
   async barrier(reader: Reader, timeoutMs: number, mode: ReadMode): Promise<number> {
-    this.#lastReadMs = this.#nowMs
+    this.noteLocalRead()
     const deadlineMs = this.#lastReadMs + timeoutMs
     const index = (mode === 'lease' ? this.#core.leaseReadIndex() : null) ?? (await this.#askQuorum(deadlineMs))
     await this.#waitFor(reader, index, deadlineMs, 'read-timeout')
@@ -70,6 +70,7 @@ export class Reads {
 
   /** See Node.waitApplied. */
   async waitApplied(reader: Reader, index: number, timeoutMs: number): Promise<void> {
+    this.noteLocalRead()
     await this.#waitFor(reader, index, this.#nowMs + timeoutMs, 'index-not-reached')
   }
 
@@ -82,7 +83,7 @@ export class Reads {
   /** See Node.noteLocalRead. */
   noteLocalRead(): void {
     const nowMs = this.#nowMs
-    // The next turn asks for entries, if this node has put that off.
+    // The next turn asks for entries or applies them, if this node has put that off.
     if (!this.isUsed(nowMs)) this.#core.schedule()
     this.#lastReadMs = nowMs
   }

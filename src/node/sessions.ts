@@ -50,6 +50,13 @@ export class Sessions {
     return this.#local.size === 0 ? Number.POSITIVE_INFINITY : checkEveryMs
   }
 
+  /** Whether a session waits for this node's store: here, or on a member that fetches the log from here. */
+  get needsNotices(): boolean {
+    if (this.#local.size > 0) return true
+    for (const member of this.#core.store.sessions.members) if (this.#relay.serves(member)) return true
+    return false
+  }
+
   // These four are described in contract.ts.
 
   async open(session: string, label: string | null, timeoutMs: number): Promise<CoordinationResult> {

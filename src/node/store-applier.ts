@@ -24,6 +24,7 @@ export class StoreApplier {
   #isReading = false
   /** Committed entries that were too many for one turn. The log may drop them from memory before their turn comes. */
   #backlog: readonly Entry[] = []
+  /** What is committed, and waits for `applyPostponed`. */
   #postponed: { readonly commitIndex: number; readonly entries: readonly Entry[] } | null = null
   /** The node has stopped: releases everything that waits for a snapshot. */
   stop: () => void = () => {}
@@ -61,8 +62,25 @@ export class StoreApplier {
     }
   }
 
-  /** Everything through this index is committed. `entries` are the last of these entries, in order. */
-  applyThrough(commitIndex: number, entries: readonly Entry[]): void {
+  /** Whether further entries should not be postponed, because they would be too many for one turn. */
+  get hasManyPostponed(): boolean {
+    return (this.#postponed?.entries.length ?? 0) >= maxEntriesInTurn / 4
+  }
+
+  /**
+   * Everything through this index is committed. `entries` are the last of these entries, in order. They wait for
+   * `applyPostponed`.
+   */
+  postpone(commitIndex: number, entries: readonly Entry[]): void {
+    const before = this.#postponed
+    const follows = before !== null && entries[0]?.index === before.commitIndex + 1
+    this.#postponed = { commitIndex, entries: follows ? [...before.entries, ...entries] : entries }
+  }
+
+  applyPostponed(): void {
+    if (this.#postponed === null) return
+    const { commitIndex, entries } = this.#postponed
+    this.#postponed = null
     this.#commitIndex = commitIndex
     const isNext = this.#loading === null && !this.#isReading && entries[0]?.index === this.#core.store.appliedIndex + 1
     if (isNext && entries.length <= maxEntriesInTurn) this.#apply(entries)
@@ -72,22 +90,12 @@ export class StoreApplier {
     }
   }
 
-  /** Like `applyThrough`, but only when `applyPostponed` is called. Call that before anything else of this class. */
-  postpone(commitIndex: number, entries: readonly Entry[]): void {
-    this.#postponed = { commitIndex, entries }
-  }
-
-  applyPostponed(): void {
-    const postponed = this.#postponed
-    this.#postponed = null
-    if (postponed !== null) this.applyThrough(postponed.commitIndex, postponed.entries)
-  }
-
   /** A snapshot through `index` replaces the log. It is on disk when `durable` resolves. */
   install(index: number, durable: Promise<void>): void {
     this.#commitIndex = index
     this.#generation++
     this.#backlog = []
+    this.#postponed = null
     const generation = this.#generation
     const isCurrent = () => this.#generation === generation && !this.#isStopped
     this.#loading = durable.then(async () => {

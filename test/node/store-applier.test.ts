@@ -85,6 +85,11 @@ class Bench {
     return this.core.store.appliedIndex
   }
 
+  commit(index: number, entries: readonly Entry[]): void {
+    this.applier.postpone(index, entries)
+    this.applier.applyPostponed()
+  }
+
   async settle(): Promise<void> {
     for (let i = 0; i < 40; i++) await turn()
   }
@@ -92,27 +97,48 @@ class Bench {
 
 test('the next committed entries are applied synchronously', () => {
   const bench = new Bench()
-  bench.applier.applyThrough(3, keyedLog(3))
+  bench.commit(3, keyedLog(3))
   assert.deepEqual(bench.applied, [1, 2, 3])
+})
+
+test('entries of several commits wait together, and are applied without reading the log', () => {
+  const bench = new Bench()
+  bench.applier.postpone(2, keyedLog(2))
+  bench.applier.postpone(3, [keyed(3)])
+  assert.deepEqual(bench.applied, [])
+  bench.applier.applyPostponed()
+  assert.deepEqual(bench.applied, [1, 2, 3])
+})
+
+test('a snapshot replaces the entries that wait', async () => {
+  const bench = new Bench()
+  bench.applier.postpone(2, keyedLog(2))
+  bench.newest = await snapshotAt(10)
+  bench.applier.install(10, Promise.resolve())
+  bench.log = [keyed(11)]
+  bench.applier.postpone(11, bench.log)
+  bench.applier.applyPostponed()
+  await bench.settle()
+  assert.deepEqual([bench.applied, bench.failures], [[11], []])
 })
 
 test('after a start, the store applies every entry of the log once and in order, while more are committed', async () => {
   const bench = new Bench()
   bench.log = keyedLog(9)
   bench.readSize = 2
-  bench.applier.applyThrough(6, [keyed(6)])
-  bench.applier.applyThrough(7, [keyed(7)])
+  bench.commit(6, [keyed(6)])
+  bench.commit(7, [keyed(7)])
   await turn()
-  bench.applier.applyThrough(9, [keyed(8), keyed(9)])
+  bench.commit(9, [keyed(8), keyed(9)])
   await bench.settle()
   assert.deepEqual([bench.applied, bench.failures], [[1, 2, 3, 4, 5, 6, 7, 8, 9], []])
 })
 
 test('many entries that are committed together do not block the event loop, and are not read again', async () => {
   const bench = new Bench()
-  bench.applier.applyThrough(5000, keyedLog(5000))
+  bench.commit(5000, keyedLog(5000))
   bench.log = [keyed(5001)]
-  bench.applier.applyThrough(5001, bench.log)
+  bench.commit(5001, bench.log)
   await bench.settle()
   assert.deepEqual([bench.appliedIndex, bench.failures], [5001, []])
   assert(bench.turns >= 4, `${bench.turns} turns`)
@@ -134,7 +160,7 @@ test('a second snapshot that is installed while the store of the first is being 
   letFirstGo()
   await bench.settle()
   assert.deepEqual([bench.appliedIndex, bench.installed], [20, 1])
-  bench.applier.applyThrough(21, [keyed(21)])
+  bench.commit(21, [keyed(21)])
   assert.deepEqual([bench.core.store.idempotencyKeys.size, bench.applied, bench.failures], [21, [21], []])
 })
 
@@ -147,7 +173,7 @@ test('entries after a snapshot are applied only when the store of the snapshot i
   })
   bench.applier.install(10, durable)
   bench.log = [keyed(11), keyed(12)]
-  bench.applier.applyThrough(12, bench.log)
+  bench.commit(12, bench.log)
   await bench.settle()
   assert.equal(bench.appliedIndex, 0)
   confirm()
@@ -176,7 +202,7 @@ test('a node that stops while its store replays the log applies nothing more', a
   const bench = new Bench()
   bench.log = keyedLog(9)
   bench.readSize = 1
-  bench.applier.applyThrough(9, [keyed(9)])
+  bench.commit(9, [keyed(9)])
   await turn()
   bench.core.state = 'stopped'
   const { appliedIndex } = bench
