@@ -99,6 +99,8 @@ export async function runSidecar(): Promise<void> {
   // By default, V8 lets garbage grow to four times the live data, which looks like a leak. This comes after the start,
   // because a changed flag makes Node compile its own modules again.
   setFlagsFromString('--heap-growing-percent=50')
+  // On a busy machine, a minor garbage collection would wait for helper threads that get no core.
+  setFlagsFromString('--no-parallel-scavenge')
   answerClients = () => sidecar.api.close()
 
   const { apiListen, peerListen } = config

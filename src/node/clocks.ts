@@ -37,7 +37,8 @@ export class Clocks {
    * one could do more harm, because timestamps never go back.
    */
   unixMs(voters: readonly NodeId[]): number {
-    const offsets = voters.flatMap((id) => this.#offsetOf(id) ?? []).sort((a, b) => a - b)
+    const offsets = voters.map((id) => this.#offsetOf(id)).filter((offset) => offset !== null)
+    offsets.sort((a, b) => a - b)
     const median = offsets[Math.floor((offsets.length - 1) / 2)] ?? this.#ownOffset
     return Math.round(median + this.#options.clock.monotonicMs())
   }

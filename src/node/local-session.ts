@@ -25,7 +25,8 @@ interface Stream {
   state: 'new' | 'doubted' | 'valid'
   /** What the client was told. */
   readonly locks: Map<string, HeldLock>
-  readonly jobs: Map<string, JobAttempt>
+  /** The token of each job, by queue and id. */
+  readonly jobs: Map<string, Map<string, number>>
 }
 
 export class LocalSession {
@@ -187,7 +188,8 @@ export class LocalSession {
     for (const { lock, claim: id } of [...this.#lost.values(), ...(this.#stream?.locks.values() ?? []), ...claims]) {
       this.notice({ about: 'claim', session, lock, id })
     }
-    for (const { queue, id } of [...(this.#stream?.jobs.values() ?? []), ...this.#runningJobs()]) {
+    const told = [...(this.#stream?.jobs ?? [])].flatMap(([queue, ids]) => [...ids.keys()].map((id) => ({ queue, id })))
+    for (const { queue, id } of [...told, ...this.#runningJobs()]) {
       this.notice({ about: 'job', session, queue, id })
     }
   }
@@ -231,19 +233,20 @@ export class LocalSession {
   }
 
   #compareJob({ jobs, listener }: Stream, queue: string, id: string): void {
-    const name = pair(queue, id)
     const job = this.#core.store.queues.get(queue)?.jobs.get(id)
     const token = job?.runs.session === this.#id ? job.runs.token : undefined
-    const told = jobs.get(name)
-    if (told?.token === token) return
+    const tokens = jobs.get(queue) ?? new Map<string, number>()
+    const told = tokens.get(id)
+    if (told === token) return
     if (told !== undefined) {
-      jobs.delete(name)
-      const outcome = job?.runs.history.find((attempt) => attempt.token === told.token)?.outcome ?? 'cancelled'
+      tokens.delete(id)
+      if (tokens.size === 0) jobs.delete(queue)
+      const outcome = job?.runs.history.find((attempt) => attempt.token === told)?.outcome ?? 'cancelled'
       if (outcome === 'cancelled' || outcome === 'timed-out')
-        listener.event({ type: 'cancelled', ...told, reason: outcome })
+        listener.event({ type: 'cancelled', queue, id, token: told, reason: outcome })
     }
     if (job === undefined || token === undefined) return
-    jobs.set(name, { queue, id, token })
+    jobs.set(queue, tokens.set(id, token))
     listener.event({ type: 'job', queue, id, token, attempt: job.runs.attempts, group: job.group, dataJson: job.json })
   }
 

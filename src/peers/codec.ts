@@ -360,19 +360,27 @@ function encodeAppendEntriesResponse(message: AppendEntriesResponse): Frame {
   return header([...common, false, rejectedIndex, hint.term, hint.index])
 }
 
-function decodeAppendEntriesResponse(fields: Fields, term: number, conversation: Conversation): AppendEntriesResponse {
-  const common = {
-    type: 'AppendEntriesResponse',
-    from: conversation.from,
-    to: conversation.to,
-    term,
-    round: fields.integer('round'),
-    leaseMs: fields.integer('leaseMs', maxUint32),
-    isStorageFull: fields.boolean('isStorageFull'),
-  } as const
-  if (fields.boolean('success')) return { ...common, success: true, matchIndex: fields.integer('matchIndex') }
+function decodeAppendEntriesResponse(fields: Fields, term: number, { from, to }: Conversation): AppendEntriesResponse {
+  const type = 'AppendEntriesResponse'
+  const round = fields.integer('round')
+  const leaseMs = fields.integer('leaseMs', maxUint32)
+  const isStorageFull = fields.boolean('isStorageFull')
+  // Spreading the common fields would give each message its own layout, which slows down all that reads it.
+  if (fields.boolean('success'))
+    return {
+      type,
+      from,
+      to,
+      term,
+      round,
+      leaseMs,
+      isStorageFull,
+      success: true,
+      matchIndex: fields.integer('matchIndex'),
+    }
   const rejectedIndex = fields.integer('rejectedIndex')
-  return { ...common, success: false, rejectedIndex, hint: entryId(fields, 'hint') }
+  const hint = entryId(fields, 'hint')
+  return { type, from, to, term, round, leaseMs, isStorageFull, success: false, rejectedIndex, hint }
 }
 
 function decodeSnapshotOffer(fields: Fields, term: number, { from, to }: Conversation): SnapshotOffer {

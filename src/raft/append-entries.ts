@@ -58,7 +58,8 @@ function acknowledge(s: RaftState, message: AppendEntries, matchIndex: number, l
  * saves, send it as a promise.
  */
 export function success(s: RaftState, to: NodeId, round: number, matchIndex: number, leaseMs: number) {
-  return { ...answerTo(s, to, round, leaseMs), success: true, matchIndex } as const
+  // A literal that begins with a spread would give each answer its own layout, which slows down all that reads it.
+  return { success: true, matchIndex, ...answerTo(s, to, round, leaseMs) } as const
 }
 
 function refuse(s: RaftState, message: AppendEntries, hint: EntryId, leaseMs: number): void {

@@ -166,7 +166,7 @@ export class DurableStorage implements Storage {
   }
 
   save(save: Save): Promise<void> {
-    assert(save.id === this.#lastSaveId + 1, `save ${save.id} follows save ${this.#lastSaveId}`)
+    if (save.id !== this.#lastSaveId + 1) assert.fail(`save ${save.id} follows save ${this.#lastSaveId}`)
     this.#lastSaveId = save.id
     if (this.#failure) return Promise.reject(this.#failure)
     if (this.#closing) return Promise.reject(new Error('Cannot save: the storage was closed'))
@@ -175,9 +175,10 @@ export class DurableStorage implements Storage {
     const first = save.entries[0]
     if (first !== undefined) {
       const { term, index } = save.entries.at(-1) as Entry
-      assert(term <= this.#currentTerm, `entry ${index} is of term ${term}, the node in term ${this.#currentTerm}`)
-      assert(first.index <= this.#lastIndex + 1, `entry ${first.index} would follow entry ${this.#lastIndex}`)
-      assert(first.index > this.#log.baseIndex, `entry ${first.index} would replace what is in the snapshot`)
+      if (term > this.#currentTerm)
+        assert.fail(`entry ${index} is of term ${term}, the node in term ${this.#currentTerm}`)
+      if (first.index > this.#lastIndex + 1) assert.fail(`entry ${first.index} would follow entry ${this.#lastIndex}`)
+      if (first.index <= this.#log.baseIndex) assert.fail(`entry ${first.index} would replace what is in the snapshot`)
       if (first.index <= this.#lastIndex) this.#log.forget(first.index)
       this.#lastIndex = first.index + save.entries.length - 1
     }
