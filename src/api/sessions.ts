@@ -290,7 +290,12 @@ export class SessionStream implements SessionListener {
   #flush(): void {
     if (!this.#hasBegun || this.#response.writableEnded) return
     if (this.#isOver) this.#response.end(this.#text)
-    else if (this.#text !== '') this.#response.write(this.#text)
+    else if (this.#text !== '') {
+      // Without the cork, Node would delay the write. Answers to other requests would then leave before a job does.
+      this.#response.cork()
+      this.#response.write(this.#text)
+      this.#response.uncork()
+    }
     this.#text = ''
   }
 }
