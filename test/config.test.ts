@@ -339,7 +339,7 @@ describe('the defaults', () => {
       maxIdempotencyKeys: 250_000,
       applyBatchCommands: 1000,
       applyBatchBytes: 1024 * 1024,
-      maxInflightAppends: 1,
+      maxInflightAppends: 2,
       appTimeoutMs: 30_000,
       logLevel: 'info',
       shared: {
