@@ -101,6 +101,8 @@ export async function runSidecar(): Promise<void> {
   setFlagsFromString('--heap-growing-percent=50')
   // On a busy machine, a minor garbage collection would wait for helper threads that get no core.
   setFlagsFromString('--no-parallel-scavenge')
+  // Node 20 would optimise the code that runs once per round only after minutes of load. Later ones lack this flag.
+  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=15000')
   answerClients = () => sidecar.api.close()
 
   const { apiListen, peerListen } = config
