@@ -51,6 +51,7 @@ Cases of --load application, beside the Go client of etcd:
   connections         writes of keys over plain connections instead of the client library
 Cases of --part jobs:
   speed               from adding to done, and to the start on an idle queue, beside BullMQ and pg-boss
+  followers           the same, but the two processes use the two followers instead of the leader
   backlog             1,000,000 waiting jobs beside 1,000: memory, and the cost of adding and taking one more
 Cases of --part store:
   expiry              1,000,000 expiring keys, of which none is due
@@ -121,11 +122,12 @@ const parts: Readonly<Record<string, Part>> = {
   jobs: {
     columns: 'done/s: from the first add to the last stored result. µs: CPU time of one process per job.',
     measure: (systems) =>
-      measureCases(['speed', 'backlog'], (name) => {
+      measureCases(['speed', 'followers', 'backlog'], (name) => {
         const [slots = 0, ...more] = clients
         if (more.length > 0) refuse('several numbers of --clients for jobs')
         if (name === 'backlog') return measureBacklog(ours, size ?? 1_000_000, slots, turns)
-        return measureQueues(systems, installedQueues(pathOf(options.packages), without), slots, turns)
+        const others = installedQueues(pathOf(options.packages), without)
+        return measureQueues(systems, others, slots, name === 'speed' ? 'leader' : 'followers', turns)
       }),
   },
   store: {

@@ -26,11 +26,14 @@ interface Subject {
 const idlePauseMs = 10
 const fewJobs = 1_000
 
-/** One process adds, and one works. Both have `slots` jobs in progress, and both use the leader. */
+/**
+ * One process adds, and one works. Both have `slots` jobs in progress. Both use the leader, or each uses a follower.
+ */
 export function measureQueues(
   systems: readonly System[],
   others: readonly OtherQueue[],
   slots: number,
+  through: 'leader' | 'followers',
   { rounds, forMs, warmUpMs }: Turns,
 ): Promise<Measurement[]> {
   async function busy({ adder, worker }: Subject, forMs: number): Promise<Figures> {
@@ -52,38 +55,46 @@ export function measureQueues(
   }
 
   return inScope(async (own) => {
-    async function startUsers(args: [Library, string, number], system?: System) {
-      const worker = own(await Program.start<QueueUser>('queue-user', args, system))
+    /** The worker uses the first port, and the adder the last one. */
+    async function startUsers(library: Library, directory: string, ports: readonly number[], system?: System) {
+      const start = async (port = 0) =>
+        own(await Program.start<QueueUser>('queue-user', [library, directory, port], system))
+      const worker = await start(ports[0])
       await worker.call('work', slots)
-      return { worker, adder: own(await Program.start<QueueUser>('queue-user', args, system)) }
+      return { worker, adder: await start(ports.at(-1)) }
     }
 
     const subjects: Subject[] = []
     for (const system of systems) {
       if (system.checkout === undefined) continue
       const cluster = own(await Cluster.start(system))
-      const { apiPort } = await cluster.leader()
+      const leader = await cluster.leader()
+      const nodes = through === 'leader' ? [leader] : cluster.nodes.filter((node) => node !== leader)
+      const ports = nodes.map(({ apiPort }) => apiPort)
       subjects.push({
         name: system.name,
         cluster,
-        ...(await startUsers(['raft-sidecar', system.checkout, apiPort], system)),
+        ...(await startUsers('raft-sidecar', system.checkout, ports, system)),
       })
     }
     for (const { name, packages, start } of others) {
       // The single server gets the cores of all three nodes.
       const port = await start(own, systems[0]?.cores?.join(','))
-      subjects.push({ name, ...(await startUsers([name, packages, port])) })
+      subjects.push({ name, ...(await startUsers(name, packages, [port])) })
     }
     for (const subject of subjects) await busy(subject, warmUpMs)
+    const prefix = through === 'leader' ? '' : 'followers, '
     const cases = new Map([
-      [`${slots} at a time`, busy],
-      ['idle queue', idle],
+      [`${prefix}${slots} at a time`, busy],
+      [`${prefix}idle queue`, idle],
     ])
     const measurements = await measureInTurn(subjects, cases, rounds, (subject, measure) => measure(subject, forMs))
     for (const subject of subjects) {
       const { cluster, adder, worker } = subject
       if (cluster !== undefined)
-        await profile(cluster, 'jobs', { adder: adder.pid, worker: worker.pid }, (forMs) => busy(subject, forMs))
+        await profile(cluster, `${prefix}jobs`, { adder: adder.pid, worker: worker.pid }, (forMs) =>
+          busy(subject, forMs),
+        )
     }
     return measurements
   })
