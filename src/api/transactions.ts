@@ -346,7 +346,7 @@ export function finishOf(
   what: string,
 ): FinishJob {
   const { token, queue, result, error, retryIn, release } = fields
-  if (Number(result !== undefined) + Number(error !== undefined) + Number(release !== undefined) > 1)
+  if ([result, error, release].filter((one) => one !== undefined).length > 1)
     throw new Refusal('invalid-command', `${what} has more than one of result, error and release: give one of them.`)
   if (retryIn !== undefined && error === undefined)
     throw new Refusal('invalid-command', `${what} has \`retryIn\` without \`error\`: say what went wrong.`)

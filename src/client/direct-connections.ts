@@ -7,7 +7,7 @@ import { Duplex, Writable } from 'node:stream'
 import type { LimitedSignal } from './limited-signal.ts'
 
 /** The text of an answer with the status 200, or any answer as Node has read it. */
-export type DirectAnswer = string | IncomingMessage
+type DirectAnswer = string | IncomingMessage
 
 const maxConnections = 4
 /** The sidecar closes an idle connection after 75 s, and a request must not meet that close. */

@@ -504,7 +504,7 @@ export interface Node {
    * is aborted. Rejects with ReadError.
    */
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number>
-  /** A client reads the store without a barrier. A member without a vote then keeps its store more current. */
+  /** A client reads the store without a barrier. A node that was unused then keeps its store more current. */
   noteLocalRead(): void
   /**
    * Transfers leadership to this voter. When `to` is null, it chooses a voter with a long log, if possible one whose

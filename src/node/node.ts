@@ -120,7 +120,7 @@ export class RaftNode implements Node {
   }
 
   noteLocalRead(): void {
-    this.#parts.reads.noteLocalRead()
+    this.#parts.reads.noteRead()
   }
 
   readBarrier(reader: Reader, timeoutMs: number, mode: ReadMode = 'read-index'): Promise<number> {

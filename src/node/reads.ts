@@ -60,7 +60,7 @@ export class Reads {
 
   /** See Node.readBarrier. */
   async barrier(reader: Reader, timeoutMs: number, mode: ReadMode): Promise<number> {
-    this.noteLocalRead()
+    this.noteRead()
     const deadlineMs = this.#lastReadMs + timeoutMs
     const index = (mode === 'lease' ? this.#core.leaseReadIndex() : null) ?? (await this.#askQuorum(deadlineMs))
     await this.#waitFor(reader, index, deadlineMs, 'read-timeout')
@@ -70,18 +70,18 @@ export class Reads {
 
   /** See Node.waitApplied. */
   async waitApplied(reader: Reader, index: number, timeoutMs: number): Promise<void> {
-    this.noteLocalRead()
+    this.noteRead()
     await this.#waitFor(reader, index, this.#nowMs + timeoutMs, 'index-not-reached')
   }
 
   /** See Node.waitCommitted. */
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number> {
-    this.noteLocalRead()
+    this.noteRead()
     return this.#followers.wait(after + 1, this.#core.appliedIndex('store'), this.#nowMs + timeoutMs, null, signal)
   }
 
-  /** See Node.noteLocalRead. */
-  noteLocalRead(): void {
+  /** A client reads, in any way. See `isUsed`. */
+  noteRead(): void {
     const nowMs = this.#nowMs
     // The next turn asks for entries or applies them, if this node has put that off.
     if (!this.isUsed(nowMs)) this.#core.schedule()

@@ -1,5 +1,5 @@
 // Finds the jobs of one queue by their ids. An id that the store has made ends with a counted number, and is found by
-// that number. This is several times faster than by its text, because jobs that are used together lie together.
+// that number. This is faster than by its text, because jobs that are used together lie together.
 
 import type { Job } from './job.ts'
 import { shardOf } from './key-values.ts'

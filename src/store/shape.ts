@@ -16,7 +16,7 @@ type ObjectOf<All extends Fields> = {
 
 /**
  * An object with these fields. Other fields are ignored. The check is compiled, because a loop over the names is
- * several times slower, and every node runs it for each job.
+ * slower, and every node runs it for each job.
  */
 export function object<All extends Fields>(fields: All): Shape<ObjectOf<All>> {
   const names = Object.keys(fields)
