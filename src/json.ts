@@ -87,6 +87,11 @@ export function parseJson(text: string, maxDepth = maxJsonDepth): unknown {
   }
 }
 
+/** Like JSON.stringify, and several times faster for the usual ids and names. */
+export function stringJson(text: string): string {
+  return /^[\w ./:@-]*$/.test(text) ? `"${text}"` : JSON.stringify(text)
+}
+
 let lastMillions = { count: 0, text: '' }
 
 /** The digits of an index. The engine prints such a large number slowly, so the digits of its millions are kept. */

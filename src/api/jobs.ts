@@ -28,7 +28,8 @@ import {
   transactMany,
   transactOne,
 } from './store-calls.ts'
-import { additionOf, answerLines, finishFields, finishOf, jobFields } from './transactions.ts'
+import { additionOf, finishFields, finishOf, jobFields } from './transaction-body.ts'
+import { answerLines } from './transactions.ts'
 
 const AddQuery = Type.Object(
   {

@@ -33,7 +33,7 @@ import {
   transactOne,
   writeStore,
 } from './store-calls.ts'
-import { lifetimeFields, setOf } from './transactions.ts'
+import { lifetimeFields, setOf } from './transaction-body.ts'
 
 const ListQuery = Type.Object(
   {

@@ -24,7 +24,7 @@ import {
   readProblems,
   readStore,
 } from './store-calls.ts'
-import { additionOf, jobFields } from './transactions.ts'
+import { additionOf, jobFields } from './transaction-body.ts'
 
 const ScheduledJob = Type.Object(
   { queue: Type.String(), data: Type.Optional(Type.Unknown()), group: jobFields.group, priority: jobFields.priority },

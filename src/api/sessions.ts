@@ -6,6 +6,7 @@ import type { ServerResponse } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { isLoopback } from '../config/address.ts'
+import { stringJson } from '../json.ts'
 import type { SessionEvent, SessionListener } from '../node/contract.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { Session } from '../store/sessions.ts'
@@ -304,5 +305,5 @@ function dataOf(event: SessionEvent): string {
   if (event.type === 'alive') return `{"untilMs":${Math.floor(event.untilMs + clockOffsetMs)}}`
   if (event.type !== 'job') return JSON.stringify({ ...event, type: undefined })
   const { queue, id, token, attempt, group, dataJson } = event
-  return `{"queue":"${queue}","id":${JSON.stringify(id)},"token":${token},"attempt":${attempt},"group":${JSON.stringify(group)},"data":${dataJson}}`
+  return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)},"data":${dataJson}}`
 }

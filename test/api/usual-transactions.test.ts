@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Refusal } from '../../src/api/problem.ts'
-import { transactionOf } from '../../src/api/transactions.ts'
+import { transactionOf } from '../../src/api/transaction-body.ts'
 import { maxJsonDepth } from '../../src/json.ts'
 
 const nested = (levels: number) => '['.repeat(levels) + ']'.repeat(levels)
