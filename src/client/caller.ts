@@ -130,7 +130,10 @@ export class Caller {
     places: Places<Options>,
     ...body: Body
   ): Promise<Answer> {
-    const request = requestOf(name, target, options, places, ...body)
+    return await this.writeRequest(requestOf(name, target, options, places, ...body), options)
+  }
+
+  async writeRequest<Answer>(request: ApiRequest, options: CallOptions | undefined): Promise<Answer> {
     const send = (key: string) => {
       const keyed = { ...request, headers: { ...request.headers, 'idempotency-key': key } }
       return this.repeat(options, (attemptMs) => this.attempt(keyed, attemptMs, options?.signal))
@@ -164,8 +167,8 @@ export class Caller {
    * but GET may propose something.
    */
   attempt(request: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
-    const { method, path, query, headers, body, isShared } = request
-    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body, isShared }
+    const { method, path, query, headers, body, isDirect } = request
+    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body, isDirect }
     return this.#ask(this.json, timed, attemptMs, signal, method !== 'GET')
   }
 
@@ -200,7 +203,7 @@ export class Caller {
     const limited = new LimitedSignal(this.#closing.signal, signal)
     try {
       limited.limit(timeoutMs + graceMs)
-      const response = await this.#open(request, limited, request.isShared ? 'shared' : 'call')
+      const response = await this.#open(request, limited, request.isDirect ? 'direct' : 'call')
       return await textOf(response)
     } catch (cause) {
       throw this.#failure(cause, signal, proposes)

@@ -1,5 +1,5 @@
-// Sends the requests that gathered writes share directly over sockets. With node:http, they would take a third of the
-// CPU time of a busy client. This file reads only answers in the form that the sidecar gives. Node reads all others.
+// Sends transactions and gathered writes directly over sockets. With node:http, they would take a third of the CPU time
+// of a client. This file reads only answers in the form that the sidecar gives. Node reads all others.
 
 import { type IncomingMessage, request } from 'node:http'
 import { connect, type NetConnectOpts, type Socket } from 'node:net'
@@ -46,7 +46,7 @@ export class DirectConnections {
       if (/[^ -~]/.test(value)) return null
       head += `${name}: ${value}\r\n`
     }
-    const socket = this.#isProxied ? null : this.#take()
+    const socket = this.#isProxied || isIntercepted() ? null : this.#take()
     if (socket === null) return null
     socket.write(`${head}\r\n${body}`)
     return this.#read(socket, limited)
@@ -110,4 +110,9 @@ export class DirectConnections {
       sent.end()
     })
   }
+}
+
+/** Tools that trace or mock requests replace this function of Node. They must see every request. */
+function isIntercepted(): boolean {
+  return !Function.prototype.toString.call(request).includes('new ClientRequest(')
 }

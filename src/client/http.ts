@@ -26,11 +26,8 @@ export type Fetch = (
   readonly body?: unknown
 }>
 
-/**
- * `shared`: a request of gathered writes. It and streams have their own connections, so they do not count towards the
- * limit for other calls.
- */
-export type Use = 'call' | 'shared' | 'stream'
+/** Direct requests and streams have their own connections, so they do not count towards the limit for other calls. */
+export type Use = 'call' | 'direct' | 'stream'
 
 export type Send = (
   path: string,
@@ -64,7 +61,7 @@ export function sendOver(url: string, closing: AbortSignal): Send {
   }
 
   return async (path, init, limited, use) => {
-    const posted = use === 'shared' && !auth ? direct.post(path, init.headers, init.body as string, limited) : null
+    const posted = use === 'direct' && !auth ? direct.post(path, init.headers, init.body as string, limited) : null
     const response = await (posted ?? throughNode(path, init, limited, use))
     if (typeof response === 'string') return { status: 200, headers: { get: () => null }, text: async () => response }
     // An error before the first read must not end the process.

@@ -14,8 +14,8 @@ export interface ApiRequest {
   readonly query: Readonly<Record<string, string>>
   readonly headers: Readonly<Record<string, string>>
   readonly body?: string | Bytes | undefined
-  /** Whether it is a POST of gathered writes. */
-  readonly isShared?: boolean | undefined
+  /** Whether it is a POST that may go through direct-connections.ts. */
+  readonly isDirect?: boolean | undefined
 }
 
 /** The content, and its type if it is not JSON. */

@@ -5,7 +5,7 @@ import { writeTogether } from './batch.ts'
 import type { Caller, CallOptions } from './caller.ts'
 import { type Alone, Gathering } from './gathering.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
-import { call, jsonOf } from './request.ts'
+import { call, jsonOf, requestOf } from './request.ts'
 
 export type { TransactionResponse }
 
@@ -86,9 +86,11 @@ export class Transactions {
 
   /** `line` is the JSON of a transaction. */
   send(line: string, options?: TransactionOptions): Promise<TransactionResponse> {
-    return this.gather(line, options, (left) =>
-      this.#caller.write('transaction', 'POST /v1/transactions', { ...options, ...left }, places, line),
-    )
+    return this.gather(line, options, async (left) => {
+      const own = { ...options, ...left }
+      const request = requestOf('transaction', 'POST /v1/transactions', own, places, line)
+      return await this.#caller.writeRequest({ ...request, isDirect: true }, own)
+    })
   }
 
   /**

@@ -223,7 +223,7 @@ test('`close` releases jobs, and frees locks and keys only after the work has st
   )
 })
 
-test('the answers of a real sidecar to gathered writes need no node:http', async (t) => {
+test('the answers of a real sidecar to transactions and gathered writes need no node:http', async (t) => {
   const queue = start(t).raft.queue('direct')
   const addTwo = () => Promise.all([queue.add(1), queue.add(2)])
   // The first calls ask for the version of the cluster.
@@ -233,6 +233,7 @@ test('the answers of a real sidecar to gathered writes need no node:http', async
   subscribe('http.client.request.start', started)
   t.after(() => unsubscribe('http.client.request.start', started))
   await addTwo()
+  await queue.add(3)
   await queue.info()
   assert.deepEqual(methods, ['GET'])
 })

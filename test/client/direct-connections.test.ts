@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import http from 'node:http'
+import { syncBuiltinESMExports } from 'node:module'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -140,6 +142,18 @@ test('a token with a line break is refused, and adds no header', async (t) => {
   const { url, requests } = await serve(t, usual)
   await assert.rejects(proposeTwo(connect(t, { url, token: 'a\r\nx-more: 1' })), TypeError)
   assert.deepEqual(requests, [])
+})
+
+test('a tool that replaces the function `request` of node:http sees gathered writes', async (t) => {
+  const { client } = await serve(t, usual)
+  const replaced = t.mock.method(http, 'request')
+  syncBuiltinESMExports()
+  t.after(() => {
+    replaced.mock.restore()
+    syncBuiltinESMExports()
+  })
+  await proposeTwo(client)
+  assert.match(Object(replaced.mock.calls[0]?.arguments[0]).path, /^\/v1\/commands\/batch/)
 })
 
 test('a process waits for its answer, and an idle connection does not keep it alive', async (t) => {
