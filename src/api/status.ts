@@ -75,7 +75,8 @@ export const StatusResponse = Type.Object(
     }),
     upgradeWaitsFor: Type.Optional(
       Type.Array(Type.Object({ id: Type.String(), reason: Type.Enum(['older-release', 'unreachable']) }), {
-        description: 'The members that keep the cluster version below that of this release',
+        description:
+          'The members that keep the cluster version below that of this release. Only the leader knows all of them',
       }),
     ),
     leader: LeaderOrNone,

@@ -130,12 +130,14 @@ export class Status {
   }
 
   #upgradeWaitsFor(): NodeStatus['upgradeWaitsFor'] {
-    const { store, members, options } = this.#core
+    const { raft, store, members, options } = this.#core
     if (store.version >= options.version) return []
     return members.flatMap(({ id }) => {
       const peer = this.#core.peer(id)
       const version = peer?.connected ? peer.version : null
       if (id === options.id || (version ?? 0) >= options.version) return []
+      // In a managed cluster, only the leader tries to reach all members.
+      if (version === null && raft.role.name !== 'leader' && !this.#neighbours.contacts.wants(id)) return []
       return [{ id: nodeName(id), reason: version === null ? 'unreachable' : 'older-release' }]
     })
   }

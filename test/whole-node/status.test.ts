@@ -6,6 +6,7 @@ import { command, follower, leader, memberReport, momentMs, started, testTimings
 import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
 import { application } from '../statuses.ts'
+import { managed } from './fleet-kit.ts'
 
 test('the status of a leader shows the match index and lag of each member', async () => {
   const kit = await leader({ learners: ['n4'] }, ['n2'])
@@ -195,4 +196,11 @@ test('the status names the members that hold the cluster version back', async ()
     { id: 'n3', reason: 'older-release' },
     { id: 'n4', reason: 'unreachable' },
   ])
+})
+
+test('a follower does not call a member unreachable that it does not try to reach', async () => {
+  const kit = await follower(managed(['n1', 'n2', 'n3'], ['n4'], { version: 8 }))
+  kit.transport.versions.set('n2', 8)
+  for (const id of ['n3', 'n4']) kit.transport.connected.delete(id)
+  assert.deepEqual(kit.node.status().upgradeWaitsFor, [{ id: 'n3', reason: 'unreachable' }])
 })
