@@ -34,9 +34,11 @@ const offline = [
   'storage/snapshot-file.ts',
   'storage/stored-snapshot.ts',
   'storage/survivor.ts',
+  'store/command.ts',
   'store/renumber.ts',
   'store/snapshot.ts',
   'store/store.ts',
+  'store/transaction-lines.ts',
 ]
 
 /** What `node/` declares for the parts around it. */
@@ -85,6 +87,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'store/command.ts',
       'store/coordination-command.ts',
       'store/job.ts',
+      'store/transaction-lines.ts',
       'node/calendar.ts',
       'node/diagnosis.ts',
     ],

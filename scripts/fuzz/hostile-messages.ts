@@ -9,6 +9,7 @@ import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { SnapshotEncoder } from '../../src/storage/snapshot-file.ts'
 import type { StoreView } from '../../src/store/store.ts'
+import { encodeLines } from '../../src/store/transaction-lines.ts'
 import type { Random } from '../../test/raft/random.ts'
 import { report } from '../../test/statuses.ts'
 import { randomCommand, withOddValue } from '../../test/store/random-commands.ts'
@@ -238,9 +239,11 @@ export class HostileMessages {
   #payload(): Uint8Array {
     const random = this.#random
     if (random.chance(0.4)) return Buffer.from(random.pick(payloads))
-    if (this.#store().version === 0) return Buffer.from('{"op":"version","version":7}')
-    const command = JSON.stringify(randomCommand(random, this.#store()))
-    return Buffer.from(random.chance(0.3) ? withOddValue(random, command) : command)
+    if (this.#store().version === 0) return Buffer.from('{"op":"version","version":8}')
+    const command = randomCommand(random, this.#store())
+    const isShort = command.op === 'transactions' && random.chance(0.5)
+    const text = isShort ? encodeLines(command.list).toString() : JSON.stringify(command)
+    return Buffer.from(random.chance(0.3) ? withOddValue(random, text) : text)
   }
 
   #proposals(): readonly ForwardedProposal[] {
@@ -302,7 +305,7 @@ export class HostileMessages {
     const add = (chunks: Iterable<Uint8Array>) => {
       for (const chunk of chunks) parts.push(Buffer.from(chunk))
     }
-    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, 6, 7])}}\nend 1\n`
+    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, 6, 7, 8])}}\nend 1\n`
     add(encoder.addStore(Buffer.from(random.chance(0.8) ? store : random.pick(payloads))))
     if (random.chance(0.5)) add(encoder.addApplication(Buffer.from(random.pick(payloads))))
     add(encoder.end())

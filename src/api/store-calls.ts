@@ -14,6 +14,7 @@ import {
   type Transaction,
 } from '../store/coordination-command.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
+import { encodeLines, linesVersion } from '../store/transaction-lines.ts'
 import type { TransactionResult } from '../store/transactions.ts'
 import { maxBatchBytes, maxBatchKeyLength, readLines } from './batch.ts'
 import { bodyTypeOf, readProposal, unsupported } from './body.ts'
@@ -152,7 +153,7 @@ export async function changeStore(
 ): Promise<{ readonly existed?: boolean; readonly count?: number }> {
   refuseConditions(request.headers)
   await requireCoordination(context, request)
-  const applied = await writeStore(context, request, payloadOf(command))
+  const applied = await writeStore(context, request, withinLimit(encodeStoreCommand(command)))
   const result = applied.result as StoreResult
   if (!result.ok) throw refusalOf(result.code as RefusalCode, applied)
   return { ...('existed' in result && { existed: result.existed }), ...('count' in result && { count: result.count }) }
@@ -169,7 +170,8 @@ export async function transactOne(
   transaction: Transaction,
 ): Promise<Transacted> {
   await requireCoordination(context, request)
-  const applied = await writeStore(context, request, payloadOf({ op: 'transactions', list: [transaction] }))
+  const { key } = proposalHeadersOf(request.headers)
+  const applied = await writeStore(context, request, transactionsPayload(context, key, [transaction]))
   return { applied, result: resultsOf(applied, 1)[0] as TransactionResult }
 }
 
@@ -185,8 +187,8 @@ export async function transactMany(
   await requireCoordination(context, request)
   const lists = intoEntries(transactions)
   const commands = lists.map((list, at) => {
-    const payload = payloadOf({ op: 'transactions', list })
-    return { kind: 'store', payload, key: key && `${key}/${at + 1}`, traceparent } as const
+    const ownKey = key && `${key}/${at + 1}`
+    return { kind: 'store', payload: transactionsPayload(context, ownKey, list), key: ownKey, traceparent } as const
   })
   const hold = () => bodies.hold(commands.reduce((sum, { payload }) => sum + payload.length, 0))
   const answers = await node.proposeBatch(commands, 'applied', await waitForMinIndex(node, request, hold))
@@ -251,9 +253,14 @@ export function keyReused(): Refusal {
   return new Refusal('idempotency-key-reused', 'The Idempotency-Key belongs to another request: use a new key.')
 }
 
-/** Quotes in values take twice the space here, and a message between nodes has a limit. */
-function payloadOf(command: CoordinationCommand): Buffer {
-  const payload = encodeStoreCommand(command)
+/** A repeat with an ordinary key is compared byte for byte, also across an upgrade. So its form never changes. */
+function transactionsPayload({ node }: ApiContext, key: string | null, list: readonly Transaction[]): Buffer {
+  const isShort = node.store.version >= linesVersion && (key === null || node.store.isNumbered(key))
+  return withinLimit(isShort ? encodeLines(list) : encodeStoreCommand({ op: 'transactions', list }))
+}
+
+/** Quotes in values may take twice the space here, and a message between nodes has a limit. */
+function withinLimit(payload: Buffer): Buffer {
   if (payload.length <= maxBatchBytes) return payload
   throw new Refusal(
     'command-too-large',

@@ -2,6 +2,8 @@
 
 import { createHash } from 'node:crypto'
 import type { Inspection } from '../storage/inspect-directory.ts'
+import { parseStoreCommand } from '../store/command.ts'
+import { hasLines } from '../store/transaction-lines.ts'
 
 export type LogEntry = ReturnType<Inspection['entries']> extends AsyncGenerator<infer Each> ? Each : never
 
@@ -55,7 +57,8 @@ function textOf({ kind, payload }: LogEntry): string | null {
  * id of a session, so that its entries can still be followed.
  */
 function readable(kind: LogEntry['kind'], payload: Uint8Array): string {
-  const text = utf8(payload)
+  const isShort = kind === 'store' && hasLines(payload)
+  const text = isShort ? JSON.stringify(parseStoreCommand(payload) ?? utf8(payload)) : utf8(payload)
   // A command with a second line sets a plain value, and has neither.
   if (kind !== 'store' || text.includes('\n') || !isJson(text)) return text
   return readableJson(JSON.parse(text))

@@ -94,6 +94,8 @@ export class RepeatedKeys {
     const uncommitted = this.#uncommitted.get(key)
     if (uncommitted === undefined) return undefined
     const { kind, payload } = uncommitted.proposal
-    return kind === proposal.kind && Buffer.compare(payload, proposal.payload) === 0 ? uncommitted.id : null
+    // Like the store, this does not compare numbered commands. After an upgrade, a repeat may have another form.
+    const isSame = store.isNumbered(key) || Buffer.compare(payload, proposal.payload) === 0
+    return kind === proposal.kind && isSame ? uncommitted.id : null
   }
 }

@@ -10,7 +10,7 @@ export interface VersionRange {
   readonly newest: number
 }
 
-export const spokenVersions: VersionRange = { oldest: 5, newest: 7 }
+export const spokenVersions: VersionRange = { oldest: 5, newest: 8 }
 
 const mark = 'raft-sidecar'
 /** Greetings of earlier versions name only one version. */

@@ -1,8 +1,9 @@
 // The commands of the store. The payload of their entry is one line of JSON. For `set`, the value follows on the next
-// lines, exactly as it was sent.
+// lines, exactly as it was sent. Transactions also have a short form: see transaction-lines.ts.
 
 import { depthProblem, fieldsOf, isIndex, isWellFormed, jsonProblem, maxJsonDepth, parseJson } from '../json.ts'
 import { CoordinationCommand } from './coordination-command.ts'
+import { hasLines, parseLines } from './transaction-lines.ts'
 
 export const maxKeyBytes = 1024
 /**
@@ -69,6 +70,10 @@ export function encodeSet(
 /** Returns null when the payload is not a command of the store. Never throws, and depends only on the bytes. */
 export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   const bytes = asBuffer(payload)
+  if (hasLines(bytes)) {
+    const command = { op: 'transactions', list: parseLines(bytes) }
+    return CoordinationCommand(command) ? command : null
+  }
   const end = bytes.indexOf(newline)
   const head = bytes.toString('utf8', 0, end === -1 ? bytes.length : end)
   // Transactions are long, and the store keeps no object of theirs. So their nesting is checked only when forwarded.
@@ -102,7 +107,7 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
  */
 export function storeCommandProblem(payload: Uint8Array, maxVersion: number): string | null {
   const command = parseStoreCommand(payload)
-  if (command === null || (command.op === 'transactions' && depthProblem(payload) !== null))
+  if (command === null || (command.op === 'transactions' && !hasLines(payload) && depthProblem(payload) !== null))
     return 'it is not a command of the store'
   if (command.op === 'version' && command.version > maxVersion)
     return `it asks for version ${command.version}, and this release supports versions up to ${maxVersion}`

@@ -4,6 +4,7 @@
 import { encodeSet, encodeStoreCommand, parseStoreCommand } from './command.ts'
 import type { Transaction } from './coordination-command.ts'
 import type { Digest } from './store.ts'
+import { encodeLines, hasLines } from './transaction-lines.ts'
 
 /** `moved` returns the new index of an entry, and 0 for 0. Returns the payload itself when nothing in it changes. */
 export function renumbered(payload: Uint8Array, moved: (index: number) => number, digestOf: Digest): Uint8Array {
@@ -44,6 +45,8 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
       // A client may name any number. One that overflows would make all transactions of the entry invalid.
       const bounded = (index: number) => Math.min(moved(index), Number.MAX_SAFE_INTEGER)
       const list = command.list.map((transaction) => movedTransaction(transaction, bounded))
+      // Only requests that need no digest use the short form.
+      if (hasLines(payload)) return encodeLines(list)
       return encodeStoreCommand({ ...command, list, digest: command.digest ?? digestOf('store', payload) })
     }
     case 'unlock':

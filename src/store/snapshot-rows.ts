@@ -6,16 +6,19 @@
 //   c {ScheduleHead}<tab>command or data
 //   q {QueueHead}                             its jobs follow
 //   j ["id",isNamed,sequence,group,priority,"state",atMs,{Runs} or null]<tab>data or result
+//
+// From cluster version 8 on, a job leaves out its last three values if they are those of the job before it.
 
-import { isIndex } from '../json.ts'
+import { isIndex, stringJson } from '../json.ts'
 import { jobStates, jsonText, name, priority } from './coordination-command.ts'
 import { type Job, jobWith, noRuns, Runs } from './job.ts'
 import { Claim } from './locks.ts'
 import { type Queue, type QueueCopy, QueueHead } from './queue.ts'
 import { type Schedule, ScheduleHead } from './schedules.ts'
 import { Session } from './sessions.ts'
-import { flag, oneOf, orNull, tuple } from './shape.ts'
+import { flag, oneOf, orNull, tuple, type ValueOf } from './shape.ts'
 import type { Tables } from './tables.ts'
+import { linesVersion } from './transaction-lines.ts'
 
 export interface RowsCopy {
   readonly sessions: readonly Session[]
@@ -25,7 +28,9 @@ export interface RowsCopy {
 }
 
 const NumberedRecord = tuple(name, isIndex, isIndex)
-const JobHead = tuple(name, flag, isIndex, orNull(name), priority, oneOf(...jobStates), isIndex, orNull(Runs))
+const identity = [name, flag, isIndex, orNull(name), priority] as const
+const ShortJobHead = tuple(...identity)
+const JobHead = tuple(...identity, oneOf(...jobStates), isIndex, orNull(Runs))
 
 export function copyRows({ sessions, locks, schedules, queues }: Tables): RowsCopy {
   return {
@@ -36,26 +41,31 @@ export function copyRows({ sessions, locks, schedules, queues }: Tables): RowsCo
   }
 }
 
-export function* encodeRows({ sessions, claims, schedules, queues }: RowsCopy): Generator<string, void, undefined> {
+export function* encodeRows(
+  { sessions, claims, schedules, queues }: RowsCopy,
+  version: number,
+): Generator<string, void, undefined> {
   for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
   for (const claim of claims) yield `l ${JSON.stringify(claim)}\n`
   for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
   for (const { head, jobs } of queues) {
     yield `q ${JSON.stringify(head)}\n`
-    for (const ofState of jobs) yield* jobLines(ofState)
+    for (const ofState of jobs) yield* jobLines(ofState, version >= linesVersion)
   }
 }
 
 /** Neighbours usually share their time and their runs, which take most of the time to print. */
-function* jobLines(jobs: readonly Job[]): Generator<string, void, undefined> {
+function* jobLines(jobs: readonly Job[], mayShorten: boolean): Generator<string, void, undefined> {
   let last: Job | undefined
   let end = ''
   for (const job of jobs) {
     const { id, isNamed, sequence, group, priority, state, atMs, runs, json } = job
-    if (last?.runs !== runs || last.atMs !== atMs || last.state !== state)
-      end = JSON.stringify([state, atMs, runs === noRuns ? null : runs]).slice(1)
+    const before = end
+    if (last?.runs !== runs || last.atMs !== atMs)
+      end = `,${JSON.stringify([state, atMs, runs === noRuns ? null : runs]).slice(1)}`
     last = job
-    yield `j [${JSON.stringify(id)},${isNamed},${sequence},${group === null ? null : JSON.stringify(group)},${priority},${end}\t${json}\n`
+    const rest = mayShorten && end === before ? ']' : end
+    yield `j [${stringJson(id)},${isNamed},${sequence},${group && stringJson(group)},${priority}${rest}\t${json}\n`
   }
 }
 
@@ -65,6 +75,7 @@ export class RowReader {
   #queue: Queue | null = null
   #lastSession = 0
   #lastClaim: Claim | null = null
+  #lastJob: ValueOf<typeof JobHead> | null = null
   readonly #sequences = new Set<number>()
 
   constructor(tables: Tables) {
@@ -121,14 +132,18 @@ export class RowReader {
       return false
     this.#queue = queues.change(head.name)
     this.#queue.loadHead(head)
+    this.#lastJob = null
     return true
   }
 
   #job(head: unknown, json: string): boolean {
     const { queues, now } = this.#tables
-    if (this.#queue === null || !JobHead(head)) return false
-    const [id, isNamed, sequence, group, priority, state, atMs] = head
-    const runs = head[7] ?? noRuns
+    if (JobHead(head)) this.#lastJob = head
+    else if (!ShortJobHead(head) || this.#tables.version < linesVersion) return false
+    if (this.#queue === null || this.#lastJob === null) return false
+    const [id, isNamed, sequence, group, priority] = head
+    const { 5: state, 6: atMs } = this.#lastJob
+    const runs = this.#lastJob[7] ?? noRuns
     if (sequence > queues.sequence || this.#sequences.has(sequence) || this.#queue.jobs.get(id) !== undefined)
       return false
     const hasRightWorker =

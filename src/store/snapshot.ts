@@ -100,7 +100,7 @@ function* encodeLines(copy: StoreCopy): Generator<string, void, undefined> {
     yield `n ${JSON.stringify([client, floor, clusterTimeMs])}\n`
     for (const command of commands) yield keyLine(command)
   }
-  yield* encodeRows(copy.rows)
+  yield* encodeRows(copy.rows, copy.head.version)
   for (const { key, valueJson, createdIndex, modifiedIndex, lifetime } of copy.values) {
     const more =
       lifetime === undefined ? '' : `,${lifetime.expiresMs},${JSON.stringify(lifetime.session)},${lifetime.index}`

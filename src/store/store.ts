@@ -16,6 +16,7 @@ import type { Sessions } from './sessions.ts'
 import type { Skips } from './skips.ts'
 import { copyOf, type StoreCopy } from './snapshot.ts'
 import { Tables } from './tables.ts'
+import { hasLines, linesVersion } from './transaction-lines.ts'
 
 /** Results are codes and numbers, never sentences, because all releases must produce the same result. */
 export type StoreResult =
@@ -65,6 +66,8 @@ export interface StoreView {
    * the current items.
    */
   changesAfter(index: number): readonly Change[] | null
+  /** Whether the store takes this idempotency key as a numbered one. See numbered-keys.ts. */
+  isNumbered(key: string): boolean
 }
 
 const done: StoreResult = { ok: true }
@@ -210,7 +213,8 @@ export class Store implements StoreView {
     // Earlier snapshots do not hold the timestamp, so it would differ between the nodes.
     if (this.version >= coordinationVersion)
       now.timestampMs = Math.min(Math.max(now.timestampMs, entry.timestampMs), limits.unixMs)
-    const command = kind === 'store' ? parseStoreCommand(entry.payload) : null
+    const isReadable = kind === 'store' && (this.version >= linesVersion || !hasLines(entry.payload))
+    const command = isReadable ? parseStoreCommand(entry.payload) : null
     const result = kind === 'store' ? this.#execute(command, entry) : null
     const due = kind === 'json' ? dueOf(entry) : null
     if (due !== null) this.schedules.advance(due)

@@ -5,7 +5,7 @@ import type { TestContext } from 'node:test'
 import type { ApiOptions } from '../../src/api/options.ts'
 import { createApi } from '../../src/api/server.ts'
 import { SessionEvents } from '../../src/api/sessions.ts'
-import { coordinationVersion } from '../../src/store/coordination-command.ts'
+import { spokenVersions } from '../../src/peers/protocol-version.ts'
 import { type KitSetup, leader } from '../node/node-kit.ts'
 import { until } from '../until.ts'
 import { assertFits, readDocument } from './described.ts'
@@ -16,7 +16,7 @@ export const linesType = { 'content-type': 'application/x-ndjson' }
 export const startTime = '2027-01-01T00:00:00.000Z'
 
 export async function startStoreApi(t: TestContext, setup: KitSetup = {}, options: Partial<ApiOptions> = {}) {
-  const kit = await leader({ voters: ['n1'], version: coordinationVersion, hasApplication: false, ...setup }, [])
+  const kit = await leader({ voters: ['n1'], version: spokenVersions.newest, hasApplication: false, ...setup }, [])
   kit.clock.wallMs = Date.parse(startTime)
   const defer = kit.clock.defer.bind(kit.clock)
   kit.clock.defer = (run) => {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { hasLines } from '../../src/store/transaction-lines.ts'
 import { openEvents } from './event-source.ts'
 import { linesType, startStoreApi } from './store-api.ts'
 
@@ -146,4 +147,23 @@ test('before the upgrade, no new kind of entry reaches the log', async (t) => {
     await refuses(pending, request)
   await refuses(pending, 'POST /v1/jobs/q', '1\n2', linesType)
   assert.equal(kit.lastIndex, lastIndex)
+})
+
+test('transactions enter the log in the short form only from version 8 on, and never with an ordinary key', async (t) => {
+  for (const [version, expected] of [
+    [7, [false, false, false]],
+    [8, [true, true, false]],
+  ] as const) {
+    const { ok, kit } = await startStoreApi(t, { version })
+    for (const target of [transact, batch]) {
+      const type = target === batch ? linesType : {}
+      const keys = [{}, numbered(`${kit.lastIndex}.1`), { 'idempotency-key': `k${kit.lastIndex}` }]
+      for (const key of keys) await ok(target, { then: [{ set: 'a', value: 1 }] }, { ...type, ...key })
+      const entries = kit.storage.saves.flatMap(({ entries }) => entries).slice(-3)
+      assert.deepEqual(
+        entries.map(({ payload }) => hasLines(payload)),
+        expected,
+      )
+    }
+  }
 })

@@ -8,6 +8,7 @@ import { type TestContext, test } from 'node:test'
 import { lockDirectory } from '../../src/storage/directory-lock.ts'
 import { nodeDisk } from '../../src/storage/node-disk.ts'
 import { encodeSet, encodeStoreCommand } from '../../src/store/command.ts'
+import { encodeLines } from '../../src/store/transaction-lines.ts'
 import { entry } from '../entries.ts'
 import { open, pieces, snapshotMetadata, turn } from '../storage/storage-kit.ts'
 import { type Outcome, runAt } from './command-line.ts'
@@ -174,6 +175,26 @@ test('`log dump` shows idempotency keys, trace contexts and store commands', asy
     '4  1  store          1970-01-01T00:00:01.004Z  99 B  {"op":"skip","index":2,"heldAt":3,"reason":"unknown"}',
     '5  1  store          1970-01-01T00:00:01.005Z  78 B  key=k  {"op":"set","key":"a"} [1, 2]',
   ])
+})
+
+test('`log dump` shows transactions in the short form like the others, and hides the ids of sessions', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-log-'))
+  t.after(() => rm(directory, { recursive: true }))
+  const { storage, save } = await open(nodeDisk, { directory })
+  const list = [
+    { changes: [{ op: 'add', queue: 'q', json: '[1.10]' }] },
+    { changes: [{ op: 'set', key: 'k', json: '1', session: 'secret' }] },
+  ] as const
+  const payloads = [encodeStoreCommand({ op: 'transactions', list }), encodeLines(list)]
+  const entries = payloads.map((payload, at) => entry({ term: 1, index: at + 1, kind: 'store', payload }))
+  await save(entries, { currentTerm: 1, votedFor: null })
+  await storage.close()
+  for (const flags of [[], ['--json']]) {
+    const { stdout } = await look(directory, 'dump', ...flags)
+    const [long, short] = stdout.match(/\{"op":"transactions".*/g) ?? []
+    assert.equal(short, long)
+    assert.match(String(short), /"json":\[1\.10\].*"session":"#/)
+  }
 })
 
 test('`log dump --json` has the idempotency key, trace context and store command of each entry that has them', async (t) => {

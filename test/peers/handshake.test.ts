@@ -40,7 +40,7 @@ function helloOfVersion1(): Frame {
 }
 
 const wrong: readonly (readonly [code: string, greeting: Frame])[] = [
-  ['protocol-version', laterHello(9, 8)],
+  ['protocol-version', laterHello(10, 9)],
   ['protocol-version', helloOfVersion4()],
   ['protocol-version', helloOfVersion1()],
   ['cluster', encodeHello(hello('b', 'a', { cluster: 'other' }))],
@@ -84,12 +84,12 @@ describe('callers', () => {
     withBench(async (bench) => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
-      peer.say(laterHello(9, 8))
+      peer.say(laterHello(10, 9))
       await until('the connection is closed', () => peer.ended)
       const [greeting] = peer.greetings
       assert.equal(
         greeting?.type === 'refused' && greeting.refusal.sentence,
-        'it speaks protocols 8 to 9, this node speaks protocols 5 to 7: run the same release on every node, or successive ones',
+        'it speaks protocols 9 to 10, this node speaks protocols 5 to 8: run the same release on every node, or successive ones',
       )
     }))
 
@@ -101,7 +101,7 @@ describe('callers', () => {
       await until('a answers', () => peer.greetings.length === 1)
       const [greeting] = peer.greetings
       assert.ok(greeting?.type === 'hello')
-      assert.equal(greeting.version, 7)
+      assert.equal(greeting.version, 8)
       assert.deepEqual(greeting.hello, hello('a', 'b', { peerAddress: a.address }))
     }))
 
@@ -168,7 +168,7 @@ describe('callers', () => {
 // Each test waits for the long backoff after a refusal, so these tests run concurrently.
 describe('answers', { concurrency: true }, () => {
   const answers: readonly (readonly [code: string, answer: Frame, line: RegExp])[] = [
-    ['protocol-version', laterHello(9, 8), /^Refused the node that answers as b .*\(protocol-version\)/],
+    ['protocol-version', laterHello(10, 9), /^Refused the node that answers as b .*\(protocol-version\)/],
     [
       'cluster',
       encodeHello(hello('b', 'a', { cluster: 'other' })),

@@ -6,7 +6,7 @@ import type { NodeId } from '../../src/raft/entry.ts'
 import type { Random } from './world/random.ts'
 
 /** The newest cluster version. */
-export const newestVersion = 7
+export const newestVersion = 8
 const next = newestVersion
 
 export class Rollout {
@@ -28,7 +28,7 @@ export class Rollout {
     this.#isActive = isActive
     this.#mayReturn = mayReturn
     this.#isBrisk = isBrisk
-    this.#previous = random.pick([5, 6, 6])
+    this.#previous = random.pick([5, 6, 7])
   }
 
   /** The newest cluster version that the node supports in the process that starts now. */

@@ -1,4 +1,4 @@
-// What holds for every log of cluster version 6. Each entry has its own seed, so a failure shrinks to a short log.
+// What holds for every log from cluster version 6 on. Each entry has its own seed, so a failure shrinks to a short log.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,17 +8,20 @@ import { storeCommandProblem } from '../../src/store/command.ts'
 import { coordinationVersion, jobStates } from '../../src/store/coordination-command.ts'
 import { renumbered } from '../../src/store/renumber.ts'
 import type { Store } from '../../src/store/store.ts'
+import { linesVersion } from '../../src/store/transaction-lines.ts'
 import { Random } from '../raft/random.ts'
 import { DrivenStore, set } from './driven-store.ts'
 import { randomCommand, withOddValue } from './random-commands.ts'
 import { linesOf, storeFrom, textOf } from './store-kit.ts'
 
+const versions = fc.constantFrom(coordinationVersion, linesVersion)
 const seeds = fc.array(fc.noShrink(fc.noBias(fc.nat())), { maxLength: 150, size: 'max' })
 
 /** Checks a store after some entries. `later` has the randomness for further ones. */
 function forAnyLog(check: (kit: DrivenStore, later: readonly Random[]) => Promise<void>): Promise<void> {
-  const property = fc.asyncProperty(seeds, seeds, (before, after) => {
+  const property = fc.asyncProperty(versions, seeds, seeds, (version, before, after) => {
     const kit = new DrivenStore('s0')
+    kit.run({ op: 'version', version })
     for (const seed of before) kit.runAny(new Random(seed))
     return check(
       kit,

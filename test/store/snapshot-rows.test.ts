@@ -1,4 +1,5 @@
-// The lines of cluster version 6 in a snapshot: they appear only after the upgrade, and damaged ones are refused.
+// The lines of cluster versions 6 and 8 in a snapshot: they appear only after the upgrade, and damaged ones are
+// refused.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -65,3 +66,37 @@ for (const [damage, before, after] of [
     await assert.rejects(storeFrom(text.replace(before, after), kit.index), InvalidSnapshotError)
   })
 }
+
+/** Three jobs that were added together, and a later one. */
+function withNeighbours(version: number): DrivenStore {
+  const kit = new DrivenStore()
+  kit.run({ op: 'version', version })
+  kit.transact(['a', 'b', 'c'].map((id) => ({ op: 'add', queue: 'q', id, json: '1' })))
+  kit.pass(1)
+  kit.add('d')
+  return kit
+}
+
+test('from version 8 on, a job leaves out what it shares with the job before it', async () => {
+  for (const [version, shared] of [
+    [7, ',"waiting",1000000,null'],
+    [8, ''],
+  ] as const) {
+    const { store, index } = withNeighbours(version)
+    const text = await textOf(store)
+    assert.deepEqual(text.match(/^j .*/gm), [
+      'j ["a",true,1,null,0,"waiting",1000000,null]\t1',
+      `j ["b",true,2,null,0${shared}]\t1`,
+      `j ["c",true,3,null,0${shared}]\t1`,
+      'j ["d",true,4,null,0,"waiting",1000001,null]\t"data"',
+    ])
+    assert.deepEqual((await storeFrom(text, index)).queues.get('q')?.copy(), store.queues.get('q')?.copy())
+  }
+})
+
+test('a short row is refused below version 8, and as the first job of a queue', async () => {
+  const { store, index } = withNeighbours(8)
+  const text = await textOf(store)
+  for (const damaged of [text.replace('"version":8', '"version":7'), text.replace(',"waiting",1000000,null', '')])
+    await assert.rejects(storeFrom(damaged, index), InvalidSnapshotError)
+})

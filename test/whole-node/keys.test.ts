@@ -6,9 +6,11 @@ import { test } from 'node:test'
 import type { NewCommand } from '../../src/node/contract.ts'
 import type { ForwardedProposal } from '../../src/node/peer-messages.ts'
 import type { Entry, EntryId } from '../../src/raft/entry.ts'
+import { encodeStoreCommand } from '../../src/store/command.ts'
 import { keyLifetimeMs } from '../../src/store/idempotency-table.ts'
 import { encodeStore } from '../../src/store/snapshot.ts'
 import { Store } from '../../src/store/store.ts'
+import { encodeLines } from '../../src/store/transaction-lines.ts'
 import { entry, type GivenFields } from '../entries.ts'
 import {
   command,
@@ -135,6 +137,24 @@ test('a different command with a used key is refused, whether or not the first o
   )
   assert.deepEqual(savedKeys(kit), ['a'])
   assert.equal(kit.node.counters().failed['idempotency-key-reused'], 3)
+})
+
+test('a repeat with a numbered key may have another form than its uncommitted first request', async () => {
+  const kit = await leader({ version: 8 })
+  kit.transport.versions.set('n2', 8).set('n3', 8)
+  await kit.advanceAnswered(momentMs, 'n2', 'n3')
+  const key = '~0123456789abcdef.1.1'
+  const list = [{ changes: [{ op: 'set', key: 'k', json: '1' }] }] as const
+  const first = kit.node.propose(
+    { kind: 'store', key, payload: encodeStoreCommand({ op: 'transactions', list }) },
+    timeoutMs,
+  )
+  await kit.settle()
+  const repeat = kit.node.propose({ kind: 'store', key, payload: encodeLines(list) }, timeoutMs)
+  await kit.settle()
+  await kit.answer('n2')
+  assert.deepEqual(await repeat, { ...(await first), duplicate: true })
+  assert.deepEqual(savedKeys(kit), [key])
 })
 
 test('the leader answers a forwarded repeat with the index of the first command, and appends nothing', async () => {

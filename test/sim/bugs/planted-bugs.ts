@@ -490,7 +490,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     ...bug(
       'another command taken for an uncommitted one with the same key',
       'node/repeated-keys.ts',
-      'kind === proposal.kind && Buffer.compare(payload, proposal.payload) === 0',
+      'kind === proposal.kind && isSame',
       'kind === proposal.kind',
     ),
     directed:

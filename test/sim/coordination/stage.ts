@@ -4,6 +4,7 @@ import { ProposalError } from '../../../src/errors.ts'
 import type { AppliedCommand, NewCommand } from '../../../src/node/contract.ts'
 import type { RaftNode } from '../../../src/node/node.ts'
 import type { CoordinationCommand } from '../../../src/store/coordination-command.ts'
+import { encodeLines } from '../../../src/store/transaction-lines.ts'
 import type { Invariants } from '../invariants/invariants.ts'
 import type { Member } from '../member.ts'
 import type { Model } from '../model/model.ts'
@@ -69,8 +70,9 @@ export class Stage {
     const batch = await this.call(member, async (node) => {
       // The API refuses these commands in the same way.
       if (node.store.version < 6 && commands.some(({ kind }) => kind === 'store')) return null
-      if (commands.length > 1) return node.proposeBatch(commands, 'applied', timeoutMs)
-      return [await node.propose(commands[0] as NewCommand, timeoutMs)]
+      const sent = node.store.version < 8 ? commands : commands.map(inShortForm)
+      if (sent.length > 1) return node.proposeBatch(sent, 'applied', timeoutMs)
+      return [await node.propose(sent[0] as NewCommand, timeoutMs)]
     })
     member.tellCommitIndex()
     return commands.map((command, at) => {
@@ -80,9 +82,12 @@ export class Stage {
     })
   }
 
-  #check({ id }: Member, { kind, payload, key = null }: NewCommand, { index, result }: AppliedCommand): void {
+  #check({ id }: Member, command: NewCommand, { index, result }: AppliedCommand): void {
+    const { kind, payload, key = null } = command
     const committed = this.invariants.committed(index)
-    const isIt = committed?.entry.key === key && Buffer.compare(committed.entry.payload, payload) === 0
+    const forms = [payload, inShortForm(command).payload]
+    const isIt =
+      committed?.entry.key === key && forms.some((form) => Buffer.compare(committed.entry.payload, form) === 0)
     if (isIt && (kind !== 'store' || JSON.stringify(result) === committed.storeResult)) return
     const message = `${id} answers ${payload} with ${JSON.stringify(result)} at ${index}, not ${committed?.storeResult}`
     this.world.violated('answers reach their proposer', message)
@@ -95,6 +100,12 @@ export function isApplied(answer: Answer | undefined): answer is AppliedCommand 
 
 export function storeCommand(command: CoordinationCommand): NewCommand {
   return { kind: 'store', payload: Buffer.from(JSON.stringify(command)) }
+}
+
+/** Like the API, which chooses the form at each attempt. So a repeat can have another form than its first request. */
+function inShortForm(command: NewCommand): NewCommand {
+  const { op, list } = command.kind === 'store' ? JSON.parse(Buffer.from(command.payload).toString()) : command
+  return op === 'transactions' ? { ...command, payload: encodeLines(list) } : command
 }
 
 /** Whether the store has refused the command, or one of its transactions, with this code. */

@@ -6,7 +6,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { Entry } from '../../../src/raft/entry.ts'
-import type { CoordinationCommand } from '../../../src/store/coordination-command.ts'
+import type { CoordinationCommand, Transaction } from '../../../src/store/coordination-command.ts'
 import { copyRows, encodeRows } from '../../../src/store/snapshot-rows.ts'
 import { Store, type StoreResult } from '../../../src/store/store.ts'
 import { Tables } from '../../../src/store/tables.ts'
@@ -117,7 +117,7 @@ export class ReferenceStore {
     const { now, version, maxBytes, values } = this.model
     const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: this.#witness.queues.sequence }
     const head = { clusterTimeMs: now.clusterTimeMs, maxKeys: this.#maxKeys, version, ...(version < 6 ? {} : newer) }
-    const rows = version < 6 ? [] : [...encodeRows(copyRows(this.#witnessTables))]
+    const rows = version < 6 ? [] : [...encodeRows(copyRows(this.#witnessTables), version)]
     return [
       `raft-sidecar-store 1 ${JSON.stringify(head)}`,
       ...[...this.#skipped].map(([index, reason]) => `s ${JSON.stringify([index, reason])}`),
@@ -174,11 +174,26 @@ export class ReferenceStore {
         if (model.version === 5 && version > 5) this.#findings.reached('version raised from 5')
         model.version = Math.max(model.version, version)
         return { ok: true }
+      case 'transaction-lines':
+        if (model.version < 8) this.#findings.violated('new entries wait for their version', head)
+        return model.execute({ op: 'transactions', list: value.map(transactionOf) }, found)
       default:
         if (model.version < 6) this.#findings.violated('new entries wait for their version', head)
         return model.execute(JSON.parse(head) as CoordinationCommand, found)
     }
   }
+}
+
+function transactionOf(line: string): Transaction {
+  const [kind, ...fields] = line.split('\t')
+  const [first, second, third] = fields.map((field) => field || undefined)
+  const json = fields.slice(kind === 's' ? 1 : 3).join('\t') || undefined
+  const change = {
+    s: { op: 'set', key: first, json },
+    a: { op: 'add', queue: first, id: second, group: third, json },
+    f: { op: 'finish', queue: first, id: second, token: Number(third), outcome: 'done', json },
+  }[kind as string]
+  return change === undefined ? JSON.parse(line) : ({ changes: [change] } as Transaction)
 }
 
 /** Digest of a store in the text of a snapshot. */

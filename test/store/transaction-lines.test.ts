@@ -1,0 +1,128 @@
+// The short form of transactions means the same as their JSON, and no bytes make its reader throw.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from 'fast-check'
+import { parseStoreCommand, storeCommandProblem } from '../../src/store/command.ts'
+import { limits, type Transaction, type TransactionChange } from '../../src/store/coordination-command.ts'
+import { renumbered } from '../../src/store/renumber.ts'
+import { encodeLines, linesVersion } from '../../src/store/transaction-lines.ts'
+import { Random } from '../raft/random.ts'
+import { DrivenStore, refused, set } from './driven-store.ts'
+import { randomCommand } from './random-commands.ts'
+import { commandOf, digest, storeFrom, textOf } from './store-kit.ts'
+
+const head = '{"op":"transaction-lines"}'
+const single = (change: TransactionChange): Transaction => ({ changes: [change] })
+
+/** Without the fields that are undefined. */
+function read(payload: Uint8Array): unknown {
+  return JSON.parse(JSON.stringify(parseStoreCommand(payload)))
+}
+
+function upgraded(): DrivenStore {
+  const kit = new DrivenStore('s0')
+  kit.run({ op: 'version', version: linesVersion })
+  return kit
+}
+
+const examples: readonly (readonly [string, Transaction])[] = [
+  ['s\tusers/a b\t{"a":\t"ü😀"}', single({ op: 'set', key: 'users/a b', json: '{"a":\t"ü😀"}' })],
+  ['a\tq\t\t\t1.10', single({ op: 'add', queue: 'q', json: '1.10' })],
+  ['a\tr\tid\tg\t[]', single({ op: 'add', queue: 'r', id: 'id', group: 'g', json: '[]' })],
+  ['f\tr\t1-2\t7\t', single({ op: 'finish', queue: 'r', id: '1-2', token: 7, outcome: 'done' })],
+  ['f\t\t1-3\t0\t"x"', single({ op: 'finish', id: '1-3', token: 0, outcome: 'done', json: '"x"' })],
+  ['{"changes":[{"op":"set","key":"ü\\t\\n","json":"1"}]}', single(set('ü\t\n'))],
+]
+const example = Buffer.from([head, ...examples.map(([line]) => line)].join('\n'))
+
+// A change that breaks this test needs a new cluster version.
+test('transactions have the bytes of cluster version 8', () => {
+  const list = examples.map(([, transaction]) => transaction)
+  assert.equal(encodeLines(list).toString(), example.toString())
+  assert.deepEqual(read(example), { op: 'transactions', list })
+})
+
+test('every transaction means the same in both forms', () => {
+  const kit = upgraded()
+  const property = fc.property(fc.nat(), (seed) => {
+    const random = new Random(seed)
+    kit.runAny(random)
+    const command = randomCommand(random, kit.store)
+    if (command.op === 'transactions') assert.deepEqual(read(encodeLines(command.list)), read(commandOf(command)))
+  })
+  fc.assert(property, { numRuns: 2000 })
+})
+
+test('an empty list stays one', () => {
+  assert.deepEqual(read(encodeLines([])), { op: 'transactions', list: [] })
+})
+
+test('no option of a change is lost', () => {
+  const add = { op: 'add', queue: 'q', json: '1' } as const
+  const finish = { op: 'finish', id: 'a', token: 1, outcome: 'done' } as const
+  const list = [
+    ...[{ ttlMs: 0 }, { session: 's' }].map((option) => set('k', option)),
+    ...[{ priority: 0 }, { delayMs: 0 }, { atMs: 0 }, { id: 'a\tb' }, { group: 'a\nb' }].map((one) => ({
+      ...add,
+      ...one,
+    })),
+    ...[{ error: '' }, { retryInMs: null }, { id: '\t' }, { outcome: 'released' as const }].map((one) => ({
+      ...finish,
+      ...one,
+    })),
+  ].map(single)
+  list.push({ conditions: [], changes: [add] }, { changes: [add, add] }, { changes: [] })
+  assert.deepEqual(read(encodeLines(list)), { op: 'transactions', list })
+})
+
+test('below its cluster version the form is invalid, as it is for earlier releases', () => {
+  const payload = encodeLines([single(set('k'))])
+  const kit = new DrivenStore()
+  kit.run({ op: 'version', version: linesVersion - 1 })
+  assert.deepEqual(kit.apply({ kind: 'store', payload }), refused('invalid-command'))
+  kit.run({ op: 'version', version: linesVersion })
+  kit.apply({ kind: 'store', payload })
+  assert.equal(kit.store.get('k')?.modifiedIndex, kit.index)
+})
+
+const tooDeep = '['.repeat(10_000) + ']'.repeat(10_000)
+for (const [what, lines] of Object.entries({
+  'an empty line': 's\tk\t1\n',
+  'an unknown kind of line': 'x\tk\t1',
+  'a key without a value': 's\tk',
+  'a job without a queue': 'a\t\t\t\t1',
+  'a token that is not a number': 'f\tq\ta\tx\t',
+  'a value that is not JSON': 's\tk\t{',
+  'a value with a carriage return': 's\tk\t1\r',
+  'a value that nests too deep': `s\tk\t${tooDeep}`,
+  'a field that nests too deep': `{"changes":[],"more":${tooDeep}}`,
+  'too many lines': Array(limits.transactionsPerEntry + 1)
+    .fill('s\tk\t1')
+    .join('\n'),
+})) {
+  test(`a leader refuses ${what}`, () => {
+    assert.notEqual(storeCommandProblem(Buffer.from(`${head}\n${lines}`), linesVersion), null)
+  })
+}
+
+test('whatever a leader accepts after a byte has changed, the store applies and keeps in a snapshot', async () => {
+  const kit = upgraded()
+  for (let at = 0; at < example.length; at++) {
+    for (const byte of [0, 0xc3, ...Buffer.from('\t\n\r "{0a')]) {
+      const payload = Buffer.from(example).fill(byte, at, at + 1)
+      if (storeCommandProblem(payload, linesVersion) !== null) continue
+      const again = renumbered(payload, (index) => index, digest)
+      assert.deepEqual(read(again), read(payload))
+      assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
+    }
+  }
+  assert.ok(kit.index > 100)
+  const loaded = await storeFrom(await textOf(kit.store), kit.index)
+  assert.equal(loaded.sizeBytes, kit.store.sizeBytes)
+})
+
+test('`recover` gives tokens their new indexes, and keeps the form', () => {
+  const moved = renumbered(example, (index) => index && index + 100, digest)
+  assert.equal(Buffer.from(moved).toString(), example.toString().replace('\t7\t', '\t107\t'))
+})
