@@ -1,4 +1,4 @@
-// Builds the previous release from the history of this repository.
+// Builds the previous release, or another earlier commit, from the history of this repository.
 
 import { execFile, execFileSync } from 'node:child_process'
 import { mkdtemp, symlink } from 'node:fs/promises'
@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { project } from '../../scripts/build/compile.ts'
+import { spokenVersions } from '../../src/peers/protocol-version.ts'
 
 /** The commit with this subject is the previous release. Name the next one when it is published. */
 const subject = 'release: version 0.4.0'
@@ -25,10 +26,19 @@ export function whyNoPreviousRelease(): string | false {
   return previousRelease() === '' && `needs the commit "${subject}" in the history`
 }
 
+export function previousRelease(): string {
+  return newestCommit('--format=%H', `--grep=^${subject}$`)
+}
+
+/** The last commit before the newest cluster version. Unlike release 0.4, it has jobs and locks. */
+export function previousClusterVersion(): string {
+  return newestCommit('--format=%H^', `-Snewest: ${spokenVersions.newest} }`, '--', 'src/peers/protocol-version.ts')
+}
+
 /** Returns an empty text when there is no such commit, or no repository. */
-function previousRelease(): string {
+function newestCommit(...options: readonly string[]): string {
   try {
-    const search = ['log', '--max-count=1', '--format=%H', `--grep=^${subject}$`]
+    const search = ['log', '--max-count=1', ...options]
     return execFileSync('git', search, { cwd: project, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim()
   } catch {
     return ''
@@ -36,10 +46,11 @@ function previousRelease(): string {
 }
 
 /** The caller removes the directory. The release is built with the packages that are installed here. */
-export async function buildPreviousRelease(): Promise<Release> {
+export async function buildPreviousRelease(commit = previousRelease()): Promise<Release> {
+  if (commit === '') throw new Error('Cannot build the earlier release: use a clone with the whole history')
   const directory = await mkdtemp(join(tmpdir(), 'raft-previous-release-'))
   const archive = join(directory, 'source.tar')
-  await run('git', ['archive', '--output', archive, previousRelease()], { cwd: project })
+  await run('git', ['archive', '--output', archive, commit], { cwd: project })
   await run('tar', ['-xf', archive, '-C', directory])
   await symlink(join(project, 'node_modules'), join(directory, 'node_modules'))
   const build = "import('./scripts/build/package.ts').then(({ buildPackage }) => buildPackage())"

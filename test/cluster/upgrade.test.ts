@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
 import { until } from '../until.ts'
 import { command } from './command.ts'
-import { whyNoPreviousRelease } from './previous-release.ts'
+import { previousRelease, whyNoPreviousRelease } from './previous-release.ts'
 import type { ClusterProcesses, SidecarProcess } from './processes.ts'
 import { finishCalls } from './scenarios/calls.ts'
 import { scheduleUnderKills } from './scenarios/schedule.ts'
@@ -20,7 +20,7 @@ const often = { SNAPSHOT_THRESHOLD: '30', MAX_LOG_ENTRIES: '10', SEGMENT_BYTES: 
 test('a cluster is upgraded node by node under load, can go back before that, and loses nothing', {
   skip: whyNoPreviousRelease(),
 }, async (t) => {
-  const stage = await Stage.start({ isPrevious: true, env: often })
+  const stage = await Stage.start({ firstCommit: previousRelease, env: often })
   t.after(() => stage.close())
   const { cluster } = stage
   const previous = stage.previous ?? assert.fail()

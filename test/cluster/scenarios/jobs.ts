@@ -1,11 +1,11 @@
-// Jobs are added and run while sidecars and workers are killed. Each is finished exactly once.
+// Jobs are added and run while sidecars and workers are killed or upgraded. Each is finished exactly once.
 
 import assert from 'node:assert/strict'
 import type { Client } from '../../../src/client/client.ts'
 import { until } from '../../until.ts'
 import type { Actor } from './actor.ts'
 import { patient } from './actor-messages.ts'
-import type { Figure, Stage } from './stage.ts'
+import type { Figure, Stage, StageNode } from './stage.ts'
 
 const receipts = { queue: 'receipts', every: 10 }
 const part = { type: 'worker', queue: 'many', slots: 32, waits: false, receipts } as const
@@ -47,12 +47,6 @@ export async function jobsUnderKills(stage: Stage, jobs: number, kills: number):
     const adding = Promise.all(Array.from({ length: 64 }, () => addThrough((jobs * (share + 1)) / shares)))
     await Promise.all([adding, share < kills && killAt((jobs * (share + 0.3)) / shares, share, adding)])
   }
-  for (let done = 0; done < jobs; ) {
-    done = await until(`more than ${done} finished jobs`, async () => {
-      const now = (await queue.info()).done
-      return now > done && now
-    })
-  }
   const { lost, tokens } = await assertFinishedOnce(client, ids)
   const survivors = [...workers.values()]
   for (const worker of survivors) await worker.kill()
@@ -75,8 +69,40 @@ export async function jobsUnderKills(stage: Stage, jobs: number, kills: number):
   ]
 }
 
-/** Returns the number of lost attempts, and the token that finished each job. */
+/** Jobs are added and run through all nodes for as long as `disturb` takes. None may need a second attempt. */
+export async function jobsDuring(stage: Stage, disturb: () => Promise<Figure[]>): Promise<Figure[]> {
+  const [{ client }] = stage.nodes
+  await client.queue(part.queue).configure({ maxResults: 1_000_000 }, patient)
+  const workers = stage.nodes.map((node) => stage.actor(node, part))
+  for (const worker of workers) await worker.said('ready')
+  const ids: string[] = []
+  let added = 0
+  let isOver = false
+  async function add({ client }: StageNode): Promise<void> {
+    while (!isOver) {
+      const number = added++
+      ids[number] = (await client.queue(part.queue).add(number, patient)).id
+    }
+  }
+  const adding = stage.nodes.flatMap((node) => Array.from({ length: 8 }, () => add(node)))
+  const disturbed = disturb().finally(() => {
+    isOver = true
+  })
+  const [figures] = await Promise.all([disturbed, ...adding])
+  const { lost, tokens } = await assertFinishedOnce(client, ids)
+  for (const worker of workers) await worker.kill()
+  assert.deepEqual([lost, workers.flatMap((worker) => worker.all('started')).length], [0, ids.length])
+  return [...figures, { name: 'other jobs, each started and finished once', value: tokens.size }]
+}
+
+/** Waits until the jobs are done. Returns the number of lost attempts, and the token that finished each job. */
 async function assertFinishedOnce(client: Client, ids: readonly string[]) {
+  for (let done = 0; done < ids.length; ) {
+    done = await until(`more than ${done} finished jobs`, async () => {
+      const now = (await client.queue(part.queue).info()).done
+      return now > done && now
+    })
+  }
   const tokens = new Map<string, number>()
   let lost = 0
   for await (const { id, history, result } of client.queue(part.queue).list({ state: 'done' })) {

@@ -1,8 +1,9 @@
 // The scenarios of `npm run test:faults -- --only NAME`. scenarios.test.ts has their short forms.
 
+import { previousClusterVersion, previousRelease } from '../previous-release.ts'
 import { callUnderKills } from './calls.ts'
 import { scale, upgradeTenVoters } from './fleet.ts'
-import { jobsUnderKills } from './jobs.ts'
+import { jobsDuring, jobsUnderKills } from './jobs.ts'
 import { scheduleUnderKills } from './schedule.ts'
 import { blockOwner, cutOffHolder, heldLock, killOwners, restartAll, runningJob } from './sessions.ts'
 import type { Figure, Stage, StageOptions } from './stage.ts'
@@ -48,15 +49,19 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
     },
     'rolling-restart': {
       claim: 'a rolling restart of all sidecars ends no lock and repeats no job',
-      async run(stage) {
-        const [a, b, c] = stage.nodes
-        const contests = [heldLock, runningJob].flatMap((begin) => [
-          begin(stage, a, b),
-          begin(stage, b, c),
-          begin(stage, c, a),
-        ])
-        return await restartAll(stage, await Promise.all(contests), 12_000)
-      },
+      run: restartUnderContests,
+    },
+    'rolling-upgrade': {
+      claim: 'a rolling upgrade to the newest cluster version ends no lock and repeats no job, under load',
+      firstCommit: previousClusterVersion,
+      run: (stage) =>
+        jobsDuring(stage, async () => {
+          const version = async () => (await stage.nodes[0].client.status()).clusterVersion
+          const before = await version()
+          const figures = await restartUnderContests(stage)
+          await stage.upgraded()
+          return [{ name: 'cluster version', value: `${before}, then ${await version()}` }, ...figures]
+        }),
     },
     schedule: {
       claim: 'a command every second enters the log once per due time, while leaders are killed',
@@ -74,7 +79,7 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
     },
     'ten-voters': {
       claim: 'a cluster of the previous release with ten voters shrinks to five when it is upgraded',
-      isPrevious: true,
+      firstCommit: previousRelease,
       spares: 7,
       run: upgradeTenVoters,
     },
@@ -84,3 +89,14 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
     },
   }),
 )
+
+/** A process on each node has a lock, and another one has a running job. */
+async function restartUnderContests(stage: Stage): Promise<Figure[]> {
+  const [a, b, c] = stage.nodes
+  const contests = [heldLock, runningJob].flatMap((begin) => [
+    begin(stage, a, b),
+    begin(stage, b, c),
+    begin(stage, c, a),
+  ])
+  return await restartAll(stage, await Promise.all(contests), 12_000)
+}

@@ -24,8 +24,8 @@ export interface Figure {
 export interface StageOptions {
   /** Peers talk through relays, which `cutOff` needs. */
   readonly hasRelays?: boolean
-  /** The sidecars begin with the previous release. */
-  readonly isPrevious?: boolean
+  /** Finds the commit with which the sidecars begin. Default: this checkout. */
+  readonly firstCommit?: () => string
   /** Number of nodes that can `join`. */
   readonly spares?: number
   readonly env?: Readonly<Record<string, string>>
@@ -73,10 +73,10 @@ export class Stage {
     return { id, client: createClient({ url: this.cluster.get(id).apiUrl }), tally: new Tally() }
   }
 
-  async #start({ hasRelays, isPrevious, env }: StageOptions): Promise<void> {
+  async #start({ hasRelays, firstCommit, env }: StageOptions): Promise<void> {
     const { cluster } = this
     this.#env = env
-    if (isPrevious) this.previous = await buildPreviousRelease()
+    if (firstCommit) this.previous = await buildPreviousRelease(firstCommit())
     const program = this.previous?.program
     for (const { id, tally } of this.nodes) {
       const sidecar = cluster.get(id)
