@@ -116,7 +116,8 @@ function messageOf(error: SidecarError, { api, instance }: Place): string {
     const reason = cause instanceof Error && 'code' in cause ? ` (${cause.code})` : ''
     const help = instance === null ? 'is it running, and is --api right?' : serviceAdvice(instance)
     const advice = outcome === 'unknown' ? 'the command may still be committed' : help
-    return `Cannot reach the sidecar${api === null ? '' : ` at ${api}`}: ${message}${reason}; ${advice}`
+    const what = code === 'unreachable' && api !== null ? 'the connection failed' : message
+    return `Cannot reach the sidecar${api === null ? '' : ` at ${api}`}: ${what}${reason}; ${advice}`
   }
   if (outcome === 'unknown') return `${text}; the command may still be committed`
   if (committed !== null) {

@@ -16,6 +16,7 @@ type JobState = JobResponse['state']
 
 export const jobStates: readonly JobState[] = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled']
 const endedStates: readonly JobState[] = ['failed', 'done', 'cancelled']
+const emptyHint = 'It has neither jobs nor workers, so check its name with `raft-sidecar queues`'
 
 interface StateOptions extends TimeoutOption {
   readonly state?: JobState
@@ -63,13 +64,20 @@ export async function showQueue(client: Client, name: string, options: QueueOpti
     Jobs: jobStates.map((state) => `${info[state]} ${state}`).join(', '),
     Oldest: oldestOf(info),
     Workers: `${info.workers}, with ${counted(info.slots, 'slot')}`,
+    Note: isEmpty(info) ? emptyHint : null,
   })
   return { json: info, text: [...summary, '', ...fieldLines(Object.fromEntries(flags))].join('\n') }
 }
 
-export function listJobs(client: Client, queue: string, { state, timeout }: StateOptions) {
-  const jobs = client.queue(queue).list({ timeoutMs: timeout, ...given({ state }) })
-  return table(jobs, `The queue ${queue} has no ${state === undefined ? '' : `${state} `}jobs`, {
+export async function* listJobs(
+  client: Client,
+  name: string,
+  { state, timeout }: StateOptions,
+): AsyncGenerator<Printed> {
+  const queue = client.queue(name)
+  const hint = isEmpty(await queue.info({ timeoutMs: timeout })) ? `. ${emptyHint}` : ''
+  const none = `The queue ${name} has no ${state === undefined ? '' : `${state} `}jobs${hint}`
+  yield* table(queue.list({ timeoutMs: timeout, ...given({ state }) }), none, {
     ID: (job) => job.id,
     STATE: (job) => job.state,
     AT: (job) => job.at,
@@ -142,6 +150,11 @@ export function counted(count: number, noun: string): string {
 function noJob(queue: string, id: string): CliFailure {
   const message = `The queue ${queue} has no job ${JSON.stringify(id)}. Ended jobs are kept only for a while`
   return new CliFailure(cliExitCodes.notFound, 'job-not-found', message)
+}
+
+/** Every name is a valid queue, so a misspelt one looks like this. */
+function isEmpty(queue: QueueResponse): boolean {
+  return queue.workers === 0 && jobStates.every((state) => queue[state] === 0)
 }
 
 function stateOf({ settings, slots }: QueueResponse): string {

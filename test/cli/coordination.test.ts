@@ -74,6 +74,14 @@ it('many jobs are added, listed and cancelled in their order', async () => {
   assert.equal(await ok('jobs', 'many', '--state', 'waiting'), 'The queue many has no waiting jobs\n')
 })
 
+it('a queue whose name may be misspelt comes with a hint', async () => {
+  const hint = /neither jobs nor workers, so check its name/
+  assert.match(await ok('jobs', 'mials', '--state', 'failed'), hint)
+  assert.match(await ok('queue', 'mials', '--pause'), hint)
+  await ok('enqueue', 'mials', '1')
+  assert.doesNotMatch(await ok('queue', 'mials'), hint)
+})
+
 it('`queue` changes only the settings that are given', async () => {
   await ok('queue', 'set', '--pause', '--concurrency', '2', '--rate', '5/1m', '--max-run', '90s')
   assert.match(await ok('queues'), /\nset .* paused\n/)
