@@ -103,6 +103,15 @@ test('the page shows a new problem, and how long it has existed', { skip }, asyn
   assert.equal(await page.title(), '(!) n1 of orders')
 })
 
+test('the page marks a group that a failing job blocks before the queue counts as stuck', { skip }, async (t) => {
+  const { node, page } = await open(t)
+  const queues = [queue('orders', { waiting: 3, waitReason: 'group-failing' })]
+  const status = { ...node.status(), store: { ...store, queues } }
+  node.status = () => status
+  await page.getByText('a failing job blocks its group').waitFor()
+  assert.equal(await page.locator('#queues tbody th').textContent(), '▲ orders')
+})
+
 test('the page shows which queue is stuck and why, and only counts most of 1,000 queues', { skip }, async (t) => {
   const { node, page } = await open(t)
   const queues = [queue('mails', withoutWorkers), ...Array.from({ length: 999 }, (_, n) => queue(`q${n}`))]

@@ -184,6 +184,7 @@ export const script = `'use strict'
 
   function stateOf({ isStuck, isFailing, waitReason, paused, failed, running }) {
     if (isStuck) return ['warning', 'stuck: ' + waitReasons[waitReason]]
+    if (waitReason === 'group-failing') return ['warning', waitReasons[waitReason]]
     if (isFailing) return ['warning', 'a job keeps failing']
     if (failed > 0) return ['warning', 'has failed jobs']
     return paused ? 'paused' : waitReasons[waitReason] ?? (running > 0 ? 'working' : 'idle')
