@@ -160,8 +160,14 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
     return finishOf(change.finishJob, change, texts, what)
   }
   if ('delete' in fields) return { op: 'delete', key: keyOf(checked(DeleteChange, value, what).delete, what) }
-  if (!('extend' in fields))
-    throw new Refusal('invalid-command', `${what} has none of the fields set, delete, extend, addJob and finishJob.`)
+  if (!('extend' in fields)) {
+    const [first] = typeof value === 'object' ? Object.keys(fields) : []
+    const found = first === undefined ? '' : `: it begins with ${quoted(first)}`
+    throw new Refusal(
+      'invalid-command',
+      `${what} has none of the fields set, delete, extend, addJob and finishJob${found}.`,
+    )
+  }
   const { extend, ttl } = checked(ExtendChange, value, what)
   return { op: 'extend', key: keyOf(extend, what), ttlMs: durationOf('ttl', ttl, 1) }
 }

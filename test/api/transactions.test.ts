@@ -55,6 +55,7 @@ test('a wrong transaction is refused with its cause, and nothing is proposed', a
     [/^400 .*unknown field "__proto__"/, '{"then":[],"__proto__":{}}'],
     [/^400 .*condition 1 has a wrong `fencingToken`/, { if: [{ lock: 'l', fencingToken: 2 ** 53 }], then: [] }],
     [/^400 .*change 1 has none of the fields/, { then: [null] }],
+    [/^400 .*none of the fields .* begins with "addjob"/, { then: [{ addjob: 'q', data: 1 }] }],
     [/^400 .*lacks the field `value`/, { then: [{ set: 'a' }] }],
     [/^400 .*`ttl`.*such as "30s"/, { then: [{ set: 'a', value: 1, ttl: 30 }] }],
     [/^400 .*unpaired surrogate/, { then: [{ delete: '\ud800' }] }],
