@@ -8,7 +8,7 @@ import { exactJson, type Json } from './exact-json.ts'
 import { type Fetch, type Send, sendOver, type Use } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
 import { NumberedKeys } from './numbered-keys.ts'
-import type { OnError } from './reports.ts'
+import { type OnError, reporterOf } from './reports.ts'
 import { type ApiRequest, type Body, idempotencyKey, once, type Places, requestOf } from './request.ts'
 import { isTransient, Retries } from './retries.ts'
 
@@ -78,9 +78,12 @@ export const nowTimeoutMs = 5_000
 const graceMs = 2_000
 /** The sidecar sends comments more often than this, so a stream without any data for this time is dead. */
 const idleTimeoutMs = 60_000
+/** An ordinary restart of the sidecar takes less time, and is not worth a message. */
+export const quietOutageMs = 3000
 
 export class Caller {
   readonly json: Json
+  readonly report: OnError
   readonly keys = new NumberedKeys()
   readonly #send: Send
   /** The URL without a password, for messages. */
@@ -88,6 +91,7 @@ export class Caller {
   readonly #authorization: Readonly<Record<string, string>>
   readonly #retryUnreachable: boolean
   readonly #closing = new AbortController()
+  #isOutageReported = false
 
   constructor(options: ClientOptions) {
     const { url = 'http://127.0.0.1:4001', token, fetch, retryUnreachable = true, json = exactJson } = options
@@ -102,6 +106,7 @@ export class Caller {
     this.#authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
     this.#retryUnreachable = retryUnreachable
     this.json = json
+    this.report = reporterOf(options.onError)
     // Each call in progress adds a listener.
     setMaxListeners(0, this.#closing.signal)
   }
@@ -145,6 +150,7 @@ export class Caller {
   /** Repeats an attempt while its error is transient. Rejects with the last error and the outcome of all attempts. */
   async repeat<T>(options: CallOptions | undefined, attempt: (attemptMs: number) => Promise<T>): Promise<T> {
     const retries = new Retries(options?.timeoutMs ?? defaultTimeoutMs, options?.signal)
+    const startedMs = performance.now()
     let failure: SidecarError | null = null
     for (;;) {
       try {
@@ -154,8 +160,15 @@ export class Caller {
         const mayRepeat = this.mayRepeat(error, failure === null)
         failure = afterEarlier(failure, error)
         if (!mayRepeat || !(await retries.again(error.retryAfterMs))) throw failure
+        if (error.code === 'unreachable' && performance.now() - startedMs >= quietOutageMs) this.reportOutage(error)
       }
     }
+  }
+
+  /** Reports only once until the sidecar answers again, however many calls wait. */
+  reportOutage(error: unknown): void {
+    if (!this.#isOutageReported) this.report(error)
+    this.#isOutageReported = true
   }
 
   mayRepeat(error: SidecarError, isFirst: boolean): boolean {
@@ -204,6 +217,7 @@ export class Caller {
     try {
       limited.limit(timeoutMs + graceMs)
       const response = await this.#open(request, limited, request.isDirect ? 'direct' : 'call')
+      this.#isOutageReported = false
       return await textOf(response)
     } catch (cause) {
       throw this.#failure(cause, signal, proposes)
@@ -227,6 +241,7 @@ export class Caller {
     try {
       limited.limit(timeoutMs)
       const response = await this.#open(request, limited, 'stream')
+      this.#isOutageReported = false
       if (response.status >= 300) throw problemOf(await textOf(response))
       opened(response)
       // The time that the reader needs for a part does not count as idle.

@@ -8,7 +8,6 @@ import { type HeldLock, type LockOptions, Locks, lockPath } from './locks.ts'
 import { itemsOf, type PageOptions, paged, read } from './pages.ts'
 import { createQueues, type Queue } from './queue.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
-import { reporterOf } from './reports.ts'
 import { call, jsonOf, once } from './request.ts'
 import { type CurrentSession, Session } from './session.ts'
 import { type Duration, durationText, type Transactions } from './transactions.ts'
@@ -56,9 +55,9 @@ export interface Coordination {
 export function createCoordination(
   caller: Caller,
   transactions: Transactions,
-  { label, onError }: ClientOptions,
+  { label }: ClientOptions,
 ): { readonly session: Session; readonly calls: Coordination } {
-  const report = reporterOf(onError)
+  const { report } = caller
   const session = new Session(caller, label, report)
   const locks = new Locks(session, report)
   const workers = new Workers(session, transactions, caller.json, report)

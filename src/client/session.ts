@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { hostname } from 'node:os'
 import type { SessionEvents } from '../api/sessions.ts'
-import { type Caller, defaultTimeoutMs, nowTimeoutMs, type OnceOptions } from './caller.ts'
+import { type Caller, defaultTimeoutMs, nowTimeoutMs, type OnceOptions, quietOutageMs } from './caller.ts'
 import { closedError, hasCode, ownError, parse, SidecarError } from './error.ts'
 import { EventParser, openTimeoutMs, requireEvents } from './event-stream.ts'
 import { exactJson } from './exact-json.ts'
@@ -50,8 +50,6 @@ const pingEveryMs = 1000
 const maxUnansweredPings = 4
 /** A sidecar whose clock is behind only makes locks end earlier. */
 const clockToleranceMs = 500
-/** An ordinary restart of the sidecar takes less time, and is not worth a message. */
-const quietOutageMs = 3000
 /** A session can be continued for this time, so the client tries often. */
 const urgentOutageMs = 15_000
 
@@ -284,7 +282,8 @@ export class Session {
     }
     if (this.#outage.isReported || this.#users === 0 || monotonicMs() - this.#outage.sinceMs < quietOutageMs) return
     this.#outage.isReported = true
-    this.#report(error)
+    if (hasCode(error, 'unreachable')) this.#caller.reportOutage(error)
+    else this.#report(error)
   }
 
   #end(): void {

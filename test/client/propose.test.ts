@@ -148,6 +148,30 @@ test('a command for an unreachable sidecar has the outcome not_applied', async (
   assert.deepEqual([error2.code, error2.outcome], ['unreachable', 'not_applied'])
 })
 
+test('calls that wait for an unreachable sidecar report it once for each outage', async (t) => {
+  const errors: unknown[] = []
+  let isAway = true
+  let attempts = 0
+  const realNow = performance.now.bind(performance)
+  t.mock.method(performance, 'now', () => realNow() + 1000 * attempts)
+  t.mock.method(Math, 'random', () => 0)
+  const client = connect(t, {
+    onError: (error) => errors.push(Object(error).code),
+    async fetch() {
+      attempts++
+      if (isAway) throw Object.assign(new Error('refused'), { code: 'ECONNREFUSED' })
+      return Response.json(applied)
+    },
+  })
+  for (const outages of [1, 2]) {
+    isAway = true
+    await Promise.all(['a', 'b'].map((key) => failure(client.propose(1, { key }))))
+    isAway = false
+    await client.propose(1)
+    assert.deepEqual(errors, Array(outages).fill('unreachable'))
+  }
+})
+
 test('with retryUnreachable=false, a refused connection is not retried, but a connection that closes during the request is', async (t) => {
   // The connection must not stay open. Otherwise the next request may use a closed connection, and would count as sent.
   const last = { ...ok(applied), headers: { connection: 'close' } }
