@@ -140,7 +140,8 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       id: 'retryJob',
       tag: 'jobs',
       summary: 'Try a failed job again',
-      description: 'It gets all its attempts again, and goes to the end of its group.',
+      description:
+        'It gets all its attempts again, and goes to the end of its group. A job that is delayed after a failed attempt gets its next attempt now, and keeps its place. This needs cluster version 8.',
       query: WaitQuery,
       params,
       headers: proposalHeaders,

@@ -130,7 +130,7 @@ ${examples(
     .argument('<id>', 'id of the job', parseName)
     .action(call(showJob))
 
-  timed('retry', 'give a failed job all its attempts again', 30)
+  timed('retry', 'give a failed job all its attempts again, or end its pause after a failed attempt', 30)
     .argument('<queue>', 'name of the queue', parseName)
     .argument('[id]', 'id of the job', parseName)
     .option('--all', 'all failed jobs of the queue')

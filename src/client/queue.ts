@@ -54,9 +54,9 @@ export interface Queue<Data = unknown, Result = unknown> {
   remove(id: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
   /** Like `remove`, for all jobs in this state. It is not repeated when its outcome is unknown. */
   removeAll(state: JobState, options?: CallOptions): Promise<{ readonly count: number }>
-  /** Gives a failed job all its attempts again. */
+  /** Gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now. */
   retry(id: string, options?: CallOptions): Promise<{ readonly count: number }>
-  /** Like `retry`, for all failed jobs. It is not repeated when its outcome is unknown. */
+  /** Like `retry`, for all jobs in the state `failed`. It is not repeated when its outcome is unknown. */
   retryAll(options?: CallOptions): Promise<{ readonly count: number }>
   info(options?: ReadOptions): Promise<QueueResponse>
   /** Settings that are not named stay as they are. */

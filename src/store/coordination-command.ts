@@ -7,6 +7,8 @@ import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, t
 
 /** The cluster version that introduced these commands and numbered keys. */
 export const coordinationVersion = 6
+/** The cluster version from which `retry-job` also ends the pause after a failed attempt. */
+export const retryNowVersion = 8
 
 export const limits = {
   /** Conditions, and changes, of one transaction. */

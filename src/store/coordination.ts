@@ -6,6 +6,7 @@ import {
   type JobState,
   limits,
   type RefusalCode,
+  retryNowVersion,
 } from './coordination-command.ts'
 import type { Job } from './job.ts'
 import { scheduleBytes } from './schedules.ts'
@@ -100,8 +101,11 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
     }
     case 'retry-job': {
       const job = queues.get(command.queue)?.jobs.get(command.id)
-      if (job?.state !== 'failed') return job === undefined ? 'job-not-found' : 'job-not-failed'
-      queues.change(command.queue).retry(job, ++queues.sequence, now)
+      if (job === undefined) return 'job-not-found'
+      const isPausing = job.state === 'delayed' && job.runs.attempts > 0 && tables.version >= retryNowVersion
+      if (isPausing) queues.change(command.queue).endPause(job, now)
+      else if (job.state === 'failed') queues.change(command.queue).retry(job, ++queues.sequence, now)
+      else return 'job-not-failed'
       return { ok: true, count: 1 }
     }
     case 'remove-jobs': {

@@ -174,6 +174,11 @@ export class Queue {
     )
   }
 
+  /** Ends the pause after a failed attempt. The job keeps its place in its group, and its count of attempts. */
+  endPause(job: Job, now: Now): void {
+    this.jobs.replace(job, jobWith(job, 'waiting', now.timestampMs, job.runs, job.json))
+  }
+
   #cancel(job: Job, now: Now): void {
     const runs =
       job.state === 'running'

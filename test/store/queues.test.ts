@@ -156,6 +156,19 @@ test('a failing job blocks its group until it has no attempt left, and a retry g
   }
 })
 
+test('from version 8 on, a retry ends the pause after a failed attempt, and the job keeps its place', () => {
+  const kit = working(9, { minBackoffMs: hourMs })
+  const retry = (id: string) => kit.run({ op: 'retry-job', queue: 'q', id })
+  for (const id of 'ab') kit.add(id, { group: 'g' })
+  kit.add('later', { delayMs: hourMs })
+  kit.finish('a', 'failed')
+  assert.deepEqual(retry('a'), refused('job-not-failed'))
+  kit.run({ op: 'version', version: 8 })
+  assert.deepEqual(retry('a'), { ok: true, count: 1 })
+  assert.deepEqual([kit.ids('running'), kit.job('a').runs.attempts], [['a'], 2])
+  for (const id of ['a', 'b', 'later']) assert.deepEqual(retry(id), refused('job-not-failed'))
+})
+
 test('concurrency, a pause and zero slots start no further job, and stop none', () => {
   const kit = working(9, { concurrency: 2 })
   for (const id of 'abcd') kit.add(id)

@@ -23,12 +23,7 @@ const whenStuck: Readonly<Record<WaitReason, Describe>> = {
       `To continue, run \`raft-sidecar queue ${name} --resume\`.`,
     ),
   'group-failing': ({ name }) =>
-    longWait(
-      'group-blocked',
-      name,
-      'a failing job blocks their group',
-      `To see its error, run \`raft-sidecar jobs ${name} --state delayed\`.`,
-    ),
+    longWait('group-blocked', name, 'a failing job blocks their group', failingAdvice(name)),
   'group-order': ({ name }) =>
     longWait(
       'queue-behind',
@@ -106,6 +101,10 @@ function failingJobs({ name }: QueueStatus): FoundProblem {
   return warning(
     'jobs-failing',
     `A job of the queue ${name} has failed at least ${failingAfterAttempts} times, and is tried again.`,
-    `To see its error, run \`raft-sidecar jobs ${name} --state delayed\`.`,
+    failingAdvice(name),
   )
+}
+
+function failingAdvice(queue: string): string {
+  return `To see its error, run \`raft-sidecar jobs ${queue} --state delayed\`. To try it now, run \`raft-sidecar retry ${queue} ID\`.`
 }

@@ -86,7 +86,7 @@ export class Producer {
     const dice = random.below(100)
     if (dice < 6) return { op: 'revoke', lock: random.pick(lockNames) }
     if (dice < 11) return { op: 'remove-job', queue, id: preferring(random.pick(['running', 'queued', 'done'])) }
-    if (dice < 16) return { op: 'retry-job', queue, id: preferring('failed') }
+    if (dice < 16) return { op: 'retry-job', queue, id: preferring(dice < 14 ? 'failed' : 'queued') }
     if (dice < 26) return this.#configure(queue)
     if (dice < 34) return this.#schedule(name, queue)
     if (dice < 38) return { op: 'unschedule', name }

@@ -32,6 +32,7 @@ export const sessionSituations = [
   'job timed-out',
   'job cancelled',
   'job retried by hand',
+  'pause ended by hand',
   'finish repeated',
   'stale finish refused',
   'job waited for its group',

@@ -123,8 +123,11 @@ export class Model {
       case 'retry-job': {
         const job = this.queue(command.queue).jobs.get(command.id)
         if (job === undefined) return refused('job-not-found')
-        if (job.state !== 'failed') return refused('job-not-failed')
-        this.queue(command.queue).retry(job)
+        // The store decides the pause after a lost attempt, and when a job that is due begins to wait.
+        const mayPause = this.version >= 8 && job.state === 'queued' && job.attempts > 0
+        if (mayPause && (job.dueMs > this.now.timestampMs || found?.ok)) this.queue(command.queue).endPause(job)
+        else if (job.state === 'failed') this.queue(command.queue).retry(job)
+        else return refused('job-not-failed')
         return { ok: true, count: 1 }
       }
 

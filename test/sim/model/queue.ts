@@ -118,6 +118,11 @@ export class ModelQueue {
     this.#findings.reached('job retried by hand')
   }
 
+  endPause(job: Job): void {
+    job.dueMs = 0
+    this.#findings.reached('pause ended by hand')
+  }
+
   #cancel(job: Job): void {
     if (job.run !== null) this.#endAttempt(job, 'cancelled', null)
     Object.assign(job, { state: 'cancelled', json: 'null', sinceMs: this.#now.clusterTimeMs })
