@@ -8,6 +8,7 @@ import { type Api, createApi } from './api/server.ts'
 import { type Config, formatAddress, loadConfig } from './config/config.ts'
 import { withReachableListeners } from './config/own-name.ts'
 import type { Application } from './delivery/application.ts'
+import { setEngineFlags } from './engine-flags.ts'
 import { exitCodes, FatalError } from './errors.ts'
 import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { answerAsMember } from './founding/member.ts'
@@ -96,13 +97,7 @@ export async function runSidecar(): Promise<void> {
   const slowStart = setTimeout(() => notifier.status(starting), 1000)
   const sidecar = await assemble(config, logger, notifier, onFatal)
   clearTimeout(slowStart)
-  // By default, V8 lets garbage grow to four times the live data, which looks like a leak. This comes after the start,
-  // because a changed flag makes Node compile its own modules again.
-  setFlagsFromString('--heap-growing-percent=50')
-  // On a busy machine, a minor garbage collection would wait for helper threads that get no core.
-  setFlagsFromString('--no-parallel-scavenge')
-  // Node 20 would optimise the code that runs once per round only after minutes of load. Later ones lack this flag.
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=15000')
+  setEngineFlags()
   answerClients = () => sidecar.api.close()
 
   const { apiListen, peerListen } = config
