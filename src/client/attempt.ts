@@ -85,16 +85,14 @@ export class Attempt implements JobContext {
         if (!wasRefused) report(error, this.job)
         if (hasCode(error, 'job-passed-on')) break
         if (mayPass || wasRefused) await pause(repeatAfterMs)
-        else line = this.#failure(`The sidecar refused the outcome of the job${this.#numbering}: ${messageOf(error)}`)
+        else
+          line = this.#failure(
+            `The sidecar refused the outcome of the job (change 1 is its result): ${messageOf(error)}`,
+          )
         wasRefused ||= !mayPass
       }
     }
     this.state = 'over'
-  }
-
-  /** The sidecar counts the finish, too. */
-  get #numbering(): string {
-    return this.#changes.length === 0 ? '' : ', in which the changes of onFinish count from 2'
   }
 
   #addChanges(...changes: readonly TransactionChange[]): void {

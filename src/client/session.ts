@@ -282,8 +282,7 @@ export class Session {
     }
     if (this.#outage.isReported || this.#users === 0 || monotonicMs() - this.#outage.sinceMs < quietOutageMs) return
     this.#outage.isReported = true
-    if (hasCode(error, 'unreachable')) this.#caller.reportOutage(error)
-    else this.#report(error)
+    this.#caller.reportOutage(error)
   }
 
   #end(): void {
