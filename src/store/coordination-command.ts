@@ -1,6 +1,6 @@
-// The commands for transactions, sessions, locks, queues and schedules. Each is one line of JSON. The JSON of users is
-// a string in it, so that it stays exactly as it was sent. The limits here decide what `apply` does: changing one needs
-// a new cluster version.
+// The commands for transactions, sessions, locks, queues and schedules. Each is one line of JSON, except in the form of
+// transaction-lines.ts. The JSON of users is a string in a command, so that it stays exactly as it was sent. The limits
+// here decide what `apply` does: changing one needs a new cluster version.
 
 import { isIndex, isWellFormed } from '../json.ts'
 import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, type ValueOf } from './shape.ts'

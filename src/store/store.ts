@@ -213,6 +213,7 @@ export class Store implements StoreView {
     // Earlier snapshots do not hold the timestamp, so it would differ between the nodes.
     if (this.version >= coordinationVersion)
       now.timestampMs = Math.min(Math.max(now.timestampMs, entry.timestampMs), limits.unixMs)
+    // Below its version, the short form must be as invalid here as it is on a node of an earlier release.
     const isReadable = kind === 'store' && (this.version >= linesVersion || !hasLines(entry.payload))
     const command = isReadable ? parseStoreCommand(entry.payload) : null
     const result = kind === 'store' ? this.#execute(command, entry) : null

@@ -29,7 +29,7 @@ export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 const resultReserveBytes = 128 * 1024 * 1024
 
 export function transact(tables: Tables, { conditions, changes }: Transaction): TransactionResult {
-  const refusal = (conditions && failedCondition(tables, conditions)) ?? refusedChange(tables, changes)
+  const refusal = failedCondition(tables, conditions ?? []) ?? refusedChange(tables, changes)
   return refusal ?? changes.map((change) => carryOut(tables, change))
 }
 

@@ -1,4 +1,4 @@
-// Gathered writes, against a server that answers with the exact bytes of each test.
+// Direct connections, against a server that answers with the exact bytes of each test.
 
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
