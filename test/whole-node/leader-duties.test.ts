@@ -85,3 +85,14 @@ test('a node whose release is too old for the cluster stops, and says what to in
     ],
   )
 })
+
+test('a connected node that is not a member does not hold the cluster version back', async () => {
+  const kit = await leader({ version: 6 })
+  const { transport } = kit
+  transport.setMembers([...transport.members, { id: 'n4', peerAddress: 'n4:1', role: 'voter' }])
+  transport.versions.set('n2', 6).set('n3', 6).set('n4', 5)
+  transport.connected.add('n4')
+  await kit.advanceAnswered(1000, 'n2', 'n3')
+  assert.equal(transport.peers().find(({ id }) => id === 'n4')?.version, 5)
+  assert.equal(kit.node.store.version, 6)
+})
