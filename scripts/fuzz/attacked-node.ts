@@ -5,7 +5,8 @@ import { setImmediate as macrotask } from 'node:timers/promises'
 import type { FatalError } from '../../src/errors.ts'
 import { RaftNode } from '../../src/node/node.ts'
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
-import { type Configuration, managedVersion } from '../../src/raft/configuration.ts'
+import { spokenVersions } from '../../src/peers/protocol-version.ts'
+import type { Configuration } from '../../src/raft/configuration.ts'
 import { KnownPeersFile } from '../../src/storage/known-peers.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { openStorage } from '../../src/storage/storage.ts'
@@ -46,7 +47,7 @@ export class AttackedNode {
       if (this.#clock === clock) this.#failure ??= error
     }
     const transport = new FakeTransport([], ['n2', 'n3'])
-    for (const { id } of founding.members) transport.versions.set(id, managedVersion)
+    for (const { id } of founding.members) transport.versions.set(id, spokenVersions.newest)
     this.#clock = clock
     this.#transport = transport
     const storage = await openStorage({
@@ -74,7 +75,7 @@ export class AttackedNode {
       random: this.#random,
       encodeEntry,
       observer: { event: () => {} },
-      version: managedVersion,
+      version: spokenVersions.newest,
       release: testSettings.release,
       settings: testSettings.settings,
       raft: {

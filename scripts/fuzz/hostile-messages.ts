@@ -3,6 +3,7 @@
 
 import type { ForwardedProposal, PeerMessage } from '../../src/node/peer-messages.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'
+import { spokenVersions } from '../../src/peers/protocol-version.ts'
 import { type Configuration, encodeConfiguration } from '../../src/raft/configuration.ts'
 import type { Entry, EntryId, EntryKind } from '../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
@@ -239,7 +240,7 @@ export class HostileMessages {
   #payload(): Uint8Array {
     const random = this.#random
     if (random.chance(0.4)) return Buffer.from(random.pick(payloads))
-    if (this.#store().version === 0) return Buffer.from('{"op":"version","version":8}')
+    if (this.#store().version === 0) return Buffer.from(`{"op":"version","version":${spokenVersions.newest}}`)
     const command = randomCommand(random, this.#store())
     const isShort = command.op === 'transactions' && random.chance(0.5)
     const text = isShort ? encodeLines(command.list).toString() : JSON.stringify(command)
@@ -305,7 +306,7 @@ export class HostileMessages {
     const add = (chunks: Iterable<Uint8Array>) => {
       for (const chunk of chunks) parts.push(Buffer.from(chunk))
     }
-    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, 6, 7, 8])}}\nend 1\n`
+    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, 6, 7, spokenVersions.newest])}}\nend 1\n`
     add(encoder.addStore(Buffer.from(random.chance(0.8) ? store : random.pick(payloads))))
     if (random.chance(0.5)) add(encoder.addApplication(Buffer.from(random.pick(payloads))))
     add(encoder.end())

@@ -3,12 +3,12 @@
 import type { FatalError } from '../../src/errors.ts'
 import { RaftNode } from '../../src/node/node.ts'
 import type { Clock, Delivery, KnownPeerStore } from '../../src/node/ports.ts'
+import { spokenVersions } from '../../src/peers/protocol-version.ts'
 import { Cursor } from '../../src/storage/cursor.ts'
 import type { Disk } from '../../src/storage/disk.ts'
 import { KnownPeersFile, knownPeersName } from '../../src/storage/known-peers.ts'
 import { encodeEntry } from '../../src/storage/record.ts'
 import { openStorage } from '../../src/storage/storage.ts'
-import { coordinationVersion } from '../../src/store/coordination-command.ts'
 import { FakeTransport, testSettings } from '../../test/node/fakes.ts'
 
 export const directory = '/data'
@@ -58,7 +58,7 @@ export async function openLoneNode(options: LoneNodeOptions): Promise<RaftNode> 
     encodeEntry,
     observer: { event: () => {} },
     ...testSettings,
-    version: coordinationVersion,
+    version: spokenVersions.newest,
     raft: { ...testSettings.raft, maxCachedBytes: 1024, maxLogEntries },
     appUrl: null,
     onFatal,
