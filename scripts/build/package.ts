@@ -50,20 +50,7 @@ export async function buildPackage(): Promise<void> {
       external: neverLoaded,
       plugins: [quickSettings],
     }),
-    // One CommonJS file each serves `import` and `require`, so that an application that uses both has one class
-    // SidecarError.
-    build({
-      ...common,
-      entryPoints: ['src/client/client.ts', 'src/client/hooks.ts'],
-      format: 'cjs',
-      outExtension: { '.js': '.cjs' },
-      // Halves the size of the files. Errors and stack traces keep their names, and an uncaught error prints one short
-      // line of code instead of the whole file. Keeping a name is slow, so code that runs for every call of the client
-      // creates no function with a name.
-      minify: true,
-      keepNames: true,
-      lineLimit: 150,
-    }),
+    buildClient(),
   ])
   await chmod(join(project, 'dist/main.js'), 0o755)
   await writeFile(join(project, 'dist/LICENCES.txt'), await licencesOf(metafile))
@@ -73,4 +60,14 @@ export async function buildPackage(): Promise<void> {
   for (const name of await readdir(join(project, 'dist'))) {
     if (!written.has(`dist/${name}`)) await rm(join(project, 'dist', name), { recursive: true })
   }
+}
+
+/** The client is not minified, so that a stack trace and a debugger show code that a user can read. */
+async function buildClient(): Promise<void> {
+  await build({
+    ...common,
+    entryPoints: ['src/client/client.ts', 'src/client/hooks.ts'],
+    format: 'cjs',
+    outExtension: { '.js': '.cjs' },
+  })
 }

@@ -19,7 +19,7 @@ import { until } from '../until.ts'
 const run = promisify(execFile)
 
 let directory = ''
-let files: readonly { readonly path: string; readonly size: number }[] = []
+let files: readonly { readonly path: string }[] = []
 
 before(async () => {
   directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-package-'))
@@ -102,9 +102,16 @@ test('the installation of a clone in another project builds the package, and its
   assert.ok(existsSync(join(clone, 'dist/client.cjs')))
 })
 
-test('the client contains no package, and stays small', () => {
-  const sizeBytes = files.find(({ path }) => path === 'dist/client.cjs')?.size ?? Number.POSITIVE_INFINITY
-  assert(sizeBytes < 50_000, `dist/client.cjs has ${sizeBytes} bytes`)
+test('the client and the hooks contain no package, and load only modules of Node', async () => {
+  for (const name of ['client.cjs', 'hooks.cjs']) {
+    const code = await readFile(join(directory, 'node_modules/raft-sidecar/dist', name), 'utf8')
+    // The bundler writes the path of each source file above its code.
+    const sources = [...code.matchAll(/^\/\/ (\S+\.[cm]?[jt]s(?:on)?)$/gm)].map(([, path = '']) => path)
+    const loaded = [...code.matchAll(/(?:\brequire\(|\bimport\(|\bfrom )"(.*?)"/g)].map(([, path = '']) => path)
+    assert.ok(sources.length > 0 && loaded.length > 0, name)
+    for (const path of sources) assert.match(path, /^src\/client\//)
+    for (const path of loaded) assert.match(path, /^node:/)
+  }
 })
 
 test('the installation needs no other package', async () => {
