@@ -1,10 +1,11 @@
-// The limits of the store, its schedules, and the cluster version that they need. These problems are warnings and fail
+// The limits of the store, and the cluster version that it needs. These problems are warnings and fail
 // no check of /readyz, because their remedy is often a restart of one node after the other.
 
 import { managedVersion } from '../../raft/configuration.ts'
 import { coordinationVersion, limits } from '../../store/coordination-command.ts'
 import type { NodeStatus, StoreStatus } from '../contract.ts'
 import { type FoundProblem, list, plural, some, warning } from './problem.ts'
+import { scheduleProblems } from './schedules.ts'
 
 const nearlyFull = 0.9
 const maxTimeAheadMs = 60_000
@@ -17,7 +18,7 @@ export function storeProblems(status: NodeStatus, heapLimitBytes: number): reado
     ...memoryProblems(status, heapLimitBytes),
     ...countProblems(status.store),
     ...timeProblems(status),
-    ...scheduleProblems(status),
+    ...scheduleProblems(status, isCurrent(status), isFull(status.store)),
     ...versionProblems(status),
   ]
 }
@@ -67,31 +68,6 @@ function timeProblems(status: NodeStatus): readonly FoundProblem[] {
   const ahead = plural(Math.round(timeAheadMs / 60_000), 'minute', 'minutes')
   const what = `The time of the log is ${ahead} ahead of the clocks. Delayed jobs, retries and schedules wait that much longer.`
   return [warning('time-ahead', what, 'To check the clocks, run `timedatectl` on every member.')]
-}
-
-function scheduleProblems(status: NodeStatus): readonly FoundProblem[] {
-  const { id, leader, store } = status
-  const { overdue, unreadable } = store.schedules
-  const problems: FoundProblem[] = []
-  if (overdue !== null && isCurrent(status)) {
-    const what = `The schedule ${overdue.name} is more than a minute overdue.${others(overdue.count)}`
-    const next =
-      isFull(store) || store.queues.length >= limits.queues
-        ? 'Make room for its job in the store.'
-        : `The leader runs the schedules: check the load of ${leader?.id}, and run \`raft-sidecar why\` there.`
-    problems.push({ ...warning('schedule-overdue', what, next), ageMs: overdue.lateMs })
-  }
-  if (unreadable !== null) {
-    const { name, count, reason } = unreadable
-    const what = `${id} cannot read the schedule ${name}, so it does not run while ${id} leads.${others(count)} ${reason}.`
-    const next = `Change the schedule, or upgrade Node.js on ${id} for newer time zones.`
-    problems.push(warning('schedule-unreadable', what, next))
-  }
-  return problems
-}
-
-function others(count: number): string {
-  return count === 1 ? '' : ` This also affects ${plural(count - 1, 'more schedule', 'more schedules')}.`
 }
 
 /** When no member holds the version back, the leader raises it within a moment. */
