@@ -3,6 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Outcome } from '../errors.ts'
+import { nowMs } from './clock.ts'
 import { afterEarlier, errorOf, parse, SidecarError } from './error.ts'
 import { exactJson, type Json } from './exact-json.ts'
 import { type Fetch, type Send, sendOver, type Use } from './http.ts'
@@ -150,7 +151,7 @@ export class Caller {
   /** Repeats an attempt while its error is transient. Rejects with the last error and the outcome of all attempts. */
   async repeat<T>(options: CallOptions | undefined, attempt: (attemptMs: number) => Promise<T>): Promise<T> {
     const retries = new Retries(options?.timeoutMs ?? defaultTimeoutMs, options?.signal)
-    const startedMs = performance.now()
+    const startedMs = nowMs()
     let failure: SidecarError | null = null
     for (;;) {
       try {
@@ -160,7 +161,7 @@ export class Caller {
         const mayRepeat = this.mayRepeat(error, failure === null)
         failure = afterEarlier(failure, error)
         if (!mayRepeat || !(await retries.again(error.retryAfterMs))) throw failure
-        if (error.code === 'unreachable' && performance.now() - startedMs >= quietOutageMs) this.reportOutage(error)
+        if (error.code === 'unreachable' && nowMs() - startedMs >= quietOutageMs) this.reportOutage(error)
       }
     }
   }

@@ -4,6 +4,7 @@
 import { type IncomingMessage, request } from 'node:http'
 import { connect, type NetConnectOpts, type Socket } from 'node:net'
 import { Duplex, Writable } from 'node:stream'
+import { nowMs } from './clock.ts'
 import type { LimitedSignal } from './limited-signal.ts'
 
 /** The text of an answer with the status 200, or any answer as Node has read it. */
@@ -56,7 +57,7 @@ export class DirectConnections {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       const { socket, sinceMs } = idle
       // Bytes on an idle connection belong to no request.
-      const isUsable = socket.writable && socket.readableLength === 0 && performance.now() - sinceMs < maxIdleMs
+      const isUsable = socket.writable && socket.readableLength === 0 && nowMs() - sinceMs < maxIdleMs
       if (isUsable) return socket.ref()
       socket.destroy()
     }
@@ -83,7 +84,7 @@ export class DirectConnections {
         socket.pause().off('data', received).off('close', closed)
         if (head === null || sizeBytes > wholeBytes) return resolve(this.#readWithNode(socket, bytes, limited))
         limited.onAbort = () => {}
-        this.#idle.push({ socket: socket.unref(), sinceMs: performance.now() })
+        this.#idle.push({ socket: socket.unref(), sinceMs: nowMs() })
         resolve(bytes.toString('utf8', head[0].length))
       }
       limited.onAbort = (reason) => socket.destroy(reason as Error)

@@ -2,6 +2,7 @@
 // with a free place, it leaves at the end of the current turn of the event loop.
 
 import { type CallOptions, defaultTimeoutMs } from './caller.ts'
+import { afterTurn, inBackgroundAfter, nowMs } from './clock.ts'
 
 /** Makes the call in a request of its own. */
 export type Alone = (options: CallOptions) => Promise<unknown>
@@ -57,7 +58,7 @@ export class Gathering {
     if (options?.minIndex !== undefined || signal?.aborted || line.length > maxLength || line.includes('\n'))
       return alone({}) as Promise<Answer>
     const lane = this.#laneOf(options?.timeoutMs ?? defaultTimeoutMs)
-    const deadlineMs = performance.now() + lane.timeoutMs
+    const deadlineMs = nowMs() + lane.timeoutMs
     const answer = new Promise((resolve, reject) =>
       lane.waiting.push({ line, resolve, reject, alone, signal, deadlineMs }),
     )
@@ -77,7 +78,7 @@ export class Gathering {
   #schedule(lane: Lane): void {
     if (lane.isScheduled || lane.places === 0) return
     lane.isScheduled = true
-    setImmediate(() => {
+    afterTurn(() => {
       lane.isScheduled = false
       while (lane.places > 0 && lane.waiting.length > 0) void this.#send(lane)
       if (lane.places === maxRequests) this.#lanes.delete(lane.timeoutMs)
@@ -97,14 +98,18 @@ export class Gathering {
     }
     lane.places--
     this.#inProgress += calls.length
-    const timer = setInterval(() => this.#inProgress < maxCallsInProgress && leave(), slowMs).unref()
+    const leaveIfSlow = () => {
+      if (this.#inProgress < maxCallsInProgress) leave()
+      else cancel = inBackgroundAfter(slowMs, leaveIfSlow)
+    }
+    let cancel = inBackgroundAfter(slowMs, leaveIfSlow)
     try {
       const rest = calls.length === 1 ? calls : await this.#together(calls, leftMs(first))
       await Promise.all(rest.map((call) => call.alone({ timeoutMs: leftMs(call) }).then(call.resolve, call.reject)))
     } catch (error) {
       for (const { reject } of calls) reject(error)
     }
-    clearInterval(timer)
+    cancel()
     this.#inProgress -= calls.length
     leave()
   }
@@ -121,7 +126,7 @@ function takeCalls(waiting: Waiting[]): readonly Waiting[] {
 }
 
 function leftMs({ deadlineMs }: Waiting): number {
-  return Math.ceil(deadlineMs - performance.now())
+  return Math.ceil(deadlineMs - nowMs())
 }
 
 function untilAborted(answer: Promise<unknown>, signal: AbortSignal): Promise<unknown> {

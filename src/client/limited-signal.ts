@@ -1,18 +1,14 @@
 // An abort signal that follows several others, and a time-out. `release` detaches it from all of them. AbortSignal.any
 // would not: it would leave listeners on a signal that lives as long as the application.
 
-/**
- * Node's timers fire immediately for any longer time. This one is 24 days, so nothing is lost if a longer one never
- * fires.
- */
-export const longestTimerMs = 2 ** 31 - 1
+import { after, type Cancel } from './clock.ts'
 
 export class LimitedSignal {
   /** Called when it aborts. Unlike a listener of `signal`, this costs almost nothing. */
   onAbort: (reason: unknown) => void = () => {}
   #controller: AbortController | undefined
   readonly #parents: readonly AbortSignal[]
-  #timer: NodeJS.Timeout | undefined
+  #cancelTimer: Cancel | undefined
   readonly #follow = () => this.#abort()
 
   constructor(...parents: readonly (AbortSignal | undefined)[]) {
@@ -35,12 +31,11 @@ export class LimitedSignal {
   /** Aborts after this time. Replaces an earlier limit. */
   limit(timeoutMs: number): void {
     this.unlimit()
-    if (timeoutMs > longestTimerMs) return
-    this.#timer = setTimeout(() => this.#abort(new Error(`No data arrived for ${timeoutMs} ms`)), timeoutMs)
+    this.#cancelTimer = after(timeoutMs, () => this.#abort(new Error(`No data arrived for ${timeoutMs} ms`)))
   }
 
   unlimit(): void {
-    clearTimeout(this.#timer)
+    this.#cancelTimer?.()
   }
 
   release(): void {

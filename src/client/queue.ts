@@ -4,6 +4,7 @@ import type { JobResponse } from '../api/job-lists.ts'
 import type { QueueResponse, QueueSettingsRequest } from '../api/queues.ts'
 import type { JobHandler } from './attempt.ts'
 import type { Caller, CallOptions, OnceOptions } from './caller.ts'
+import { nowMs } from './clock.ts'
 import { hasCode, ownError, SidecarError } from './error.ts'
 import type { ReadOptions } from './key-value.ts'
 import { itemsOf, type PageOptions, paged, read } from './pages.ts'
@@ -82,7 +83,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
   async function result(target: string, options?: OnceOptions): Promise<unknown> {
     const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options ?? {}
     const request = requestOf('result', target, options, once)
-    const deadlineMs = performance.now() + timeoutMs
+    const deadlineMs = nowMs() + timeoutMs
     const retries = new Retries(timeoutMs, signal)
     async function ask(attemptMs: number): Promise<JobResponse> {
       if (waitingRequests >= maxWaitingRequests) return (await caller.attempt(request, attemptMs, signal)) as never
@@ -92,7 +93,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
       return (await caller.attempt(waiting, attemptMs, signal).finally(() => waitingRequests--)) as never
     }
     for (;;) {
-      const job = await caller.repeat({ ...options, timeoutMs: deadlineMs - performance.now() }, ask)
+      const job = await caller.repeat({ ...options, timeoutMs: deadlineMs - nowMs() }, ask)
       if (job.state === 'done') return job.result
       const subject = `The job ${JSON.stringify(job.id)}`
       if (job.state === 'failed') throw ownError('job-failed', `${subject} has failed: ${job.error}`)

@@ -1,9 +1,9 @@
 // Decides how long a call is repeated, and how long it waits between attempts. The wait grows exponentially, with full
 // jitter, so that clients that failed together do not retry together.
 
-import { setTimeout as delay } from 'node:timers/promises'
+import { nowMs } from './clock.ts'
 import type { SidecarError } from './error.ts'
-import { longestTimerMs } from './limited-signal.ts'
+import { within } from './waiting.ts'
 
 const baseMs = 50
 const capMs = 2_000
@@ -22,12 +22,12 @@ export class Retries {
 
   constructor(timeoutMs: number, signal: AbortSignal | undefined) {
     this.#signal = signal
-    this.#deadlineMs = performance.now() + timeoutMs
+    this.#deadlineMs = nowMs() + timeoutMs
   }
 
   /** Time for the next attempt. */
   get attemptMs(): number {
-    const leftMs = Math.round(this.#deadlineMs - performance.now())
+    const leftMs = Math.round(this.#deadlineMs - nowMs())
     return Math.min(Math.max(leftMs, shortestAttemptMs), longestAttemptMs)
   }
 
@@ -37,9 +37,8 @@ export class Retries {
    */
   async again(retryAfterMs: number | null): Promise<boolean> {
     const waitMs = backoffMs(this.#failures++, retryAfterMs, Math.random())
-    if (performance.now() + waitMs >= this.#deadlineMs) return false
-    await delay(Math.min(waitMs, longestTimerMs), undefined, { signal: this.#signal }).catch(() => {})
-    this.#signal?.throwIfAborted()
+    if (nowMs() + waitMs >= this.#deadlineMs) return false
+    await within(new Promise(() => {}), waitMs, this.#signal)
     return true
   }
 

@@ -6,13 +6,13 @@ import type { IncomingMessage } from 'node:http'
 import { hostname } from 'node:os'
 import type { SessionEvents } from '../api/sessions.ts'
 import { type Caller, defaultTimeoutMs, nowTimeoutMs, type OnceOptions, quietOutageMs } from './caller.ts'
+import { type Cancel, keepProcessAlive, machineOffsetMs, nowMs } from './clock.ts'
 import { closedError, hasCode, ownError, parse, SidecarError } from './error.ts'
 import { EventParser, openTimeoutMs, requireEvents } from './event-stream.ts'
 import { exactJson } from './exact-json.ts'
-import { longestTimerMs } from './limited-signal.ts'
 import type { ApiRequest } from './request.ts'
 import { backoffMs, isTransient } from './retries.ts'
-import { monotonicMs, Validity } from './validity.ts'
+import { Validity } from './validity.ts'
 import { deferred, pause, within } from './waiting.ts'
 
 export interface CurrentSession {
@@ -67,7 +67,7 @@ export class Session {
   #mustPing = false
   #lastPing = 0
   #users = 0
-  #keepAlive: NodeJS.Timeout | undefined
+  #letProcessEnd: Cancel | undefined
 
   constructor(caller: Caller, label: string | undefined, report: (error: unknown) => void) {
     this.#caller = caller
@@ -95,12 +95,12 @@ export class Session {
   /** Keeps a session open and the process alive, until `leave`. */
   enter(): void {
     if (this.#state === 'closed') throw closedError()
-    if (this.#users++ === 0) this.#keepAlive = setInterval(() => {}, longestTimerMs)
+    if (this.#users++ === 0) this.#letProcessEnd = keepProcessAlive()
     if (this.#state === 'idle') void this.#run()
   }
 
   leave(): void {
-    if (--this.#users === 0) clearInterval(this.#keepAlive)
+    if (--this.#users === 0) this.#letProcessEnd?.()
   }
 
   async current({ timeoutMs = defaultTimeoutMs, signal }: OnceOptions = {}): Promise<CurrentSession> {
@@ -155,7 +155,7 @@ export class Session {
       await this.#caller.attempt(request, 2000, undefined).catch(() => {})
     }
     this.#end()
-    clearInterval(this.#keepAlive)
+    this.#letProcessEnd?.()
   }
 
   async #run(): Promise<void> {
@@ -164,7 +164,7 @@ export class Session {
     for (let isFirst = true; isWanted(); isFirst = false) {
       const abort = new AbortController()
       setMaxListeners(0, abort.signal)
-      this.#stream = { abort, askedMs: monotonicMs(), offsetMs: 0, isSynced: false, pings: new Map() }
+      this.#stream = { abort, askedMs: nowMs(), offsetMs: 0, isSynced: false, pings: new Map() }
       try {
         await this.#read(this.#stream)
       } catch (error) {
@@ -172,7 +172,7 @@ export class Session {
       }
       abort.abort()
       this.#emit('interrupted', null)
-      const outageMs = monotonicMs() - (this.#outage?.sinceMs ?? monotonicMs())
+      const outageMs = nowMs() - (this.#outage?.sinceMs ?? nowMs())
       await pause((outageMs < urgentOutageMs ? 50 : 500) * (1 + Math.random()))
     }
     this.#outage = null
@@ -233,8 +233,9 @@ export class Session {
     }
   }
 
-  #begin(stream: Stream, { id, pings, nowMs }: SessionEvents['session']): void {
-    const isClockShared = nowMs >= stream.askedMs - clockToleranceMs && nowMs <= monotonicMs()
+  #begin(stream: Stream, { id, pings, nowMs: sidecarMs }: SessionEvents['session']): void {
+    const sentMs = sidecarMs - (machineOffsetMs ?? Number.NaN)
+    const isClockShared = sentMs >= stream.askedMs - clockToleranceMs && sentMs <= nowMs()
     // A proxy makes another machine look like this one. The new session holds nothing yet, so it can be dropped.
     const isMistaken = !pings && !isClockShared && this.#current === null
     this.#mustPing = pings || isMistaken
@@ -243,7 +244,7 @@ export class Session {
       stream.abort.abort()
       return
     }
-    if (!isClockShared) stream.offsetMs = stream.askedMs - nowMs
+    stream.offsetMs = (isClockShared ? sentMs : stream.askedMs) - sidecarMs
     if (pings) void this.#ping(stream, id)
     this.#current ??= { id, abort: new AbortController(), hasKeys: false }
     this.#opened.resolve()
@@ -254,7 +255,7 @@ export class Session {
   async #ping({ abort, pings }: Stream, id: string): Promise<void> {
     while (!abort.signal.aborted && pings.size < maxUnansweredPings) {
       const query = { number: String(++this.#lastPing) }
-      pings.set(this.#lastPing, monotonicMs())
+      pings.set(this.#lastPing, nowMs())
       this.#caller
         .attempt({ method: 'POST', path: `/v1/sessions/${id}/ping`, query, headers: {} }, pingEveryMs, abort.signal)
         .catch((error) => hasCode(error, 'session-ended') && abort.abort())
@@ -273,14 +274,14 @@ export class Session {
       this.#end()
       return
     }
-    this.#outage ??= { sinceMs: monotonicMs(), error, isReported: false }
+    this.#outage ??= { sinceMs: nowMs(), error, isReported: false }
     this.#outage.error = error
     if (this.#current === null && !(error instanceof SidecarError && this.#caller.mayRepeat(error, isFirst))) {
       this.#opened.reject(error)
       this.#opened = deferred()
       this.#emit('refused', error)
     }
-    if (this.#outage.isReported || this.#users === 0 || monotonicMs() - this.#outage.sinceMs < quietOutageMs) return
+    if (this.#outage.isReported || this.#users === 0 || nowMs() - this.#outage.sinceMs < quietOutageMs) return
     this.#outage.isReported = true
     this.#caller.reportOutage(error)
   }

@@ -3,6 +3,7 @@
 import type { TransactionResponse } from '../api/transactions.ts'
 import { writeTogether } from './batch.ts'
 import type { Caller, CallOptions } from './caller.ts'
+import { nowMs } from './clock.ts'
 import { type Alone, Gathering } from './gathering.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
 import { call, jsonOf, requestOf } from './request.ts'
@@ -112,7 +113,7 @@ export class Transactions {
    * another way.
    */
   #askVersion(): Promise<void> {
-    if (performance.now() - this.#asked.atMs < askAgainMs) return this.#asked.answer
+    if (nowMs() - this.#asked.atMs < askAgainMs) return this.#asked.answer
     const signal = AbortSignal.timeout(askAgainMs)
     const answer = this.#caller
       .callOnce<{ readonly clusterVersion: number }>('status', 'GET /v1/status', { signal })
@@ -120,7 +121,7 @@ export class Transactions {
         this.#isOffered ||= Number(clusterVersion) >= neededVersion
       })
       .catch(() => {})
-    this.#asked = { atMs: performance.now(), answer }
+    this.#asked = { atMs: nowMs(), answer }
     return answer
   }
 }

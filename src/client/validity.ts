@@ -1,22 +1,17 @@
 // How long the locks of a session are valid. After a blocked event loop, timers fire before the data that has arrived
 // meanwhile is read. So the time is over only when the stream has nothing more to say.
 
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { type Cancel, inBackgroundAfter, nextTurn, nowMs } from './clock.ts'
 
 /** The operating system buffers this much. After more, the sidecar may still hold further events. */
 const backlogBytes = 32 * 1024
 /** The sidecar leaves out `alive` while it holds many events. The next one follows within this time. */
 const backlogPatienceMs = 1500
 
-/** CLOCK_MONOTONIC, which all processes of a machine share. */
-export function monotonicMs(): number {
-  return Number(process.hrtime.bigint()) / 1e6
-}
-
 export class Validity {
   readonly #expired: () => void
   #untilMs = Number.NEGATIVE_INFINITY
-  #timer: NodeJS.Timeout | undefined
+  #cancelTimer: Cancel | undefined
   /** What was read after the time was over, and when. */
   #lateBytes = 0
   #readMs = 0
@@ -26,7 +21,7 @@ export class Validity {
   }
 
   get isValid(): boolean {
-    return monotonicMs() < this.#untilMs
+    return nowMs() < this.#untilMs
   }
 
   extend(untilMs: number): void {
@@ -37,19 +32,19 @@ export class Validity {
 
   /** Call it after each part of a stream on which the sidecar extends the time without being asked. */
   read(sizeBytes: number): void {
-    this.#readMs = monotonicMs()
+    this.#readMs = nowMs()
     if (this.#readMs >= this.#untilMs) this.#lateBytes += sizeBytes
   }
 
   /** The session has ended, and its time does not count for the next one. */
   reset(): void {
     this.#untilMs = Number.NEGATIVE_INFINITY
-    clearTimeout(this.#timer)
+    this.#cancelTimer?.()
   }
 
   #checkAt(atMs: number): void {
-    clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => void this.#check(), Math.max(atMs - monotonicMs(), 1)).unref()
+    this.#cancelTimer?.()
+    this.#cancelTimer = inBackgroundAfter(atMs - nowMs(), () => void this.#check())
   }
 
   async #check(): Promise<void> {
@@ -60,7 +55,7 @@ export class Validity {
     await nextTurn()
     if (this.isValid) return
     const quietMs = this.#readMs + (this.#lateBytes > backlogBytes ? backlogPatienceMs : 0)
-    if (this.#lateBytes !== before || monotonicMs() < quietMs) this.#checkAt(quietMs)
+    if (this.#lateBytes !== before || nowMs() < quietMs) this.#checkAt(quietMs)
     else this.#expired()
   }
 }

@@ -1,5 +1,6 @@
 // Ways to wait that leave no timer and no listener behind.
 
+import { inBackgroundAfter } from './clock.ts'
 import { LimitedSignal } from './limited-signal.ts'
 
 export interface Deferred<T> {
@@ -34,5 +35,5 @@ export async function within<T>(promise: Promise<T>, timeoutMs: number, signal?:
 
 /** A pause that does not keep the process alive. */
 export function pause(durationMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, durationMs).unref())
+  return new Promise((resolve) => inBackgroundAfter(durationMs, resolve))
 }

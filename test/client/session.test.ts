@@ -5,13 +5,14 @@ import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { type TestContext, test } from 'node:test'
 import type { ClientOptions } from '../../src/client/client.ts'
+import { machineOffsetMs, nowMs } from '../../src/client/clock.ts'
 import { createJson } from '../../src/client/exact-json.ts'
-import { monotonicMs } from '../../src/client/validity.ts'
 import { deferred } from '../../src/client/waiting.ts'
 import { until } from '../until.ts'
 import { ok, problem, scene } from './client-kit.ts'
 
 const hourMs = 3_600_000
+const monotonicMs = () => nowMs() + (machineOffsetMs ?? 0)
 const held = { lock: 'a', claim: '1', fencingToken: 7 }
 const jobOf = (id: string) => ({ queue: 'q', id, token: 5, attempt: 1, group: null, data: 1 })
 
@@ -27,7 +28,7 @@ async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs =
       if (path !== '/v1/sessions') return ok({})
       return (response) => {
         streams.push(response.writeHead(200, { 'content-type': 'text/event-stream' }))
-        send('session', { id: 's', pings: query.pings === 'true', nowMs: monotonicMs() + clockAheadMs })
+        send('session', { id: 's', pings: query.pings === 'true', nowMs: monotonicMs() - 1 + clockAheadMs })
         if (query.session === undefined) send('synced', { locks: [], jobs: [] })
       }
     },
@@ -39,10 +40,10 @@ async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs =
 
 /** Stops the monotonic clock, so that a slow machine ends no lock. Returns the function that moves it. */
 function stopClock(t: TestContext): (byMs: number) => void {
-  let now = process.hrtime.bigint()
-  t.mock.method(process.hrtime, 'bigint', () => now)
+  let now = nowMs()
+  t.mock.method(performance, 'now', () => now)
   return (byMs) => {
-    now += BigInt(byMs * 1e6)
+    now += byMs
   }
 }
 

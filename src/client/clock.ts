@@ -1,0 +1,83 @@
+// The timers and the clock of the client. They are real while the application's tests fake time, because the sidecar
+// keeps real time. No other file of the client may use `setTimeout`, `setImmediate`, `performance` or `hrtime`.
+
+import { Socket } from 'node:net'
+import { performance } from 'node:perf_hooks'
+import timers from 'node:timers'
+import { scheduler } from 'node:timers/promises'
+import { MessageChannel } from 'node:worker_threads'
+
+export type Cancel = () => void
+
+// Fake timers replace the globals, and some also the exports of node:timers. These copies stay as they are.
+const { setTimeout, clearTimeout, setImmediate } = timers
+/** False when this file is loaded while timers are faked, such as after the set-up file of a test runner. */
+const areReal = Object.entries({ setTimeout, clearTimeout, setImmediate }).every(
+  ([name, timer]) => timer.name === name && !('clock' in timer),
+)
+
+/** Node's timers fire immediately for any longer time. This one is 24 days. */
+const longestTimerMs = 2 ** 31 - 1
+
+/** Milliseconds since the start of the process. */
+export function nowMs(): number {
+  return performance.now()
+}
+
+/**
+ * CLOCK_MONOTONIC, which all processes of a machine share, minus `nowMs`. Null when `hrtime` is another clock: under
+ * Bun, Deno and fake timers, it begins with the process. In this order, an error only makes locks end earlier.
+ */
+export const machineOffsetMs = ((offsetMs) => (offsetMs > 1000 ? offsetMs : null))(
+  -nowMs() + Number(process.hrtime.bigint()) / 1e6,
+)
+
+/** Calls the function after this time, or never if it is more than 24 days. Keeps the process alive until then. */
+export function after(delayMs: number, act: () => void): Cancel {
+  return start(delayMs, act, true)
+}
+
+/** Like `after`, but the process may end meanwhile. */
+export function inBackgroundAfter(delayMs: number, act: () => void): Cancel {
+  return start(delayMs, act, false)
+}
+
+/** Calls the function when the event loop has read what has arrived. */
+export function afterTurn(act: () => void): void {
+  if (areReal) setImmediate(act)
+  else void scheduler.yield().then(act)
+}
+
+export function nextTurn(): Promise<void> {
+  return new Promise(afterTurn)
+}
+
+export function keepProcessAlive(): Cancel {
+  let cancel = after(longestTimerMs, function renew() {
+    cancel = after(longestTimerMs, renew)
+  })
+  return () => cancel()
+}
+
+function start(delayMs: number, act: () => void, keepsAlive: boolean): Cancel {
+  if (delayMs > longestTimerMs) return () => {}
+  if (!areReal) return startWithoutTimers(delayMs, act, keepsAlive)
+  const timer = setTimeout(act, Math.max(delayMs, 1))
+  if (!keepsAlive) timer.unref()
+  return () => clearTimeout(timer)
+}
+
+/** No tool fakes the time-out of a socket. It keeps no process alive, but an open port does. */
+function startWithoutTimers(delayMs: number, act: () => void, keepsAlive: boolean): Cancel {
+  const port = keepsAlive ? new MessageChannel().port1.on('message', () => {}) : null
+  const socket = new Socket()
+  const cancel = () => {
+    socket.destroy()
+    port?.close()
+  }
+  socket.setTimeout(Math.max(delayMs, 1), () => {
+    cancel()
+    act()
+  })
+  return cancel
+}
