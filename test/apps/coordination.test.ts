@@ -94,24 +94,44 @@ function scene(t: TestContext, language: Language, cluster = shared) {
     await program.says('start a 1')
     return program
   }
+  const offers = (slots: number) =>
+    until(`${slots} slots of ${name}`, async () => (await ask(`queues/${name}`)).slots === slots)
   /** Waits until this much time has passed in the cluster. */
   async function outlast(durationMs: number) {
     await ask(`kv/${name}-timer?ttl=${durationMs}ms`, 'PUT', 0)
     await until(async () => (await ask(`kv/${name}-timer`)).code === 'key-not-found')
   }
-  return { name, start, ask, lock, job, jobWhen, add, holder, waiter, worker, outlast }
+  return { name, start, ask, lock, job, jobWhen, add, holder, waiter, worker, offers, outlast }
+}
+
+/** The answer that a proxy gives to matching requests, instead of passing them on. */
+interface OwnAnswer {
+  readonly request: RegExp
+  readonly status: number
+  readonly body: string
 }
 
 /** A way to the shared node. `edit` changes what the node sends, and must keep its length. */
 async function startProxy(t: TestContext, edit = (text: string) => text) {
   const sockets: Socket[] = []
   const proxy = { url: '', sent: '', isSilent: false, cut: () => sockets.splice(0).map((each) => each.destroy()) }
+  let own: (OwnAnswer & { count: number }) | null = null
+  /** Resolves when the proxy has given the answer this many times. The answer stays until the next call. */
+  async function answer(given: OwnAnswer | null, times = 0): Promise<void> {
+    const counted = given && { ...given, count: 0 }
+    own = counted
+    await until(`${times} answers of the proxy`, () => (counted?.count ?? 0) >= times)
+  }
   const server = createServer((client) => {
     const node = connect(shared.get('n1').apiPort, '127.0.0.1')
     sockets.push(client, node)
     client.on('data', (chunk) => {
+      if (client.writableEnded) return
       proxy.sent += chunk
-      node.write(chunk)
+      if (own?.request.test(String(chunk))) {
+        own.count++
+        client.end(`HTTP/1.1 ${own.status} No\r\nconnection: close\r\n\r\n${own.body}`)
+      } else node.write(chunk)
     })
     node.on('data', (chunk) => proxy.isSilent || client.write(edit(chunk.toString('latin1')), 'latin1'))
     client.on('error', () => {}).on('close', () => node.end())
@@ -120,7 +140,12 @@ async function startProxy(t: TestContext, edit = (text: string) => text) {
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.after(() => server.close() && proxy.cut())
   proxy.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  return proxy
+  return Object.assign(proxy, { answer })
+}
+
+/** The JSON objects in the text that have this field, and contain no other object. */
+function objectsIn(text: string, field: string): readonly Fields[] {
+  return (text.match(new RegExp(`\\{[^{}]*"${field}":[^{}]*\\}`, 'g')) ?? []).map((each) => JSON.parse(each))
 }
 
 function assertHas(actual: Fields | undefined, expected: Fields): void {
@@ -255,8 +280,11 @@ describe('the files for Python and Go', { concurrency: 12, skip: skips.python &&
     const errors = {
       never: /hopeless/,
       crash: /broken/,
-      'bad-change': /extend/,
-      'bad-result': /json/i,
+      'bad-change': /cannot be stored.*extend/,
+      huge: /cannot be stored.*MAX_COMMAND_BYTES/,
+      nan: /cannot be stored.*json/i,
+      'odd-pause': /too odd/,
+      'bad-result': /cannot be stored.*json/i,
       'bad-pause': /too early/,
     }
     for (const id of ['again', ...Object.keys(errors)]) await s.add(id)
@@ -269,10 +297,127 @@ describe('the files for Python and Go', { concurrency: 12, skip: skips.python &&
     for (const [id, error] of Object.entries(errors)) {
       const job = await s.jobWhen(id, 'failed')
       assert.match(String(job.error), error)
-      assert.equal(job.attempts, id === 'never' ? 1 : 2)
+      assert.equal(job.attempts, ['crash', 'bad-pause', 'odd-pause'].includes(id) ? 2 : 1, id)
       assertHas(await s.ask(`kv/${s.name}/${id}`), { code: 'key-not-found' })
     }
     await s.start('work', '', undefined, 'not a queue').endsWith('invalid-parameter')
+  })
+
+  inEachLanguage('an error that names no pause gets the backoff of the queue', async (s) => {
+    await s.ask(`queues/${s.name}`, 'PUT', { minBackoff: '1h' })
+    for (const id of ['backoff', 'again']) await s.add(id)
+    s.start('work')
+    assertHas(await s.jobWhen('backoff', 'delayed'), { attempts: 1 })
+    assertHas(await s.jobWhen('again', 'done'), { attempts: 2 })
+  })
+
+  inEachLanguage('a worker keeps an outcome while the store or the disk is full, or a proxy answers', async (s, t) => {
+    const proxy = await startProxy(t)
+    const worker = await s.worker('', proxy.url)
+    const request = /^POST \/v1\/transactions/
+    const bodyOf = (code: string, succeeded?: false) => JSON.stringify({ code, detail: 'No room', succeeded })
+    await proxy.answer({ request, status: 507, body: bodyOf('store-full', false) })
+    worker.proceed()
+    await proxy.answer({ request, status: 507, body: bodyOf('store-full', false) }, 2)
+    await proxy.answer({ request, status: 507, body: bodyOf('storage-full') }, 1)
+    await proxy.answer({ request, status: 404, body: '{"message":"No route"}' }, 1)
+    await proxy.answer({ request, status: 502, body: '"Bad gateway"' }, 1)
+    await proxy.answer(null)
+    assertHas(await s.jobWhen('a', 'done'), { attempts: 1, result: 'wait' })
+    assertHas(await s.ask(`kv/${s.name}/a`), { value: 1 })
+    assert.deepEqual(worker.lines, ['start a 1'])
+  })
+
+  for (const [status, body] of [
+    [502, '<h1>Bad gateway</h1>'],
+    [503, '["No server is available"]'],
+  ] as const) {
+    inEachLanguage(`calls, locks and workers outlast the ${status} page of a proxy`, async (s, t) => {
+      async function startAtPage(task: string, option: string, subject: string) {
+        const proxy = await startProxy(t)
+        const hasAnswered = proxy.answer({ request: /^/, status, body }, 1)
+        const program = s.start(task, option, proxy.url, subject)
+        await hasAnswered
+        await proxy.answer(null)
+        return program
+      }
+      await s.add('a')
+      await Promise.all([
+        startAtPage('add', '', `${s.name}-added`).then((adder) => adder.endsWith()),
+        startAtPage('lock', 'try', s.name).then((holder) => holder.endsWith('held true')),
+        startAtPage('work', '', s.name).then((worker) => worker.says('start a 1')),
+      ])
+    })
+  }
+
+  inEachLanguage('a holder that asks for pings stops before its lock is free, when a proxy fails', async (s, t) => {
+    const proxy = await startProxy(t)
+    const holder = await s.holder('pings', proxy.url)
+    await proxy.answer({ request: /^/, status: 502, body: '' })
+    proxy.cut()
+    await holder.says('lost')
+    assert.notEqual(await s.lock(), undefined)
+  })
+
+  inEachLanguage('a worker reports a follow-up job with the id of its own job', async (s) => {
+    await s.add('own-id')
+    const worker = s.start('work', 'log')
+    await s.jobWhen('own-id', 'done')
+    assertHas(await s.job('next'), { state: 'delayed' })
+    await until(() => worker.lines.length > 1)
+    assert.match(worker.lines.slice(1).join('\n'), /^.*own-id.* cannot add a job with its own id.*$/)
+  })
+
+  it('python: a child that a handler forks ends on SIGTERM, and its worker does not', {
+    skip: skips.python,
+  }, async (t) => {
+    const s = scene(t, 'python')
+    await s.add('fork')
+    const worker = s.start('work')
+    assertHas(await s.jobWhen('fork', 'done'), { result: [-15, -15, -15, -15, -15] })
+    worker.signal('SIGTERM')
+    await worker.endsWith('start fork 1')
+  })
+
+  inEachLanguage('handlers that outlast their jobs keep their slots, and cost other jobs no attempt', async (s, t) => {
+    let received = ''
+    const proxy = await startProxy(t, (text) => {
+      received += text
+      return text
+    })
+    for (const id of ['a', 'b']) await s.add(id, 'hang')
+    await s.add('c')
+    const worker = s.start('work', '', proxy.url)
+    await Promise.all([worker.says('start a 1'), worker.says('start b 1')])
+    function isReleased(id: string): boolean {
+      const { token } = objectsIn(received, 'token').find((job) => job.id === id) as Fields
+      return objectsIn(proxy.sent, 'release').some((finish) => finish.finishJob === id && finish.token === token)
+    }
+    await s.ask(`jobs/${s.name}/a`, 'DELETE')
+    await s.offers(1)
+    await s.ask(`queues/${s.name}`, 'PUT', { maxRun: '1s', attempts: 1 })
+    await s.jobWhen('b', 'failed')
+    await s.ask(`queues/${s.name}`, 'PUT', { maxRun: '1h' })
+    await s.offers(0)
+    assertHas(await s.jobWhen('c', 'waiting'), { attempts: 0 })
+    assert.ok(!['a', 'b'].some(isReleased))
+    worker.proceed()
+    assertHas(await s.jobWhen('c', 'done'), { attempts: 1 })
+    await s.offers(2)
+    await until('the release of both attempts', () => ['a', 'b'].every(isReleased))
+  })
+
+  inEachLanguage('a handler of an earlier session keeps its slot until it returns', async (s, t) => {
+    const proxy = await startProxy(t)
+    await s.ask(`queues/${s.name}`, 'PUT', { attempts: 1 })
+    await s.add('a', 'hang')
+    const worker = s.start('work', '', proxy.url)
+    await worker.says('start a 1')
+    proxy.cut()
+    await s.jobWhen('a', 'failed')
+    await s.offers(1)
+    worker.proceed()
+    await s.offers(2)
   })
 
   inEachLanguage(
@@ -284,7 +429,7 @@ describe('the files for Python and Go', { concurrency: 12, skip: skips.python &&
       await s.ask(`jobs/${s.name}/a`, 'DELETE')
       await worker.says('start c 1')
       worker.signal('SIGTERM')
-      await until(async () => (await s.ask(`queues/${s.name}`)).slots === 0)
+      await s.offers(0)
       await worker.endsWith('start a 1', 'start b 1', 'cancelled a', 'start c 1')
       for (const id of ['b', 'c']) assertHas(await s.job(id), { state: 'done' })
       assertHas(await s.job('d'), { state: 'waiting', history: [] })

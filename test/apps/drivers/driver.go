@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"math"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -18,6 +20,9 @@ var proceed = make(chan struct{})
 
 func main() {
 	log.SetOutput(io.Discard)
+	if option == "log" {
+		log.SetOutput(os.Stdout)
+	}
 	sidecar.Pings.Store(option == "pings")
 	go func() {
 		os.Stdin.Read(make([]byte, 1))
@@ -114,12 +119,24 @@ func work(ctx context.Context) error {
 		switch data := string(job.Data); {
 		case data == `"wait"` && !proceedsBefore(ctx):
 			fmt.Println("cancelled", job.ID)
+		case data == `"hang"`:
+			<-proceed
+		case data == `"huge"`:
+			return strings.Repeat("x", 20_000_000), nil
+		case data == `"nan"`:
+			return math.NaN(), nil
+		case data == `"own-id"`:
+			job.OnFinish(Change{"addJob": name, "id": job.ID, "data": 0}, Change{"addJob": name, "id": "next", "data": 0, "delay": "1h"})
+		case data == `"backoff"`:
+			return nil, &JobError{Message: "busy"}
 		case data == `"again"` && job.Attempt == 1:
-			return nil, &JobError{"not yet", 0}
+			return nil, &JobError{"not yet", time.Nanosecond}
 		case data == `"never"`:
 			return nil, &JobError{"hopeless", Forever}
 		case data == `"bad-pause"`:
 			return nil, &JobError{"too early", -time.Second}
+		case data == `"odd-pause"`:
+			return nil, fmt.Errorf("too odd: %w", (*JobError)(nil))
 		case data == `"crash"`:
 			panic("broken")
 		case data == `"bad-change"`:

@@ -3,6 +3,7 @@
 import ctypes
 import datetime
 import logging
+import multiprocessing
 import os
 import sys
 import threading
@@ -13,7 +14,10 @@ from raft_sidecar import JobError, Problem, Sidecar, in_thread
 
 url, task, name, option = sys.argv[1:]
 sidecar, proceed = Sidecar(url, pings=option == "pings"), threading.Event()
-logging.disable()
+if option == "log":
+    logging.basicConfig(stream=sys.stdout, format="%(message)s")
+else:
+    logging.disable()
 
 
 def say(*words):
@@ -75,17 +79,40 @@ def lock():
             proceed.wait()
 
 
+def end_of_child():
+    """The signal follows the fork at once, so it may arrive before the child has run any code."""
+    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(10,))
+    child.start()
+    child.terminate()
+    child.join()
+    return child.exitcode
+
+
 def handle(job):
     say("start", job.id, job.attempt)
     job.on_finish({"set": f"{name}/{job.id}", "value": job.attempt})
     if job.data == "wait" and not proceeds_before(job.cancelled):
         say("cancelled", job.id)
+    elif job.data == "hang":
+        proceed.wait()
+    elif job.data == "fork":
+        return [end_of_child() for _ in range(5)]
+    elif job.data == "huge":
+        return "x" * 20_000_000
+    elif job.data == "nan":
+        return float("nan")
+    elif job.data == "own-id":
+        job.on_finish({"addJob": name, "id": job.id, "data": 0}, {"addJob": name, "id": "next", "data": 0, "delay": "1h"})
+    elif job.data == "backoff":
+        raise JobError("busy")
     elif job.data == "again" and job.attempt == 1:
         raise JobError("not yet", retry_in=0)
     elif job.data == "never":
         raise JobError("hopeless", retry_in="never")
     elif job.data == "bad-pause":
         raise JobError("too early", retry_in=-1)
+    elif job.data == "odd-pause":
+        raise JobError("too odd", retry_in=object())
     elif job.data == "crash":
         sys.exit("broken")
     elif job.data == "bad-change":

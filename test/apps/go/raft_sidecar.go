@@ -322,9 +322,17 @@ type jobAttempt struct {
 }
 
 // OnFinish adds changes that take effect in one step with the result, and not if the attempt fails.
-func (job *Job) OnFinish(changes ...Change) { job.changes = append(job.changes, changes...) }
+func (job *Job) OnFinish(changes ...Change) {
+	job.changes = append(job.changes, changes...)
+	for _, change := range changes {
+		if change["addJob"] == job.Queue && change["id"] == job.ID {
+			log.Printf("The job %q in %s cannot add a job with its own id, which is still in use. Choose another id.", job.ID, job.Queue)
+		}
+	}
+}
 
-// JobError fails an attempt, and chooses the pause before the next one. With Forever, there is no next one.
+// JobError fails an attempt, and chooses the pause before the next one. Without RetryIn, that is the backoff of the
+// queue. With time.Nanosecond there is no pause, and with Forever no next attempt.
 type JobError struct {
 	Message string
 	RetryIn time.Duration
@@ -342,39 +350,95 @@ type JobHandler func(context.Context, *Job) (any, error)
 // and go back without losing an attempt. It returns an error only when the sidecar refuses.
 func (sidecar *Sidecar) Work(ctx context.Context, queue string, slots int, grace time.Duration, handle JobHandler) error {
 	path := "/v1/jobs/" + url.PathEscape(queue) + "/work"
-	// A cancelled job keeps its slot until its handler returns, also when the next session has begun.
-	usedSlots := make(chan struct{}, slots)
+	allSlots := &sidecarSlots{count: slots, used: map[*sidecarTask]bool{}}
 	for ctx.Err() == nil {
-		session := sidecar.openSession(path, url.Values{"slots": {strconv.Itoa(slots)}})
-		err := session.work(ctx, path, grace, func(jobCtx context.Context, job *Job) {
-			select {
-			case usedSlots <- struct{}{}:
-				defer func() { <-usedSlots }()
-				if ctx.Err() == nil && jobCtx.Err() == nil {
-					sidecar.runJob(jobCtx, job, handle)
-				}
-			case <-jobCtx.Done():
-			}
-		})
-		if err != nil {
+		usable := allSlots.usable()
+		if usable == 0 && slots > 0 { // A session cannot begin without a slot.
+			sleepWithin(ctx, 100*time.Millisecond)
+			continue
+		}
+		session := sidecar.openSession(path, url.Values{"slots": {strconv.Itoa(usable)}})
+		worker := &sidecarWorker{session: session, stop: ctx, path: path, handle: handle, slots: allSlots, offered: usable}
+		rand.Read(worker.counter.name[:])
+		if err := worker.serve(grace); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (session *sidecarSession) work(ctx context.Context, path string, grace time.Duration, run func(context.Context, *Job)) error {
+// sidecarTask is a job that a worker has received. Its context is that of the handler.
+type sidecarTask struct {
+	*Job
+	ctx         context.Context
+	cancel      context.CancelFunc
+	isTakenBack atomic.Bool // The cluster has cancelled the attempt.
+}
+
+// sidecarSlots keeps the slot of a job until its handler returns, also when it is cancelled or the next session has begun.
+type sidecarSlots struct {
+	count int
+	mutex sync.Mutex // guards used
+	used  map[*sidecarTask]bool
+}
+
+func (slots *sidecarSlots) take(task *sidecarTask) bool {
+	slots.mutex.Lock()
+	defer slots.mutex.Unlock()
+	if len(slots.used) < slots.count {
+		slots.used[task] = true
+	}
+	return slots.used[task]
+}
+
+func (slots *sidecarSlots) free(task *sidecarTask) {
+	slots.mutex.Lock()
+	defer slots.mutex.Unlock()
+	delete(slots.used, task)
+}
+
+// usable leaves out handlers that continue without their jobs, because the cluster does not know of them.
+func (slots *sidecarSlots) usable() int {
+	slots.mutex.Lock()
+	defer slots.mutex.Unlock()
+	usable := slots.count
+	for task := range slots.used {
+		if task.ctx.Err() != nil {
+			usable--
+		}
+	}
+	return usable
+}
+
+// sidecarWorker runs the jobs of one session.
+type sidecarWorker struct {
+	session *sidecarSession
+	stop    context.Context
+	path    string
+	handle  JobHandler
+	slots   *sidecarSlots
+	mutex   sync.Mutex // guards offered and counter
+	offered int        // slots that the cluster knows of, or -1 after a request without an answer
+	counter keyCounter
+}
+
+func (worker *sidecarWorker) serve(grace time.Duration) error {
+	session := worker.session
 	defer session.close()
 	all, cancelAll := context.WithCancel(context.Background())
 	defer cancelAll()
-	running, known := map[jobAttempt]context.CancelFunc{}, map[jobAttempt]bool{}
-	stop, finished := ctx.Done(), make(chan jobAttempt)
+	go func() { // Notices a stop, and handlers of an earlier session that return.
+		for ; session.ctx.Err() == nil; sleepWithin(session.ctx, 100*time.Millisecond) {
+			worker.offer()
+		}
+	}()
+	running, known := map[jobAttempt]*sidecarTask{}, map[jobAttempt]bool{}
+	stop, finished := worker.stop.Done(), make(chan jobAttempt)
 	var graceOver, giveUp <-chan time.Time
-	for ctx.Err() == nil || len(running) > 0 {
+	for worker.stop.Err() == nil || len(running) > 0 {
 		select {
 		case <-stop:
 			stop, graceOver = nil, time.After(grace)
-			go session.try("POST", path+"?slots=0&session="+session.id())
 		case <-graceOver:
 			cancelAll()
 			giveUp = time.After(2 * time.Second) // The jobs get a moment to stop before another worker starts them.
@@ -385,15 +449,18 @@ func (session *sidecarSession) work(ctx context.Context, path string, grace time
 		case event := <-session.events:
 			switch attempt := event.jobAttempt; {
 			case event.name == "job" && !known[attempt]:
-				jobCtx, cancel := context.WithCancel(all)
-				running[attempt] = cancel
+				task := &sidecarTask{Job: &event.Job}
+				task.ctx, task.cancel = context.WithCancel(all)
+				running[attempt] = task
 				go func() {
-					defer cancel()
-					run(jobCtx, &event.Job)
-					select {
-					case finished <- attempt:
-					case <-session.ctx.Done():
-					}
+					defer func() {
+						task.cancel()
+						select {
+						case finished <- attempt:
+						case <-session.ctx.Done():
+						}
+					}()
+					worker.run(task)
 				}()
 			case event.name == "interrupted": // The next stream repeats these jobs, even one that finishes meanwhile.
 				known = map[jobAttempt]bool{}
@@ -405,13 +472,13 @@ func (session *sidecarSession) work(ctx context.Context, path string, grace time
 				for _, attempt := range event.Jobs {
 					kept[attempt] = true
 				}
-				for attempt, cancel := range running {
+				for attempt, task := range running {
 					if !kept[attempt] {
-						cancel()
+						worker.takeBack(task)
 					}
 				}
 			case event.name == "cancelled" && running[attempt] != nil:
-				running[attempt]()
+				worker.takeBack(running[attempt])
 			case event.name == "ended":
 				return event.refusal
 			}
@@ -420,46 +487,126 @@ func (session *sidecarSession) work(ctx context.Context, path string, grace time
 	return nil
 }
 
-func (sidecar *Sidecar) runJob(ctx context.Context, job *Job, handle JobHandler) {
-	var err error
+func (worker *sidecarWorker) takeBack(task *sidecarTask) {
+	task.isTakenBack.Store(true)
+	task.cancel()
+	go worker.offer()
+}
+
+// offer returns when the cluster knows how many jobs this worker can run.
+func (worker *sidecarWorker) offer() {
+	worker.mutex.Lock()
+	defer worker.mutex.Unlock()
+	for session := worker.session; session.ctx.Err() == nil && session.id() != ""; {
+		slots := worker.slots.usable()
+		if worker.stop.Err() != nil {
+			slots = 0
+		}
+		if slots == worker.offered {
+			return
+		}
+		// The key keeps a late copy of this request from undoing the next one.
+		header := http.Header{"Idempotency-Key": {worker.counter.next()}}
+		path := fmt.Sprint(worker.path, "?slots=", slots, "&session=", session.id())
+		worker.offered = slots
+		if session.sidecar.callWithin(session.ctx, "POST", path, header, nil, &struct{}{}) != nil {
+			worker.offered = -1
+			sleepWithin(session.ctx, 500*time.Millisecond)
+		}
+	}
+}
+
+func (worker *sidecarWorker) run(task *sidecarTask) {
+	begin := func() bool { return worker.stop.Err() == nil && task.ctx.Err() == nil && worker.slots.take(task) }
+	if !begin() {
+		worker.offer() // Otherwise the job would come straight back after its release.
+		if !begin() {
+			worker.finish(task.Job, Change{"release": true})
+			return
+		}
+	}
+	var result any
+	err := errors.New("The handler has called runtime.Goexit")
 	defer func() {
 		if reason := recover(); reason != nil {
 			err = fmt.Errorf("panic: %v\n%s", reason, debug.Stack())
 		}
-		if err == nil || ctx.Err() != nil {
-			return
-		}
-		log.Printf("Attempt %d of the job %q in %s has failed: %q", job.Attempt, job.ID, job.Queue, err)
-		failure := Change{"error": fmt.Sprintf("%.4000v", err)}
-		if chosen := (*JobError)(nil); errors.As(err, &chosen) {
-			failure["retryIn"] = durationText(chosen.RetryIn)
-		}
-		if refusal := sidecar.finish(ctx, job, failure); refusal != nil {
-			sidecar.finish(ctx, job, Change{"error": fmt.Sprintf("%.4000v (%v)", err, refusal)})
-		}
+		worker.slots.free(task)
+		worker.end(task, result, err)
 	}()
-	result, err := handle(ctx, job)
-	if err == nil {
-		err = sidecar.finish(ctx, job, Change{"result": result}, job.changes...)
+	result, err = worker.handle(task.ctx, task.Job)
+}
+
+// end reports what the handler has returned.
+func (worker *sidecarWorker) end(task *sidecarTask, result any, err error) {
+	job := task.Job
+	if task.ctx.Err() != nil {
+		if task.isTakenBack.Load() { // The cluster keeps the place of the job until it hears that the work has stopped.
+			worker.offer()
+			worker.finish(job, Change{"release": true})
+		}
+	} else if err != nil {
+		log.Printf("Attempt %d of the job %q in %s has failed: %q", job.Attempt, job.ID, job.Queue, err)
+		var retryIn time.Duration
+		if chosen := (*JobError)(nil); errors.As(err, &chosen) && chosen != nil {
+			retryIn = chosen.RetryIn
+		}
+		worker.fail(job, fmt.Sprint(err), retryIn)
+	} else if refusal := worker.finish(job, Change{"result": result}, job.changes...); refusal != nil {
+		text := fmt.Sprint("The job has run, but its result or its changes cannot be stored: ", refusal)
+		log.Printf("The job %q in %s has failed: %s", job.ID, job.Queue, text)
+		worker.fail(job, text, Forever) // Another attempt would repeat work that has succeeded.
 	}
 }
 
-// finish needs no idempotency key, because the token counts only once.
-func (sidecar *Sidecar) finish(ctx context.Context, job *Job, outcome Change, changes ...Change) error {
+// fail allows for a text that is too long for MAX_COMMAND_BYTES, and for an invalid pause.
+func (worker *sidecarWorker) fail(job *Job, text string, retryIn time.Duration) {
+	send := func(text string, retryIn time.Duration) error {
+		failure := Change{"error": text}
+		if retryIn != 0 {
+			failure["retryIn"] = durationText(retryIn)
+		}
+		return worker.finish(job, failure)
+	}
+	if send(fmt.Sprintf("%.2000s", text), retryIn) == nil {
+		return
+	}
+	short := fmt.Sprintf("%.100s", text)
+	if refusal := send(short, retryIn); refusal != nil && send(fmt.Sprintf("%.1500s (invalid RetryIn: %v)", text, refusal), 0) != nil {
+		send(short, 0)
+	}
+}
+
+// finish keeps the outcome until the cluster has it, also while its store or disk is full. It returns the reason if the
+// outcome can never be stored. The token counts only once, so this needs no idempotency key.
+func (worker *sidecarWorker) finish(job *Job, outcome Change, changes ...Change) (refusal error) {
+	defer func() {
+		if reason := recover(); reason != nil { // from a MarshalJSON of the application
+			refusal = fmt.Errorf("panic: %v", reason)
+		}
+	}()
 	outcome["finishJob"], outcome["queue"], outcome["token"] = job.ID, job.Queue, job.Token
 	body, err := json.Marshal(map[string]any{"then": append([]Change{outcome}, changes...)})
 	if err != nil {
 		return err
 	}
-	for ctx.Err() == nil {
-		err := sidecar.callWithin(ctx, "POST", "/v1/transactions", nil, body, &struct{}{})
-		if code := CodeOf(err); err == nil || code == "job-finished" || code == "job-passed-on" {
-			break
-		} else if isFinal(err) {
+	for isReported := false; ; isReported = true {
+		err := worker.session.sidecar.call("POST", "/v1/transactions", nil, body, &struct{}{})
+		problem := &Problem{}
+		errors.As(err, &problem)
+		switch {
+		case err == nil || problem.Code == "job-finished" || problem.Code == "job-passed-on":
+			return nil
+		case problem.Status == 400 || problem.Status == 413 || problem.Succeeded != nil && problem.Status != 507:
 			return err
+		case worker.session.ctx.Err() != nil:
+			log.Printf("The session has ended before the job %q in %s was finished: %v", job.ID, job.Queue, err)
+			return nil
+		case !isReported:
+			log.Printf("Cannot finish the job %q in %s yet, so its outcome is kept: %v", job.ID, job.Queue, err)
 		}
+		time.Sleep(500 * time.Millisecond)
 	}
-	return nil
 }
 
 // Lock waits in line, and holds the lock until work returns. The context of work ends when the lock is lost: stop at
@@ -718,6 +865,11 @@ type keyCounter struct {
 	number int64
 }
 
+func (counter *keyCounter) next() string {
+	counter.number++
+	return fmt.Sprintf("~%x.%d.%[2]d", counter.name, counter.number)
+}
+
 func (sidecar *Sidecar) write(method, path string, value any, ifIndex int64, key string, answer any) error {
 	if key == "" {
 		var counter keyCounter
@@ -726,8 +878,7 @@ func (sidecar *Sidecar) write(method, path string, value any, ifIndex int64, key
 		default:
 			rand.Read(counter.name[:])
 		}
-		counter.number++
-		key = fmt.Sprintf("~%x.%d.%[2]d", counter.name, counter.number)
+		key = counter.next()
 		defer func() {
 			select {
 			case sidecar.counters <- counter:
@@ -774,8 +925,10 @@ func (sidecar *Sidecar) request(ctx context.Context, method, path string, header
 	if response.StatusCode < 300 {
 		return read(response.Body)
 	}
-	problem := &Problem{Status: response.StatusCode, Detail: response.Status, Outcome: "unknown"}
+	// The answer may be the error page of a proxy, which does not know whether the request has taken effect.
+	problem := &Problem{Detail: "The sidecar or a proxy before it answered " + response.Status, Outcome: "unknown"}
 	json.NewDecoder(response.Body).Decode(problem)
+	problem.Status = response.StatusCode
 	return problem
 }
 

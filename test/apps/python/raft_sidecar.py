@@ -27,6 +27,7 @@ import weakref
 
 
 MAX_BODY_BYTES = 32 * 1024 * 1024  # No batch of a sidecar is larger.
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 logger = logging.getLogger("raft_sidecar")
 
 
@@ -152,14 +153,17 @@ class Sidecar:
         with contextlib.ExitStack() as stack:
             if stop is None:
                 stop = threading.Event()
-                for number in (signal.SIGINT, signal.SIGTERM):
-                    stack.callback(signal.signal, number, signal.signal(number, lambda *_: in_thread(stop.set)))
-            # A cancelled job keeps its slot until its function returns, also when the next session has begun.
-            free_slots = threading.Semaphore(slots)
+                for number in STOP_SIGNALS:
+                    stack.callback(StopHandler(number, stop.set).remove)
+            all_slots = Slots(slots)
             while not stop.is_set():
-                with contextlib.closing(Worker(self, handle, free_slots, stop)) as worker:
-                    if worker.open("jobs", queue, "work", slots=slots):
-                        worker.serve(queue, grace)
+                usable = all_slots.usable()
+                if usable == 0 and slots > 0:  # A session cannot begin without a slot.
+                    stop.wait(0.1)
+                    continue
+                with contextlib.closing(Worker(self, queue, handle, all_slots, usable, stop)) as worker:
+                    if worker.open("jobs", queue, "work", slots=usable):
+                        worker.serve(grace)
 
     @contextlib.contextmanager
     def lock(self, name, wait=None):
@@ -167,7 +171,7 @@ class Sidecar:
 
         Problem has the code "lock-held" after `wait`, and "lock-lost" after a block during which the lock was lost.
         """
-        deadline = time.monotonic() + (float("inf") if wait is None else wait)
+        deadline = time.monotonic() + (float("inf") if wait is None else wait or 30)
         while True:
             with contextlib.closing(Lock(self, name)) as lock:
                 if not lock.open("locks", name, wait="0s" if wait == 0 else None, deadline=deadline):
@@ -207,9 +211,9 @@ class Sidecar:
             time.sleep(wait)
             wait = min(2 * wait, 2)
 
-    def _try(self, method, path, patience):
+    def _try(self, method, path, patience, headers={}):
         with contextlib.suppress(Problem):
-            return self._call(method, path, patience=patience)
+            return self._call(method, path, None, headers, patience)
 
     @contextlib.contextmanager
     def _request(self, method, path, body, headers, timeout):
@@ -218,10 +222,12 @@ class Sidecar:
             with contextlib.closing(http.client.HTTPConnection(self._address, timeout=timeout)) as connection:
                 connection.connect()
                 sockets.add(own_socket := connection.sock)
-                connection.request(method, path, body, {**self._headers, **headers})
+                # A server that refuses a large body may close before it has read all of it. Its answer says why.
+                with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                    connection.request(method, path, body, {**self._headers, **headers})
                 with connection.getresponse() as response:
                     if response.status >= 300:
-                        raise Problem(response.status, **(loads(response.read()) or {}))
+                        raise problem_of(response)
                     response.socket = own_socket
                     yield response
         except (OSError, http.client.HTTPException, ValueError) as error:
@@ -358,32 +364,60 @@ class Job:
 
     def __init__(self, queue, id, token, attempt, group, data, **_):
         self.queue, self.id, self.token, self.attempt, self.group, self.data = queue, id, token, attempt, group, data
-        self.cancelled, self._changes = threading.Event(), []
+        self.cancelled, self._changes, self._is_taken_back = threading.Event(), [], False
 
     def on_finish(self, *changes):
         """These changes of a transaction take effect in one step with the result, and not if the attempt fails."""
         self._changes += changes
+        for change in changes:
+            if isinstance(change, dict) and (change.get("addJob"), change.get("id")) == (self.queue, self.id):
+                text = "The job %r in %s cannot add a job with its own id, which is still in use. Choose another id."
+                logger.warning(text, self.id, self.queue)
 
 
 class JobError(Exception):
-    """Fails an attempt, and chooses the pause before the next one: a duration, or "never"."""
+    """Fails an attempt, and chooses the pause before the next one: a duration, "never", or None for the backoff."""
 
     def __init__(self, message, retry_in=None):
         super().__init__(message)
         self.retry_in = duration(retry_in)
 
 
-class Worker(Session):
-    def __init__(self, sidecar, handle, free_slots, stop):
-        super().__init__(sidecar)
-        self._handle, self._free_slots, self._stop = handle, free_slots, stop
-        self._running, self._known = {}, {}
+class Slots:
+    """A job keeps its slot until its function returns, also when it is cancelled or the next session has begun."""
 
-    def serve(self, queue, grace):
+    def __init__(self, count):
+        self._count, self._jobs, self._turn = count, set(), threading.Lock()
+
+    def take(self, job):
+        with self._turn:
+            if len(self._jobs) < self._count:
+                self._jobs.add(job)
+            return job in self._jobs
+
+    def free(self, job):
+        with self._turn:
+            self._jobs.remove(job)
+
+    def usable(self):
+        """The cluster does not know of functions that continue without their jobs."""
+        with self._turn:
+            return self._count - sum(job.cancelled.is_set() for job in self._jobs)
+
+
+class Worker(Session):
+    def __init__(self, sidecar, queue, handle, slots, offered, stop):
+        super().__init__(sidecar)
+        self._queue, self._handle, self._slots, self._stop = queue, handle, slots, stop
+        self._running, self._known = {}, {}
+        self._offered, self._offer_turn = offered, threading.Lock()
+        self._counter, self._offer_number = os.urandom(16).hex(), 0
+
+    def serve(self, grace):
+        in_thread(self._watch_slots)
         while not self._stop.wait(0.1):
             if self._is_over:
                 return
-        in_thread(self._sidecar._try, "POST", path_of("jobs", queue, "work", session=self._id, slots=0), 5)
         for seconds in (grace, 2):  # Cancelled jobs get a moment to stop before another worker starts them.
             deadline = time.monotonic() + seconds
             while self._running and time.monotonic() < deadline:
@@ -397,61 +431,166 @@ class Worker(Session):
         elif name == "interrupted":  # The next stream repeats these jobs, even one that finishes in the meantime.
             self._known = self._running.copy()
         elif name == "synced":
-            self._cancel(self._known.keys() - map(attempt_of, data["jobs"]))
+            self._cancel(self._known.keys() - map(attempt_of, data["jobs"]), is_taken_back=True)
         elif name == "cancelled":
-            self._cancel([attempt_of(data)])
+            self._cancel([attempt_of(data)], is_taken_back=True)
         elif name == "ended":
             self._cancel(self._running.copy())
 
-    def _cancel(self, attempts):
+    def _cancel(self, attempts, is_taken_back=False):
         for job in filter(None, map(self._running.get, attempts)):
+            job._is_taken_back |= is_taken_back
             job.cancelled.set()
+        if is_taken_back:
+            in_thread(self._offer)
+
+    def _watch_slots(self):
+        """Notices a stop, and functions of an earlier session that return."""
+        while not self._is_over:
+            self._offer()
+            time.sleep(0.1)
+
+    def _offer(self):
+        """Returns when the cluster knows how many jobs this worker can run."""
+        with self._offer_turn:
+            while not self._is_over and self._offered != (slots := 0 if self._stop.is_set() else self._slots.usable()):
+                self._offer_number += 1  # The key keeps a late copy of this request from undoing the next one.
+                key = {"Idempotency-Key": f"~{self._counter}.{self._offer_number}.{self._offer_number}"}
+                answer = self._sidecar._try("POST", path_of("jobs", self._queue, "work", session=self._id, slots=slots), 5, key)
+                self._offered = slots if answer else None
+                if not answer:
+                    time.sleep(0.5)
 
     def _run(self, job):
         try:
-            with self._free_slots:
-                if self._stop.is_set() or job.cancelled.is_set():
-                    return
-                result = self._handle(job)
-            self._finish(job, *job._changes, result=result)
-        except BaseException as error:  # After sys.exit() in this thread, the job would otherwise stay running.
-            logger.exception("Attempt %d of the job %r in %s has failed", job.attempt, job.id, job.queue)
-            text = f"{type(error).__name__}: {error}"[:4000]
-            try:
-                self._finish(job, error=text, retryIn=error.retry_in if isinstance(error, JobError) else None)
-            except Problem as problem:
-                self._finish(job, error=f"{text} ({problem.body.get('detail')})")
+            has_slot = self._begin(job)
+            if not has_slot:
+                self._offer()  # Otherwise the job would come straight back after its release.
+                has_slot = self._begin(job)
+            if has_slot:
+                self._attempt(job)
+            else:
+                self._finish(job, release=True)
         finally:
             del self._running[job.id, job.token]
 
+    def _begin(self, job):
+        return not self._stop.is_set() and not job.cancelled.is_set() and self._slots.take(job)
+
+    def _attempt(self, job):
+        result = error = None
+        try:
+            result = self._handle(job)
+        except BaseException as raised:  # After sys.exit() in this thread, the job would otherwise stay running.
+            logger.exception("Attempt %d of the job %r in %s has failed", job.attempt, job.id, job.queue)
+            error = raised
+        self._slots.free(job)
+        if job.cancelled.is_set():
+            if job._is_taken_back:  # The cluster keeps the place of the job until it hears that the work has stopped.
+                self._offer()
+                self._finish(job, release=True)
+        elif error is not None:
+            self._fail(job, text_of(error), error.retry_in if isinstance(error, JobError) else None)
+        elif refusal := self._finish(job, *job._changes, result=result):
+            text = f"The job has run, but its result or its changes cannot be stored: {refusal}"
+            logger.error("The job %r in %s has failed: %s", job.id, job.queue, text)
+            self._fail(job, text, "never")  # Another attempt would repeat work that has succeeded.
+
+    def _fail(self, job, text, retry_in):
+        """The text may be too long for MAX_COMMAND_BYTES, and the pause may be invalid."""
+        if self._finish(job, error=text[:2000], retryIn=retry_in):
+            if refusal := self._finish(job, error=text[:100], retryIn=retry_in):
+                if self._finish(job, error=f"{text[:1500]} (invalid retry_in: {refusal})"):
+                    self._finish(job, error=text[:100])
+
     def _finish(self, job, *changes, **outcome):
-        """The token counts only once, so this needs no idempotency key."""
+        """Keeps the outcome until the cluster has it, also while its store or disk is full.
+
+        Returns the reason if it can never be stored. The token counts only once, so this needs no idempotency key.
+        """
         finish = given(finishJob=job.id, queue=job.queue, token=job.token, **outcome)
-        while not job.cancelled.is_set():
+        try:
+            body = json.dumps({"then": [finish, *changes]}, allow_nan=False)
+        except Exception as error:
+            return text_of(error)
+        is_reported = False
+        while True:
             try:
-                self._sidecar._call("POST", "/v1/transactions", json.dumps({"then": [finish, *changes]}), patience=15)
-                return
+                self._sidecar._call("POST", "/v1/transactions", body, patience=15)
+                return None
             except Problem as problem:
-                if problem.body.get("code") in ("job-finished", "job-passed-on"):
-                    return
-                if problem.is_final:
-                    raise
+                code, detail = problem.body.get("code"), problem.body["detail"]
+                if code in ("job-finished", "job-passed-on"):
+                    return None
+                if problem.status in (400, 413) or (problem.body.get("succeeded") is False and problem.status != 507):
+                    return detail
+            if self._is_over:
+                logger.error("The session has ended before the job %r in %s was finished: %s", job.id, job.queue, detail)
+                return None
+            if not is_reported:
+                logger.warning("Cannot finish the job %r in %s yet, so its outcome is kept: %s", job.id, job.queue, detail)
+            is_reported = True
+            time.sleep(0.5)
 
 
-def close_inherited_sockets():
-    """A forked child would otherwise keep the locks and jobs of its parent after the parent's death."""
+class StopHandler:
+    """Calls `stop` in a thread when this process gets the signal. A forked child gets the earlier handler back."""
+
+    def __init__(self, number, stop):
+        self._number, self._stop, self._earlier = number, stop, signal.getsignal(number) or signal.SIG_DFL
+        signal.signal(number, self)
+
+    def __call__(self, *_):
+        in_thread(self._stop)
+
+    def remove(self):
+        signal.signal(self._number, self._earlier)
+
+
+def hold_stop_signals():
+    """Python drops a signal that reaches a child before its handlers are back, as from an immediate terminate()."""
+    ours = {number for number in STOP_SIGNALS if isinstance(signal.getsignal(number), StopHandler)}
+    forking.held = ours - signal.pthread_sigmask(signal.SIG_BLOCK, ours)
+
+
+def resume_stop_signals():
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, vars(forking).pop("held", ()))
+
+
+def leave_parent():
+    """A forked child would otherwise ignore SIGTERM, and keep the locks and jobs of its parent after the parent's death."""
     for inherited in sockets:
         with contextlib.suppress(OSError):
             os.close(inherited.detach())
+    for number in STOP_SIGNALS:
+        while isinstance(handler := signal.getsignal(number), StopHandler):
+            handler.remove()
+    resume_stop_signals()
 
 
-sockets = weakref.WeakSet()
+sockets, forking = weakref.WeakSet(), threading.local()
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=close_inherited_sockets)
+    os.register_at_fork(before=hold_stop_signals, after_in_parent=resume_stop_signals, after_in_child=leave_parent)
 
 
 def in_thread(function, *arguments):
     threading.Thread(target=function, args=arguments, daemon=True).start()
+
+
+def problem_of(response):
+    """The answer may be the error page of a proxy, which does not know whether the request has taken effect."""
+    page = {"detail": f"The sidecar or a proxy before it answered {response.status} {response.reason}", "outcome": "unknown"}
+    with contextlib.suppress(ValueError, TypeError):
+        body = loads(response.read()) or {}
+        return Problem(response.status, **(body if "code" in body and "detail" in body else {**page, **body}))
+    return Problem(413 if response.status == 413 else 503, **page)
+
+
+def text_of(error):
+    try:
+        return f"{type(error).__name__}: {error}"
+    except Exception:  # A broken __str__ must not leave the job running.
+        return type(error).__name__
 
 
 def attempt_of(event):
@@ -502,8 +641,8 @@ class App(Sidecar):
     For the command of a schedule, `entry["schedule"]` has its `name` and the time at which it was `due`.
     """
 
-    def __init__(self, path, schema, apply, sidecar="http://127.0.0.1:4001"):
-        super().__init__(sidecar)
+    def __init__(self, path, schema, apply, sidecar="http://127.0.0.1:4001", pings=False):
+        super().__init__(sidecar, pings)
         self._path, self._schema, self._apply = path, schema, apply
         secrets = os.environ.get("APP_SECRET", "").replace(",", " ").split()
         self._secrets = [base64.b64decode(secret.removeprefix("whsec_")) for secret in secrets]
@@ -520,8 +659,8 @@ class App(Sidecar):
         """
         server = Server(("127.0.0.1", port), Handler)
         server.app, server.api = self, api
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, lambda *_: threading.Thread(target=server.finish).start())
+        for number in STOP_SIGNALS:
+            StopHandler(number, server.finish)
         print(f"http://127.0.0.1:{server.server_port}", flush=True)
         server.serve_forever()
 
