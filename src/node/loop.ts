@@ -116,6 +116,7 @@ function createParts(core: Core) {
     relay,
     rivals,
     knownPeers,
+    saves,
     installation,
     snapshots,
     timekeeper,

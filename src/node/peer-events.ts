@@ -22,6 +22,7 @@ import type { Reporter } from './reporter.ts'
 import type { Rivals } from './rivals.ts'
 import type { Roster } from './roster.ts'
 import type { Routing } from './routing.ts'
+import type { Saves } from './saves.ts'
 import type { Skipping } from './skipping.ts'
 import type { Snapshots } from './snapshots.ts'
 import type { Timekeeper } from './timekeeper.ts'
@@ -41,6 +42,7 @@ interface Neighbours {
   readonly relay: Relay
   readonly rivals: Rivals
   readonly knownPeers: KnownPeers
+  readonly saves: Saves
   readonly installation: Installation
   readonly snapshots: Snapshots
   readonly timekeeper: Timekeeper
@@ -152,10 +154,13 @@ export class PeerEvents implements TransportEvents {
     this.#neighbours.rivals.called(peerAddress)
   }
 
+  /** Never less than this node has promised. Otherwise a peer that has restarted would accuse it of lost data. */
   standing(): Standing {
     const { raft, options } = this.#core
     const { incarnation, run } = options
-    return { incarnation, run, currentTerm: raft.durableTerm, lastIndex: raft.log.heldIndex }
+    const { durable } = this.#neighbours.saves
+    const currentTerm = Math.max(raft.durableTerm, durable.term)
+    return { incarnation, run, currentTerm, lastIndex: Math.max(raft.log.heldIndex, durable.lastIndex) }
   }
 
   configurations(): KnownConfigurations {

@@ -15,6 +15,8 @@ export class Saves {
   /** The newest save that is durable. */
   #savedId = 0
   #hasChanged = false
+  #durableTerm = 0
+  #durableIndex = 0
   /** Messages that depend on a save in progress, oldest first. */
   #promises: { readonly after: number; readonly messages: readonly Message[] }[] = []
 
@@ -22,6 +24,14 @@ export class Saves {
     this.#core = core
     this.#diskWatch = diskWatch
     this.#installation = installation
+  }
+
+  /**
+   * The term and the end of the log that saves of this process have made durable, or 0. Promises leave as soon as their
+   * save ends, but the algorithm learns of that only in the next turn. So its values may be less than what was promised.
+   */
+  get durable(): { readonly term: number; readonly lastIndex: number } {
+    return { term: this.#durableTerm, lastIndex: this.#durableIndex }
   }
 
   /** Resolves when the save is durable. */
@@ -66,6 +76,8 @@ export class Saves {
       observer.event({ type: 'saved', durationMs, entries: save.entries.length })
       this.#savedId = save.id
       this.#hasChanged = true
+      this.#durableTerm = save.hardState?.currentTerm ?? this.#durableTerm
+      this.#durableIndex = save.entries.at(-1)?.index ?? save.snapshot?.lastIncluded.index ?? this.#durableIndex
       let oldest = this.#promises[0]
       while (oldest !== undefined && oldest.after <= save.id) {
         for (const message of oldest.messages) transport.send(message)

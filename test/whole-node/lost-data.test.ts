@@ -36,6 +36,21 @@ test('a node that a peer accuses of lost data halts once, names the peer and the
   assert.deepEqual([kit.journal, waiting.state, kit.clock.timers], [[], 'leadership-lost/unknown', 0])
 })
 
+test('a standing covers an acknowledgement as soon as that has left, also when the next turn is late', async () => {
+  const kit = await follower()
+  kit.storage.holdsSaves = true
+  await kit.receive(appendEntries({ term: 2, entries: logOf([2, 2]) }))
+  const shown = () => [standing(kit).currentTerm, standing(kit).lastIndex]
+  assert.deepEqual(shown(), [1, 0])
+  kit.storage.releaseSaves()
+  await kit.microtasks()
+  assert.deepEqual(
+    kit.sent('AppendEntriesResponse').map((sent) => [sent.term, sent.success && sent.matchIndex]),
+    [[2, 2]],
+  )
+  assert.deepEqual(shown(), [2, 2])
+})
+
 test('a node that is accused of lost data while it starts never begins to run', async () => {
   const kit = new NodeKit()
   kit.transport.start = async (events) => events.accusedOfLostData('n2', n2, sentence)

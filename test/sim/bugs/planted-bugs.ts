@@ -383,6 +383,16 @@ export const plantedBugs: readonly PlantedBug[] = [
       'test/node/reads.test.ts: question numbers start at a random value, so that answers for an earlier process are ignored',
   },
 
+  {
+    ...bug(
+      'standing lags behind the promises',
+      'node/peer-events.ts',
+      'const { durable } = this.#neighbours.saves',
+      'const durable = { term: 0, lastIndex: 0 }',
+    ),
+    directed: 'test/whole-node/lost-data.test.ts: a standing covers an acknowledgement as soon as that has left',
+  },
+
   // Proposals
   {
     ...bug(
