@@ -63,6 +63,12 @@ export class Outcomes {
     else this.fail(pending, 'leadership-lost', 'unknown', `${sentence}. However, ${pending.doubt}`)
   }
 
+  /** Refuses a line because of the error of an earlier line. With the same code, the client repeats both or neither. */
+  refuseAfter(pending: Pending, { code, outcome, message }: ProposalError): void {
+    const sentence = `Cannot propose this line before an earlier line of its batch, which has failed: ${message}`
+    this.refuse(pending, outcome === 'not_applied' ? code : 'no-leader', sentence)
+  }
+
   /** The command was applied, but its result is lost. */
   resultUnknown(pending: Pending, why: string, place: EntryId | null = placeOf(pending)): void {
     const sentence = `The command was applied at index ${place?.index}, but its result is unknown: ${why}`
@@ -112,7 +118,10 @@ export class Outcomes {
     this.#pending.remove(pending)
     this.#failed[code] += 1
     const committed = place === null ? null : { index: place.index, term: place.term }
-    pending.answer(new ProposalError(code, outcome, message, committed))
+    const error = new ProposalError(code, outcome, message, committed)
+    const mayCommitLater = committed === null && code !== 'idempotency-key-reused'
+    if (mayCommitLater) pending.batch?.failed(pending, error)
+    pending.answer(error)
   }
 }
 

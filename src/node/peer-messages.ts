@@ -42,6 +42,9 @@ export interface ForwardedProposals extends Envelope {
   readonly proposals: readonly ForwardedProposal[]
 }
 
+/** So many proposals fit into one frame. A message with more would be split, and its parts could have different fates. */
+export const maxForwardedProposals = 2048
+
 export interface ForwardedProposal {
   readonly sequence: number
   readonly kind: ProposalKind

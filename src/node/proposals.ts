@@ -10,7 +10,7 @@ import type { Core } from './core.ts'
 import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
 import type { ForwardedProposal, ForwardRefused } from './peer-messages.ts'
-import { type Answer, type Pending, PendingProposals } from './pending.ts'
+import { type Answer, type Batch, type Pending, PendingProposals } from './pending.ts'
 
 const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
@@ -65,14 +65,21 @@ export class Proposals {
   }
 
   /** Calls `answer` exactly once, perhaps before it returns. */
-  add(command: NewCommand, wait: 'applied' | 'committed', nowMs: number, timeoutMs: number, answer: Answer): void {
+  add(
+    command: NewCommand,
+    wait: 'applied' | 'committed',
+    nowMs: number,
+    timeoutMs: number,
+    answer: Answer,
+    batch: Batch | null = null,
+  ): void {
     const first = typeof command.key === 'string' ? this.#core.store.find(command.key) : null
     const refusal = this.#refusalOf(command, first)
     if (refusal !== null) {
       answer(refusal)
       return
     }
-    const pending = this.#pending.add(command, wait, nowMs, timeoutMs, answer)
+    const pending = this.#pending.add(command, wait, nowMs, timeoutMs, answer, batch)
     if (first !== null) this.#commitAsRepeat(pending, first)
   }
 
@@ -95,12 +102,12 @@ export class Proposals {
 
   // The leader
 
-  /** Takes all queued proposals, oldest first. This node appends them as the leader of this term. */
+  /** Takes the queued proposals that may be sent, oldest first. This node appends them as the leader of this term. */
   takeQueued(term: number): readonly Proposal[] {
     return this.#pending.takeQueued(term)
   }
 
-  /** Takes the oldest queued proposals, to forward them to the leader of this term. See PendingProposals. */
+  /** Takes the oldest queued proposals for one message to the leader of this term. See PendingProposals. */
   takeForwarded(term: number, maxWindowBytes: number, nowMs: number): readonly ForwardedProposal[] {
     this.#leaderSeenMs = nowMs
     return this.#pending.takeForwarded(term, maxWindowBytes)
@@ -301,7 +308,7 @@ export class Proposals {
 
   // The end of the client's time, or of the node
 
-  /** Answers proposals whose time is over with what is known about them. */
+  /** Answers proposals whose time is over with what is known about them, and lines that follow a failed line. */
   expire(nowMs: number): void {
     const { delivery, raft } = this.#core.options
     const appliedIndex = delivery?.appliedIndex ?? 0
@@ -309,7 +316,9 @@ export class Proposals {
     for (const pending of this.#pending) {
       const { stage, deadlineMs } = pending
       const sinceMs = stage.state === 'queued' ? stage.sinceMs : Number.POSITIVE_INFINITY
-      if (nowMs >= deadlineMs || nowMs - Math.max(sinceMs, this.#leaderSeenMs) >= raft.electionTimeoutMaxMs) {
+      const earlierError = stage.state === 'queued' ? (pending.batch?.failureBefore(pending) ?? null) : null
+      if (earlierError !== null) this.#outcomes.refuseAfter(pending, earlierError)
+      else if (nowMs >= deadlineMs || nowMs - Math.max(sinceMs, this.#leaderSeenMs) >= raft.electionTimeoutMaxMs) {
         this.#outcomes.late(pending, appliedIndex)
       } else if (this.#leaderSeenMs > sinceMs && nowMs - sinceMs >= (deadlineMs - sinceMs) / 2) {
         // A proposal may wait in the queue for half of its time, so that the other half is left for the commit. A

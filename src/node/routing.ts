@@ -10,8 +10,14 @@ import { addsData, encodeStoreCommand, storeCommandProblem } from '../store/comm
 import type { CoordinationCommand } from '../store/coordination-command.ts'
 import type { AppliedCommand, NewCommand } from './contract.ts'
 import type { Core } from './core.ts'
-import type { ForwardedProposal, ForwardedProposals, ForwardRefused, ForwardRepeated } from './peer-messages.ts'
-import type { Answer } from './pending.ts'
+import {
+  type ForwardedProposal,
+  type ForwardedProposals,
+  type ForwardRefused,
+  type ForwardRepeated,
+  maxForwardedProposals,
+} from './peer-messages.ts'
+import { type Answer, Batch } from './pending.ts'
 import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
 import type { Rivals } from './rivals.ts'
@@ -48,13 +54,16 @@ export class Routing {
   propose(command: NewCommand, wait: 'applied' | 'committed', timeoutMs: number): Promise<AppliedCommand> {
     return new Promise((resolve, reject) => {
       const nowMs = this.#core.options.clock.monotonicMs()
-      this.#take(command, wait, nowMs, timeoutMs, (answer) =>
+      this.#take(command, wait, nowMs, timeoutMs, null, (answer) =>
         answer instanceof ProposalError ? reject(answer) : resolve(answer),
       )
     })
   }
 
-  /** Resolves with the answer or the error of each command. Rejects with ProposalError unless all of them have room. */
+  /**
+   * Resolves with the answer or the error of each command. Rejects with ProposalError unless all of them have room. The
+   * commands that take effect do so in order: see Batch.
+   */
   proposeBatch(
     commands: readonly NewCommand[],
     wait: 'applied' | 'committed',
@@ -68,8 +77,9 @@ export class Routing {
       const answers = new Array<AppliedCommand | ProposalError>(commands.length)
       let left = commands.length
       if (left === 0) resolve(answers)
+      const batch = commands.length > 1 ? new Batch() : null
       commands.forEach((command, at) => {
-        this.#take(command, wait, nowMs, timeoutMs, (answer) => {
+        this.#take(command, wait, nowMs, timeoutMs, batch, (answer) => {
           answers[at] = answer
           if (--left === 0) resolve(answers)
         })
@@ -77,13 +87,20 @@ export class Routing {
     })
   }
 
-  #take(command: NewCommand, wait: 'applied' | 'committed', nowMs: number, timeoutMs: number, answer: Answer): void {
+  #take(
+    command: NewCommand,
+    wait: 'applied' | 'committed',
+    nowMs: number,
+    timeoutMs: number,
+    batch: Batch | null,
+    answer: Answer,
+  ): void {
     const refusal = this.#refusalOf(command)
     if (refusal !== null) {
       answer(refusal)
       return
     }
-    this.#proposals.add(command, wait, nowMs, timeoutMs, answer)
+    this.#proposals.add(command, wait, nowMs, timeoutMs, answer, batch)
     this.#core.schedule()
   }
 
@@ -182,12 +199,9 @@ export class Routing {
     this.#forwardedTo = { id: leader, term: currentTerm }
     // Limit for forwarded bytes that the leader has neither appended nor refused yet.
     const windowBytes = options.raft.maxMessageBytes / 4
-    this.#forwarding.forward(
-      this.#proposals.takeForwarded(currentTerm, windowBytes, nowMs),
-      origin,
-      leader,
-      currentTerm,
-    )
+    const proposals = this.#proposals.takeForwarded(currentTerm, windowBytes, nowMs)
+    this.#forwarding.forward(proposals, origin, leader, currentTerm)
+    if (proposals.length === maxForwardedProposals) this.#core.schedule()
   }
 
   /**
@@ -204,14 +218,36 @@ export class Routing {
       return
     }
     const isAllowed = (proposal: Proposal) => proposalRefusal === 'storage-full' && freesSpace(proposal)
-    const unknown = [...fresh, ...again]
-    // The first proposal with a key may be refused, and the second one allowed.
-    const allowed = this.#keys.separate(term, unknown.filter(isAllowed))
+    const repeated = new Set(repeats.map(({ proposal }) => proposal))
+    const unknown = proposals.filter((proposal) => !repeated.has(proposal))
+    const firstRefused = unknown.findIndex((proposal) => !isAllowed(proposal))
+    const rest = firstRefused === -1 ? [] : unknown.splice(firstRefused)
+    const allowed = this.#keys.separate(term, unknown)
     this.#append(allowed.fresh, allowed.again, nowMs, message)
-    const refused = unknown.filter((proposal) => !isAllowed(proposal))
-    if (message !== null && refused.length > 0) this.#forwarding.refuse(message, refused, proposalRefusal)
-    if (message !== null) return
-    for (const { sequence } of refused) this.#proposals.refused(sequence, term, proposalRefusal, nowMs)
+    this.#refuse(
+      rest.filter((proposal) => !isAllowed(proposal)),
+      proposalRefusal,
+      nowMs,
+      message,
+    )
+    // An allowed proposal may be a later line of the same batch as a refused one, and only its proposer knows that. This
+    // reason makes the proposer send it again otherwise.
+    const returned = rest.filter(isAllowed)
+    this.#refuse(returned, 'transferring', nowMs, message)
+    if (returned.length > 0) this.#core.schedule()
+  }
+
+  #refuse(
+    proposals: readonly Proposal[],
+    reason: ProposalRefusal,
+    nowMs: number,
+    message: ForwardedProposals | null,
+  ): void {
+    if (proposals.length === 0) return
+    if (message !== null) this.#forwarding.refuse(message, proposals, reason)
+    else
+      for (const { sequence } of proposals)
+        this.#proposals.refused(sequence, this.#core.raft.currentTerm, reason, nowMs)
   }
 
   /** The keys of `again` are also in `fresh`. */

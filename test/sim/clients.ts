@@ -160,7 +160,8 @@ export class Clients {
     this.#busy++
     const timeoutMs = this.#random.pick([50, 200, 500, 1500]) * this.#world.pace
     if (this.#random.chance(this.#profile.readShare)) await this.#read(member, timeoutMs)
-    else if (this.#random.chance(0.05)) await this.#batch(member, timeoutMs)
+    else if (this.#random.chance(0.1))
+      await (this.#random.chance(0.5) ? this.#batch(member, timeoutMs) : this.#import(member, timeoutMs))
     else {
       const burst = this.#random.chance(0.15) ? 2 + this.#random.below(6) : 1
       await Promise.all(Array.from({ length: burst }, () => this.#insist(member, this.#writes.draw(), timeoutMs)))
@@ -197,22 +198,40 @@ export class Clients {
     await twinned
   }
 
+  /** A batch of any writes. Other clients may propose those with a key, too, so only the others have an order. */
   async #batch(member: Member, timeoutMs: number): Promise<void> {
-    const { node } = member
-    if (node === null) return
     const drawn = Array.from({ length: 2 + this.#random.below(5) }, () => this.#writes.draw())
     // The batch may contain the same keyed write twice.
     const last = drawn.at(-1)
     const writes =
       last !== undefined && last.command.key !== null && this.#random.chance(0.3) ? [...drawn, last] : drawn
+    this.#invariants.batched(writes.map(({ command }) => command).filter(({ key }) => key === null))
+    await this.#attemptBatch(member, writes, timeoutMs)
+  }
+
+  /** A batch of new writes. With keys, it is repeated whole at any node until each line is answered. */
+  async #import(first: Member, timeoutMs: number): Promise<void> {
+    const writes = this.#writes.lines(2 + this.#random.below(9))
+    this.#invariants.batched(writes.map(({ command }) => command))
+    const retries = writes[0]?.command.key === null ? 0 : this.#profile.idempotency.retries
+    let member: Member | null = first
+    for (let tries = 0; ; tries++) {
+      const verdicts = member === null ? [open] : await this.#attemptBatch(member, writes, timeoutMs)
+      if (!verdicts.includes(open) || tries >= retries || this.#isOver) return
+      await this.#pause(this.#random.exponential(40))
+      member = this.#runningMember()
+    }
+  }
+
+  async #attemptBatch(member: Member, writes: readonly Write[], timeoutMs: number): Promise<readonly Verdict[]> {
+    const { node } = member
+    if (node === null) return [open]
     const wait = this.#random.chance(0.8) ? 'applied' : 'committed'
     const attempts = writes.map((write) => this.#begin(member, write))
     const commands = writes.map(({ command }) => command)
     const batch = node.proposeBatch(commands, wait, timeoutMs).catch((error: unknown) => writes.map(() => error))
     const answers = (await this.#orLost(member, batch)) ?? writes.map(() => null)
-    attempts.forEach((attempt, i) => {
-      this.#settle(attempt, this.#heard(member, answers[i]), wait === 'applied')
-    })
+    return attempts.map((attempt, i) => this.#settle(attempt, this.#heard(member, answers[i]), wait === 'applied'))
   }
 
   async #attempt(node: RaftNode, member: Member, write: Write, waits: boolean, timeoutMs: number): Promise<Verdict> {

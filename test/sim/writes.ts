@@ -46,6 +46,12 @@ export class Writes {
     return this.again() ?? this.#remember(written(this.#draft(true), this.#newKey()))
   }
 
+  /** New writes that no other client repeats. As in the API, all of them have a key, or none has. */
+  lines(count: number): readonly Write[] {
+    const isKeyed = this.#random.chance(this.#profile.idempotency.keyedShare)
+    return Array.from({ length: count }, () => written(this.#draft(isKeyed), isKeyed ? this.#newKey() : null))
+  }
+
   /** Returns an earlier keyed write, or sometimes another command with the same key. */
   again(): Write | null {
     if (this.#keyed.length === 0) return null

@@ -160,9 +160,14 @@ test('a leader without room accepts what frees space: deletes of its own clients
     ),
   })
   assert.deepEqual(
-    kit.sent('ForwardRefused').map(({ sequences }) => sequences),
-    [[1]],
+    kit.sent('ForwardRefused').map(({ sequences, reason }) => [sequences, reason]),
+    [
+      [[1], 'storage-full'],
+      [[2], 'transferring'],
+    ],
+    'the delete may belong to the batch of the refused command, so its proposer decides',
   )
+  await kit.receive({ ...message, proposals: [{ sequence: 2, key: null, traceparent: null, kind: 'store', payload }] })
   assert.equal(kit.lastIndex, 3)
 })
 

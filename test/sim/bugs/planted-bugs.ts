@@ -395,6 +395,22 @@ export const plantedBugs: readonly PlantedBug[] = [
 
   // Proposals
   {
+    ...bugs('lines of a batch overtake each other', [
+      ['node/routing.ts', 'commands.length > 1 ? new Batch() : null', 'null'],
+      ['node/pending.ts', 'this.#isShuffled = true', ''],
+    ]),
+    directed: 'test/whole-node/batch-order.test.ts: a new leader gets the lines of a batch in order',
+  },
+  {
+    ...bug(
+      'batch goes on after a failed line',
+      'node/outcomes.ts',
+      'if (mayCommitLater) pending',
+      'if (false) pending',
+    ),
+    directed: 'test/whole-node/batch-order.test.ts: the lines after a line that is refused',
+  },
+  {
     ...bug(
       'results answered to the wrong proposer',
       'node/pending.ts',

@@ -41,6 +41,8 @@ export class CommittedLog {
   readonly #indexOfCommand = new Map<string, number>()
   /** How many proposals of a command are in the log, or may still get there. */
   readonly #proposals = new Map<string, number>()
+  /** For each line of a batch: the lines after it. */
+  readonly #laterLines = new Map<string, readonly string[]>()
 
   constructor(truth: Truth, keys: Keys, store: ReferenceStore, hasApplication: boolean, onCommit: () => void) {
     this.#truth = truth
@@ -227,6 +229,13 @@ export class CommittedLog {
         `entry ${entry.index} is the command of entry ${earlier} again: ${command}`,
       )
     }
+    const overtaker = this.#laterLines.get(command)?.find((later) => this.#indexOfCommand.has(later))
+    if (earlier === undefined && overtaker !== undefined) {
+      this.#truth.world.violated(
+        'the lines of a batch keep their order',
+        `entry ${entry.index} is ${command}, but the later line ${overtaker} is entry ${this.#indexOfCommand.get(overtaker)}`,
+      )
+    }
     this.#indexOfCommand.set(command, entry.index)
     if (proposals === 0) {
       this.#truth.world.violated(
@@ -264,6 +273,11 @@ export class CommittedLog {
   /** A client proposes the command, for the first time or again. */
   proposed(command: string): void {
     this.#proposals.set(command, (this.#proposals.get(command) ?? 0) + 1)
+  }
+
+  /** These commands are only ever proposed as the lines of one batch. Those that commit must do so in this order. */
+  batched(commands: readonly string[]): void {
+    for (const [at, command] of commands.entries()) this.#laterLines.set(command, commands.slice(at + 1))
   }
 
   /**

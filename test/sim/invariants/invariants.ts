@@ -240,6 +240,11 @@ export class Invariants {
     if (key) this.#keys.proposed(key, commandKey(payload))
   }
 
+  /** See CommittedLog. */
+  batched(commands: readonly NewCommand[]): void {
+    this.#log.batched(commands.map(({ payload }) => commandKey(payload)))
+  }
+
   /** An answer to a proposal. `result` is undefined when the client did not wait for it. */
   acknowledged(id: NodeId, { key, payload }: NewCommand, place: Place, result: unknown): void {
     const { index, term, timestampMs, duplicate } = place
