@@ -42,7 +42,7 @@ export interface ForwardedProposals extends Envelope {
   readonly proposals: readonly ForwardedProposal[]
 }
 
-/** So many proposals fit into one frame. A message with more would be split, and its parts could have different fates. */
+/** So many proposals fit into one frame. A larger message would be split, and a part could be lost or refused. */
 export const maxForwardedProposals = 2048
 
 export interface ForwardedProposal {

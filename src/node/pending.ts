@@ -42,8 +42,8 @@ export interface Pending extends ForwardedProposal {
 
 /**
  * Keeps the lines of one request in order. A line goes to a leader only when each earlier line is committed, or goes in
- * the same message. A leader appends a message from its start, and never skips a line that may take effect later. So the
- * order holds whichever messages are lost, late or refused, and whichever node leads.
+ * the same message. A leader appends a message from its start, and never skips a line that may take effect later. So
+ * the order holds whichever messages are lost, late or refused, and whichever node leads.
  *
  * A line that fails ends the batch. Suppose that line 2 is refused, and line 3 were committed. The client repeats the
  * request with the same keys, and line 2 would take effect after line 3.

@@ -230,8 +230,8 @@ export class Routing {
       nowMs,
       message,
     )
-    // An allowed proposal may be a later line of the same batch as a refused one, and only its proposer knows that. This
-    // reason makes the proposer send it again otherwise.
+    // An allowed proposal may belong to the same batch as a refused one, and only its proposer knows that. With this
+    // reason, the proposer sends it again unless its batch has failed.
     const returned = rest.filter(isAllowed)
     this.#refuse(returned, 'transferring', nowMs, message)
     if (returned.length > 0) this.#core.schedule()

@@ -28,7 +28,7 @@ export class Saves {
 
   /**
    * The term and the end of the log that saves of this process have made durable, or 0. Promises leave as soon as their
-   * save ends, but the algorithm learns of that only in the next turn. So its values may be less than what was promised.
+   * save ends, but the algorithm learns of that only in the next turn. So its values may be less than was promised.
    */
   get durable(): { readonly term: number; readonly lastIndex: number } {
     return { term: this.#durableTerm, lastIndex: this.#durableIndex }
