@@ -10,16 +10,18 @@ import { stringJson } from '../json.ts'
 import type { SessionEvent, SessionListener } from '../node/contract.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { Session } from '../store/sessions.ts'
-import { addRaftHeaders, answerJson } from './answer.ts'
+import { addRaftHeaders } from './answer.ts'
 import { refuseBody } from './body.ts'
 import { proposalHeaders } from './commands.ts'
 import { eventHeaders, eventText, opening, portionBytes } from './event-stream.ts'
 import { integerOf, nameOf } from './fields.ts'
+import { answerList, listPieces } from './long-list.ts'
 import type { ApiContext } from './options.ts'
 import { type Code, Refusal } from './problem.ts'
 import { beginCall } from './reads.ts'
 import { type AddRoute, eventStream, json } from './route.ts'
 import { closed, Existed, flag, orNull, Timeout, WaitQuery } from './schemas.ts'
+import { SessionBacklog } from './session-backlog.ts'
 import {
   changeProblems,
   changeStore,
@@ -167,7 +169,7 @@ export function addSessions(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       const open = (await readStore(context, request)).sessions.all().filter(({ state }) => state === 'open')
-      return answerJson(reply, 200, JSON.stringify({ sessions: open.map(sessionResponse) }))
+      return answerList(reply, 'sessions', open.map(sessionResponse))
     },
   )
 }
@@ -186,11 +188,8 @@ export function randomId(): string {
  */
 const clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
 
-/**
- * A busy client needs the confirmations after its unread jobs. But one that reads nothing for days must not fill the
- * memory. Without further confirmations, its locks only end earlier.
- */
-const maxStuckConfirmations = 3600
+/** A write ends after this many characters, and the next one waits while the connection holds as many bytes. */
+const writeLength = 4 * portionBytes
 
 /** Events wait until `begin`, so that the request can still be refused. */
 export class SessionStream implements SessionListener {
@@ -199,11 +198,15 @@ export class SessionStream implements SessionListener {
   readonly #reply: FastifyReply
   readonly #response: ServerResponse
   readonly #mustPing: boolean
+  readonly #backlog = new SessionBacklog()
   #id = ''
+  /** The next write. */
   #text = ''
+  /** The rest of an event that did not fit into one write. */
+  #pieces: Iterator<string> | null = null
   #hasBegun = false
   #isOver = false
-  #stuckConfirmations = 0
+  #isFlushPlanned = false
   #stopPinging = () => {}
 
   constructor(context: ApiContext, request: FastifyRequest, reply: FastifyReply) {
@@ -270,35 +273,72 @@ export class SessionStream implements SessionListener {
   }
 
   event(event: SessionEvent): void {
-    if (this.#isOver) return
-    if (event.type === 'alive' || event.type === 'pong') {
-      const isStuck = this.#response.writableLength > 16 * portionBytes
-      this.#stuckConfirmations = isStuck ? this.#stuckConfirmations + 1 : 0
-      if (this.#stuckConfirmations > maxStuckConfirmations) return
-    }
-    if (event.type === 'pong' && !this.#hasBegun) return
-    // The events of one turn share one write.
-    if (this.#text === '') queueMicrotask(() => this.#flush())
-    this.#text += eventText(event.type, dataOf(event))
+    if (this.#isOver || (event.type === 'pong' && !this.#hasBegun)) return
+    if (event.type !== 'synced' && !this.#isBehind && this.#hasRoom) this.#text += eventText(event.type, dataOf(event))
+    else this.#backlog.add(event)
     if (event.type === 'ended' || event.type === 'replaced') this.end()
+    else if (!this.#isFlushPlanned) {
+      // The events of one turn share one write.
+      this.#isFlushPlanned = true
+      queueMicrotask(() => this.#flush())
+    }
   }
 
   end(): void {
     this.#isOver = true
+    this.#backlog.dropJobs()
     this.#flush()
   }
 
+  get #isBehind(): boolean {
+    return this.#pieces !== null || !this.#backlog.isEmpty
+  }
+
+  get #hasRoom(): boolean {
+    return this.#text.length < writeLength && this.#response.writableLength < writeLength
+  }
+
   #flush(): void {
-    if (!this.#hasBegun || this.#response.writableEnded) return
-    if (this.#isOver) this.#response.end(this.#text)
+    const response = this.#response
+    this.#isFlushPlanned = false
+    if (!this.#hasBegun || response.writableEnded || response.destroyed) return
+    while (this.#isBehind && this.#hasRoom) this.#text += this.#nextPiece()
+    if (this.#isOver && !this.#isBehind) response.end(this.#text)
     else if (this.#text !== '') {
       // Without the cork, Node would delay the write. Answers to other requests would then leave before a job does.
-      this.#response.cork()
-      this.#response.write(this.#text)
-      this.#response.uncork()
+      response.cork()
+      response.write(this.#text, () => this.#flushLater())
+      response.uncork()
     }
     this.#text = ''
   }
+
+  /** Other work gets a turn between two writes, however quickly the client reads. */
+  #flushLater(): void {
+    if (this.#isFlushPlanned || !this.#isBehind) return
+    this.#isFlushPlanned = true
+    setImmediate(() => this.#flush())
+  }
+
+  #nextPiece(): string {
+    this.#pieces ??= piecesOf(this.#backlog.take() as SessionEvent)
+    const { done, value } = this.#pieces.next()
+    if (done) this.#pieces = null
+    return done ? '' : value
+  }
+}
+
+/** Only `synced` grows with what the session holds. */
+function* piecesOf(event: SessionEvent): Generator<string, void, undefined> {
+  if (event.type !== 'synced') {
+    yield eventText(event.type, dataOf(event))
+    return
+  }
+  yield 'event: synced\ndata: {"locks":'
+  yield* listPieces(event.locks)
+  yield ',"jobs":'
+  yield* listPieces(event.jobs)
+  yield '}\n\n'
 }
 
 function dataOf(event: SessionEvent): string {
