@@ -204,12 +204,25 @@ start() { # NAME
   fail "raft-sidecar@$1 did not start. To see more: systemctl status raft-sidecar@$1"
 }
 
-# Prints `yes` when this node has no vote or the other voters have a majority without it, `idle` when there is no
-# majority to lose, `unknown` when the node does not answer, and otherwise why not. A node does not answer when it runs
-# with another API_LISTEN or API_TOKEN than its settings have now.
-can_stop() { # NAME
+# Prints the status of a node that runs with another API_LISTEN or API_TOKEN than its settings have now. Its process
+# still has the variables that it has started with.
+status_as_started() { # NAME
+  pid=$(systemctl show --property MainPID --value "raft-sidecar@$1")
+  tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ" | {
+    variables=$(cat)
+    [ -n "$variables" ] || exit 0
+    for variable in API_LISTEN API_TOKEN API_TOKEN_FILE CREDENTIALS_DIRECTORY; do
+      export "$variable=$(printf '%s\n' "$variables" | sed -n "s/^$variable=//p")"
+    done
+    cd / && timeout 10 "$node" "$program" status --json 2>&1
+  }
+}
+
+# Reads a status. Prints `yes` when the node has no vote or the other voters have a majority without it, `idle` when
+# there is no majority to lose, `unknown` when the node has not answered, and otherwise why it cannot stop.
+judge() {
   # shellcheck disable=SC2016 # These are expressions of JavaScript.
-  timeout 10 "$node" "$program" status --instance "$1" --json 2>&1 | "$node" -e '
+  "$node" -e '
     const [text = "{}"] = /^\{.*/m.exec(require("node:fs").readFileSync(0, "utf8")) ?? []
     const { error, leader = null, members = [], problems = [] } = JSON.parse(text)
     const voters = members.filter(({ role }) => role === "voter")
@@ -223,6 +236,14 @@ can_stop() { # NAME
   '
 }
 
+# Prints what `judge` prints, or `yes` when the service does not run.
+can_stop() { # NAME
+  systemctl is-active --quiet "raft-sidecar@$1" || { echo yes && return; }
+  verdict=$(timeout 10 "$node" "$program" status --instance "$1" --json 2>&1 | judge)
+  [ "$verdict" != unknown ] || verdict=$(status_as_started "$1" | judge)
+  echo "$verdict"
+}
+
 # Restarts a running node once the other nodes can do without it. Then it waits until this node can replace the next
 # one.
 restart() { # NAME
@@ -232,8 +253,9 @@ restart() { # NAME
     sleep 1
   done
   case $answer in
-    yes | unknown) start "$1" && "$node" "$program" status --instance "$1" --wait 5m ;;
+    yes) start "$1" && "$node" "$program" status --instance "$1" --wait 5m ;;
     idle) start "$1" ;;
+    unknown) fail "Cannot restart raft-sidecar@$1, because it does not say whether the other nodes can do without it. Run \`raft-sidecar status\` on another machine. If all others are well: systemctl restart raft-sidecar@$1" ;;
     *) fail "Cannot restart raft-sidecar@$1, because writes would stop: $answer To restart it anyway: systemctl restart raft-sidecar@$1" ;;
   esac
 }

@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { fleet, lost, statusOf } from '../statuses.ts'
+import { readRunbooks } from './machines/runbooks.ts'
 
 const script = fileURLToPath(new URL('../../scripts/install.sh', import.meta.url))
 const missing = spawnSync('shellcheck', ['--version']).error !== undefined && 'shellcheck is not installed'
@@ -21,18 +22,32 @@ function inFleet(self: number, down: number): string {
   return JSON.stringify(statusOf({ members }))
 }
 
-function restart(answer: string) {
-  const program = `console.log(process.argv.includes('--wait') ? 'wait' : process.env.ANSWER)`
-  const functions = `eval "$(sed -n '/^fail()/,/^}/p; /^can_stop()/,/^}/p; /^restart()/,/^}/p' "$0")"`
-  const run = `${functions}; start() { echo start; }; sleep() { :; }; restart orders`
-  const env = { ...process.env, ANSWER: answer, node: process.execPath, program: `--eval=${program}` }
+/**
+ * `answer` is the status by the current settings. The shell stands in for the process of the service, which has started
+ * with another token and address. A request with these gets `asStarted`.
+ */
+function restart(answer: string, { asStarted = answer, isActive = true } = {}) {
+  const program = `const { argv, env } = process
+    const isAsStarted = env.CREDENTIALS_DIRECTORY === '/run/credentials/old' && env.API_LISTEN === 'unix:/old' && !env.API_TOKEN
+    console.log(argv.includes('--wait') ? 'wait' : argv.includes('--instance') ? env.ANSWER : isAsStarted && env.AS_STARTED)`
+  const names = ['fail', 'status_as_started', 'judge', 'can_stop', 'restart']
+  const functions = `eval "$(sed -n '${names.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`
+  const systemctl = `systemctl() { if [ "$1" = show ]; then echo $$; else ${isActive}; fi; }`
+  const operator = 'unset CREDENTIALS_DIRECTORY API_LISTEN; export API_TOKEN=of-the-operator'
+  const run = `${functions}; ${systemctl}; ${operator}; start() { echo start; }; sleep() { :; }; restart orders`
+  const service = { CREDENTIALS_DIRECTORY: '/run/credentials/old', API_LISTEN: 'unix:/old' }
+  const env = {
+    PATH: process.env.PATH,
+    ...service,
+    ANSWER: answer,
+    AS_STARTED: asStarted,
+    node: process.execPath,
+    program: `--eval=${program}`,
+  }
   return spawnSync('sh', ['-c', run, script], { encoding: 'utf8', env })
 }
 
 const answers: readonly (readonly [title: string, answer: string, steps: string])[] = [
-  // It runs with the API_TOKEN or API_LISTEN from before the change, so nothing is known about the other nodes.
-  ['refuses the new token', '{"error":{"code":"unauthorized"}}', 'start\nwait\n'],
-  ['is not at the new address', '{"error":{"code":"unreachable"}}', 'start\nwait\n'],
   // It would wait in vain until the other machines have changed, too.
   ['waits for its cluster', '{"error":{"code":"not-founded"}}', 'start\n'],
   ['has no leader', '{"leader":null}', 'start\n'],
@@ -51,4 +66,27 @@ it('a voter does not restart while two others are down, however many members sta
   assert.equal(stdout, '')
   assert.match(stderr, /writes would stop: n1 does not reach n4/)
   assert.doesNotMatch(stderr, /lost/)
+})
+
+const unauthorized = '{"error":{"code":"unauthorized"}}'
+const unreachable = '{"error":{"code":"unreachable"}}'
+
+it('a node whose token or address changes is asked with the settings that it runs with', () => {
+  assert.equal(restart(unreachable, { asStarted: inFleet(1, 1) }).stdout, 'start\nwait\n')
+  const { stdout, stderr } = restart(unauthorized, { asStarted: inFleet(1, 2) })
+  assert.equal(stdout, '')
+  assert.match(stderr, /writes would stop: n1 does not reach n4/)
+})
+
+it('a node that does not answer restarts only if its service does not run', () => {
+  const { stdout, stderr, status } = restart(unreachable)
+  assert.deepEqual([stdout, status], ['', 1])
+  assert.match(stderr, /does not say whether the other nodes can do without it/)
+  assert.equal(restart(unreachable, { isActive: false }).stdout, 'start\nwait\n')
+})
+
+it('the runbooks need no hooks, unless the operator adds them', () => {
+  const { preparation, blocks } = readRunbooks()
+  const withHooks = [preparation, ...[...blocks.values()].flat()].filter((block) => block.includes('APP_URL'))
+  assert.deepEqual(withHooks, ['settings="$settings APP_URL=http://127.0.0.1:8080/raft"\n'])
 })

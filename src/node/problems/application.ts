@@ -11,6 +11,8 @@ const maxLagMs = 10_000
  */
 const maxAnswerMs = 5_000
 
+const withoutHooks = 'If it has no hooks, remove APP_URL: jobs, locks and keys need none.'
+
 /** `whose` begins the sentences. `url` is where this node reaches the application. */
 export function applicationProblems(
   whose: string,
@@ -27,8 +29,10 @@ export function applicationProblems(
     const next = `Fix the application, or run \`raft-sidecar skip ${index}\` to skip the command on every node.`
     problems.push(critical('command-rejected', what, next, ['application']))
   } else if (blocked !== null) {
+    // An application that has never applied anything may have no hooks at all.
+    const next = check !== null && appliedIndex === 0 ? `${check} ${withoutHooks}` : check
     problems.push(
-      critical('application-blocked', `${whose} gets no commands: ${sentence(blocked)}`, check, ['application']),
+      critical('application-blocked', `${whose} gets no commands: ${sentence(blocked)}`, next, ['application']),
     )
   } else if (unanswered !== null && unanswered.forMs >= maxAnswerMs) {
     const { index, forMs: ageMs } = unanswered

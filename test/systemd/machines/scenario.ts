@@ -185,7 +185,8 @@ class Scenario {
     let inBackup: ReadonlyMap<string, number> = new Map()
     return {
       'A machine with an old Node.js': () => this.#refuseOldNode(install),
-      Install: async (commands = '') => {
+      Install: async (commands = '', addHooks = '') => {
+        this.#operator.adapt(addHooks)
         await Promise.all(this.#machines.map((machine) => this.#boot(machine)))
         await this.#startHaproxy()
         await this.#operator.paste(commands)
@@ -209,8 +210,7 @@ class Scenario {
       'Add a second service': async (variables = '', remove = '') => {
         // The name of a machine has another address on the machine itself.
         const names = 'members=n1=n1:5000,n2=n2:5000,n3=n3:5000'
-        const withoutApplication = `settings=\${settings% APP_URL=*}`
-        await this.#operator.paste([variables, names, withoutApplication, install].join('\n'))
+        await this.#operator.paste([variables, names, install].join('\n'))
         await this.#operator.paste(`${variables}\n${remove}`)
         await this.#settled()
       },
