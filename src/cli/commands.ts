@@ -55,6 +55,8 @@ const statusEveryMs = 500
 const defaultWaitMs = 60_000
 /** Most waits are shorter, and need no explanation. */
 const quietMs = 3_000
+/** The node gives this advice while it catches up. A user of `status --wait` has already followed it. */
+const waitAdvice = 'To wait for it, run `raft-sidecar status --wait`.'
 
 /** Yields once, or repeatedly with `watch`. */
 export async function* showStatus(
@@ -68,7 +70,9 @@ export async function* showStatus(
   for (;;) {
     const status = await client.status()
     const exitCode = status.acceptsWrites && isReady ? cliExitCodes.ok : cliExitCodes.refused
-    yield { json: status, text: statusScreen(status, Date.now()), exitCode, replaces: watch }
+    const problems = status.problems.map((each) => (each.next === waitAdvice ? { ...each, next: null } : each))
+    const text = statusScreen(wait === undefined ? status : { ...status, problems }, Date.now())
+    yield { json: status, text, exitCode, replaces: watch }
     if (!watch) return
     await delay(statusEveryMs)
   }
@@ -103,7 +107,7 @@ async function waitUntilReady(
     if (reason === null || waitedMs >= timeoutMs || hasFailed()) return reason === null
     if (waitedMs >= quietMs && reason !== told) {
       told = reason
-      tell(reason)
+      tell(reason.replace(` ${waitAdvice}`, ''))
     }
     await delay(statusEveryMs)
   }

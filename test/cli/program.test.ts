@@ -338,6 +338,27 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
     assert.deepEqual([exitCode, stderr, hasFailed], [1, '', true])
   })
 
+  it('`status --wait` never advises to run itself, but `status` does', async () => {
+    const status = statusOf({ storeLagMs: null })
+    const answer: Parameters<typeof run>[1] = ({ path }) => {
+      if (path === '/v1/status') return { status: 200, body: status }
+      return (response) => void response.writeHead(503).end(`[-]caught-up failed: ${status.diagnosis}\nnot ready\n`)
+    }
+    let told = ''
+    const stderr = (text: string) => {
+      told += text
+    }
+    const { stdout } = await run(['status', '--wait', '10m', '--instance', 'orders'], answer, {
+      stderr,
+      hasFailed: () => told !== '',
+    })
+    for (const text of [told, stdout]) {
+      assert.match(text, /is catching up/)
+      assert.doesNotMatch(text, /--wait/)
+    }
+    assert.match((await run(['status'], answer)).stdout, /status --wait/)
+  })
+
   it('`status` prints a status screen', async () => {
     const { exitCode, stdout, requests } = await run(['status'], always(200, statusOf({ leader: null })))
     assert.deepEqual([exitCode, requests[0]?.path], [1, '/v1/status'])

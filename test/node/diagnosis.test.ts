@@ -56,7 +56,13 @@ const cases: readonly Case[] = [
     isCritical: true,
   },
   {
-    when: 'the node has left, and runs again',
+    when: 'the node has left, and has just started again',
+    change: { mayReturn: true, members: [member('n2'), member('n3')], uptimeMs: 300 },
+    says: 'n1 is not a member yet: it is joining, or returns after it has left the cluster. While it runs, the leader adds it. If this lasts, run `raft-sidecar status` on n2 and n3.',
+    fails: ['leader', 'caught-up'],
+  },
+  {
+    when: 'the node has left, and is not added long after its start',
     change: { mayReturn: true, members: [member('n2'), member('n3')] },
     says: 'n1 is not a member yet: it is joining, or returns after it has left the cluster. While it runs, the leader adds it. If this lasts, run `raft-sidecar status` on n2 and n3.',
     fails: ['leader', 'caught-up'],

@@ -6,11 +6,14 @@ import { critical, type FoundProblem, list, plural, sentence, some, warning } fr
 const effect = 'Writes fail. Reads with `consistency=local` still work.'
 const withoutLeader = ['leader', 'caught-up'] as const
 
-export function notAMember({ id, leader, members, mayReturn }: NodeStatus): FoundProblem {
+/** The leader adds a node that returns within a second, or after an election. */
+const returnWithinMs = 10_000
+
+export function notAMember({ id, leader, members, mayReturn, uptimeMs }: NodeStatus): FoundProblem {
   if (mayReturn) {
     const what = `${id} is not a member yet: it is joining, or returns after it has left the cluster.`
     const next = `While it runs, the leader adds it. If this lasts, run \`raft-sidecar status\` on ${some(members.map((member) => member.id))}.`
-    return critical('not-a-member', what, next, withoutLeader)
+    return (uptimeMs < returnWithinMs ? warning : critical)('not-a-member', what, next, withoutLeader)
   }
   if (leader !== null) {
     const what = `${id} is not a member of the cluster, which continues without it.`
