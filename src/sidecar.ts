@@ -111,7 +111,7 @@ export async function runSidecar(): Promise<void> {
     const doing = sidecar.node.leader()?.self ? 'transferring leadership and stopping' : 'stopping'
     logger.info({ event: 'stopping', signal }, `${signal}: ${doing}`)
     await notifier.stopping()
-    await drain(config, sidecar.node)
+    await drain(config, sidecar.node, logger)
     if (config.leaveOnStop) await leave(config, sidecar.node, logger)
     await stop(config, sidecar)
     notifier.close()
@@ -254,15 +254,39 @@ async function leave({ electionTimeoutMaxMs }: Config, node: RaftNode, logger: L
   else logger.warn({ event: 'stayed' }, `This node may still be a member despite LEAVE_ON_STOP, because ${why}`)
 }
 
-/** Transfers leadership, and still serves the requests that a load balancer sends to this node meanwhile. */
-async function drain({ statusListen, electionTimeoutMaxMs }: Config, node: RaftNode): Promise<void> {
-  if (statusListen === null || node.status().role !== 'leader') return
+/** Transfers leadership, and still serves load balancers until they notice it, and workers that stop as well. */
+async function drain(config: Config, node: RaftNode, logger: Logger): Promise<void> {
+  const { statusListen, electionTimeoutMaxMs, stopGraceMs } = config
+  const endMs = performance.now() + stopGraceMs
+  const hasWorkers = stopGraceMs > 0 && node.announceStop()
+  if (statusListen === null && !hasWorkers) return
+  const hasSuccessor = await handOver(node, electionTimeoutMaxMs)
+  await Promise.all([
+    hasSuccessor && statusListen !== null && delay(drainMs),
+    hasWorkers && waitForWorkers(node, endMs - performance.now(), logger),
+  ])
+}
+
+/** Resolves with whether another node has taken over leadership from this one. */
+async function handOver(node: RaftNode, timeoutMs: number): Promise<boolean> {
+  const { role, members } = node.status()
   // Without another voter there is nothing to wait for.
-  const hasSuccessor = await node.transferLeadership(null, electionTimeoutMaxMs).then(
+  if (role !== 'leader' || !members.some(({ role, self, reachable }) => role === 'voter' && !self && reachable))
+    return false
+  return await node.transferLeadership(null, timeoutMs).then(
     () => true,
     () => false,
   )
-  if (hasSuccessor) await delay(drainMs)
+}
+
+async function waitForWorkers(node: RaftNode, timeoutMs: number, logger: Logger): Promise<void> {
+  const why = await node.outlastWorkers(timeoutMs, () => {
+    const waiting = `Workers are stopping, too. Serving them until their jobs end, for up to ${Math.round(timeoutMs / 1000)} s (STOP_GRACE_MS)`
+    logger.info({ event: 'waiting-for-workers' }, waiting)
+  })
+  if (why === null) return
+  const effect = 'A job that cannot be finished loses an attempt'
+  logger.warn({ event: 'jobs-left' }, `This node stops before the jobs of its workers end, because ${why}. ${effect}`)
 }
 
 /** Requests in progress get their answers while the node transfers leadership. The lock is released last. */

@@ -341,6 +341,7 @@ describe('the defaults', () => {
       applyBatchBytes: 1024 * 1024,
       maxInflightAppends: 2,
       appTimeoutMs: 30_000,
+      stopGraceMs: 28_000,
       logLevel: 'info',
       shared: {
         ELECTION_TIMEOUT_MIN_MS: '1000',

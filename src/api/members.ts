@@ -84,6 +84,9 @@ export const MemberResponse = Type.Object({
             'The member from which it fetches the log; null while it has none, and missing when the leader sends it the log',
           ),
         ),
+        isStopping: Type.Optional(
+          Type.Literal(true, { description: 'Present while it was told to stop, but still serves workers' }),
+        ),
         isLeaving: Type.Optional(
           Type.Literal(true, { description: 'It stops, and leaves the cluster (LEAVE_ON_STOP)' }),
         ),

@@ -64,6 +64,7 @@ export const settings = Type.Object({
     }),
   ),
   LEAVE_ON_STOP: choice(['true', 'false'], 'false'),
+  STOP_GRACE_MS: milliseconds(0, 86_400_000, 28_000),
   PEER_LISTEN: text('an address such as 0.0.0.0:4000 or [::]:4000'),
   PEER_SECRET: Type.Optional(
     Type.String({

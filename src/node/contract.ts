@@ -150,6 +150,8 @@ export interface MemberReport {
   readonly source?: string | null
   /** Present while it stops and leaves the cluster. */
   readonly isLeaving?: true
+  /** Present while it was told to stop, but still serves workers. */
+  readonly isStopping?: true
 }
 
 export interface UnreachedMember {

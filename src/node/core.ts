@@ -109,6 +109,8 @@ export class Core {
   store: Store
   /** See leaving.ts. */
   leaving: 'no' | 'asked' | 'confirmed' = 'no'
+  /** The process was told to stop, but still serves. See stopping-workers.ts. */
+  isStopping = false
   readonly #loop: Turns
   #state: State = 'new'
   #inputs: Input[] = []

@@ -32,6 +32,7 @@ import type { ClusterState } from './ports.ts'
 import { readCommitted } from './reads.ts'
 import { lackOfSnapshots } from './snapshot-taker.ts'
 import { viewOf } from './snapshots.ts'
+import { outlastWorkers, servesWorkers } from './stopping-workers.ts'
 
 export type { NodeOptions } from './core.ts'
 
@@ -57,6 +58,18 @@ export class RaftNode implements Node {
   stop(graceMs: number): Promise<void> {
     this.#stop ??= this.#loop.stop(graceMs)
     return this.#stop
+  }
+
+  /** Returns whether workers depend on this node. If so, the other members learn that it will stop. */
+  announceStop(): boolean {
+    this.#core.isStopping = servesWorkers(this.#core)
+    this.#core.schedule()
+    return this.#core.isStopping
+  }
+
+  /** Call it after `announceStop`. It is described in stopping-workers.ts. */
+  outlastWorkers(timeoutMs: number, onWait: () => void): Promise<string | null> {
+    return outlastWorkers(this.#core, this.#parts.reports, timeoutMs, onWait)
   }
 
   /** Call it before `stop`. Resolves with null when this node has left the cluster, otherwise with the reason. */

@@ -43,11 +43,11 @@ export class Reporter {
   }
 
   #reportIfDue(nowMs: number): void {
-    const { raft, members, isManaged, isLeaving, options } = this.#core
+    const { raft, members, isManaged, isLeaving, isStopping, options } = this.#core
     const role = members.find(({ id }) => id === raft.id)?.role
     const isSettled = isManaged && (role === 'standby' || role === 'learner')
     const everyMs = isSettled ? options.raft.electionTimeoutMaxMs : tellEveryMs
-    const news = `${raft.role.name === 'leader'} ${isLeaving} ${isSettled && this.#status.fetchingNews}`
+    const news = `${raft.role.name === 'leader'} ${isLeaving} ${isStopping} ${isSettled && this.#status.fetchingNews}`
     if (news === this.#told.news && nowMs - this.#told.atMs < everyMs) return
     this.#told = { atMs: nowMs, news }
     const { configuration } = raft.log.configuration

@@ -38,12 +38,12 @@ export class Rest {
 
   /** 0 when the node is not idle. */
   lengthMs(nowMs: number): number {
-    const { raft, store, state, isLeaving, options } = this.#core
+    const { raft, store, state, isLeaving, isStopping, options } = this.#core
     const { proposals, reads, relay, fetcher, sessions, rivals } = this.#neighbours
     const { heartbeatIntervalMs, electionTimeoutMinMs } = options.raft
     const { role, log } = raft
     if (this.#end.index !== log.lastIndex) this.#end = { index: log.lastIndex, sinceMs: nowMs }
-    if (state !== 'running' || isLeaving || raft.leader === null) return 0
+    if (state !== 'running' || isLeaving || isStopping || raft.leader === null) return 0
     if (proposals.size > 0 || !reads.isIdle || relay.hasBatch || fetcher.isSearching || rivals.isHurried) return 0
     // Only its own clients depend on a member that fetches the log.
     if (fetcher.source !== undefined)

@@ -162,6 +162,7 @@ export class Status {
       ...(typeof options.zone === 'string' && { zone: options.zone }),
       ...(source !== undefined && { source: source && nodeName(source) }),
       ...(isLeaving && { isLeaving }),
+      ...(this.#core.isStopping && { isStopping: true }),
     }
   }
 

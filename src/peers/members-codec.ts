@@ -63,6 +63,7 @@ const laterFields = {
   zone: Type.Optional(text),
   source: Type.Optional(sentenceOrNull),
   isLeaving: Type.Optional(Type.Literal(true)),
+  isStopping: Type.Optional(Type.Literal(true)),
 }
 
 const report = Type.Object({

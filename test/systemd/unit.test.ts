@@ -92,6 +92,12 @@ describe('the unit', () => {
     assert.doesNotMatch(unit, /^(ProtectProc|ProcSubset|PrivatePIDs)=/m)
   })
 
+  it('gives a node the time to wait for its workers, to leave, and to answer its last requests', async () => {
+    const timeoutS = Number(/^TimeoutStopSec=(\d+)s$/m.exec(await readFile(unitUrl, 'utf8'))?.[1])
+    const config = loadConfig({ NODE_ID: 'n1', MEMBERS: 'n1=127.0.0.1:4000' }, directory)
+    assert.ok(timeoutS * 1000 > config.stopGraceMs + 6 * config.electionTimeoutMaxMs + 5000)
+  })
+
   it('sets a watchdog interval that the configuration accepts', async () => {
     const watchdogS = Number(/^WatchdogSec=(\d+)s$/m.exec(await readFile(unitUrl, 'utf8'))?.[1])
     const environment = {

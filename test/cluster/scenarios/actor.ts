@@ -56,8 +56,9 @@ export class Actor {
     assert(!this.#hasCrashed, `A process of the application ended:\n${this.#errors}`)
   }
 
-  async kill(): Promise<void> {
-    this.#child.kill('SIGKILL')
+  /** Sends the signal, and waits for the end of the process. */
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.#child.kill(signal)
     await this.#closed
   }
 }
