@@ -39,7 +39,7 @@ export const store: StoreStatus = {
   timeAheadMs: 0,
   sessions: 0,
   locks: { held: 0, awaited: 0 },
-  schedules: { count: 0, overdue: null, unreadable: null },
+  schedules: { count: 0, overdue: null, unreadable: null, skipped: null, ambiguous: null },
   queues: [],
 }
 

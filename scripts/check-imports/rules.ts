@@ -89,6 +89,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'store/job.ts',
       'store/transaction-lines.ts',
       'node/calendar.ts',
+      'node/cron-dialects.ts',
       'node/diagnosis.ts',
     ],
     types: ['node/contract.ts', 'raft/configuration.ts', 'store'],

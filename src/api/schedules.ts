@@ -1,7 +1,10 @@
 // Schedules: a command or a job enters the log once for each due time.
 
+import { isDeepStrictEqual } from 'node:util'
+import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { nextDueMs, timingProblem } from '../node/calendar.ts'
+import { ambiguityOf } from '../node/cron-dialects.ts'
 import type { Timing } from '../store/coordination-command.ts'
 import type { Schedule } from '../store/schedules.ts'
 import { answerJson } from './answer.ts'
@@ -10,7 +13,7 @@ import { proposalHeaders } from './commands.ts'
 import { checked, parseExact, quoted } from './exact-body.ts'
 import { Duration, durationOf, durationText, nameOf, plainNameOf, Time, timeOf, timeText } from './fields.ts'
 import type { ApiContext } from './options.ts'
-import { limitOf } from './parameters.ts'
+import { limitOf, timeoutMsOf } from './parameters.ts'
 import { Refusal } from './problem.ts'
 import { type AddRoute, json } from './route.ts'
 import { closed, Existed, orNull, Page, WaitQuery } from './schemas.ts'
@@ -97,13 +100,10 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       if (Object(parsed).job !== undefined) checked(ScheduledJob, Object(parsed).job, 'The job')
       const wanted = checked(ScheduleRequest, parsed, 'The body')
       const { missed = 'run-once' } = wanted
-      const { existed } = await changeStore(context, request, {
-        op: 'schedule',
-        name,
-        timing: timingOf(wanted),
-        missed,
-        ...targetOf(wanted, texts),
-      })
+      const timing = timingOf(wanted)
+      const target = targetOf(wanted, texts)
+      await requireClear(context, request, name, timing)
+      const { existed } = await changeStore(context, request, { op: 'schedule', name, timing, missed, ...target })
       const schedule = context.node.store.schedules.get(name)
       return { name, existed, next: schedule === undefined ? null : nextOf(schedule) }
     },
@@ -181,14 +181,26 @@ function timingOf({ cron, timezone, every, at }: ScheduleRequest): Timing {
   if (at !== undefined) return { kind: 'at', atMs: timeOf('at', at) }
   if (every !== undefined) return { kind: 'every', everyMs: durationOf('every', every, minIntervalMs) }
   const fields = (cron ?? '').trim().replace(/\s+/g, ' ')
-  const timing = {
-    kind: 'cron',
-    cron: nameOf('cron', fields),
-    timezone: nameOf('timezone', timezone?.trim() ?? 'UTC'),
-  } as const
-  const problem = timingProblem(timing, Date.now())
-  if (problem !== null) throw new Refusal('invalid-command', `${problem}.`)
-  return timing
+  return { kind: 'cron', cron: nameOf('cron', fields), timezone: nameOf('timezone', timezone?.trim() ?? 'UTC') }
+}
+
+/**
+ * Rejects when the timing is invalid or ambiguous, unless the schedule has it already. An application that sets its
+ * schedules at each start must still start after an upgrade, or after the last date of a schedule.
+ */
+async function requireClear(
+  { node }: ApiContext,
+  request: FastifyRequest,
+  name: string,
+  timing: Timing,
+): Promise<void> {
+  const problem = ambiguityOf(timing) ?? timingProblem(timing, Date.now())
+  if (problem === null) return
+  const isStored = () => isDeepStrictEqual(node.store.schedules.get(name)?.timing, timing)
+  // A node that has just started may not have the schedule yet. No release has stored a timing without any date.
+  if (!isStored() && nextDueMs({ timing, startMs: 0 }, 0) !== null)
+    await node.readBarrier('store', timeoutMsOf((request.query as { readonly timeout?: string }).timeout))
+  if (!isStored()) throw new Refusal('invalid-command', `${problem}.`)
 }
 
 function targetOf({ command, job }: ScheduleRequest, texts: readonly string[]): Pick<Schedule, 'job' | 'json'> {

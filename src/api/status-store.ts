@@ -45,6 +45,18 @@ export const StoreResponse = Type.Object(
         Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
         'Schedules whose timing this machine cannot read, and the first of them',
       ),
+      skipped: Type.Optional(
+        orNull(
+          Type.Object({ count: Type.Integer(), name: Type.String(), agoMs: Type.Integer() }),
+          'Schedules that skipped due times within the last hour, and the one that did so last',
+        ),
+      ),
+      ambiguous: Type.Optional(
+        orNull(
+          Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
+          'Schedules whose timing would be refused as ambiguous if it were new, and the first of them',
+        ),
+      ),
     }),
     queues: Type.Array(QueueStatus, { description: 'Those that need attention come first' }),
   },

@@ -5,6 +5,7 @@ import { Cron } from 'croner'
 import { messageOf } from '../errors.ts'
 import type { Timing } from '../store/coordination-command.ts'
 import type { Schedule } from '../store/schedules.ts'
+import { remedyFor } from './cron-dialects.ts'
 
 /** The first due time after `afterMs`. Null when there is none, or when this machine cannot read the timing. */
 export function nextDueMs({ timing, startMs }: Pick<Schedule, 'timing' | 'startMs'>, afterMs: number): number | null {
@@ -34,18 +35,18 @@ export function timingProblem(timing: Timing, unixMs: number): string | null {
     return `The time zone ${JSON.stringify(timezone)} is unknown: give a name such as "Europe/Berlin"`
   }
   const subject = `The cron expression ${JSON.stringify(cron)}`
-  const advice = 'give minute, hour, day, month and weekday, such as "0 3 * * *"'
   // The library would read this as a date.
-  if (cron.includes(':')) return `${subject} contains a colon: ${advice}`
+  if (cron.includes(':')) return `${subject} contains a colon: ${remedyFor(cron, '')}`
   try {
     return nextOfCron(cron, timezone, unixMs) === null ? `${subject} matches no future date` : null
   } catch (error) {
-    return `${subject} is not valid (${messageOf(error)
-      .replace(/^CronPattern: /, '')
-      .replace(/\.$/, '')}): ${advice}`
+    const cause = messageOf(error).replace(/^CronPattern: |\.$/g, '')
+    return `${subject} is not valid (${cause}): ${remedyFor(cron, cause)}`
   }
 }
 
 function nextOfCron(cron: string, timezone: string, afterMs: number): number | null {
-  return new Cron(cron, { timezone }).nextRun(new Date(afterMs))?.getTime() ?? null
+  // `sloppyRanges` reads 0/15. With `no-wildcard`, each time in a list such as 2,14 runs once when the clocks change.
+  const calendar = new Cron(cron, { timezone, sloppyRanges: true, fixedTimeRule: 'no-wildcard' })
+  return calendar.nextRun(new Date(afterMs))?.getTime() ?? null
 }

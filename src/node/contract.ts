@@ -330,6 +330,10 @@ export interface SchedulesStatus {
   readonly overdue: { readonly count: number; readonly name: string; readonly lateMs: number } | null
   /** Schedules whose timing this machine cannot read, and the first of them. */
   readonly unreadable: { readonly count: number; readonly name: string; readonly reason: string } | null
+  /** Schedules that skipped due times within the last hour, and the one that did so last. */
+  readonly skipped: { readonly count: number; readonly name: string; readonly agoMs: number } | null
+  /** Schedules whose timing would be refused as ambiguous if it were new, and the first of them. */
+  readonly ambiguous: { readonly count: number; readonly name: string; readonly reason: string } | null
 }
 
 export interface QueueStatus {

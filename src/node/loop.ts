@@ -7,6 +7,7 @@ import type { Work } from '../raft/work.ts'
 import { Contacts } from './contacts.ts'
 import { Core, type NodeOptions, type Turns } from './core.ts'
 import { DiskWatch } from './disk-watch.ts'
+import { DueTimes } from './due-times.ts'
 import { Events } from './events.ts'
 import { Fetcher } from './fetcher.ts'
 import { Installation } from './installation.ts'
@@ -29,6 +30,7 @@ import { Rivals } from './rivals.ts'
 import { Roster } from './roster.ts'
 import { Routing } from './routing.ts'
 import { Saves } from './saves.ts'
+import { ScheduleWatch } from './schedule-watch.ts'
 import { Scheduler } from './scheduler.ts'
 import { Sessions } from './sessions.ts'
 import { Skipping } from './skipping.ts'
@@ -59,13 +61,15 @@ function createParts(core: Core) {
   const routing = new Routing(core, proposals, rivals)
   const sessions = new Sessions(core, reads, routing, relay)
   const timekeeper = new Timekeeper(core, routing)
-  const scheduler = new Scheduler(core, routing)
+  const dueTimes = new DueTimes()
+  const scheduler = new Scheduler(core, routing, dueTimes)
+  const scheduleWatch = new ScheduleWatch(dueTimes)
   const snapshotTaker = new SnapshotTaker(core, events)
   const diskWatch = new DiskWatch(core, snapshotTaker)
   const installation = new Installation(core, events)
   const saves = new Saves(core, diskWatch, installation)
   const readers = new Readers(core, proposals, routing, reads, events, snapshotTaker, lags, sessions)
-  const storeApplier = new StoreApplier(core, readers)
+  const storeApplier = new StoreApplier(core, readers, scheduleWatch)
   const skipping = new Skipping(core, routing, snapshotTaker, contacts)
   const leaderDuties = new LeaderDuties(core, routing)
   const usefulLeader = new UsefulLeader(core, reports)
@@ -88,6 +92,7 @@ function createParts(core: Core) {
     contacts,
     fetcher,
     installation,
+    scheduleWatch,
   })
   const reporter = new Reporter(core, reports, relay, status)
   const rest = new Rest(core, {

@@ -3,30 +3,39 @@
 
 import type { Proposal } from '../raft/entry.ts'
 import { changedSchedule } from '../store/command.ts'
+import { limits } from '../store/coordination-command.ts'
 import { type Due, dueKey, type Schedule, type Schedules } from '../store/schedules.ts'
-import { nextDueMs } from './calendar.ts'
 import type { Core } from './core.ts'
+import { type DueTimes, type Looks, Rounds } from './due-times.ts'
 import { ownChange, type Routing } from './routing.ts'
 
 /** Due times that are later than this are missed. */
 export const maxLateMs = 60_000
-/** Limits for one tick, because a look at the calendar is slow. */
+/** Limits for one tick, so that heartbeats are not delayed. */
 const maxLooks = 30
 const maxBytes = 1024 * 1024
+/** Counts for each entry beside its data. So a tick appends at most 1,024 entries. */
+const entryBytes = 1024
+
+interface DueSchedule {
+  readonly schedule: Schedule
+  readonly dueMs: number
+}
 
 export class Scheduler {
   readonly #core: Core
   readonly #routing: Routing
-  /** A changed schedule is a new object. */
-  readonly #nextMs = new WeakMap<Schedule, number>()
+  readonly #dueTimes: DueTimes
+  readonly #rounds: Rounds
   /** While the schedules stay as they are, nothing is due before `untilMs`. */
   #idle: { readonly schedules: Schedules; readonly changeCount: number; readonly untilMs: number } | null = null
   #appended = { term: 0, index: 0 }
-  #looksLeft = 0
 
-  constructor(core: Core, routing: Routing) {
+  constructor(core: Core, routing: Routing, dueTimes: DueTimes) {
     this.#core = core
     this.#routing = routing
+    this.#dueTimes = dueTimes
+    this.#rounds = new Rounds(dueTimes)
   }
 
   /** Call this only on a leader that a quorum confirms, and whose store has applied the first entry of its term. */
@@ -38,19 +47,10 @@ export class Scheduler {
     const due = this.#findDue(unixMs)
     const changing = due.length === 0 ? null : this.#changingNames()
     if (changing === null) return
-    const proposals: Proposal[] = []
-    let bytes = 0
-    this.#looksLeft = maxLooks
-    for (const schedule of due) {
-      const { name, job, json } = schedule
-      const lacksRoom = job !== null && (store.sizeBytes >= store.maxBytes || !store.queues.hasRoomFor(job.queue))
-      if (changing.has(name) || lacksRoom) continue
-      for (const time of this.#dueTimes(schedule, unixMs)) {
-        proposals.push(proposalOf(schedule, time))
-        bytes += json.length
-        if (bytes >= maxBytes) this.#looksLeft = 0
-      }
-    }
+    const proposals = this.#proposalsFor(
+      due.filter(({ schedule }) => !changing.has(schedule.name)),
+      unixMs,
+    )
     if (proposals.length === 0) return
     this.#appended = { term: raft.currentTerm, index: this.#routing.appendOwn(proposals, nowMs) ?? 0 }
   }
@@ -64,37 +64,59 @@ export class Scheduler {
   }
 
   /** The schedules that are due, the longest first. */
-  #findDue(unixMs: number): readonly Schedule[] {
+  #findDue(unixMs: number): readonly DueSchedule[] {
     const { schedules } = this.#core.store
     const { changeCount } = schedules
     if (this.isIdleThrough(unixMs)) return []
-    const due: { readonly schedule: Schedule; readonly dueMs: number }[] = []
+    const due: DueSchedule[] = []
     let untilMs = Number.POSITIVE_INFINITY
-    this.#looksLeft = maxLooks
-    for (const schedule of schedules.all()) {
-      if (!this.#nextMs.has(schedule) && this.#looksLeft > 0)
-        this.#nextMs.set(schedule, this.#look(schedule, schedule.throughMs))
-      const dueMs = this.#nextMs.get(schedule)
+    this.#rounds.pass(schedules.all(), { left: maxLooks }, (schedule, dueMs) => {
       untilMs = Math.min(untilMs, dueMs ?? 0)
       if (dueMs !== undefined && dueMs <= unixMs) due.push({ schedule, dueMs })
-    }
+    })
     this.#idle = { schedules, changeCount, untilMs }
-    return due.sort((a, b) => a.dueMs - b.dueMs).map(({ schedule }) => schedule)
+    return due.sort((a, b) => a.dueMs - b.dueMs)
   }
 
-  *#dueTimes(schedule: Schedule, unixMs: number): Generator<Due, void, undefined> {
-    const { name, missed } = schedule
-    for (let dueMs = this.#nextMs.get(schedule) as number; dueMs <= unixMs && this.#looksLeft > 0; ) {
-      const isMissed = unixMs - dueMs > maxLateMs
-      const throughMs = isMissed ? unixMs - maxLateMs - 1 : dueMs
-      yield { name, dueMs: isMissed && missed === 'skip' ? null : dueMs, throughMs }
-      dueMs = this.#look(schedule, throughMs)
+  /** As many as fit into one tick. The store never refuses a due job, so the jobs of this tick count for its limits. */
+  #proposalsFor(due: readonly DueSchedule[], unixMs: number): readonly Proposal[] {
+    const { sizeBytes, maxBytes: maxStoreBytes, queues } = this.#core.store
+    const proposals: Proposal[] = []
+    const looks = { left: maxLooks }
+    const newQueues = new Set<string>()
+    let bytes = 0
+    const takesRoom = (queue: string) => {
+      if (sizeBytes + bytes >= maxStoreBytes) return false
+      if (queues.get(queue) === undefined && queues.all().length + newQueues.size < limits.queues) newQueues.add(queue)
+      return queues.get(queue) !== undefined || newQueues.has(queue)
     }
+    for (const { schedule, dueMs } of due) {
+      if (schedule.job !== null && !takesRoom(schedule.job.queue)) continue
+      for (const time of this.#timesFrom(schedule, dueMs, unixMs, looks)) {
+        proposals.push(proposalOf(schedule, time))
+        bytes += entryBytes + schedule.json.length
+        if (bytes >= maxBytes) return proposals
+      }
+    }
+    return proposals
   }
 
-  #look(schedule: Schedule, afterMs: number): number {
-    this.#looksLeft -= schedule.timing.kind === 'cron' ? 1 : 0.1
-    return nextDueMs(schedule, afterMs) ?? Number.POSITIVE_INFINITY
+  /** A first due time that is not missed needs no look, so the limit on looks does not hold it back. */
+  *#timesFrom(schedule: Schedule, firstMs: number, unixMs: number, looks: Looks): Generator<Due, void, undefined> {
+    const { name, missed } = schedule
+    const missedThroughMs = unixMs - maxLateMs - 1
+    for (let dueMs: number | undefined = firstMs; dueMs !== undefined && dueMs <= unixMs; ) {
+      let time: Due = { name, dueMs, throughMs: dueMs }
+      if (dueMs <= missedThroughMs && missed === 'skip') time = { name, dueMs: null, throughMs: missedThroughMs }
+      else if (dueMs <= missedThroughMs) {
+        // The status reports a run that stands for several due times. A single late one has lost nothing.
+        const secondMs = this.#dueTimes.after(schedule, dueMs, looks)
+        if (secondMs === undefined) return
+        if (secondMs <= missedThroughMs) time = { name, dueMs, throughMs: missedThroughMs }
+      }
+      yield time
+      dueMs = this.#dueTimes.after(schedule, time.throughMs, looks)
+    }
   }
 
   /**

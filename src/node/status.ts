@@ -23,7 +23,7 @@ import type { Proposals } from './proposals.ts'
 import { describeQueues } from './queue-status.ts'
 import type { Readers } from './readers.ts'
 import type { Rivals } from './rivals.ts'
-import { ScheduleWatch } from './schedule-watch.ts'
+import type { ScheduleWatch } from './schedule-watch.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 import { lackOfSnapshots } from './snapshot-taker.ts'
 import type { Snapshots } from './snapshots.ts'
@@ -45,12 +45,12 @@ interface Neighbours {
   readonly contacts: Contacts
   readonly fetcher: Fetcher
   readonly installation: Installation
+  readonly scheduleWatch: ScheduleWatch
 }
 
 export class Status {
   readonly #core: Core
   readonly #neighbours: Neighbours
-  readonly #scheduleWatch = new ScheduleWatch()
   #isLeader = false
   #roleSinceMs: number
 
@@ -124,7 +124,7 @@ export class Status {
       timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),
       sessions: sessions.size,
       locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
-      schedules: this.#scheduleWatch.describe(schedules, nowMs, unixMs),
+      schedules: this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
       queues: describeQueues(queues.all(), unixMs),
     }
   }

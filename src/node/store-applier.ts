@@ -9,6 +9,7 @@ import { decodeStore } from '../store/snapshot.ts'
 import { Store } from '../store/store.ts'
 import type { Core } from './core.ts'
 import type { Readers } from './readers.ts'
+import type { ScheduleWatch } from './schedule-watch.ts'
 
 /** Applying more entries in one turn would block the event loop for longer than 5 ms. */
 const maxEntriesInTurn = 1000
@@ -17,6 +18,7 @@ const maxReadBytes = 256 * 1024
 export class StoreApplier {
   readonly #core: Core
   readonly #readers: Readers
+  readonly #scheduleWatch: ScheduleWatch
   #commitIndex = 0
   /** Counts the snapshots that replaced the log. Work from before the latest one is discarded. */
   #generation = 0
@@ -32,9 +34,10 @@ export class StoreApplier {
     this.stop = resolve
   })
 
-  constructor(core: Core, readers: Readers) {
+  constructor(core: Core, readers: Readers, scheduleWatch: ScheduleWatch) {
     this.#core = core
     this.#readers = readers
+    this.#scheduleWatch = scheduleWatch
   }
 
   /** Resolves when no snapshot is being installed or loaded. */
@@ -160,6 +163,7 @@ export class StoreApplier {
   #apply(entries: readonly Entry[]): void {
     const results = entries.map((entry) => this.#core.store.apply(entry))
     this.#checkVersion()
+    this.#scheduleWatch.applied(entries, this.#core.store.schedules)
     this.#core.guard(() => this.#readers.storeApplied(entries, results))
   }
 }

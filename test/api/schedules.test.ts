@@ -2,6 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { findProblems } from '../../src/node/diagnosis.ts'
+import { encodeStoreCommand } from '../../src/store/command.ts'
+import { settings } from '../statuses.ts'
 import { startStoreApi, startTime } from './store-api.ts'
 
 test('schedules are set, listed in pages, and deleted', async (t) => {
@@ -62,3 +65,29 @@ test('a wrong schedule is refused with its cause', async (t) => {
   }
   await refuses(/^400 .*`name`/, 'PUT /v1/schedules/a%2Fb', valid)
 })
+
+for (const [what, timing, next, cause] of [
+  ['expression', { cron: '0 12 * * ? *', timezone: 'UTC' }, '2027-01-01T00:12:00.000Z', /as in AWS/],
+  ['time zone', { cron: '0 12 * * *', timezone: 'BST' }, '2027-01-01T06:00:00.000Z', /"BST" is an abbreviation/],
+] as const) {
+  test(`an ambiguous ${what} is refused, but a stored one keeps its meaning and can be set again`, async (t) => {
+    const { ok, refuses, pass, kit } = await startStoreApi(t)
+    await pass(100)
+    const stored = { name: 'old', timing: { kind: 'cron', ...timing }, missed: 'skip', job: null, json: '1' } as const
+    const payload = encodeStoreCommand({ op: 'schedule', ...stored })
+    await kit.finish(kit.node.propose({ kind: 'store', payload, key: null, traceparent: null }, 5000))
+    await refuses(cause, 'PUT /v1/schedules/new', { ...timing, command: 1 })
+    await refuses(cause, 'PUT /v1/schedules/old', { ...timing, cron: `1${timing.cron}`, command: 1 })
+    assert.deepEqual(await ok('PUT /v1/schedules/old', { ...timing, command: 2 }), { name: 'old', existed: true, next })
+    const warning = async () => {
+      await pass(1000)
+      return findProblems(kit.node.status(), settings).find(({ name }) => name === 'schedule-ambiguous')?.what
+    }
+    assert.match(await warning(), cause)
+    kit.clock.wallMs = Date.parse(next)
+    await pass(1000)
+    assert.equal((await ok('GET /v1/schedules/old')).last, next)
+    await ok('PUT /v1/schedules/old', { cron: '0 12 * * *', command: 2 })
+    assert.equal(await warning(), undefined)
+  })
+}

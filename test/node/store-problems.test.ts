@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeStatus, StoreStatus } from '../../src/node/contract.ts'
 import { findProblems, sentencesOf } from '../../src/node/diagnosis.ts'
+import { DueTimes } from '../../src/node/due-times.ts'
 import { describeQueues } from '../../src/node/queue-status.ts'
 import { ScheduleWatch } from '../../src/node/schedule-watch.ts'
 import type { SomeQueueSettings, Timing } from '../../src/store/coordination-command.ts'
@@ -127,7 +128,7 @@ function schedulesOf(...timings: readonly Timing[]): Schedules {
 
 test('a schedule is overdue from a minute after its due time until it has run', () => {
   const schedules = schedulesOf(hourly, { kind: 'every', everyMs: 30 * minuteMs }, { kind: 'at', atMs: 1000 })
-  const watch = new ScheduleWatch()
+  const watch = new ScheduleWatch(new DueTimes())
   const after = (minutes: number) =>
     problemsOf({ schedules: watch.describe(schedules, minutes * minuteMs, sinceMs + minutes * minuteMs) })
   assert.equal(after(1), '')
@@ -139,18 +140,37 @@ test('a schedule is overdue from a minute after its due time until it has run', 
 })
 
 test('the status names a schedule whose time zone this machine does not know', () => {
-  const schedules = new ScheduleWatch().describe(schedulesOf(hourly, { ...hourly, timezone: 'Mars/Gale' }), 0, sinceMs)
+  const schedules = new ScheduleWatch(new DueTimes()).describe(
+    schedulesOf(hourly, { ...hourly, timezone: 'Mars/Gale' }),
+    0,
+    sinceMs,
+  )
   assert.match(
     problemsOf({ schedules }),
     /^schedule-unreadable: n1 cannot read the schedule s1, .*"Mars\/Gale" is unknown/,
   )
 })
 
-test('the status looks at only ten calendars in a second, and reaches all of them', () => {
-  const schedules = schedulesOf(...Array.from({ length: 25 }, () => hourly))
-  const watch = new ScheduleWatch()
-  const found = [0, 999, 1000, 2000].map(
-    (nowMs) => watch.describe(schedules, nowMs, sinceMs + 62 * minuteMs).overdue?.count,
+function overdueCounts(timings: readonly Timing[], checksMs: readonly number[]) {
+  const schedules = schedulesOf(...timings)
+  const watch = new ScheduleWatch(new DueTimes())
+  return checksMs.map((nowMs) => watch.describe(schedules, nowMs, sinceMs + 62 * minuteMs).overdue?.count)
+}
+
+test('the status looks at only a hundred calendars in a second, and reaches all of them', () => {
+  const timings = Array.from({ length: 250 }, (_, at) => ({
+    ...hourly,
+    cron: `${at % 60} ${Math.floor(at / 60)} * * * *`,
+  }))
+  assert.deepEqual(overdueCounts(timings, [0, 999, 1000, 2000]), [100, 100, 200, 250])
+})
+
+test('the status counts all overdue schedules with the same expression at once', () => {
+  assert.deepEqual(
+    overdueCounts(
+      Array.from({ length: 10_000 }, () => hourly),
+      [0],
+    ),
+    [10_000],
   )
-  assert.deepEqual(found, [10, 10, 20, 25])
 })
