@@ -13,6 +13,12 @@ export function isJson(bytes: Uint8Array, maxDepth: number): boolean {
   return valueEnd(bytes, 0, maxDepth) === bytes.length
 }
 
+/** Whether the bytes begin with two JSON texts, as a file with one on each line does. */
+export function hasSeveralValues(bytes: Uint8Array, maxDepth: number): boolean {
+  const end = valueEnd(bytes, 0, maxDepth)
+  return end !== invalid && valueEnd(bytes, end, maxDepth) !== invalid
+}
+
 /** Reads the white space around the value, too. */
 function valueEnd(bytes: Uint8Array, start: number, levels: number): number {
   const at = spaceEnd(bytes, start)

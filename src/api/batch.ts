@@ -14,6 +14,7 @@ import { proposalHeadersOf } from './proposal-headers.ts'
 import { waitForMinIndex } from './reads.ts'
 import { type AddRoute, json } from './route.ts'
 import { CommittedResponse } from './schemas.ts'
+import { lineEndsAdvice, readOne } from './several-values.ts'
 
 const maxLines = 10_000
 /** Each line appends `/` and its number to the key of the batch. */
@@ -25,8 +26,6 @@ const bytesPerTurn = 64 * 1024
 const resultsPerTurn = 500
 const carriageReturn = 13
 const lineFeed = 10
-/** For requests with the content type that curl sends by default. */
-const curlAdvice = ' `curl -d @file` removes line ends: use `--data-binary @file`.'
 
 const { code, detail, outcome, index, term } = ProblemResponse.properties
 const BatchFailure = Type.Object({ code, detail, outcome, index, term })
@@ -85,7 +84,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       try {
         const commands: NewCommand[] = []
         await readLines(body, maxCommandBytes, (payload, line) => {
-          requireJson(payload, `Line ${line}`, type === 'form' ? curlAdvice : '')
+          requireJson(payload, `Line ${line}`)
           const key = batchKey === null ? null : `${batchKey}/${line}`
           commands.push({ kind: 'json', payload, key, traceparent })
         })
@@ -107,7 +106,7 @@ export async function readLines(
   maxLineBytes: number,
   use: (line: Buffer, number: number) => void,
 ): Promise<void> {
-  if (body.length === 0) throw new Refusal('invalid-command', 'The body is empty: send one command per line.')
+  if (body.length === 0) throw new Refusal('invalid-command', 'The body is empty: send one JSON text per line.')
   let turnStart = 0
   for (let start = 0, number = 1; start < body.length; number++) {
     const next = body.indexOf(lineFeed, start)
@@ -115,9 +114,11 @@ export async function readLines(
     const line = body.subarray(start, body[end - 1] === carriageReturn ? Math.max(start, end - 1) : end)
     if (line.length === 0 && number > 1 && isBlank(body.subarray(start))) return
     if (number > maxLines) throw tooLarge(`more than ${maxLines} lines`)
-    if (line.length === 0) throw new Refusal('invalid-command', `Line ${number} is empty: send one command per line.`)
-    if (line.length > maxLineBytes) throw commandTooLarge(`Line ${number}`, maxLineBytes)
-    use(line, number)
+    if (line.length === 0) throw new Refusal('invalid-command', `Line ${number} is empty: send one JSON text per line.`)
+    readOne(line, lineEndsAdvice, () => {
+      if (line.length > maxLineBytes) throw commandTooLarge(`Line ${number}`, maxLineBytes)
+      use(line, number)
+    })
     start = end + 1
     if (number % linesPerTurn === 0 || start - turnStart >= bytesPerTurn) {
       turnStart = start

@@ -149,6 +149,10 @@ const bodyTypes: Readonly<Record<string, BodyType>> = {
   'application/json': 'json',
   'application/octet-stream': 'bytes',
   'application/x-ndjson': 'lines',
+  'application/ndjson': 'lines',
+  'application/jsonl': 'lines',
+  'application/jsonlines': 'lines',
+  'application/x-jsonlines': 'lines',
   'application/x-www-form-urlencoded': 'form',
   'text/plain': 'text',
 }

@@ -12,6 +12,9 @@ import { proposalHeadersOf } from './proposal-headers.ts'
 import { waitForMinIndex } from './reads.ts'
 import { type AddRoute, json } from './route.ts'
 import { CommittedResponse, closed, Timeout } from './schemas.ts'
+import { linesAdvice, readOne } from './several-values.ts'
+
+const batchAdvice = linesAdvice('command', '/v1/commands/batch')
 
 export const CommandQuery = Type.Object(
   {
@@ -82,7 +85,9 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
       const payload = await readProposal(request, context)
       if (payload.length === 0) throw new Refusal('invalid-command', 'The body is empty: it must hold the command.')
       const kind = type === 'json' || type === 'form' ? 'json' : 'bytes'
-      if (kind === 'json') requireJson(payload, 'The body')
+      if (kind === 'json') readOne(payload, batchAdvice, () => requireJson(payload, 'The body'))
+      else if (type === 'lines')
+        throw unsupported(headers, 'one command as application/json, or lines to /v1/commands/batch')
       else if (type !== 'bytes')
         throw unsupported(headers, 'a command as application/json in UTF-8 or application/octet-stream')
       const command = { kind, payload, ...kept } as const
@@ -99,7 +104,7 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
 }
 
 /** Throws Refusal. `what` is the subject of its message, and `advice` its end. */
-export function requireJson(text: Uint8Array, what: string, advice = ''): void {
+export function requireJson(text: Uint8Array, what: string): void {
   const problem = isUtf8(text) ? jsonProblem(text) : 'is not valid UTF-8, so it is not JSON'
-  if (problem !== null) throw new Refusal('invalid-command', `${what} ${problem}.${advice}`)
+  if (problem !== null) throw new Refusal('invalid-command', `${what} ${problem}.`)
 }

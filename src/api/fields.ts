@@ -18,15 +18,19 @@ export function Time(description: string) {
   return Type.String({ description: `${description}. ISO 8601, with a time zone`, examples: ['2027-01-31T03:00:00Z'] })
 }
 
-/** Takes `90s`, `1.5m` and `1m30s`. */
-export function durationOf(name: string, text: string, minimumMs = 0): number {
+/** Takes `90s`, `1.5m` and `1m30s`. NaN when the text is not a duration. */
+export function parseDurationMs(text: string): number {
   let sumMs = 0
   const rest = text.slice(0, 50).replace(durationPart, (_, number, unit) => {
     sumMs += Number(number) * (unitsMs[unit] ?? 0)
     return ''
   })
-  const isDuration = text === '0' || (text.length <= 50 && rest !== text && rest.trim() === '')
-  if (!isDuration) throw wrong(name, text, 'give a number with ms, s, m, h or d, such as 30s')
+  return text === '0' || (text.length <= 50 && rest !== text && rest.trim() === '') ? sumMs : Number.NaN
+}
+
+export function durationOf(name: string, text: string, minimumMs = 0): number {
+  const sumMs = parseDurationMs(text)
+  if (Number.isNaN(sumMs)) throw wrong(name, text, 'give a number with ms, s, m, h or d, such as 30s')
   if (sumMs >= minimumMs && sumMs <= limits.durationMs) return Math.round(sumMs)
   throw wrong(name, text, `give ${durationText(minimumMs)} to ${durationText(limits.durationMs)}`)
 }

@@ -39,6 +39,12 @@ function problemFor(code: string | undefined): Problem {
       return { outcome, code: 'headers-too-large', detail: 'The headers are larger than 16 KiB.' }
     case 'ERR_HTTP_REQUEST_TIMEOUT':
       return { outcome, code: 'request-timeout', detail: 'The request did not arrive completely within 30 s.' }
+    case 'HPE_INVALID_URL':
+    // After a space in the URL, the parser expects the version of HTTP.
+    case 'HPE_INVALID_CONSTANT': {
+      const advice = 'percent-encode spaces and letters beyond ASCII in its URL, as in M%C3%BCller'
+      return { outcome, code: 'invalid-request', detail: `This is not a valid HTTP request: ${advice}.` }
+    }
     default:
       return { outcome, code: 'invalid-request', detail: 'This is not a valid HTTP request.' }
   }

@@ -6,18 +6,19 @@ import { ProposalError } from '../errors.ts'
 import { type FinishJob, limits, type RefusalCode } from '../store/coordination-command.ts'
 import { hasEnded } from '../store/job.ts'
 import { answerJson, answerWrite } from './answer.ts'
-import { type BodyType, bodyTypeOf, readProposal, refuseBody } from './body.ts'
+import { type BodyType, bodyTypeOf, readProposal, refuseBody, unsupported } from './body.ts'
 import { proposalHeaders, requireJson } from './commands.ts'
 import { checked, onOneLine, parseExact } from './exact-body.ts'
 import { integerOf, nameOf, queueNameOf } from './fields.ts'
 import { JobResponse, jobJson, queueParams, waitForEnd } from './job-lists.ts'
-import { valueJsonOf } from './kv.ts'
+import { looksLikeJson, valueJsonOf } from './kv.ts'
 import type { ApiContext } from './options.ts'
 import { refuseConditions, timeoutMsOf } from './parameters.ts'
 import { ProblemResponse, Refusal } from './problem.ts'
 import { type AddRoute, json } from './route.ts'
 import { CommittedResponse, closed, Timeout, WaitQuery } from './schemas.ts'
 import { SessionStream, streamAnswer, streamFields, streamProblems } from './sessions.ts'
+import { linesAdvice, readOne } from './several-values.ts'
 import {
   changeProblems,
   changeStore,
@@ -189,7 +190,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
     async (request, reply) => {
       const finishes =
         bodyTypeOf(request.headers) === 'json'
-          ? [readFinish(await readJsonBody(context, request), 'The body')]
+          ? [readOnlyFinish(await readJsonBody(context, request))]
           : await readEachLine(context, request, readFinish)
       const all = await transactMany(
         context,
@@ -207,15 +208,22 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
   )
 }
 
-/** People write `curl -d '{…}'` and mean JSON. */
 function dataOf(request: FastifyRequest, body: Buffer, type: BodyType): Buffer {
-  const looksLikeJson = type === 'form' && /^\s*[[{]/.test(body.toString('utf8', 0, 100))
-  return valueJsonOf(request, body, looksLikeJson ? 'json' : type)
+  if (type === 'other' || type === 'bytes')
+    throw unsupported(
+      request.headers,
+      'application/json or text/plain, or application/x-ndjson for many jobs, in UTF-8',
+    )
+  return readOne(body, linesAdvice('job'), () => valueJsonOf(request, body, looksLikeJson(body, type) ? 'json' : type))
 }
 
 function addedAnswer({ applied, result }: Transacted): string | Refusal {
   if ('code' in result) return refusalOf(result.code as RefusalCode, applied)
   return JSON.stringify(applied.duplicate ? { ...result[0], duplicate: true } : result[0])
+}
+
+function readOnlyFinish(body: Buffer): FinishJob {
+  return readOne(body, linesAdvice('job'), () => readFinish(body, 'The body'))
 }
 
 function readFinish(text: Buffer, what: string): FinishJob {

@@ -66,7 +66,13 @@ export const KvListResponse = Type.Object(
 export type KvListResponse = Static<typeof KvListResponse>
 
 export const KvSetResponse = Type.Object(
-  { key: Key, createdIndex: Type.Integer(), modifiedIndex: Type.Integer(), duplicate },
+  {
+    key: Key,
+    createdIndex: Type.Integer(),
+    modifiedIndex: Type.Integer(),
+    duplicate,
+    warning: Type.Optional(Type.String({ description: 'The body looks like JSON, but is stored as a string' })),
+  },
   { $id: 'KvSet' },
 )
 export type KvSetResponse = Static<typeof KvSetResponse>
@@ -113,13 +119,14 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       const key = keyOf(request)
       const condition = conditionOf(request.headers)
       const type = bodyTypeOf(request.headers)
-      const value = valueJsonOf(request, await readProposal(request, context), type)
+      const body = await readProposal(request, context)
+      const value = valueJsonOf(request, body, type)
       const { query } = request
       const applied =
         query.ttl === undefined && query.session === undefined
           ? await write(context, request, encodeSet(key, value, condition))
           : await setWithLifetime(context, request, key, setOf(key, onOneLine(value.toString()), query))
-      answerResult(context, reply, { key }, applied)
+      answerResult(context, reply, { key }, applied, looksLikeJson(body, type) ? stringWarning : '')
     },
   )
 
@@ -299,6 +306,15 @@ function keyOf({ params }: { readonly params: { readonly '*': string } }): strin
   return key
 }
 
+/** People write `curl -d '{…}'` and mean JSON. */
+export function looksLikeJson(body: Buffer, type: BodyType): boolean {
+  return type === 'form' && /^\s*[[{]/.test(body.toString('utf8', 0, 100))
+}
+
+/** A field of the answer. Such a body cannot become JSON, because programs rely on reading the string back. */
+const stringWarning =
+  ',"warning":"The value is stored as a string. To store JSON, send the header content-type: application/json."'
+
 /** Returns JSON text. A body that was not sent as JSON becomes a string, so that plain curl can write one. */
 export function valueJsonOf({ headers }: FastifyRequest, body: Buffer, type: BodyType): Buffer {
   if (type === 'json') {
@@ -327,12 +343,13 @@ function answerResult(
   reply: FastifyReply,
   written: { readonly key: string } | { readonly prefix: string },
   applied: AppliedCommand,
+  moreFields = '',
 ): void {
   const result = applied.result as StoreResult
   // The most frequent answer: a template prints the index once, and copies no object.
   if ('createdIndex' in result && 'key' in written) {
     const { createdIndex, modifiedIndex } = result
-    const body = `{"key":${JSON.stringify(written.key)},"createdIndex":${createdIndex},"modifiedIndex":${modifiedIndex}`
+    const body = `{"key":${JSON.stringify(written.key)},"createdIndex":${createdIndex},"modifiedIndex":${modifiedIndex}${moreFields}`
     answerWrite(
       reply,
       context,

@@ -2,6 +2,7 @@
 // client may rely on it.
 
 import type { IncomingHttpHeaders } from 'node:http'
+import { parseDurationMs } from './fields.ts'
 import { Refusal } from './problem.ts'
 
 const defaultTimeoutMs = 5_000
@@ -73,10 +74,9 @@ export function meaningless(header: string): Refusal {
 }
 
 function durationMsOf(name: string, text: string, minimumMs: number): number {
-  const [, digits, unit] = /^([0-9]{1,6})(ms|s)$/.exec(text) ?? []
-  const durationMs = Number(digits) * (unit === 's' ? 1_000 : 1)
-  if (durationMs >= minimumMs && durationMs <= maxTimeoutMs) return durationMs
-  throw invalid(name, text, `give ${minimumMs}ms to 60s, in whole ms or s`)
+  const durationMs = parseDurationMs(text)
+  if (durationMs >= minimumMs && durationMs <= maxTimeoutMs) return Math.round(durationMs)
+  throw invalid(name, text, `give ${minimumMs}ms to 60s, with the unit`)
 }
 
 /** NaN when the text is not a whole number. */

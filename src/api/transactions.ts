@@ -13,6 +13,7 @@ import { refuseConditions } from './parameters.ts'
 import { type Problem, ProblemResponse, problemOf, problemText, Refusal } from './problem.ts'
 import { type AddRoute, json } from './route.ts'
 import { CommittedResponse, WaitQuery } from './schemas.ts'
+import { linesAdvice, readOne } from './several-values.ts'
 import {
   changeProblems,
   readEachLine,
@@ -49,6 +50,8 @@ export const TransactionResponse = Type.Object(
 )
 export type TransactionResponse = Static<typeof TransactionResponse>
 
+const batchAdvice = linesAdvice('transaction', '/v1/transactions/batch')
+
 export function addTransactions(route: AddRoute, context: ApiContext): void {
   route(
     'POST /v1/transactions',
@@ -74,10 +77,11 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       refuseConditions(request.headers)
+      const body = await readJsonBody(context, request)
       const transacted = await transactOne(
         context,
         request,
-        transactionOf(await readJsonBody(context, request), 'The body'),
+        readOne(body, batchAdvice, () => transactionOf(body, 'The body')),
       )
       const answer = transactionAnswer(transacted)
       if (answer instanceof Refusal) throw answer

@@ -144,9 +144,10 @@ const timeouts: readonly [timeout: string, timeoutMs: number | null][] = [
   ['99ms', null],
   ['61s', null],
   ['1', null],
-  ['1m', null],
+  ['1m', 60_000],
+  ['2m', null],
   ['-1s', null],
-  ['1.5s', null],
+  ['1.5s', 1_500],
   ['', null],
 ]
 for (const [timeout, timeoutMs] of timeouts) {
