@@ -206,7 +206,9 @@ export async function setKey(client: Client, key: string, value: string, options
   const { ttl } = options
   const response = await client.kv.set(key, parseValue(value), { ...writeOptions(options), ...given({ ttl }) })
   const expiry = ttl === undefined ? '' : `; it expires in ${ttl}`
-  return { json: response, text: `Set ${key} at index ${response.modifiedIndex}${expiry}` }
+  const isMistyped = /^\s*[[{]/.test(value) && typeof parseValue(value) === 'string'
+  const note = isMistyped ? '; the value is not valid JSON, so it is stored as a string' : ''
+  return { json: response, text: `Set ${key} at index ${response.modifiedIndex}${expiry}${note}` }
 }
 
 export async function transact(client: Client, text: string, { timeout }: TimeoutOption): Promise<Printed> {

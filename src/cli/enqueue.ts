@@ -4,7 +4,7 @@ import type { Client, JobOptions, Queue } from '../client/client.ts'
 import type { TimeoutOption } from './commands.ts'
 import type { CliEnvironment } from './environment.ts'
 import { usageError } from './failure.ts'
-import { given, parseData, readLines, readText } from './input.ts'
+import { given, parseData, parseJson, readLines, readText } from './input.ts'
 import { jsonOf } from './number-text.ts'
 import type { OutputOptions, Printed } from './sidecar-call.ts'
 import { oneLine } from './terminal.ts'
@@ -27,7 +27,10 @@ export async function* enqueue(
 ): AsyncGenerator<Printed> {
   const { lines, wait, json } = options
   const queue = client.queue(name)
-  if (data === undefined && lines !== undefined) return yield* addLines(queue, await readLines(lines, stdin), options)
+  if (data === undefined && lines !== undefined) {
+    const warn = (warning: string) => stderr(`${json ? JSON.stringify({ warning }) : warning}\n`)
+    return yield* addLines(queue, await readLines(lines, stdin), options, warn)
+  }
   if (data === undefined || lines !== undefined) throw usageError('Give either the data of one job or --lines')
   const text = data === '-' ? (await readText(data, stdin)).replace(/\r?\n$/, '') : data
   const added = await queue.add(parseData(text, 'The data'), addOptions(options))
@@ -37,11 +40,18 @@ export async function* enqueue(
   yield { json: { ...added, result }, text: jsonOf(result) }
 }
 
-async function* addLines(queue: Queue, lines: readonly string[], options: EnqueueOptions): AsyncGenerator<Printed> {
+async function* addLines(
+  queue: Queue,
+  lines: readonly string[],
+  options: EnqueueOptions,
+  warn: (sentence: string) => void,
+): AsyncGenerator<Printed> {
   const dataAt = (at: number) => parseData(lines[at] as string, `Line ${at + 1}`)
   const overhead = JSON.stringify({ addJob: queue.name, ...addOptions(options), data: 0 }).length
   // This also checks every line before the first one is sent.
   const steps = stepsOf(lines.map((line, at) => (line.trim() === '' ? 0 : overhead + jsonOf(dataAt(at)).length)))
+  const warning = checkTextLines(lines)
+  if (warning !== null) warn(warning)
   for (const step of steps) {
     const all = await queue.addMany(step.map(dataAt), addOptions(options)).catch((error: Error) => {
       if (step !== steps[0])
@@ -50,6 +60,23 @@ async function* addLines(queue: Queue, lines: readonly string[], options: Enqueu
     })
     for (const added of all) yield { json: added, text: added.id }
   }
+}
+
+/**
+ * A line that is not JSON becomes a string, which is seldom meant for a comment, or for a title among JSON objects.
+ * Throws for a comment among objects. Returns a warning for the other cases, because they may be meant.
+ */
+function checkTextLines(lines: readonly string[]): string | null {
+  const isNested = (line: string) => /^\s*[[{]/.test(line)
+  const hasObjects = lines.some(isNested)
+  const comment = lines.findIndex((line) => /^\s*(\/\/|\/\*|#|--(\s|$))/.test(line))
+  if (hasObjects && comment !== -1)
+    throw usageError(`Line ${comment + 1} is a comment among JSON lines: remove it, or write it as a JSON string`)
+  const isText = (line: string) => line.trim() !== '' && !isNested(line) && parseJson(line) === undefined
+  const first = hasObjects ? lines.findIndex(isText) : comment
+  if (first === -1) return null
+  const what = hasObjects ? 'is not JSON, unlike other lines' : 'looks like a comment'
+  return `Line ${first + 1} ${what}. Each such line becomes a job with its text as the data`
 }
 
 /** The positions of the lines that are not empty, for each request. */

@@ -8,7 +8,7 @@ import { cliExitCodes } from './exit-codes.ts'
 import { CliFailure, failureOf, nowhere, type Place } from './failure.ts'
 import { readToken } from './input.ts'
 import { json, jsonOf } from './number-text.ts'
-import { printable } from './terminal.ts'
+import { printable, printableJson } from './terminal.ts'
 
 export interface OutputOptions {
   readonly json?: boolean
@@ -131,7 +131,7 @@ async function print(environment: CliEnvironment, options: OutputOptions, answer
     const line = typeof printed.json === 'string' ? printed.json : jsonOf(printed.json)
     const screen = `${replaces ? clearScreen : ''}${printable(withLineEnd(text ?? ''))}`
     if ((options.json ? printed.json : text) !== undefined)
-      await environment.stdout(options.json ? `${line}\n` : screen)
+      await environment.stdout(options.json ? `${printableJson(line)}\n` : screen)
     if (failure !== undefined) throw failure
     exitCode = printed.exitCode ?? cliExitCodes.ok
   }
@@ -150,7 +150,7 @@ export function printFailure(
 ): number {
   const { exitCode, code, message, outcome, committed } = failureOf(error, place)
   const line = options.json
-    ? JSON.stringify({ error: { code, message, outcome, ...committed } })
+    ? printableJson(JSON.stringify({ error: { code, message, outcome, ...committed } }))
     : `raft-sidecar: ${printable(message)}`
   environment.stderr(`${line}\n`)
   return exitCode

@@ -17,8 +17,18 @@ export function printable(text: string): string {
 export function oneLine(text: string, maxLength = Number.POSITIVE_INFINITY): string {
   const short = text.length > maxLength ? `${text.slice(0, maxLength / 2)}…${text.slice(-maxLength / 2)}` : text
   return short.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (character) =>
-    character < ' '
-      ? JSON.stringify(character).slice(1, -1)
-      : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    character < ' ' ? JSON.stringify(character).slice(1, -1) : escaped(character),
   )
+}
+
+/**
+ * The same JSON value on one line, without control characters. JSON allows those from U+007F on inside strings, and
+ * tabs and line ends between tokens.
+ */
+export function printableJson(json: string): string {
+  return json.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (character) => (character < ' ' ? ' ' : escaped(character)))
+}
+
+function escaped(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

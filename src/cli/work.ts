@@ -11,7 +11,7 @@ import { type Handler, postHandler, programHandler } from './job-handlers.ts'
 import { counted } from './queues.ts'
 import { type OutputOptions, type Printed, printFailure } from './sidecar-call.ts'
 import { onSignals } from './signals.ts'
-import { oneLine, printable } from './terminal.ts'
+import { oneLine, printable, printableJson } from './terminal.ts'
 
 export interface WorkOptions extends OutputOptions {
   readonly slots: number
@@ -70,7 +70,7 @@ async function takeJobs(
   async function print({ id, attempt }: Job, outcome: string, error: string | null): Promise<void> {
     const at = new Date().toISOString()
     const text = `${at}  ${oneLine(id)}  attempt ${attempt}  ${outcome}${error === null ? '' : `: ${oneLine(error, 200)}`}`
-    await environment.stdout(`${json ? JSON.stringify({ at, id, attempt, outcome, error }) : text}\n`)
+    await environment.stdout(`${json ? printableJson(JSON.stringify({ at, id, attempt, outcome, error })) : text}\n`)
   }
 
   async function run(job: Job, { signal }: JobContext): Promise<unknown> {
