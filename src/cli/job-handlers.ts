@@ -57,7 +57,7 @@ export function programHandler(
     if (ending.exitCode === 0) return output.result
     const cause = ending.signal === null ? `Exit code ${ending.exitCode}` : `Ended by ${ending.signal}`
     const mayBeMissing = ending.exitCode === cliExitCodes.cannotRun || ending.exitCode === cliExitCodes.programNotFound
-    throw (mayBeMissing && programFailure(command[0] ?? '')) || new JobError(withText(cause, errors))
+    throw (mayBeMissing && programFailure(command[0] ?? '')) || failure(withText(cause, errors))
   }
 }
 
@@ -83,14 +83,19 @@ export function postHandler(url: URL): Handler {
     } catch (error) {
       signal.throwIfAborted()
       // The rest of the URL may hold a secret.
-      throw new JobError(`No complete answer from ${url.origin}: ${messageOf(error) || Object(error).code}`)
+      throw failure(`No complete answer from ${url.origin}: ${messageOf(error) || Object(error).code}`)
     }
     const { statusCode = 0 } = response
     if (statusCode >= 200 && statusCode < 300) return output.result
     const retryIn = retryAfterMs(response.headers['retry-after'] ?? '')
     const message = withText(`HTTP ${statusCode}`, output.text.slice(0, maxErrorLength))
-    throw new JobError(message, retryIn === null ? {} : { retryIn })
+    throw failure(message, retryIn === null ? {} : { retryIn })
   }
+}
+
+/** The stack would show only this file, and nothing of the user's program. */
+function failure(message: string, options?: { readonly retryIn?: number }): JobError {
+  return Object.assign(new JobError(message, options), { stack: '' })
 }
 
 function factsOf({ queue, id, attempt, group, token }: Job): readonly (readonly [string, string])[] {

@@ -1,6 +1,7 @@
 // `lock`, which runs a program under a lock, and the commands that show and take away locks.
 
 import { type Client, SidecarError } from '../client/client.ts'
+import { copyDetector, endBy } from '../client/exit-signals.ts'
 import type { TimeoutOption } from './commands.ts'
 import { cliExitCodes } from './exit-codes.ts'
 import { CliFailure } from './failure.ts'
@@ -19,7 +20,9 @@ export interface LockOptions {
 
 /** In the worst case, the next holder begins 0.7 s after the lock is lost. */
 const killAfterMs = 200
-const passedOn = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const
+/** Many programs take a second one of these as the order to stop at once, so a mere copy is not passed on. */
+const ending = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'] as const
+const passedOn = [...ending, 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const
 
 /** Prints nothing, because the standard streams belong to the program. */
 export async function runLocked(
@@ -31,12 +34,15 @@ export async function runLocked(
   const failure = programFailure(command[0] ?? '')
   if (failure !== null) throw failure
   const guard = new Guard()
-  let stopListening = () => {}
+  // Without a listener, the first process of a container would ignore these signals while it waits in line.
+  let stopListening = process.pid === 1 ? onSignals(ending, endBy) : () => {}
+  const detectors = new Map<string, () => boolean>(ending.map((signal) => [signal, copyDetector()]))
   try {
     const { exitCode } = await client.lock(
       name,
       ({ signal, fencingToken }) => {
-        stopListening = onSignals(passedOn, (sent) => program.kill(sent))
+        stopListening()
+        stopListening = onSignals(passedOn, (sent) => detectors.get(sent)?.() || program.kill(sent))
         const variables = { RAFT_LOCK: name, RAFT_FENCING_TOKEN: String(fencingToken) }
         const program = new GuardedProgram(guard, command, { streams: 'inherit', variables, signal, killAfterMs })
         return program.ended.finally(stopListening)

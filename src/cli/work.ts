@@ -1,7 +1,9 @@
 // `work`: takes the jobs of a queue until a signal stops it, and prints one line for each attempt.
 
 import { once } from 'node:events'
+import { GiveBack } from '../client/attempt.ts'
 import { type Client, type Job, type JobContext, SidecarError } from '../client/client.ts'
+import { copyDetector } from '../client/exit-signals.ts'
 import { messageOf } from '../errors.ts'
 import type { CliEnvironment } from './environment.ts'
 import { CliFailure, usageError } from './failure.ts'
@@ -85,12 +87,8 @@ async function takeJobs(
       const hasFailed = !(error instanceof CliFailure || abort.signal.aborted)
       print(job, hasFailed ? 'failed' : 'stopped', messageOf(error)).catch(fail)
       if (error instanceof CliFailure) fail(error)
-      if (hasFailed || signal.aborted) throw error
-    } finally {
-      if (failure !== undefined && running.size === 0) setImmediate(() => givingUp.abort())
+      throw hasFailed ? error : new GiveBack()
     }
-    // The job is not at fault. The client releases it, without counting the attempt, if this function still runs.
-    return await once(signal, 'abort')
   }
 
   let isReady = false
@@ -98,7 +96,9 @@ async function takeJobs(
     if (isReady && error instanceof SidecarError) printFailure(environment, { json }, error)
   }
   const worker = client.queue(queue).work(run, { slots, onError, stopOnSignals: false })
+  const isCopy = copyDetector()
   const stopListening = onSignals(['SIGHUP', 'SIGINT', 'SIGTERM'], () => {
+    if (isCopy()) return
     if (graceTimer !== undefined) return givingUp.abort()
     if (running.size > 0) tell(`Waiting for ${counted(running.size, 'running job')}. Repeat the signal to stop now`)
     stop()

@@ -5,6 +5,7 @@ import { setMaxListeners } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { hostname } from 'node:os'
 import type { SessionEvents } from '../api/sessions.ts'
+import { outsideCalls } from './async-context.ts'
 import { type Caller, defaultTimeoutMs, nowTimeoutMs, type OnceOptions, quietOutageMs } from './caller.ts'
 import { type Cancel, keepProcessAlive, machineOffsetMs, nowMs } from './clock.ts'
 import { closedError, hasCode, ownError, parse, SidecarError } from './error.ts'
@@ -96,7 +97,7 @@ export class Session {
   enter(): void {
     if (this.#state === 'closed') throw closedError()
     if (this.#users++ === 0) this.#letProcessEnd = keepProcessAlive()
-    if (this.#state === 'idle') void this.#run()
+    if (this.#state === 'idle') void outsideCalls(() => this.#run())
   }
 
   leave(): void {

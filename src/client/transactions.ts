@@ -65,15 +65,15 @@ const askAgainMs = 1000
 export class Transactions {
   readonly #caller: Caller
   readonly #gathering: Gathering
-  #isOffered = false
+  #version = 0
   #asked = { atMs: Number.NEGATIVE_INFINITY, answer: Promise.resolve() }
 
   constructor(caller: Caller) {
     const together = writeTogether(caller, 'POST /v1/transactions/batch')
     this.#caller = caller
     this.#gathering = new Gathering(async (calls, timeoutMs) => {
-      if (!this.#isOffered) await this.#askVersion()
-      return this.#isOffered ? await together(calls, timeoutMs) : calls
+      if (this.#version < neededVersion) await this.#askVersion()
+      return this.#version >= neededVersion ? await together(calls, timeoutMs) : calls
     })
   }
 
@@ -83,6 +83,12 @@ export class Transactions {
       jsonOf(this.#caller.json, { ...transaction, then: transaction.then?.map(changeOf) }),
       options,
     )
+  }
+
+  /** Whether the cluster is known to have at least this version. Never rejects. */
+  async hasVersion(version: number): Promise<boolean> {
+    if (this.#version < version) await this.#askVersion()
+    return this.#version >= version
   }
 
   /** `line` is the JSON of a transaction. */
@@ -118,7 +124,7 @@ export class Transactions {
     const answer = this.#caller
       .callOnce<{ readonly clusterVersion: number }>('status', 'GET /v1/status', { signal })
       .then(({ clusterVersion }) => {
-        this.#isOffered ||= Number(clusterVersion) >= neededVersion
+        this.#version = Math.max(this.#version, Number(clusterVersion) || 0)
       })
       .catch(() => {})
     this.#asked = { atMs: nowMs(), answer }

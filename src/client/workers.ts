@@ -5,7 +5,8 @@ import { randomUUID } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { SessionEvents } from '../api/sessions.ts'
 import type { Job } from './answers.ts'
-import { Attempt, type JobHandler } from './attempt.ts'
+import { currentContext, type InContext } from './async-context.ts'
+import { Attempt, freePlace, type JobHandler } from './attempt.ts'
 import { closedError, ownError, type SidecarError } from './error.ts'
 import type { Json } from './exact-json.ts'
 import { stopBeforeExit } from './exit-signals.ts'
@@ -29,13 +30,18 @@ export interface WorkOptions<Data = unknown> {
 export interface Worker {
   /** Resolves when the cluster knows the worker. Rejects if it is refused, or stops before that. */
   readonly ready: Promise<void>
-  /** Takes no more jobs, and waits for those that run. After the grace, it aborts their signals and releases them. */
+  /**
+   * Takes no more jobs, and waits for those that run. After the grace, it aborts their signals. It releases each job
+   * when its handler has returned, or after one more second.
+   */
   stop(options?: { readonly graceMs?: number }): Promise<void>
 }
 
 interface LocalWorker {
   readonly queue: LocalQueue
   readonly handler: JobHandler
+  /** Runs a function in the async context of the call of `work`. */
+  readonly inContext: InContext
   readonly report: OnError
   readonly slots: number
   readonly ready: Deferred<void>
@@ -60,8 +66,9 @@ interface LocalQueue {
 }
 
 const maxSlots = 10_000
-/** Both together are less than the 30 s that Kubernetes gives a process. */
+/** All three together are less than the 30 s that Kubernetes gives a process. */
 const defaultGraceMs = 20_000
+const abortPatienceMs = 1000
 const releasePatienceMs = 5000
 const offerAgainMs = 5000
 const renewAfterJobs = 500
@@ -88,7 +95,9 @@ export class Workers {
       job: (job, text) => this.#take(job, text),
       cancelled: (job) => {
         const what = job.reason === 'timed-out' ? 'has run longer than maxRun allows' : 'was cancelled'
-        this.#drop(keyOf(job), ownError(`job-${job.reason}`, `The job ${what}`))
+        const attempt = this.#attempts.get(keyOf(job))
+        if (attempt === undefined) void freePlace(transactions, job)
+        else drop(attempt, 'cancelled', ownError(`job-${job.reason}`, `The job ${what}`))
       },
       interrupted: () => {
         for (const key of this.#attempts.keys()) this.#known.add(key)
@@ -96,11 +105,11 @@ export class Workers {
       synced: ({ jobs }) => {
         this.#known = new Set(jobs.map(keyOf).filter((key) => this.#known.has(key)))
         const reason = ownError('job-passed-on', 'The job was cancelled or passed on')
-        for (const key of this.#attempts.keys()) if (!this.#known.has(key)) this.#drop(key, reason)
+        for (const [key, attempt] of this.#attempts) if (!this.#known.has(key)) drop(attempt, 'cancelled', reason)
         for (const queue of this.#queues.values()) this.#offer(queue)
       },
       ended: (reason) => {
-        for (const key of this.#attempts.keys()) this.#drop(key, reason)
+        for (const attempt of this.#attempts.values()) drop(attempt, 'over', reason)
       },
       refused: (error) => this.#refuse(this.#all(), error),
     })
@@ -114,10 +123,13 @@ export class Workers {
       throw new TypeError(`Cannot work with ${slots} slots: give a whole number from 1 to ${maxSlots}`)
     if (this.#isClosed) throw closedError()
     this.#session.enter()
+    const inContext = currentContext()
+    const report = onError === undefined ? this.#report : reporterOf(onError)
     const worker: LocalWorker = {
       queue: this.#queueOf(name),
       handler,
-      report: onError === undefined ? this.#report : reporterOf(onError),
+      inContext,
+      report: (error, job) => inContext(() => report(error, job)),
       slots,
       ready: deferred(),
       drained: deferred(),
@@ -130,7 +142,7 @@ export class Workers {
     this.#offer(worker.queue)
     const stop: Worker['stop'] = async (options) =>
       await this.#stop(worker, refuseUnknown('stop', options, { graceMs: true }).graceMs ?? graceMs)
-    if (stopOnSignals) void worker.stopped.promise.then(stopBeforeExit(stop))
+    if (stopOnSignals) void worker.stopped.promise.then(stopBeforeExit(stop, () => worker.unfinished.size))
     return { ready: worker.ready.promise, stop }
   }
 
@@ -163,7 +175,7 @@ export class Workers {
     const queue = this.#queueOf(job.queue)
     const worker = freestOf(queue)
     this.#attempts.set(key, attempt)
-    if (worker !== undefined) void this.#run(worker, attempt, key)
+    if (worker !== undefined) void worker.inContext(() => this.#run(worker, attempt, key))
     else {
       queue.surplus.push(attempt)
       this.#offer(queue)
@@ -184,24 +196,32 @@ export class Workers {
     const { handler, report } = worker
     worker.running.add(attempt)
     worker.unfinished.add(attempt)
-    // The events that arrived together come first, because one of them may end the job.
+    // The events that arrived together come first, because one of them may end the job. This also gives each handler a
+    // context of its own, so that `enterWith` does not reach the next one.
     await undefined
-    const line = attempt.state === 'open' ? await attempt.run(handler, this.#json, report) : ''
+    const outcome = attempt.state === 'open' ? await attempt.run(handler, this.#json, report) : null
     worker.running.delete(attempt)
-    if (attempt.state === 'open') {
-      await attempt.finish(this.#transactions, report, line)
-      this.#attempts.delete(key)
-    } else if (worker.state !== 'stopping') this.#offer(worker.queue)
+    if (attempt.state === 'open' && outcome !== null) await attempt.finish(this.#transactions, report, outcome)
+    else if (worker.state !== 'stopping') this.#offer(worker.queue)
+    if (attempt.state === 'over') this.#attempts.delete(key)
+    else if (attempt.state === 'cancelled') await this.#forget(attempt, key)
+    else if (attempt.state !== 'finishing') this.#giveBack(worker.queue, attempt)
     worker.unfinished.delete(attempt)
     if (worker.state === 'stopping' && worker.unfinished.size === 0) worker.drained.resolve()
   }
 
-  /** The session no longer has the job. */
-  #drop(key: string, reason: SidecarError): void {
-    const attempt = this.#attempts.get(key)
-    if (attempt === undefined) return
-    if (attempt.state === 'open') attempt.abort(reason)
+  /** The release waits for the lower number of slots, because the job would otherwise come straight back. */
+  #giveBack(queue: LocalQueue, attempt: Attempt): void {
+    attempt.state = 'finishing'
+    queue.surplus.push(attempt)
+    this.#offer(queue)
+  }
+
+  /** Call it when the handler has returned, or will never start. */
+  async #forget(attempt: Attempt, key: string): Promise<void> {
+    const hasPlace = attempt.state === 'cancelled'
     attempt.state = 'over'
+    if (hasPlace) await within(freePlace(this.#transactions, attempt.job), releasePatienceMs)
     this.#attempts.delete(key)
   }
 
@@ -209,11 +229,10 @@ export class Workers {
   async #passOn(queue: LocalQueue, attempt: Attempt): Promise<void> {
     const key = keyOf(attempt.job)
     const worker = attempt.state === 'open' ? freestOf(queue) : undefined
-    if (worker !== undefined) void this.#run(worker, attempt, key)
-    else if (attempt.state !== 'over') {
+    if (worker !== undefined) return void worker.inContext(() => this.#run(worker, attempt, key))
+    if (attempt.state === 'open' || attempt.state === 'finishing')
       await attempt.finish(this.#transactions, this.#report)
-      this.#attempts.delete(key)
-    }
+    await this.#forget(attempt, key)
   }
 
   // Slots
@@ -270,18 +289,33 @@ export class Workers {
     worker.ready.reject(reason)
     if (worker.unfinished.size > 0) await within(Promise.race([drained.promise, stopped.promise]), graceMs)
     for (const attempt of worker.running) {
-      worker.unfinished.delete(attempt)
       if (attempt.state !== 'open') continue
-      attempt.state = 'finishing'
+      attempt.state = 'aborted'
       attempt.abort(reason)
-      queue.surplus.push(attempt)
-      this.#offer(queue)
+    }
+    // A job that is released while its handler still tidies up would run twice at the same time.
+    if (worker.running.size > 0) await within(Promise.race([drained.promise, stopped.promise]), abortPatienceMs)
+    for (const attempt of worker.running) {
+      worker.unfinished.delete(attempt)
+      if (attempt.state === 'aborted') this.#giveBack(queue, attempt)
     }
     if (worker.unfinished.size === 0) drained.resolve()
     await within(Promise.all([drained.promise, allOffers(queue)]), releasePatienceMs)
-    if (queue.workers.delete(worker)) this.#session.leave()
+    if (!queue.workers.delete(worker)) return
+    const message = 'The worker has stopped before the sidecar accepted the outcome, so the job may run again'
+    for (const { state, job } of worker.unfinished)
+      if (state === 'finishing') worker.report(ownError('worker-stopped', message), job)
+    this.#session.leave()
     stopped.resolve()
   }
+}
+
+/** The session no longer has the job. */
+function drop(attempt: Attempt, state: 'cancelled' | 'over', reason: SidecarError): void {
+  const before = attempt.state
+  if (before === 'cancelled' || before === 'over') return
+  attempt.state = state
+  if (before === 'open') attempt.abort(reason)
 }
 
 function keyOf({ queue, token, id }: Pick<Job, 'queue' | 'token' | 'id'>): string {

@@ -178,7 +178,8 @@ describe('work', onLinux, () => {
     await until(async () => (await items('queue', 'stop'))[0].slots === 0)
     script('quick', '')
     assert.equal((await jobIn('stop', 'quick', 'done')).attempts, 1)
-    worker.child.kill('SIGTERM')
+    // A signal right after the first one counts as its copy.
+    await until(() => worker.child.kill('SIGTERM') && worker.stdout.includes('stopped'))
     assert.equal((await jobIn('stop', 'slow', 'waiting')).attempts, 0)
     assert.deepEqual(pids.filter(isAlive), [])
     assert.equal(await worker.exitCode, 0)

@@ -1,11 +1,13 @@
 // Locks, queues and schedules of the client, with one real sidecar. Each test has its own names.
 
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { spawn } from 'node:child_process'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
 import { type ClientOptions, JobError, type JobHandler } from '../../src/client/client.ts'
 import { deferred } from '../../src/client/waiting.ts'
 import { ClusterProcesses } from '../cluster/processes.ts'
@@ -124,25 +126,87 @@ test('the changes of `onFinish` take effect with the result, and not with a fail
   )
 })
 
-test('an outcome that cannot be sent fails its attempt with the cause, and no other job', async (t) => {
+test('an outcome that can never be stored fails its job at once with the cause, and no other job', async (t) => {
+  const circle: Record<string, unknown> = {}
+  circle.self = circle
   const cases: readonly (readonly [JobHandler, RegExp])[] = [
     [() => 'x'.repeat(3_000_000), /refused.*MAX_COMMAND_BYTES/],
     [() => Symbol(), /no JSON form/],
+    [() => circle, /not JSON.*circular/],
+    [(_, { onFinish }) => onFinish({ set: 'unsendable', value: circle }), /not JSON.*circular/],
     [(_, { onFinish }) => onFinish({ addJob: 'no name', data: 1 }), /refused.*no name/],
     [(_, { onFinish }) => onFinish({ extend: 'missing', ttl: 1 }), /refused.*does not exist/],
-    [() => Promise.reject(new JobError('x', { retryIn: 'soon' })), /refused.*soon/],
-    [() => Promise.reject(new Error('outer', { cause: Object.create(null) })), /outer: .*null prototype/],
+    [(_, { onFinish }) => onFinish({ set: 'unsendable', value: 1, session: 'gone' }), /refused.*session has ended/],
+    [(_, { onFinish }) => onFinish({ finishJob: 'other', token: 1 }), /refused.*no running job/],
   ]
   const queue = start(t).raft.queue<number>('unsendable')
-  await queue.configure({ attempts: 1 })
   for (let at = 0; at <= cases.length; at++) await queue.add(at, { id: String(at) })
   queue.work((job, context) => cases[job.data]?.[0](job, context), { slots: 10 })
   for (const [at, [, message]] of cases.entries()) {
     await assert.rejects(queue.result(String(at)), { code: 'job-failed', message })
+    const { attempts, error } = (await queue.get(String(at))) ?? {}
+    assert.deepEqual([attempts, error?.startsWith('The handler has succeeded')], [1, true])
   }
   assert.equal(await queue.result(String(cases.length)), null)
   await queue.pause()
-  assert.deepEqual([await queue.retry('0'), await queue.retryAll()], [{ count: 1 }, { count: 5 }])
+  assert.deepEqual([await queue.retry('0'), await queue.retryAll()], [{ count: 1 }, { count: cases.length - 1 }])
+})
+
+test('an invalid `retryIn` leaves the error of the handler, and the pause of the queue', async (t) => {
+  const queue = start(t).raft.queue<number>('bad-pause')
+  const pauses = ['soon', Number.NaN, -5, 10n, new Date(0), { minutes: 1 }]
+  await queue.configure({ minBackoff: '1h', maxBackoff: '1h' })
+  const added = await queue.addMany(pauses.map((_, at) => at))
+  queue.work(({ data }) => Promise.reject(new JobError('busy', { retryIn: pauses[data] as string })), { slots: 10 })
+  await until(async () => (await queue.info()).delayed === pauses.length)
+  for (const { id } of added) assert.match((await queue.get(id))?.error ?? '', /^busy\n.*ignored: `retryIn` is/)
+})
+
+test('a follow-up job with the id of its own job adds nothing, and is reported', async (t) => {
+  const { raft, errors } = start(t)
+  const queue = raft.queue<string>('follow-up')
+  queue.work(({ id, data }, { onFinish }) => onFinish({ addJob: data, id, data: null }))
+  await queue.result((await queue.add('follow-up-next', { id: 'elsewhere' })).id)
+  await queue.result((await queue.add('follow-up', { id: 'own' })).id)
+  await until(() => errors[0])
+  assert.deepEqual([errors, (await queue.info()).waiting], [['follow-up-dropped'], 0])
+})
+
+test('handlers, work under locks and their listeners never see the async context of another call', async (t) => {
+  const tenant = new AsyncLocalStorage<string>()
+  const seen: Record<string, string | undefined> = {}
+  const see = (what: string) => {
+    seen[what] = tenant.getStore()
+  }
+  const { raft } = start(t)
+  await tenant.run('opener', () => raft.lock('context', () => {}))
+  const queue = raft.queue<string>('context')
+  const handler: JobHandler<string> = async ({ data }, { signal }) => {
+    see(data)
+    tenant.enterWith('entered')
+    if (data === 'failing') throw new JobError('no', { retryIn: 'never' })
+    if (data !== 'cancelled') return
+    signal.addEventListener('abort', () => see('abort of a job'))
+    await once(signal, 'abort')
+  }
+  tenant.run('worker', () => queue.work(handler, { onError: () => see('onError') }))
+  for (const id of ['first', 'failing', 'cancelled']) await tenant.run('producer', () => queue.add(id, { id }))
+  await until(() => 'cancelled' in seen)
+  await queue.remove('cancelled')
+  await until(() => 'abort of a job' in seen)
+  async function work({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+    see('lock')
+    signal.addEventListener('abort', () => see('abort of a lock'))
+    await Promise.all([once(signal, 'abort'), raft.revokeLock('context')])
+  }
+  await assert.rejects(tenant.run('holder', () => raft.lock('context', work, { again: false })))
+  await tenant.run('watcher', async () => {
+    for await (const _ of raft.events()) return see('watch')
+  })
+  assert.deepEqual(seen, {
+    ...{ first: 'worker', failing: 'worker', cancelled: 'worker', onError: 'worker', lock: 'holder', watch: 'watcher' },
+    ...{ 'abort of a job': undefined, 'abort of a lock': undefined },
+  })
 })
 
 test('a handler that continues after its job was cancelled keeps its slot, and holds back no job', async (t) => {
@@ -304,6 +368,72 @@ for (const [name, what, listener, end] of [
     assert.deepEqual(jobs.sort(), ['later waiting 0', 'quick done 1', 'slow waiting 0'])
   })
 }
+
+test('one Ctrl-C that arrives twice says that it waits, and lets the job finish', async (t) => {
+  const queue = start(t).raft.queue('twice')
+  await queue.add(null, { id: 'a' })
+  const program = startProgram(
+    t,
+    `raft.queue('twice').work(async (_, { signal }) => {
+      for (const _ of [1, 2]) process.emit('SIGINT', 'SIGINT')
+      while ((await raft.queue('twice').info()).slots > 0);
+      return signal.aborted
+    })`,
+  )
+  assert.deepEqual([await program.closed, await queue.result('a')], [[null, 'SIGINT'], false])
+  assert.match(program.output, /^raft-sidecar: Waiting for 1 running job. Press Ctrl-C again[^\n]*\n$/)
+})
+
+test('a second Ctrl-C releases the job, which costs no attempt', async (t) => {
+  const queue = start(t).raft.queue('impatient')
+  await queue.add(null, { id: 'a' })
+  const program = startProgram(
+    t,
+    `raft.queue('impatient').work(() => new Promise(() => process.kill(process.pid, 'SIGINT')), { graceMs: 3600000 })
+    process.stdin.on('data', () => {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600)
+      process.kill(process.pid, 'SIGINT')
+    })`,
+  )
+  await until(() => program.output.includes('Waiting'))
+  program.child.stdin.write('again')
+  assert.deepEqual(await program.closed, [null, 'SIGINT'])
+  const { state, attempts } = (await queue.get('a')) ?? {}
+  assert.deepEqual([state, attempts], ['waiting', 0])
+})
+
+test('a worker that is the first process of a container exits after SIGTERM', async (t) => {
+  const program = startProgram(
+    t,
+    `process.kill = () => true
+    Object.defineProperty(process, 'pid', { value: 1 })
+    setInterval(() => {}, 1000)
+    await raft.queue('first-process').work(() => {}).ready
+    console.log('ready')`,
+  )
+  await until(() => program.output !== '')
+  program.child.kill('SIGTERM')
+  assert.deepEqual(await program.closed, [143, null])
+})
+
+test('workers in a thread warn once that they get no signals, unless `stopOnSignals` is false', async (t) => {
+  const inThread = (options: string) => `
+    const raft = require(${JSON.stringify(fileURLToPath(new URL('../../dist/client.cjs', import.meta.url)))})
+      .createClient({ url: '${cluster.get('n1').apiUrl}' })
+    Promise.all([1, 2].map(() => raft.queue('thread').work(() => {}, ${options}).ready)).then(raft.close)`
+  for (const [options, warnings] of [
+    ['{}', 1],
+    ['{ stopOnSignals: false }', 0],
+  ] as const) {
+    const code = JSON.stringify(inThread(options))
+    const program = startProgram(
+      t,
+      `new (await import('node:worker_threads')).Worker(${code}, { eval: true, execArgv: [] })`,
+    )
+    assert.deepEqual(await program.closed, [0, null], program.output)
+    assert.equal(program.output.split('a worker thread gets no signals').length - 1, warnings)
+  }
+})
 
 test('a restart of the sidecar ends no lock and repeats no job', async (t) => {
   const { raft } = start(t)
