@@ -17,6 +17,9 @@ const common = {
   metafile: true,
 } as const satisfies BuildOptions
 
+/** What applications import. */
+export const libraries = ['client', 'hooks'] as const
+
 /** Packages in CommonJS call `require` for Node's own modules. */
 const require =
   "import { createRequire as $createRequire } from 'node:module'; const require = $createRequire(import.meta.url);"
@@ -50,24 +53,31 @@ export async function buildPackage(): Promise<void> {
       external: neverLoaded,
       plugins: [quickSettings],
     }),
-    buildClient(),
+    ...libraries.map(buildClient),
   ])
   await chmod(join(project, 'dist/main.js'), 0o755)
   await writeFile(join(project, 'dist/LICENCES.txt'), await licencesOf(metafile))
   // Removes only files that no build writes, so that running processes of an unchanged build still find theirs.
-  const others = ['client.cjs', 'hooks.cjs', 'LICENCES.txt', 'types'].map((name) => `dist/${name}`)
+  const bundles = libraries.flatMap((name) => [`${name}.cjs`, `${name}.mjs`])
+  const others = [...bundles, 'LICENCES.txt', 'types'].map((name) => `dist/${name}`)
   const written = new Set([...Object.keys(metafile.outputs), ...others])
   for (const name of await readdir(join(project, 'dist'))) {
     if (!written.has(`dist/${name}`)) await rm(join(project, 'dist', name), { recursive: true })
   }
 }
 
-/** The client is not minified, so that a stack trace and a debugger show code that a user can read. */
-async function buildClient(): Promise<void> {
-  await build({
-    ...common,
-    entryPoints: ['src/client/client.ts', 'src/client/hooks.ts'],
-    format: 'cjs',
-    outExtension: { '.js': '.cjs' },
-  })
+/**
+ * Both forms are needed: a bundler cannot put CommonJS that loads modules of Node into an ES module. They are not
+ * minified, so that a stack trace and a debugger show code that a user can read.
+ */
+async function buildClient(name: (typeof libraries)[number]): Promise<void> {
+  const source = `./src/client/${name}.ts`
+  // Node gives CommonJS a default export with all names, so applications may import it.
+  const contents = `import * as all from '${source}'; export * from '${source}'; export default all`
+  const stdin = { contents, resolveDir: project, sourcefile: `src/client/${name}.mjs` }
+  const { outdir, ...options } = common
+  await Promise.all([
+    build({ ...options, entryPoints: [source], format: 'cjs', outfile: `${outdir}/${name}.cjs` }),
+    build({ ...options, stdin, format: 'esm', outfile: `${outdir}/${name}.mjs` }),
+  ])
 }

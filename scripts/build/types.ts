@@ -6,6 +6,7 @@ import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { compileText, project } from './compile.ts'
+import { libraries } from './package.ts'
 
 const compiler = join(project, 'node_modules/typescript/bin/tsc')
 const configuration = join(project, 'scripts/tsconfig.types.json')
@@ -27,8 +28,12 @@ export async function buildTypes(): Promise<void> {
     if (types === '') await rm(path)
     else await writeFile(path, types)
   }
-  // The types describe CommonJS files, which `import` and `require` can both load.
+  // The types describe the CommonJS files. Those of the ES modules refer to them, so a value fits both.
   await writeFile(join(directory, 'package.json'), '{ "type": "commonjs" }\n')
+  for (const name of libraries) {
+    const types = `import * as all from './${name}.js';\nexport * from './${name}.js';\nexport default all;\n`
+    await writeFile(join(directory, `client/${name}.d.mts`), types)
+  }
 }
 
 /** The types of the schemas in a module of the API, without anything else. */

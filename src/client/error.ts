@@ -2,6 +2,7 @@
 
 import type { ProblemResponse } from '../api/problem.ts'
 import type { Outcome } from '../errors.ts'
+import { shareAcrossCopies } from './across-copies.ts'
 import type { Json } from './exact-json.ts'
 
 interface Details {
@@ -77,6 +78,11 @@ export class JobError extends Error {
   }
 }
 
+shareAcrossCopies(SidecarError, 'SidecarError')
+shareAcrossCopies(CompactedError, 'CompactedError')
+shareAcrossCopies(ConditionFailedError, 'ConditionFailedError')
+shareAcrossCopies(JobError, 'JobError')
+
 /** An error that is not the answer to a request. */
 export function ownError(code: string, message: string): SidecarError {
   return new SidecarError(message, { code, outcome: null, status: 0 })
@@ -112,6 +118,11 @@ export function errorOf(
 
 export function malformed(message: string, status: number, proposes: boolean, cause?: unknown): SidecarError {
   return new SidecarError(message, { code: 'malformed-answer', outcome: proposes ? 'unknown' : null, status, cause })
+}
+
+/** A proxy answers like this while the sidecar restarts, or when it limits requests. A later attempt may succeed. */
+export function isFromProxy({ code, status }: Pick<SidecarError, 'code' | 'status'>): boolean {
+  return code === 'malformed-answer' && (status >= 500 || status === 408 || status === 429)
 }
 
 /** Parses JSON from the sidecar. */

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
+import { build } from 'esbuild'
 import { project } from '../../scripts/build/compile.ts'
 import { buildTypes } from '../../scripts/build/types.ts'
 import { main } from '../../scripts/conformance/main.ts'
@@ -54,7 +55,9 @@ test('the package holds the programs, the client, licences, manuals and examples
     'README.md',
     'dist/LICENCES.txt',
     'dist/client.cjs',
+    'dist/client.mjs',
     'dist/hooks.cjs',
+    'dist/hooks.mjs',
     'dist/main.js',
     'dist/part-of-main.js',
     'dist/types',
@@ -103,7 +106,7 @@ test('the installation of a clone in another project builds the package, and its
 })
 
 test('the client and the hooks contain no package, and load only modules of Node', async () => {
-  for (const name of ['client.cjs', 'hooks.cjs']) {
+  for (const name of ['client.cjs', 'client.mjs', 'hooks.cjs', 'hooks.mjs']) {
     const code = await readFile(join(directory, 'node_modules/raft-sidecar/dist', name), 'utf8')
     // The bundler writes the path of each source file above its code.
     const sources = [...code.matchAll(/^\/\/ (\S+\.[cm]?[jt]s(?:on)?)$/gm)].map(([, path = '']) => path)
@@ -151,7 +154,14 @@ test('applications compile against the types of the installed client', async () 
     .concat('process.exit()\n')
   // TypeScript keeps the `import` of user.mts, and compiles that of user.cts to `require`.
   const hooks = example.slice(0, example.indexOf('const raft'))
-  const programs = { 'user.mts': user, 'user.cts': user, 'example.mts': example, 'hooks.mts': hooks }
+  const whole = `import all, { type Client } from 'raft-sidecar/client'\nexport const client: Client = all.createClient()`
+  const programs = {
+    'whole.mts': whole,
+    'user.mts': user,
+    'user.cts': user,
+    'example.mts': example,
+    'hooks.mts': hooks,
+  }
   for (const [name, text] of Object.entries(programs)) await writeFile(join(directory, name), text)
   await compile('nodenext', ...Object.keys(programs))
   await writeFile(join(directory, 'user.ts'), user)
@@ -165,6 +175,48 @@ async function compile(module: string, ...others: readonly string[]): Promise<vo
   const options = ['--strict', '--target', 'es2023', ...types, '--module', ...module.split(' ')]
   await run(process.execPath, [compiler, ...options, ...others], { cwd: directory })
 }
+
+test('`import` and `require` offer the same names, also in the default export, and share their errors', async () => {
+  const program = `
+    import assert from 'node:assert/strict'
+    import { createRequire } from 'node:module'
+    for (const path of ['raft-sidecar/client', 'raft-sidecar/hooks']) {
+      const [{ default: all, ...imported }, required] = [await import(path), createRequire(import.meta.url)(path)]
+      assert.deepEqual({ ...all }, imported)
+      assert.deepEqual(Object.keys(imported).sort(), Object.keys(required).sort())
+      const names = Object.keys(imported).filter((name) => imported[name].prototype instanceof Error)
+      for (const name of names) {
+        const error = new required[name]('', {}, {})
+        class Own extends imported[name] {}
+        assert(imported[name] !== required[name] && !(error instanceof Own) && new Own('', {}, {}) instanceof Own)
+        for (const other of [null, name, new Error(name)]) assert(!(other instanceof imported[name]))
+        console.log(name, 'is', names.filter((base) => error instanceof imported[base]).join())
+      }
+    }`
+  await writeFile(join(directory, 'copies.mjs'), program)
+  assert.deepEqual((await application('copies.mjs', {})).trim().split('\n'), [
+    'CompactedError is CompactedError,SidecarError',
+    'ConditionFailedError is ConditionFailedError,SidecarError',
+    'JobError is JobError',
+    'SidecarError is SidecarError',
+    'PoisonCommand is PoisonCommand',
+  ])
+})
+
+test('an application starts after a bundler has made an ES module or CommonJS of it', async () => {
+  const contents = `
+    import { createClient } from 'raft-sidecar/client'
+    import { createHooks } from 'raft-sidecar/hooks'
+    console.log(typeof createClient().lock, typeof createHooks({ apply() {} }))`
+  for (const [format, name] of [
+    ['esm', 'bundle.mjs'],
+    ['cjs', 'bundle.cjs'],
+  ] as const) {
+    const stdin = { contents, resolveDir: directory }
+    await build({ stdin, bundle: true, minify: true, platform: 'node', format, outfile: join(directory, name) })
+    assert.equal(await application(name, {}), 'function function\n')
+  }
+})
 
 test('compilers that ignore `exports` find the same types', async () => {
   const { exports, typesVersions } = JSON.parse(await readFile('package.json', 'utf8')) as {

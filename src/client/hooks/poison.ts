@@ -1,5 +1,7 @@
 // The error with which an application rejects a command permanently.
 
+import { shareAcrossCopies } from '../across-copies.ts'
+
 /**
  * Throw this from `apply`, or from `applyBatch` if it has changed nothing, to reject a command permanently. Delivery on
  * this node stops before the command until the application accepts it, or until `raft-sidecar skip` skips it on every
@@ -15,3 +17,5 @@ export class PoisonCommand extends Error {
     this.index = index
   }
 }
+
+shareAcrossCopies(PoisonCommand, 'PoisonCommand')
