@@ -3,6 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { ServerResponse } from 'node:http'
+import { hostname } from 'node:os'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { isLoopback } from '../config/address.ts'
@@ -40,6 +41,12 @@ export const SessionEvents = Type.Object({
     id: Type.String({ description: 'A secret that names the session in requests' }),
     pings: Type.Boolean({ description: 'Whether the client must ping every second' }),
     nowMs: Type.Number({ description: "CLOCK_MONOTONIC of the sidecar's machine" }),
+    unixMs: Type.Integer({ description: 'The wall clock at the same moment' }),
+    host: Type.String({ description: "Name of the sidecar's machine" }),
+    clientPort: orNull(
+      Type.Integer(),
+      "The port from which the stream was opened; null on a unix socket. If it is not the client's own, a proxy is between",
+    ),
   }),
   synced: Type.Object(
     { locks: Type.Array(Type.Object(held)), jobs: Type.Array(Type.Object(attempt)) },
@@ -267,7 +274,10 @@ export class SessionStream implements SessionListener {
     addRaftHeaders(this.#reply, this.#context)
     this.#reply.headers(eventHeaders).hijack()
     this.#response.writeHead(200, this.#reply.getHeaders() as Record<string, string>)
-    const session = { id: this.#id, pings: this.#mustPing, nowMs: performance.now() + clockOffsetMs }
+    // In this order, an error only makes locks end earlier.
+    const clocks = { unixMs: Date.now(), nowMs: performance.now() + clockOffsetMs }
+    const clientPort = this.#request.socket.remotePort ?? null
+    const session = { id: this.#id, pings: this.#mustPing, ...clocks, host: hostname(), clientPort }
     this.#text = opening + eventText('session', JSON.stringify(session)) + this.#text
     this.#flush()
   }

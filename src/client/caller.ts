@@ -2,9 +2,10 @@
 // A call is repeated only when that is safe: it proposes nothing, or it carries its idempotency key.
 
 import { setMaxListeners } from 'node:events'
+import type { ProblemResponse } from '../api/problem.ts'
 import type { Outcome } from '../errors.ts'
 import { nowMs } from './clock.ts'
-import { afterEarlier, errorOf, parse, SidecarError } from './error.ts'
+import { afterEarlier, errorOf, isFromProxy, parse, SidecarError } from './error.ts'
 import { exactJson, type Json } from './exact-json.ts'
 import { type Fetch, type Send, sendOver, type Use } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
@@ -36,6 +37,12 @@ export interface ClientOptions {
   readonly json?: Json
   /** Describes this process in listings of sessions, locks and jobs. Default: its host and its pid. */
   readonly label?: string
+  /**
+   * Whether the session sends pings even on the sidecar's machine. The client asks for them when it notices a proxy.
+   * Give true for a proxy that it cannot notice: one between two unix sockets, or a TCP proxy with the option `fetch`.
+   * Without pings, the end of such a proxy frees the locks before their signals abort.
+   */
+  readonly pings?: boolean
   /**
    * Gets the errors that no call can reject with, such as a failed attempt of a job, or a lost session. By default,
    * they are printed on standard error.
@@ -93,6 +100,7 @@ export class Caller {
   readonly #retryUnreachable: boolean
   readonly #closing = new AbortController()
   #isOutageReported = false
+  #hasMetProxy = false
 
   constructor(options: ClientOptions) {
     const { url = 'http://127.0.0.1:4001', token, fetch, retryUnreachable = true, json = exactJson } = options
@@ -110,6 +118,11 @@ export class Caller {
     this.report = reporterOf(options.onError)
     // Each call in progress adds a listener.
     setMaxListeners(0, this.#closing.signal)
+  }
+
+  /** Whether a request has got the error page of a proxy. */
+  get hasMetProxy(): boolean {
+    return this.#hasMetProxy
   }
 
   close(): void {
@@ -161,7 +174,7 @@ export class Caller {
         const mayRepeat = this.mayRepeat(error, failure === null)
         failure = afterEarlier(failure, error)
         if (!mayRepeat || !(await retries.again(error.retryAfterMs))) throw failure
-        if (error.code === 'unreachable' && nowMs() - startedMs >= quietOutageMs) this.reportOutage(error)
+        if (isAway(error) && nowMs() - startedMs >= quietOutageMs) this.reportOutage(error)
       }
     }
   }
@@ -173,7 +186,7 @@ export class Caller {
   }
 
   mayRepeat(error: SidecarError, isFirst: boolean): boolean {
-    return isTransient(error) && (error.code !== 'unreachable' || !isFirst || this.#retryUnreachable)
+    return isTransient(error) && (!isAway(error) || !isFirst || this.#retryUnreachable)
   }
 
   /**
@@ -208,7 +221,7 @@ export class Caller {
     proposes: boolean,
   ) {
     const answer = await this.exchange(request, timeoutMs, signal, proposes)
-    if (answer.status >= 300) throw problemOf(answer, proposes)
+    if (answer.status >= 300) throw this.#problemOf(answer, proposes)
     return parse(json, answer.text, answer.status, proposes)
   }
 
@@ -218,7 +231,7 @@ export class Caller {
     try {
       limited.limit(timeoutMs + graceMs)
       const response = await this.#open(request, limited, request.isDirect ? 'direct' : 'call')
-      this.#isOutageReported = false
+      if (response.status < 300) this.#isOutageReported = false
       return await textOf(response)
     } catch (cause) {
       throw this.#failure(cause, signal, proposes)
@@ -242,8 +255,8 @@ export class Caller {
     try {
       limited.limit(timeoutMs)
       const response = await this.#open(request, limited, 'stream')
+      if (response.status >= 300) throw this.#problemOf(await textOf(response), false)
       this.#isOutageReported = false
-      if (response.status >= 300) throw problemOf(await textOf(response))
       opened(response)
       // The time that the reader needs for a part does not count as idle.
       limited.unlimit()
@@ -266,6 +279,13 @@ export class Caller {
     const all = { ...this.#authorization, ...headers }
     const init = body === undefined ? { method, headers: all } : { method, headers: all, body }
     return this.#send(search === '' ? path : `${path}?${search}`, init, limited, use)
+  }
+
+  #problemOf(answer: TextAnswer, proposes: boolean): SidecarError {
+    const error = problemOf(answer, proposes)
+    if (isFromProxy(error)) this.#hasMetProxy = true
+    else this.#isOutageReported = false
+    return error
   }
 
   /** The SidecarError for a failed exchange. Rethrows errors of the caller. */
@@ -294,10 +314,14 @@ const neverConnected: ReadonlySet<unknown> = new Set([
   'UND_ERR_CONNECT_TIMEOUT',
 ])
 
-/** The global fetch wraps the error of the socket. */
+function isAway(error: SidecarError): boolean {
+  return error.code === 'unreachable' || isFromProxy(error)
+}
+
+/** The global fetch wraps the error of the socket. Under jest, the errors of Node are not instances of `Error`. */
 function codeOf(error: unknown): unknown {
-  if (!(error instanceof Error)) return undefined
-  return 'code' in error ? error.code : codeOf(error.cause)
+  if (typeof error !== 'object' || error === null) return undefined
+  return 'code' in error ? error.code : codeOf((error as Error).cause)
 }
 
 function partsOf({ body }: Response): AsyncIterable<Uint8Array> {
@@ -314,7 +338,22 @@ async function textOf(response: Response): Promise<TextAnswer> {
 }
 
 export function problemOf({ status, retryAfter, text }: TextAnswer, proposes = false): SidecarError {
-  const retryAfterMs = Number(retryAfter ?? Number.NaN) * 1_000
-  const problem = parse(JSON, text, status, proposes) ?? {}
-  return errorOf(problem, status, proposes, Number.isFinite(retryAfterMs) ? retryAfterMs : null)
+  const seconds = Number(retryAfter ?? Number.NaN)
+  const retryAfterMs = Number.isFinite(seconds) ? seconds * 1_000 : null
+  const problem = problemIn(text)
+  if (problem !== null) return errorOf(problem, status, proposes, retryAfterMs)
+  const message = `The answer ${status} is not from a sidecar: check \`url\`, and that a proxy in between reaches the sidecar`
+  // The proxy may have passed the request on before it failed.
+  const outcome = proposes ? 'unknown' : null
+  return new SidecarError(message, { code: 'malformed-answer', outcome, status, retryAfterMs })
+}
+
+/** Null for the error page of a proxy, which may also be JSON with a `code` of its own. */
+function problemIn(text: string): ProblemResponse | null {
+  try {
+    const problem = JSON.parse(text)
+    return typeof problem.code === 'string' && typeof problem.detail === 'string' ? problem : null
+  } catch {
+    return null
+  }
 }

@@ -164,7 +164,16 @@ const clusterEvents = ['leader', 'membership', 'snapshot', 'health'] as const
 const membership = { ...call, dryRun: '?dryRun' } as const
 
 export function createClient(options: ClientOptions = {}): Client {
-  const known = { url: true, token: true, fetch: true, retryUnreachable: true, json: true, label: true, onError: true }
+  const known = {
+    url: true,
+    token: true,
+    fetch: true,
+    retryUnreachable: true,
+    json: true,
+    label: true,
+    pings: true,
+    onError: true,
+  }
   const caller = new Caller(refuseUnknown('createClient', options, known))
   const transactions = new Transactions(caller)
   const { session, calls } = createCoordination(caller, transactions, options)

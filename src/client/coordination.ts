@@ -7,6 +7,7 @@ import type { ReadOptions } from './key-value.ts'
 import { type HeldLock, type LockOptions, Locks, lockPath } from './locks.ts'
 import { itemsOf, type PageOptions, paged, read } from './pages.ts'
 import { createQueues, type Queue } from './queue.ts'
+import { refuseNonNumbers } from './refuse-non-numbers.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
 import { call, jsonOf, once } from './request.ts'
 import { type CurrentSession, Session } from './session.ts'
@@ -55,10 +56,10 @@ export interface Coordination {
 export function createCoordination(
   caller: Caller,
   transactions: Transactions,
-  { label }: ClientOptions,
+  options: ClientOptions,
 ): { readonly session: Session; readonly calls: Coordination } {
   const { report } = caller
-  const session = new Session(caller, label, report)
+  const session = new Session(caller, options, report)
   const locks = new Locks(session, report)
   const workers = new Workers(session, transactions, caller.json, report)
   const schedulePath = (name: string) => `/v1/schedules/${encodeURIComponent(name)}`
@@ -88,6 +89,7 @@ export function createCoordination(
     locks: (options) => itemsOf(caller, 'locks', 'locks', 'GET /v1/locks', options, { ...paged, prefix: '?prefix' }),
     revokeLock: (name, options) => caller.write('revokeLock', `DELETE ${lockPath(name)}`, options, call),
     async schedule(name, { every, ...schedule }, options) {
+      refuseNonNumbers('schedule', { every, ...schedule, ...schedule.job })
       const body = jsonOf(caller.json, every === undefined ? schedule : { ...schedule, every: durationText(every) })
       return await caller.write('schedule', `PUT ${schedulePath(name)}`, options, call, body)
     },

@@ -8,6 +8,7 @@ import { nowMs } from './clock.ts'
 import { hasCode, ownError, SidecarError } from './error.ts'
 import type { ReadOptions } from './key-value.ts'
 import { itemsOf, type PageOptions, paged, read } from './pages.ts'
+import { refuseNonNumbers } from './refuse-non-numbers.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
 import { call, jsonOf, once, requestOf } from './request.ts'
 import { Retries } from './retries.ts'
@@ -128,6 +129,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
     const plainHead = headOf(name, {})
 
     async function configure(settings: QueueSettings, options?: CallOptions): Promise<QueueResponse> {
+      refuseNonNumbers('configure', settings)
       const body = { ...settings }
       for (const key of durationSettings) if (body[key] !== undefined) body[key] = durationText(body[key])
       return await caller.write('configure', `PUT ${settingsPath}`, options, call, JSON.stringify(body))

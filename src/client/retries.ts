@@ -2,7 +2,7 @@
 // jitter, so that clients that failed together do not retry together.
 
 import { nowMs } from './clock.ts'
-import type { SidecarError } from './error.ts'
+import { isFromProxy, type SidecarError } from './error.ts'
 import { within } from './waiting.ts'
 
 const baseMs = 50
@@ -71,5 +71,7 @@ const passing: ReadonlySet<string> = new Set([
 
 /** Whether the same request may succeed later. A request that proposes something must carry its key. */
 export function isTransient({ code, status, retryAfterMs }: SidecarError): boolean {
-  return passing.has(code) || ((status === 429 || status === 503) && retryAfterMs !== null)
+  return (
+    passing.has(code) || isFromProxy({ code, status }) || ((status === 429 || status === 503) && retryAfterMs !== null)
+  )
 }

@@ -6,13 +6,21 @@ import type { IncomingMessage } from 'node:http'
 import { hostname } from 'node:os'
 import type { SessionEvents } from '../api/sessions.ts'
 import { outsideCalls } from './async-context.ts'
-import { type Caller, defaultTimeoutMs, nowTimeoutMs, type OnceOptions, quietOutageMs } from './caller.ts'
-import { type Cancel, keepProcessAlive, machineOffsetMs, nowMs } from './clock.ts'
+import {
+  type Caller,
+  type ClientOptions,
+  defaultTimeoutMs,
+  nowTimeoutMs,
+  type OnceOptions,
+  quietOutageMs,
+} from './caller.ts'
+import { type Cancel, keepProcessAlive, nowMs } from './clock.ts'
 import { closedError, hasCode, ownError, parse, SidecarError } from './error.ts'
 import { EventParser, openTimeoutMs, requireEvents } from './event-stream.ts'
 import { exactJson } from './exact-json.ts'
 import type { ApiRequest } from './request.ts'
 import { backoffMs, isTransient } from './retries.ts'
+import { type Connection, connectionOf, isDirect, offsetMsOf } from './sidecar-clock.ts'
 import { Validity } from './validity.ts'
 import { deferred, pause, within } from './waiting.ts'
 
@@ -42,6 +50,7 @@ interface Stream {
   readonly askedMs: number
   /** The own clock minus that of the sidecar, or less. */
   offsetMs: number
+  connection: Connection
   isSynced: boolean
   /** When each unanswered ping was sent, by its number. */
   readonly pings: Map<number, number>
@@ -49,8 +58,6 @@ interface Stream {
 
 const pingEveryMs = 1000
 const maxUnansweredPings = 4
-/** A sidecar whose clock is behind only makes locks end earlier. */
-const clockToleranceMs = 500
 /** A session can be continued for this time, so the client tries often. */
 const urgentOutageMs = 15_000
 
@@ -65,15 +72,20 @@ export class Session {
   #opened = deferred()
   #stream: Stream | null = null
   #outage: { readonly sinceMs: number; error: unknown; isReported: boolean } | null = null
-  #mustPing = false
+  #mustPing: boolean
   #lastPing = 0
   #users = 0
   #letProcessEnd: Cancel | undefined
 
-  constructor(caller: Caller, label: string | undefined, report: (error: unknown) => void) {
+  constructor(
+    caller: Caller,
+    { label, pings = false }: Pick<ClientOptions, 'label' | 'pings'>,
+    report: (error: unknown) => void,
+  ) {
     this.#caller = caller
     this.#label = label ?? `${hostname()} pid ${process.pid}`.slice(-200)
     this.#report = report
+    this.#mustPing = pings
   }
 
   get isIdle(): boolean {
@@ -165,7 +177,8 @@ export class Session {
     for (let isFirst = true; isWanted(); isFirst = false) {
       const abort = new AbortController()
       setMaxListeners(0, abort.signal)
-      this.#stream = { abort, askedMs: nowMs(), offsetMs: 0, isSynced: false, pings: new Map() }
+      const connection = { namesProxy: false, port: undefined }
+      this.#stream = { abort, askedMs: nowMs(), offsetMs: 0, connection, isSynced: false, pings: new Map() }
       try {
         await this.#read(this.#stream)
       } catch (error) {
@@ -182,6 +195,7 @@ export class Session {
 
   async #read(stream: Stream): Promise<void> {
     const query: Record<string, string> = this.#current ? { session: this.#current.id } : { label: this.#label }
+    this.#mustPing ||= this.#caller.hasMetProxy
     if (this.#mustPing) query.pings = 'true'
     const request = { method: 'POST', path: '/v1/sessions', query, headers: { accept: 'text/event-stream' } }
     const never = Number.POSITIVE_INFINITY
@@ -189,6 +203,7 @@ export class Session {
     const parser = new EventParser()
     const opened: typeof requireEvents = (response) => {
       requireEvents(response)
+      stream.connection = connectionOf(response)
       const body = response.body as Partial<IncomingMessage> | undefined
       body?.socket?.unref()
     }
@@ -234,18 +249,17 @@ export class Session {
     }
   }
 
-  #begin(stream: Stream, { id, pings, nowMs: sidecarMs }: SessionEvents['session']): void {
-    const sentMs = sidecarMs - (machineOffsetMs ?? Number.NaN)
-    const isClockShared = sentMs >= stream.askedMs - clockToleranceMs && sentMs <= nowMs()
-    // A proxy makes another machine look like this one. The new session holds nothing yet, so it can be dropped.
-    const isMistaken = !pings && !isClockShared && this.#current === null
-    this.#mustPing = pings || isMistaken
+  #begin(stream: Stream, greeting: SessionEvents['session']): void {
+    const { id, pings } = greeting
+    // A proxy looks like a local client to the sidecar. The new session holds nothing yet, so it can be dropped.
+    const isMistaken = !pings && this.#current === null && !isDirect(greeting, stream.connection, stream.askedMs)
+    this.#mustPing ||= pings || isMistaken
     this.#outage = null
     if (isMistaken) {
       stream.abort.abort()
       return
     }
-    stream.offsetMs = (isClockShared ? sentMs : stream.askedMs) - sidecarMs
+    stream.offsetMs = offsetMsOf(greeting, stream.askedMs)
     if (pings) void this.#ping(stream, id)
     this.#current ??= { id, abort: new AbortController(), hasKeys: false }
     this.#opened.resolve()

@@ -1,12 +1,16 @@
 // Transactions. Writes of keys, and adding and finishing jobs, travel together with them.
 
 import type { TransactionResponse } from '../api/transactions.ts'
+import type { Status } from './answers.ts'
 import { writeTogether } from './batch.ts'
 import type { Caller, CallOptions } from './caller.ts'
 import { nowMs } from './clock.ts'
-import { type Alone, Gathering } from './gathering.ts'
+import { ownError, SidecarError } from './error.ts'
+import { type Alone, type Call, Gathering, type Together } from './gathering.ts'
+import { refuseNonNumbers } from './refuse-non-numbers.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
 import { call, jsonOf, requestOf } from './request.ts'
+import { isTransient } from './retries.ts'
 
 export type { TransactionResponse }
 
@@ -65,20 +69,23 @@ const askAgainMs = 1000
 export class Transactions {
   readonly #caller: Caller
   readonly #gathering: Gathering
+  readonly #together: Together
+  /** The version of the cluster is at least this. */
   #version = 0
-  #asked = { atMs: Number.NEGATIVE_INFINITY, answer: Promise.resolve() }
+  #answeredMs = Number.NEGATIVE_INFINITY
+  /** The question that the calls of `hasVersion` share. */
+  #asking: Promise<void> | null = null
 
   constructor(caller: Caller) {
-    const together = writeTogether(caller, 'POST /v1/transactions/batch')
     this.#caller = caller
-    this.#gathering = new Gathering(async (calls, timeoutMs) => {
-      if (this.#version < neededVersion) await this.#askVersion()
-      return this.#version >= neededVersion ? await together(calls, timeoutMs) : calls
-    })
+    this.#together = writeTogether(caller, 'POST /v1/transactions/batch')
+    this.#gathering = new Gathering((calls, timeoutMs) => this.#sendTogether(calls, timeoutMs))
   }
 
   async run(transaction: Transaction, options?: TransactionOptions): Promise<TransactionResponse> {
     refuseUnknown('transaction', options, places)
+    if (Array.isArray(transaction.if))
+      for (const condition of transaction.if) refuseNonNumbers('transaction', condition)
     return await this.send(
       jsonOf(this.#caller.json, { ...transaction, then: transaction.then?.map(changeOf) }),
       options,
@@ -87,7 +94,10 @@ export class Transactions {
 
   /** Whether the cluster is known to have at least this version. Never rejects. */
   async hasVersion(version: number): Promise<boolean> {
-    if (this.#version < version) await this.#askVersion()
+    if (this.#version >= version) return true
+    this.#asking ??= this.#askVersion(askAgainMs).catch(() => {})
+    await this.#asking
+    this.#asking = null
     return this.#version >= version
   }
 
@@ -114,22 +124,45 @@ export class Transactions {
       : (alone({}) as Promise<Answer>)
   }
 
+  async #sendTogether<One extends Call>(calls: readonly One[], timeoutMs: number): Promise<readonly One[]> {
+    const deadlineMs = nowMs() + timeoutMs
+    if (this.#version < neededVersion) await this.#askVersion(timeoutMs)
+    if (this.#version < neededVersion) return calls
+    const refused = await this.#together(calls, deadlineMs - nowMs())
+    // A full disk takes finishes, but not in one entry with transactions that only add data.
+    const finishes = refused.filter(isFinish)
+    if (finishes.length < 2 || finishes.length === calls.length) return refused
+    const rest = await this.#together(finishes, deadlineMs - nowMs())
+    return [...rest, ...refused.filter((call) => !isFinish(call))]
+  }
+
   /**
    * Keys must also work during an upgrade. Trying a batch would not do: after a lost answer, its writes could not go
-   * another way.
+   * another way. The calls wait for the answer, because thousands of single requests would miss their time-outs.
    */
-  #askVersion(): Promise<void> {
-    if (nowMs() - this.#asked.atMs < askAgainMs) return this.#asked.answer
-    const signal = AbortSignal.timeout(askAgainMs)
-    const answer = this.#caller
-      .callOnce<{ readonly clusterVersion: number }>('status', 'GET /v1/status', { signal })
-      .then(({ clusterVersion }) => {
-        this.#version = Math.max(this.#version, Number(clusterVersion) || 0)
-      })
-      .catch(() => {})
-    this.#asked = { atMs: nowMs(), answer }
-    return answer
+  async #askVersion(timeoutMs: number): Promise<void> {
+    if (nowMs() - this.#answeredMs < askAgainMs) return
+    const ask = async (attemptMs: number) => {
+      const status = await this.#caller.callOnce<Status | null>('status', 'GET /v1/status', undefined, attemptMs)
+      const version = Number(status?.clusterVersion) || 0
+      // A node that has just started learns the version from its leader.
+      if (version < neededVersion && status?.leader === null) throw ownError('no-leader', 'The sidecar knows no leader')
+      return version
+    }
+    const version = await this.#caller.repeat({ timeoutMs }, ask).catch((error) => {
+      // Each call then gets its own refusal.
+      if (!(error instanceof SidecarError && isTransient(error))) return 0
+      const status = error.code === 'no-leader' ? 503 : error.status
+      throw new SidecarError(error.message, { ...error, status, outcome: 'not_applied', cause: error.cause })
+    })
+    this.#version = Math.max(this.#version, version)
+    this.#answeredMs = nowMs()
   }
+}
+
+/** A match within the data of a job does no harm: what is refused again travels alone. */
+function isFinish({ line }: Call): boolean {
+  return line.includes('"finishJob":')
 }
 
 export function durationText(duration: Duration): string {
@@ -138,6 +171,7 @@ export function durationText(duration: Duration): string {
 
 /** The change as the API takes it. */
 export function changeOf(change: TransactionChange): object {
+  refuseNonNumbers('transaction or onFinish', change)
   if ('ttl' in change && typeof change.ttl === 'number') return { ...change, ttl: durationText(change.ttl) }
   if ('delay' in change && typeof change.delay === 'number') return { ...change, delay: durationText(change.delay) }
   if ('retryIn' in change && typeof change.retryIn === 'number')

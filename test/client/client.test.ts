@@ -186,8 +186,8 @@ test('the client skips a command by its index', async (t) => {
 
 const strange: readonly [what: string, answer: ReturnType<Answers>][] = [
   ['an answer that is not JSON', (response) => void response.writeHead(200).end('<html>')],
-  ['an error page of a proxy', (response) => void response.writeHead(502).end('<html>')],
-  ['an error without a problem document', { status: 500, body: null }],
+  ['the page of another server', (response) => void response.writeHead(404).end('<html>')],
+  ['an error without a problem document', { status: 400, body: null }],
 ]
 for (const [what, answer] of strange) {
   test(`${what} leaves the outcome of a command unknown`, async (t) => {

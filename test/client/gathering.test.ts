@@ -134,6 +134,47 @@ test('writes and reads of keys use their own routes while the cluster is too old
   assert.deepEqual(pathsOf(sidecar).sort(), ['/v1/kv/a', '/v1/kv/b', '/v1/kv/c', '/v1/kv/d', '/v1/reads', '/v1/status'])
 })
 
+const added = { succeeded: true, index: 9, results: [{ id: 'a', existed: false }] }
+const linesOf = ({ body }: Request) => body.split('\n')
+
+for (const [what, first] of [
+  ['gives no answer', null],
+  ['knows no leader', ok({ clusterVersion: 1, leader: null })],
+] as const) {
+  test(`the first calls of a client stay together while the sidecar ${what}`, async (t) => {
+    const { client, sidecar } = await scene(t, [first, ok({ clusterVersion: 6 }), ok({ results: [added, added] })])
+    await Promise.all([1, 2].map((data) => client.queue('q').add(data)))
+    assert.deepEqual(pathsOf(sidecar), ['/v1/status', '/v1/status', '/v1/transactions/batch'])
+  })
+}
+
+test('calls that never learn the version of the cluster have had no effect', async (t) => {
+  const { client, sidecar } = await scene(t, [null])
+  const errors = await Promise.all([1, 2].map((data) => failure(client.queue('q').add(data, { timeoutMs: 200 }))))
+  for (const { code, outcome } of errors) assert.deepEqual([code, outcome], ['no-answer', 'not_applied'])
+  assert.deepEqual([...new Set(pathsOf(sidecar))], ['/v1/status'])
+})
+
+for (const count of [1, 3]) {
+  test(`${count} finishes that a full disk refuses because of their neighbours are sent without them`, async (t) => {
+    const full = { code: 'storage-full', outcome: 'not_applied' }
+    const { client, sidecar } = await scene(t, (request) => {
+      if (request.path === '/v1/status') return ok({ clusterVersion: 6 })
+      const adds = linesOf(request).some((line) => !line.includes('finishJob'))
+      if (request.path.endsWith('batch')) return ok({ results: linesOf(request).map(() => (adds ? full : added)) })
+      return adds ? problem(507, 'storage-full', full) : ok(added)
+    })
+    const finish = (_: unknown, token: number) => client.transaction({ then: [{ finishJob: 'a', token }] })
+    const [error] = await Promise.all([failure(client.queue('q').add(1)), ...Array.from({ length: count }, finish)])
+    assert.deepEqual([error.code, error.outcome], ['storage-full', 'not_applied'])
+    const withFinishes = sidecar.requests.filter(({ body }) => body.includes('finishJob'))
+    assert.deepEqual(
+      withFinishes.map((request) => linesOf(request).length),
+      [count + 1, count],
+    )
+  })
+}
+
 test('reads share one request, and those that did not fit into its answer follow', async (t) => {
   const { client, sidecar } = await scene(t, [ok({ items: [{ value: 1 }, null] }), ok({ value: 3 })])
   assert.deepEqual(await Promise.all(['a', 'b', 'c'].map((key) => client.kv.get(key))), [
