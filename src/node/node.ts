@@ -69,7 +69,7 @@ export class RaftNode implements Node {
 
   /** Call it after `announceStop`. It is described in stopping-workers.ts. */
   outlastWorkers(timeoutMs: number, onWait: () => void): Promise<string | null> {
-    return outlastWorkers(this.#core, this.#parts.reports, timeoutMs, onWait)
+    return outlastWorkers(this.#core, this.#parts, timeoutMs, onWait)
   }
 
   /** Call it before `stop`. Resolves with null when this node has left the cluster, otherwise with the reason. */

@@ -1,8 +1,10 @@
 // A node that is told to stop together with its workers serves until they have finished their jobs. A worker that stops
 // gives up its slots first. Workers that keep their slots continue after a restart, so nothing waits for them.
 
+import { encodeStoreCommand } from '../store/command.ts'
 import type { Core } from './core.ts'
 import type { MemberReports } from './member-reports.ts'
+import type { Routing } from './routing.ts'
 
 /** Time for a worker to give up its slots, and after its last job to end its session. */
 const noticeMs = 500
@@ -21,7 +23,7 @@ export function servesWorkers({ store, voters, options }: Core): boolean {
  */
 export async function outlastWorkers(
   core: Core,
-  reports: MemberReports,
+  { reports, routing }: { readonly reports: MemberReports; readonly routing: Routing },
   timeoutMs: number,
   onWait: () => void,
 ): Promise<string | null> {
@@ -39,11 +41,22 @@ export async function outlastWorkers(
     if (raft.leader !== null) leaderSeenMs = nowMs
     // During an election, a worker cannot give up its slots.
     if (isNeeded || raft.leader === null) quietSinceMs = nowMs
-    if (nowMs - quietSinceMs >= noticeMs) return null
+    if (nowMs - quietSinceMs >= noticeMs) {
+      await earlierWrites(routing, options.raft.electionTimeoutMaxMs)
+      if (!isNeededByStoppingWorker(core, reports)) return null
+      continue
+    }
     if (nowMs - leaderSeenMs > 2 * options.raft.electionTimeoutMaxMs) return isNeeded ? 'it knows no leader' : null
     if (nowMs - startedMs >= timeoutMs || core.state !== 'running') return isNeeded ? 'the time is over' : null
     await new Promise<void>((resolve) => clock.after(checkEveryMs, resolve))
   }
+}
+
+/** On a slow disk, the slots that a worker has given up in time may not be in the store yet. */
+async function earlierWrites(routing: Routing, timeoutMs: number): Promise<void> {
+  const payload = encodeStoreCommand({ op: 'sweep' })
+  // A cluster that cannot write this cannot finish a job either.
+  await routing.propose({ kind: 'store', payload }, 'applied', timeoutMs).catch(() => {})
 }
 
 function isNeededByStoppingWorker(core: Core, reports: MemberReports): boolean {
