@@ -283,6 +283,7 @@ describe('the files for Python and Go', { concurrency: 12, skip: skips.python &&
       'bad-change': /cannot be stored.*extend/,
       huge: /cannot be stored.*MAX_COMMAND_BYTES/,
       nan: /cannot be stored.*json/i,
+      'other-job': /cannot be stored.*no running job/,
       'odd-pause': /too odd/,
       'bad-result': /cannot be stored.*json/i,
       'bad-pause': /too early/,
@@ -385,19 +386,21 @@ describe('the files for Python and Go', { concurrency: 12, skip: skips.python &&
       received += text
       return text
     })
-    for (const id of ['a', 'b']) await s.add(id, 'hang')
-    await s.add('c')
+    await s.add('a', 'hang')
     const worker = s.start('work', '', proxy.url)
-    await Promise.all([worker.says('start a 1'), worker.says('start b 1')])
+    await worker.says('start a 1')
     function isReleased(id: string): boolean {
       const { token } = objectsIn(received, 'token').find((job) => job.id === id) as Fields
       return objectsIn(proxy.sent, 'release').some((finish) => finish.finishJob === id && finish.token === token)
     }
-    await s.ask(`jobs/${s.name}/a`, 'DELETE')
-    await s.offers(1)
     await s.ask(`queues/${s.name}`, 'PUT', { maxRun: '1s', attempts: 1 })
-    await s.jobWhen('b', 'failed')
+    await s.jobWhen('a', 'failed')
+    await s.offers(1)
     await s.ask(`queues/${s.name}`, 'PUT', { maxRun: '1h' })
+    await s.add('b', 'hang')
+    await s.add('c')
+    await worker.says('start b 1')
+    await s.ask(`jobs/${s.name}/b`, 'DELETE')
     await s.offers(0)
     assertHas(await s.jobWhen('c', 'waiting'), { attempts: 0 })
     assert.ok(!['a', 'b'].some(isReleased))

@@ -127,6 +127,8 @@ func work(ctx context.Context) error {
 			return math.NaN(), nil
 		case data == `"own-id"`:
 			job.OnFinish(Change{"addJob": name, "id": job.ID, "data": 0}, Change{"addJob": name, "id": "next", "data": 0, "delay": "1h"})
+		case data == `"other-job"`:
+			job.OnFinish(Change{"finishJob": "missing", "token": 1})
 		case data == `"backoff"`:
 			return nil, &JobError{Message: "busy"}
 		case data == `"again"` && job.Attempt == 1:

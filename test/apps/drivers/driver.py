@@ -103,6 +103,8 @@ def handle(job):
         return float("nan")
     elif job.data == "own-id":
         job.on_finish({"addJob": name, "id": job.id, "data": 0}, {"addJob": name, "id": "next", "data": 0, "delay": "1h"})
+    elif job.data == "other-job":
+        job.on_finish({"finishJob": "missing", "token": 1})
     elif job.data == "backoff":
         raise JobError("busy")
     elif job.data == "again" and job.attempt == 1:

@@ -595,7 +595,14 @@ func (worker *sidecarWorker) finish(job *Job, outcome Change, changes ...Change)
 		problem := &Problem{}
 		errors.As(err, &problem)
 		switch {
-		case err == nil || problem.Code == "job-finished" || problem.Code == "job-passed-on":
+		case err == nil:
+			return nil
+		case problem.Code == "job-finished" || problem.Code == "job-passed-on":
+			for _, change := range changes {
+				if change["finishJob"] != nil {
+					return err // This may be about the other job. If it is not, the failure that follows is refused too.
+				}
+			}
 			return nil
 		case problem.Status == 400 || problem.Status == 413 || problem.Succeeded != nil && problem.Status != 507:
 			return err

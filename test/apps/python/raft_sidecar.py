@@ -521,7 +521,8 @@ class Worker(Session):
             except Problem as problem:
                 code, detail = problem.body.get("code"), problem.body["detail"]
                 if code in ("job-finished", "job-passed-on"):
-                    return None
+                    # This may be about another job. If it is not, the failure that follows is refused too.
+                    return detail if any("finishJob" in change for change in changes) else None
                 if problem.status in (400, 413) or (problem.body.get("succeeded") is False and problem.status != 507):
                     return detail
             if self._is_over:
