@@ -46,6 +46,10 @@ async function* addLines(
   options: EnqueueOptions,
   warn: (sentence: string) => void,
 ): AsyncGenerator<Printed> {
+  if (/^\s*[[{]\s*$/.test(lines[0] ?? ''))
+    throw usageError(
+      "Line 1 begins a value on several lines: give one value per line, as `jq -c '.[]'` does for a list",
+    )
   const dataAt = (at: number) => parseData(lines[at] as string, `Line ${at + 1}`)
   const overhead = JSON.stringify({ addJob: queue.name, ...addOptions(options), data: 0 }).length
   // This also checks every line before the first one is sent.

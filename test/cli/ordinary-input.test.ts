@@ -49,3 +49,10 @@ it('`--json` escapes every control character, and keeps the value', async () => 
   }
   assert.equal(JSON.parse(String(outputs[0])).value, text)
 })
+
+it('`enqueue --lines` says how to turn a formatted list into lines', async () => {
+  assert.match(
+    (await enqueueLines('list', JSON.stringify([{ n: 1 }], null, 2))).stderr,
+    /one value per line, as `jq -c/,
+  )
+})
