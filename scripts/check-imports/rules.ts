@@ -45,6 +45,7 @@ const offline = [
 const nodeTypes = ['node/contract.ts', 'node/peer-messages.ts', 'node/ports.ts']
 
 const folders: Readonly<Record<string, Folder>> = {
+  'cluster-version': { values: [], types: [] },
   errors: { values: [], types: [] },
   json: { values: ['json-mistake', 'json-syntax'], types: [] },
   'json-syntax': { values: [], types: [] },
@@ -171,7 +172,8 @@ function checkFolder(file: string, from: string, imported: Import, target: strin
     return null
   }
   const to = folderOf(target)
-  if (to === null || to === from || target === 'src/main.ts') return null
+  // Every folder may ask what a cluster version brings.
+  if (to === null || to === from || to === 'cluster-version' || target === 'src/main.ts') return null
   const folder = folders[from]
   if (folder === undefined) return `${from} is not in the table of scripts/check-imports/rules.ts: add it`
   const covers = (each: string) => each === '*' || each === to || `src/${each}` === target

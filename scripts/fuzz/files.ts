@@ -5,6 +5,7 @@ import { basename } from 'node:path'
 import { checkContents } from '../../src/cli/check-contents.ts'
 import { entryJson, entryLine } from '../../src/cli/log-entry.ts'
 import { logReport, logScreen } from '../../src/cli/log-report.ts'
+import { since } from '../../src/cluster-version.ts'
 import { exitCodes, FatalError, InvalidSnapshotError, ProposalError } from '../../src/errors.ts'
 import { beginningAfter } from '../../src/founding/beginning.ts'
 import { Cursor } from '../../src/storage/cursor.ts'
@@ -14,7 +15,6 @@ import { checkBackup, restoreDirectory } from '../../src/storage/restore-directo
 import { snapshotId } from '../../src/storage/snapshot-file.ts'
 import { OpenSnapshot } from '../../src/storage/stored-snapshot.ts'
 import { encodeSet, encodeStoreCommand } from '../../src/store/command.ts'
-import { coordinationVersion } from '../../src/store/coordination-command.ts'
 import type { StoreView } from '../../src/store/store.ts'
 import { Random } from '../../test/raft/random.ts'
 import { MemoryDisk } from '../../test/storage/memory-disk.ts'
@@ -65,7 +65,7 @@ async function writtenByNode(hasSnapshot: boolean): Promise<Files> {
   const { node } = lone
   const random = new Random(1)
   const write = (payload: Buffer, key: string) => lone.settles(node.propose({ kind: 'store', payload, key }, timeoutMs))
-  await write(encodeStoreCommand({ op: 'version', version: coordinationVersion }), 'upgrade')
+  await write(encodeStoreCommand({ op: 'version', version: since.coordination }), 'upgrade')
   for (let n = 1; !hasEveryRow(node.store); n++)
     await write(encodeStoreCommand(randomCommand(random, node.store)), `~0123456789abcdef.${n}.${n}`)
   for (let n = 0; n < 12; n++) {

@@ -1,6 +1,7 @@
 // Generates broken and hostile messages of a member. Each message is close to what the attacked node expects, but some
 // of its fields are wrong.
 
+import { clusterVersions } from '../../src/cluster-version.ts'
 import type { ForwardedProposal, PeerMessage } from '../../src/node/peer-messages.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'
 import { spokenVersions } from '../../src/peers/protocol-version.ts'
@@ -306,7 +307,7 @@ export class HostileMessages {
     const add = (chunks: Iterable<Uint8Array>) => {
       for (const chunk of chunks) parts.push(Buffer.from(chunk))
     }
-    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, 6, 7, spokenVersions.newest])}}\nend 1\n`
+    const store = `raft-sidecar-store 1 {"clusterTimeMs":0,"maxKeys":1000,"version":${random.pick([0, ...clusterVersions])}}\nend 1\n`
     add(encoder.addStore(Buffer.from(random.chance(0.8) ? store : random.pick(payloads))))
     if (random.chance(0.5)) add(encoder.addApplication(Buffer.from(random.pick(payloads))))
     add(encoder.end())

@@ -2,9 +2,10 @@
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
-import { type JobState, jobStates, limits } from '../store/coordination-command.ts'
+import { type JobState, jobStates, limits, versionOf } from '../store/coordination-command.ts'
 import { hasEnded, type Job } from '../store/job.ts'
 import type { JobPlace } from '../store/job-table.ts'
+import type { Queue } from '../store/queue.ts'
 import type { StoreView } from '../store/store.ts'
 import { answerJson } from './answer.ts'
 import { refuseBody } from './body.ts'
@@ -40,6 +41,7 @@ export const JobResponse = Type.Object(
       Type.Object({
         outcome: Type.Enum(['done', 'failed', 'released', 'lost', 'timed-out', 'cancelled']),
         error: orNull(Type.String()),
+        stack: Type.Optional(Type.String()),
         endedAt: Type.String({ format: 'date-time' }),
       }),
       { description: 'The last 10 attempts that have ended, oldest first' },
@@ -108,11 +110,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       if (waitMs > 0) reply.raw.once('close', context.streams.take())
       await readStore(context, request)
       const job = await waitForEnd(context, reply, queue, id, waitMs)
-      if (job === undefined)
-        throw new Refusal(
-          'job-not-found',
-          `The queue ${queue} has no job ${quoted(id)}. Ended jobs are kept only for a while.`,
-        )
+      if (job === undefined) throw jobNotFound(context.node.store, queue, id)
       return answerJson(reply, 200, jobJson(context.node.store, queue, job))
     },
   )
@@ -156,13 +154,17 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
     {
       id: 'retryJobs',
       tag: 'jobs',
-      summary: 'Try all failed jobs again',
+      summary: 'Try all failed jobs again, and end the pauses after failed attempts',
       query: WaitQuery,
       params: queueParams,
       answers: { 200: json('The jobs wait', Counted) },
       problems: changeProblems,
     },
-    (request) => changeAll(context, request, 'retry-jobs', queueNameOf(request.params.queue), 'failed'),
+    (request) =>
+      changeAll(context, request, ({ jobs }) => [
+        [{ op: 'end-pauses' }, jobs.pausing.size],
+        [{ op: 'retry-jobs' }, jobs.byState.failed.size],
+      ]),
   )
 
   route(
@@ -171,12 +173,29 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       id: 'removeJobs',
       tag: 'jobs',
       summary: 'Cancel all jobs in one state, or delete them if they have ended',
+      description: 'With the state `done`, the ids that have outlasted their jobs are free again, too.',
       query: Type.Object({ timeout: Timeout, state: State }, closed),
       params: queueParams,
       answers: { 200: json('The jobs are cancelled or deleted', Counted) },
       problems: changeProblems,
     },
-    (request) => changeAll(context, request, 'remove-jobs', queueNameOf(request.params.queue), request.query.state),
+    (request) => {
+      const { state } = request.query
+      return changeAll(context, request, ({ jobs, keptIds }) => [
+        [{ op: 'remove-jobs', state }, jobs.byState[state].size],
+        [{ op: 'free-ids' }, state === 'done' ? keptIds.size : 0],
+      ])
+    },
+  )
+}
+
+export function jobNotFound(store: StoreView, queue: string, id: string): Refusal {
+  const state = store.queues.get(queue)?.keptIds.stateOf(id)
+  return new Refusal(
+    'job-not-found',
+    state === undefined
+      ? `The queue ${queue} has no job ${quoted(id)}. Ended jobs are kept only for a while.`
+      : `The job ${quoted(id)} of ${queue} has ended as ${state}, and only its id is still kept. To read jobs for longer, raise keepResults, maxResults or maxFailed.`,
   )
 }
 
@@ -185,25 +204,34 @@ function jobOf({ params, headers }: FastifyRequest<{ Params: { readonly queue: s
   return { queue: queueNameOf(params.queue), id: nameOf('id', params.id) }
 }
 
+/** A command, and the number of jobs that it concerns. */
+type Step = readonly [
+  { readonly op: 'retry-jobs' | 'end-pauses' | 'free-ids' } | { readonly op: 'remove-jobs'; readonly state: JobState },
+  number,
+]
+
 /**
  * Changes as many jobs as have the state now, a part with each entry. So jobs that fail again at once cannot keep it
  * going.
  */
 async function changeAll(
   context: ApiContext,
-  request: FastifyRequest,
-  op: 'retry-jobs' | 'remove-jobs',
-  queue: string,
-  state: JobState,
+  request: FastifyRequest<{ Params: { readonly queue: string } }>,
+  stepsOf: (queue: Queue) => readonly Step[],
 ) {
+  const queue = queueNameOf(request.params.queue)
   refuseBody(request.headers)
-  const total = (await readStore(context, request)).queues.get(queue)?.jobs.byState[state].size ?? 0
+  const store = await readStore(context, request)
+  const found = store.queues.get(queue)
+  const steps = (found === undefined ? [] : stepsOf(found)).filter(([command]) => store.version >= versionOf(command))
+  const total = steps.reduce((sum, [, count]) => sum + count, 0)
   let count = 0
   try {
-    for (let left = total; left > 0; left -= limits.itemsPerEntry) {
-      count +=
-        (await changeStore(context, request, { op, queue, state, count: Math.min(left, limits.itemsPerEntry) }))
-          .count ?? 0
+    for (const [command, all] of steps) {
+      for (let left = all; left > 0; left -= limits.itemsPerEntry) {
+        const part = { ...command, queue, count: Math.min(left, limits.itemsPerEntry) }
+        count += (await changeStore(context, request, part)).count ?? 0
+      }
     }
   } catch (error) {
     const problem = count === 0 ? null : problemOf(error, request)
@@ -263,9 +291,10 @@ export function jobJson(store: StoreView, queue: string, job: Job): string {
   const { id, state, atMs, group, priority, runs, json } = job
   const first = group === null || hasEnded(job) ? job : store.queues.get(queue)?.jobs.firstOf(group)
   const session = runs.session === null ? undefined : store.sessions.get(runs.session)
-  const history = runs.history.map(({ outcome, error, endedMs }) => ({
+  const history = runs.history.map(({ outcome, error, stack, endedMs }) => ({
     outcome,
     error: error ?? causes[outcome] ?? null,
+    ...(stack !== undefined && { stack }),
     endedAt: timeText(endedMs),
   }))
   const head = JSON.stringify({

@@ -24,7 +24,7 @@ const Settings = Type.Object({
   maxBackoff: Duration('The longest pause; 1h by default'),
   maxRun: Duration('An attempt that takes longer has failed; 1h by default'),
   keepResults: Duration('How long jobs stay when they are done or cancelled; 1h by default'),
-  maxResults: Count('Only this many of them stay, besides those with a chosen id; 100,000 by default'),
+  maxResults: Count('Only this many of them stay for longer than a second; 100,000 by default'),
   maxFailed: Count('The newest failed jobs that stay; 10,000 by default'),
   concurrency: orNull(Count('Running jobs, over all workers; no limit by default')),
   rate: Type.Union([Type.String(), Type.Null()], {

@@ -2,19 +2,14 @@
 
 import type { FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
+import { since } from '../cluster-version.ts'
 import { ProposalError } from '../errors.ts'
 import { jsonProblem } from '../json.ts'
 import type { AppliedCommand, CommittedCommand } from '../node/contract.ts'
 import { encodeStoreCommand } from '../store/command.ts'
-import {
-  type CoordinationCommand,
-  coordinationVersion,
-  limits,
-  type RefusalCode,
-  type Transaction,
-} from '../store/coordination-command.ts'
+import { type CoordinationCommand, limits, type RefusalCode, type Transaction } from '../store/coordination-command.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
-import { encodeLines, linesVersion } from '../store/transaction-lines.ts'
+import { encodeLines } from '../store/transaction-lines.ts'
 import type { TransactionResult } from '../store/transactions.ts'
 import { maxBatchBytes, maxBatchKeyLength, readLines } from './batch.ts'
 import { bodyTypeOf, readProposal, unsupported } from './body.ts'
@@ -121,13 +116,13 @@ const versionPatienceMs = 1000
 
 /** Rejects unless every member understands the commands of coordination-command.ts. */
 export async function requireCoordination({ node }: ApiContext, request: FastifyRequest): Promise<void> {
-  if (node.store.version >= coordinationVersion) return
+  if (node.store.version >= since.coordination) return
   const timeoutMs = timeoutMsOf((request.query as { readonly timeout?: string }).timeout)
   await node.readBarrier('store', timeoutMs)
   if (node.store.version === 0)
     await node.waitCommitted(node.store.appliedIndex, Math.min(timeoutMs, versionPatienceMs))
-  if (node.store.version >= coordinationVersion) return
-  const need = `This request needs cluster version ${coordinationVersion}, and the cluster has ${node.store.version}`
+  if (node.store.version >= since.coordination) return
+  const need = `This request needs cluster version ${since.coordination}, and the cluster has ${node.store.version}`
   throw new Refusal(
     'upgrade-pending',
     `${need}: start this release on every member. \`raft-sidecar status\` shows which ones differ or are missing.`,
@@ -255,7 +250,7 @@ export function keyReused(): Refusal {
 
 /** A repeat with an ordinary key is compared byte for byte, also across an upgrade. So its form never changes. */
 function transactionsPayload({ node }: ApiContext, key: string | null, list: readonly Transaction[]): Buffer {
-  const isShort = node.store.version >= linesVersion && (key === null || node.store.isNumbered(key))
+  const isShort = node.store.version >= since.shortForms && (key === null || node.store.isNumbered(key))
   return withinLimit(isShort ? encodeLines(list) : encodeStoreCommand({ op: 'transactions', list }))
 }
 

@@ -61,6 +61,9 @@ export const finishFields = {
   error: Type.Optional(
     Type.String({ description: `The attempt has failed. The first ${limits.errorLength} characters are kept` }),
   ),
+  stack: Type.Optional(
+    Type.String({ description: `With \`error\`: its stack. The first ${limits.stackLength} characters are kept` }),
+  ),
   retryIn: Type.Optional(Duration('With `error`: the pause before the next attempt, or `never`')),
   release: Type.Optional(Type.Literal(true, { description: 'Gives the job back. This does not count as an attempt' })),
 }
@@ -215,11 +218,13 @@ export function finishOf(
   texts: readonly string[],
   what: string,
 ): FinishJob {
-  const { token, queue, result, error, retryIn, release } = fields
+  const { token, queue, result, error, stack, retryIn, release } = fields
   if ([result, error, release].filter((one) => one !== undefined).length > 1)
     throw new Refusal('invalid-command', `${what} has more than one of result, error and release: give one of them.`)
-  if (retryIn !== undefined && error === undefined)
-    throw new Refusal('invalid-command', `${what} has \`retryIn\` without \`error\`: say what went wrong.`)
+  if ((retryIn ?? stack) !== undefined && error === undefined) {
+    const field = retryIn === undefined ? 'stack' : 'retryIn'
+    throw new Refusal('invalid-command', `${what} has \`${field}\` without \`error\`: say what went wrong.`)
+  }
   return {
     op: 'finish',
     id: nameOf('id', id),
@@ -227,9 +232,14 @@ export function finishOf(
     queue: queue === undefined ? undefined : queueNameOf(queue),
     outcome: release ? 'released' : error === undefined ? 'done' : 'failed',
     json: result === undefined ? undefined : texts[result as number],
-    error: error?.slice(0, limits.errorLength).replace(/\p{Surrogate}/gu, '\uFFFD'),
+    error: shortened(error, limits.errorLength),
+    stack: shortened(stack, limits.stackLength),
     retryInMs: retryIn === undefined ? undefined : retryIn === 'never' ? null : durationOf('retryIn', retryIn),
   }
+}
+
+function shortened(text: string | undefined, maxLength: number): string | undefined {
+  return text?.slice(0, maxLength).replace(/\p{Surrogate}/gu, '\uFFFD')
 }
 
 function keyOf(key: string, what: string): string {

@@ -6,6 +6,8 @@ import type { Configuration, Member } from '../raft/configuration.ts'
 import type { CommandKind, EntryId } from '../raft/entry.ts'
 import type { RoleName } from '../raft/work.ts'
 import type { CoordinationResult } from '../store/coordination.ts'
+import type { Job } from '../store/job.ts'
+import type { JobChange } from '../store/queues.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
 import type { WaitReason } from './problems/problem.ts'
 
@@ -458,7 +460,7 @@ export interface SessionListener {
   event(event: SessionEvent): void
 }
 
-/** All else that a session does is a command of the store. The store must have `coordinationVersion`. */
+/** All else that a session does is a command of the store. The store must have `since.coordination`. */
 export interface NodeSessions {
   /** `id` must be new and random. The session ends unless it gets a stream within 10 s. Rejects with ProposalError. */
   open(id: string, label: string | null, timeoutMs: number): Promise<CoordinationResult>
@@ -510,6 +512,12 @@ export interface Node {
    * is aborted. Rejects with ReadError.
    */
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number>
+  /**
+   * Calls `changed` for each change of a job of this queue from now on, in order. A snapshot that replaces the store
+   * causes no call. The call is part of the node's loop, so it must return quickly and not throw. Returns a function
+   * that ends the calls.
+   */
+  watchJobs(queue: string, changed: (job: Job, change: JobChange) => void): () => void
   /** A client reads the store without a barrier. A node that was unused then keeps its store more current. */
   noteLocalRead(): void
   /**

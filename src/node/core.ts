@@ -11,6 +11,7 @@ import type { NextTurn } from '../store/snapshot.ts'
 import { type Digest, Store } from '../store/store.ts'
 import { Clocks } from './clocks.ts'
 import type { LeaderView, Reader } from './contract.ts'
+import { JobWatchers } from './job-watchers.ts'
 import type {
   Beginning,
   Clock,
@@ -98,6 +99,7 @@ export interface Turns {
 type State = 'new' | 'running' | 'stopping' | 'stopped'
 
 export class Core {
+  readonly jobWatchers = new JobWatchers()
   readonly options: NodeOptions
   readonly startedMs: number
   /** Identifies the entries of this process's clients. */

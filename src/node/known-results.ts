@@ -2,7 +2,7 @@
 // from here, and so does one whose own answer was lost.
 
 import type { EntryId } from '../raft/entry.ts'
-import type { KeyedCommand } from '../store/idempotency-table.ts'
+import { forgottenResult, type KeyedCommand } from '../store/idempotency-table.ts'
 import type { Store, StoreResult } from '../store/store.ts'
 import type { Contacts } from './contacts.ts'
 import type { CommandResult } from './contract.ts'
@@ -37,6 +37,8 @@ export function knownResult(
   if (answer?.type === 'known') return { type: 'known', result: answer.json }
   const first = firstWithKey(key, id, store)
   if (first === null) return { type: 'lost', why: 'its key has expired' }
+  if (first.resultJson === forgottenResult)
+    return { type: 'lost', why: 'it was long, and newer results have taken its room (MAX_IDEMPOTENCY_KEYS)' }
   if (first.resultJson !== null) return { type: 'known', result: JSON.parse(first.resultJson) as StoreResult }
   if (answer?.type === 'too-long') return { type: 'lost', why: 'it was longer than the 4 KiB that are kept' }
   return { type: 'unknown' }

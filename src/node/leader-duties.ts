@@ -1,11 +1,11 @@
 // Changes of the store that the leader proposes itself, one at a time.
 
+import { since } from '../cluster-version.ts'
 import { encodeStoreCommand, type StoreCommand } from '../store/command.ts'
-import { coordinationVersion } from '../store/coordination-command.ts'
 import type { Core } from './core.ts'
 import type { Routing } from './routing.ts'
 
-type Duty = Extract<StoreCommand, { readonly op: 'limit' | 'limit-bytes' | 'release' | 'version' }>
+type Duty = Extract<StoreCommand, { readonly op: 'limit' | 'limit-bytes' | 'disk-full' | 'release' | 'version' }>
 
 /** A hold is released after this time, because the node that should have decided about the command has failed. */
 const maxHoldMs = 30_000
@@ -42,7 +42,9 @@ export class LeaderDuties {
     // This node's limits apply to all nodes while this node leads.
     const { maxIdempotencyKeys: maxKeys, maxStoreBytes: maxBytes } = options.limits
     if (store.maxKeys !== maxKeys || this.#isTimeUnknown(clusterTimeMs)) return { op: 'limit', maxKeys }
-    if (store.version >= coordinationVersion && store.maxBytes !== maxBytes) return { op: 'limit-bytes', maxBytes }
+    if (store.version >= since.coordination && store.maxBytes !== maxBytes) return { op: 'limit-bytes', maxBytes }
+    const { isFull } = options.storage
+    if (store.version >= since.fairBlame && store.isDiskFull !== isFull) return { op: 'disk-full', isFull }
     const abandoned = store.skips.held.find((hold) => clusterTimeMs - hold.clusterTimeMs >= maxHoldMs)
     return abandoned === undefined ? null : { op: 'release', index: abandoned.index }
   }

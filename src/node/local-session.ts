@@ -2,6 +2,7 @@
 // what it has told, so it also continues after a restart or a snapshot. It frees a lock only when the client can no
 // longer believe that it holds it.
 
+import { since } from '../cluster-version.ts'
 import { encodeStoreCommand } from '../store/command.ts'
 import type { CoordinationCommand } from '../store/coordination-command.ts'
 import type { Claim } from '../store/locks.ts'
@@ -13,6 +14,8 @@ import type { Routing } from './routing.ts'
 /** These are not settings, because members with different values would break the proof in sessions.ts. */
 export const validMs = 7500
 export const freeAfterMs = 10_000
+/** A session gets no further jobs when its client or its node has not been heard for this long. */
+export const silentAfterMs = 3000
 
 const proposalTimeoutMs = 5000
 
@@ -115,6 +118,18 @@ export class LocalSession {
     for (const { lock, claim, fencingToken: token, freeMs } of this.#lost.values()) {
       if (nowMs >= freeMs) this.#propose({ op: 'unlock', ...own, lock, claim, token })
     }
+    this.#reportSilence(nowMs)
+  }
+
+  /** A late copy of either entry does no harm, because the next tick corrects it. */
+  #reportSilence(nowMs: number): void {
+    const { store } = this.#core
+    if (store.version < since.fairBlame || !this.isOpenHere) return
+    const isSilent = nowMs - (this.#endMs - freeAfterMs) >= silentAfterMs
+    // The leader would silence the session again if it had not heard this node.
+    const isHeard = this.#stream?.state === 'valid' && nowMs - this.#confirmedMs < silentAfterMs
+    if (isSilent !== store.sessions.isSilent(this.#id) && (isSilent || isHeard))
+      this.#propose({ op: 'silence', sessions: [this.#id], isSilent })
   }
 
   #validUntilMs({ pingMs }: Stream): number {

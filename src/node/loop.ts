@@ -231,6 +231,7 @@ export class Loop implements Turns {
     const savedId = saves.takeSaved()
     if (savedId !== null) raft.step(nowMs, { type: 'saved', id: savedId })
     for (const input of this.core.takeInputs()) raft.step(nowMs, input)
+    this.parts.timekeeper.silenceEarlierSessions(nowMs)
     if (isTick) this.#tick(nowMs)
     routing.proposeWaiting(nowMs)
     readers.catchUp()

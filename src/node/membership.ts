@@ -5,8 +5,9 @@
 // undone it. A copy counts only in the term in which it was sent, and the leader of that term remembers what it has
 // answered.
 
+import { since } from '../cluster-version.ts'
 import { MembershipError } from '../errors.ts'
-import { managedVersion, nodeName } from '../raft/configuration.ts'
+import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { ChangedMembership, MembershipChange } from './contract.ts'
 import type { Core } from './core.ts'
@@ -53,7 +54,7 @@ export class Membership {
   async change(change: MembershipChange, timeoutMs: number, isDryRun: boolean): Promise<ChangedMembership> {
     if (change.kind === 'voters') {
       // A leader of an earlier release would not understand the order.
-      if (this.#core.store.version < managedVersion) {
+      if (this.#core.store.version < since.managedVoters) {
         const why = 'not every member runs a release that offers this. `raft-sidecar status` names them'
         throw new MembershipError('upgrade-pending', `Cannot set the number of voters: ${why}`)
       }

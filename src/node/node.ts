@@ -24,6 +24,7 @@ import type {
   TakenSnapshot,
 } from './contract.ts'
 import type { Core, NodeOptions } from './core.ts'
+import type { JobWatcher } from './job-watchers.ts'
 import { transferLeadership } from './leadership-transfer.ts'
 import { leave } from './leaving.ts'
 import { Loop } from './loop.ts'
@@ -130,6 +131,10 @@ export class RaftNode implements Node {
 
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number> {
     return this.#parts.reads.waitCommitted(after, timeoutMs, signal)
+  }
+
+  watchJobs(queue: string, changed: JobWatcher): () => void {
+    return this.#core.jobWatchers.add(queue, changed)
   }
 
   noteLocalRead(): void {

@@ -114,7 +114,7 @@ export interface CommandStateResponse extends Envelope {
   readonly state: CommandState
 }
 
-/** Asks for committed entries, from `managedVersion` on. It replaces the sender's last request. See relay.ts. */
+/** Asks for committed entries, from `since.managedVoters` on. It replaces the sender's last request. See relay.ts. */
 export interface FetchEntries extends Envelope {
   readonly type: 'FetchEntries'
   readonly fetchId: number
@@ -136,7 +136,7 @@ export interface MemberReportMessage extends Envelope {
   readonly progress: readonly ReportedMember[]
 }
 
-/** Reports of members to which the receiver may have no connection, from `managedVersion` on. */
+/** Reports of members to which the receiver may have no connection, from `since.managedVoters` on. */
 export interface RelayedReports extends Envelope {
   readonly type: 'RelayedReports'
   readonly reports: readonly RelayedReport[]

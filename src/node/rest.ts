@@ -60,7 +60,7 @@ export class Rest {
     const { raft, store } = this.#core
     const { scheduler, timekeeper, usefulLeader } = this.#neighbours
     if (role.transfer !== null || usefulLeader.isWatching || !raft.holdsQuorum(nowMs)) return 0
-    const restMs = Math.min(role.heartbeatDueMs + 1 - nowMs, timekeeper.silentAtMs - nowMs, longestMs)
+    const restMs = Math.min(role.heartbeatDueMs + 1 - nowMs, timekeeper.silentAtMs(nowMs) - nowMs, longestMs)
     const clusterTimeMs = nowMs + restMs + role.clusterTimeOffsetMs
     const timestampMs = Math.max(this.#core.unixMs(), store.now.timestampMs) + restMs
     return store.isDue({ clusterTimeMs, timestampMs }) || !scheduler.isIdleThrough(timestampMs) ? 0 : restMs

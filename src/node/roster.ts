@@ -1,6 +1,7 @@
 // The leader observes the members, and appends the changes that voter-plan.ts asks for.
 
-import { type Member, managedVersion, nodeName } from '../raft/configuration.ts'
+import { since } from '../cluster-version.ts'
+import { type Member, nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Leader } from '../raft/role.ts'
 import type { Contacts } from './contacts.ts'
@@ -52,8 +53,8 @@ export class Roster {
     if (report.isLeaving) this.#planned = null
     // A member with a newer term ignores what followers relay, until its refusal has made this leader step down. A
     // member of an earlier release cannot fetch, and learns from the log that it is too old.
-    const version = this.#core.peer(id)?.version ?? managedVersion
-    if (this.#core.isManaged && (term > raft.currentTerm || version < managedVersion))
+    const version = this.#core.peer(id)?.version ?? since.managedVoters
+    if (this.#core.isManaged && (term > raft.currentTerm || version < since.managedVoters))
       this.#core.enqueue({ type: 'replicateTo', id })
   }
 
@@ -63,7 +64,7 @@ export class Roster {
     const { index, configuration } = raft.log.configuration
     const { heartbeatIntervalMs, replaceAfterMs } = options.raft
     const isPlanned = this.#planned?.index === index && nowMs - this.#planned.atMs < heartbeatIntervalMs / 2
-    if (store.version < managedVersion || isPlanned || raft.commitIndex < index) return
+    if (store.version < since.managedVoters || isPlanned || raft.commitIndex < index) return
     this.#planned = { index, atMs: nowMs }
     if (this.#term !== raft.currentTerm) {
       this.#term = raft.currentTerm

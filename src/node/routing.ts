@@ -7,7 +7,6 @@ import { isMember } from '../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../raft/entry.ts'
 import type { ProposalRefusal } from '../raft/work.ts'
 import { addsData, encodeStoreCommand, storeCommandProblem } from '../store/command.ts'
-import type { CoordinationCommand } from '../store/coordination-command.ts'
 import type { AppliedCommand, NewCommand } from './contract.ts'
 import type { Core } from './core.ts'
 import {
@@ -283,7 +282,7 @@ function freesSpace({ kind, payload }: Proposal): boolean {
 }
 
 /** A change of the store for `appendOwn`. */
-export function ownChange(command: CoordinationCommand): Proposal {
+export function ownChange(command: Parameters<typeof encodeStoreCommand>[0]): Proposal {
   return { kind: 'store', origin: 0, sequence: 0, key: null, traceparent: null, payload: encodeStoreCommand(command) }
 }
 

@@ -161,7 +161,8 @@ export class StoreApplier {
   }
 
   #apply(entries: readonly Entry[]): void {
-    const results = entries.map((entry) => this.#core.store.apply(entry))
+    const { store, jobWatchers } = this.#core
+    const results = jobWatchers.during(store.queues, () => entries.map((entry) => store.apply(entry)))
     this.#checkVersion()
     this.#scheduleWatch.applied(entries, this.#core.store.schedules)
     this.#core.guard(() => this.#readers.storeApplied(entries, results))

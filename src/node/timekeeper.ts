@@ -1,9 +1,10 @@
-// The store learns the time only from entries. So the leader appends one when something is due, and one when a member
-// with sessions has been silent for too long. The proof in sessions.ts relies on this file.
+// The store learns the time only from entries. So the leader appends one when something is due, and when a member with
+// sessions is silent: first its sessions get no more jobs, and then they end. The proof in sessions.ts relies on this.
 
+import { since } from '../cluster-version.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Core } from './core.ts'
-import { freeAfterMs } from './local-session.ts'
+import { freeAfterMs, silentAfterMs } from './local-session.ts'
 import { ownChange, type Routing } from './routing.ts'
 
 /**
@@ -24,6 +25,9 @@ export class Timekeeper {
   /** Index of the last entry that ends the sessions of a member. */
   readonly #endIndexes = new Map<NodeId, number>()
   #sweepIndex = 0
+  #silenceIndex = 0
+  /** The last term in which this leader has silenced the sessions of earlier clusters. */
+  #checkedTerm = 0
 
   constructor(core: Core, routing: Routing) {
     this.#core = core
@@ -40,9 +44,30 @@ export class Timekeeper {
     return this.#term !== currentTerm || (this.#endIndexes.get(from) ?? 0) <= commitIndex
   }
 
-  /** When the first member with sessions will have been silent for too long. */
-  get silentAtMs(): number {
-    return Math.min(...this.#heardMs.values()) + freeAfterMs
+  /** When the silence of a member with sessions needs the next entry. */
+  silentAtMs(nowMs: number): number {
+    const times = [...this.#heardMs.values()].map(
+      (ms) => ms + (ms + silentAfterMs > nowMs ? silentAfterMs : freeAfterMs),
+    )
+    return Math.min(...times)
+  }
+
+  /**
+   * Sessions of a restored or recovered cluster never return. Call this in each turn before the leader appends anything
+   * else, because any entry could give them jobs.
+   */
+  silenceEarlierSessions(nowMs: number): void {
+    const { raft, store, beginning } = this.#core
+    const { role, currentTerm } = raft
+    if (this.#checkedTerm === currentTerm || role.name !== 'leader' || store.appliedIndex < role.noopIndex) return
+    const sessions = store.sessions
+      .all()
+      .filter((session) => session.state === 'open' && session.beginning !== beginning.index && !session.isSilent)
+      .map(({ id }) => id)
+    // The backup may be of an earlier release. A new cluster has only this member, so the version can rise now.
+    const version = sessions.length === 0 ? 0 : Math.max(store.version, this.#core.commonVersion() ?? 0)
+    const changes = [ownChange({ op: 'version', version }), ownChange({ op: 'silence', sessions, isSilent: true })]
+    if (version < since.fairBlame || this.#routing.appendOwn(changes, nowMs) !== null) this.#checkedTerm = currentTerm
   }
 
   /** Call this only on a leader that a quorum confirms, and whose store has applied the first entry of its term. */
@@ -52,9 +77,10 @@ export class Timekeeper {
       this.#term = currentTerm
       this.#heardMs.clear()
       this.#endIndexes.clear()
-      this.#sweepIndex = 0
+      this.#sweepIndex = this.#silenceIndex = 0
     }
     this.#endSilentMembers(nowMs)
+    this.#silenceMembers(nowMs)
     this.#sweep(nowMs, clusterTimeMs)
   }
 
@@ -69,6 +95,18 @@ export class Timekeeper {
       this.#endIndexes.set(member, index)
       this.#heardMs.delete(member)
     }
+  }
+
+  /** The member itself ends the silence of its sessions: see local-session.ts. */
+  #silenceMembers(nowMs: number): void {
+    const { store } = this.#core
+    if (store.version < since.fairBlame || store.appliedIndex < this.#silenceIndex) return
+    const silent = [...this.#heardMs].filter(([, heardMs]) => nowMs - heardMs >= silentAfterMs)
+    const sessions = silent
+      .flatMap(([member]) => store.sessions.idsOf(member))
+      .filter((id) => !store.sessions.isSilent(id))
+    if (sessions.length === 0) return
+    this.#silenceIndex = this.#routing.appendOwn([ownChange({ op: 'silence', sessions, isSilent: true })], nowMs) ?? 0
   }
 
   #sweep(nowMs: number, clusterTimeMs: number): void {

@@ -2,6 +2,7 @@
 // the mark and the versions of its sender. Later versions only append fields to a greeting, and every version ignores
 // the fields that it does not know.
 
+import { newestVersion, oldestVersion } from '../cluster-version.ts'
 import { ProtocolError } from './frames.ts'
 import type { Fields } from './header.ts'
 
@@ -10,7 +11,7 @@ export interface VersionRange {
   readonly newest: number
 }
 
-export const spokenVersions: VersionRange = { oldest: 5, newest: 8 }
+export const spokenVersions: VersionRange = { oldest: oldestVersion, newest: newestVersion }
 
 const mark = 'raft-sidecar'
 /** Greetings of earlier versions name only one version. */

@@ -23,14 +23,11 @@ export interface Member {
 
 export interface Configuration {
   readonly members: readonly Member[]
-  /** Absent until every member supports `managedVersion`. */
+  /** Absent until every member supports `since.managedVoters`. */
   readonly maxVoters?: number
   /** Former members that may return with their data, because no operator has removed them. Oldest first. */
   readonly departed?: readonly Pick<Member, 'id' | 'role'>[]
 }
-
-/** The cluster version that introduced `maxVoters`, `standby`, and all that depends on `isManaged`. */
-export const managedVersion = 7
 
 /**
  * Whether the leader chooses the voters (node/voter-plan.ts), and replicates only to them. The other members then fetch

@@ -130,13 +130,17 @@ function jsonTextsOf(command: StoreCommand): readonly string[] {
 }
 
 /**
- * Whether the command brings new data. All other commands are small or free space, so they are possible on a full disk.
+ * Whether the command brings new data. All other commands are small, free space or let a backlog drain, so they may use
+ * the reserve of a full disk.
  */
 export function addsData(payload: Uint8Array): boolean {
   const command = parseStoreCommand(payload)
   if (command?.op !== 'transactions')
     return command?.op === 'set' || command?.op === 'schedule' || command?.op === 'lock'
-  return command.list.some(({ changes }) => changes.some(({ op }) => op === 'set' || op === 'add'))
+  return command.list.some(
+    ({ changes }) =>
+      changes.some(({ op }) => op === 'set' || op === 'add') && !changes.some(({ op }) => op === 'finish'),
+  )
 }
 
 /**

@@ -2,13 +2,9 @@
 // transaction-lines.ts. The JSON of users is a string in a command, so that it stays exactly as it was sent. The limits
 // here decide what `apply` does: changing one needs a new cluster version.
 
+import { since } from '../cluster-version.ts'
 import { isIndex, isWellFormed } from '../json.ts'
 import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, type ValueOf } from './shape.ts'
-
-/** The cluster version that introduced these commands and numbered keys. */
-export const coordinationVersion = 6
-/** The cluster version from which `retry-job` also ends the pause after a failed attempt. */
-export const retryNowVersion = 8
 
 export const limits = {
   /** Conditions, and changes, of one transaction. */
@@ -27,6 +23,7 @@ export const limits = {
   count: 10_000_000,
   nameLength: 200,
   errorLength: 2000,
+  stackLength: 8000,
   durationMs: 10 * 366 * 24 * 60 * 60 * 1000,
   /** The end of the year 9999. */
   unixMs: 253_402_300_799_999,
@@ -35,6 +32,7 @@ export const limits = {
 export const name = text(1, limits.nameLength)
 export const priority = integer(-limits.count, limits.count)
 export const errorText = text(0, limits.errorLength)
+export const stackText = text(0, limits.stackLength)
 export const unixMs = integer(0, limits.unixMs)
 const key = text(1, 1024)
 const durationMs = integer(0, limits.durationMs)
@@ -79,6 +77,7 @@ const FinishJob = object({
   outcome: oneOf('done', 'failed', 'released'),
   json: optional(jsonText),
   error: optional(errorText),
+  stack: optional(stackText),
   /** Replaces the back-off of the queue. Null: the job gets no further attempt. */
   retryInMs: optional(orNull(durationMs)),
 })
@@ -141,6 +140,8 @@ export const CoordinationCommand = either(
   /** Tells the store the time, and lets it do what is due. */
   object({ op: oneOf('sweep') }),
   object({ op: oneOf('limit-bytes'), maxBytes: isIndex }),
+  /** While the leader's disk is full, it may refuse finishes. So `maxRun` does not count. */
+  object({ op: oneOf('disk-full'), isFull: flag }),
 
   /** See Session. */
   object({
@@ -156,6 +157,8 @@ export const CoordinationCommand = either(
   object({ op: oneOf('end-session'), session: name, isOrderly: flag, run: optional(isIndex) }),
   /** Ends all sessions of a member that the leader does not hear. */
   object({ op: oneOf('end-member'), member: name }),
+  /** A silent session keeps what it has, and gets no further jobs. */
+  object({ op: oneOf('silence'), sessions: listOf(name, limits.sessions), isSilent: flag }),
 
   /** See Claim. Without `waits`, the command is refused when the lock is held. */
   object({ op: oneOf('lock'), lock: name, session: name, claim: name, waits: flag }),
@@ -176,7 +179,7 @@ export const CoordinationCommand = either(
   /** Cancels a job that has not ended, and deletes one that has. */
   object({ op: oneOf('remove-job'), queue: isPlainName, id: name }),
   object({ op: oneOf('retry-job'), queue: isPlainName, id: name }),
-  /** Both concern at most the `count` oldest jobs. */
+  /** Each of these four concerns at most the `count` oldest jobs, or kept ids. */
   object({
     op: oneOf('remove-jobs'),
     queue: isPlainName,
@@ -184,6 +187,8 @@ export const CoordinationCommand = either(
     count: integer(0, limits.itemsPerEntry),
   }),
   object({ op: oneOf('retry-jobs'), queue: isPlainName, count: integer(0, limits.itemsPerEntry) }),
+  object({ op: oneOf('free-ids'), queue: isPlainName, count: integer(0, limits.itemsPerEntry) }),
+  object({ op: oneOf('end-pauses'), queue: isPlainName, count: integer(0, limits.itemsPerEntry) }),
 
   /** `json` is the command, or the data of the job. */
   object({ op: oneOf('schedule'), ...scheduleFields, json: jsonText }),
@@ -192,6 +197,18 @@ export const CoordinationCommand = either(
   object({ op: oneOf('due'), name: isPlainName, dueMs: orNull(unixMs), throughMs: unixMs }),
 )
 export type CoordinationCommand = ValueOf<typeof CoordinationCommand>
+
+const laterOps: Partial<Record<CoordinationCommand['op'], number>> = {
+  'disk-full': since.fairBlame,
+  silence: since.fairBlame,
+  'free-ids': since.fairBlame,
+  'end-pauses': since.fairBlame,
+}
+
+/** The cluster version that a command needs. Below it, the command is as invalid as it is for an earlier release. */
+export function versionOf({ op }: Pick<CoordinationCommand, 'op'>): number {
+  return laterOps[op] ?? since.coordination
+}
 
 /** The entry that the store applies, or has applied last. Neither time goes back. */
 export interface Now {

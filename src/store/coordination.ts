@@ -1,15 +1,10 @@
 // Applies the commands of coordination-command.ts to the tables.
 
-import {
-  type Budget,
-  type CoordinationCommand,
-  type JobState,
-  limits,
-  type RefusalCode,
-  retryNowVersion,
-} from './coordination-command.ts'
+import { since } from '../cluster-version.ts'
+import { type Budget, type CoordinationCommand, limits, type RefusalCode } from './coordination-command.ts'
 import type { Job } from './job.ts'
-import { scheduleBytes } from './schedules.ts'
+import type { JobPlace } from './job-table.ts'
+import type { Ordered } from './ordered.ts'
 import type { Tables } from './tables.ts'
 import { type TransactionResult, transact } from './transactions.ts'
 
@@ -48,6 +43,9 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
     case 'limit-bytes':
       tables.maxBytes = command.maxBytes
       return done
+    case 'disk-full':
+      tables.isDiskFull = command.isFull
+      return done
 
     case 'open-session': {
       const { session: id, member, run, beginning, label } = command
@@ -69,6 +67,10 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
       for (const id of sessions.idsOf(command.member)) sessions.end(id, 'lost')
       tables.freeEnded(budget)
       return done
+    case 'silence':
+      for (const id of command.sessions) sessions.setSilent(id, command.isSilent)
+      queues.followSilence()
+      return done
 
     case 'lock':
       return lock(tables, command)
@@ -88,33 +90,49 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
     case 'work':
       if (!sessions.isOpen(command.session)) return 'session-ended'
       if (!queues.hasRoomFor(command.queue)) return 'too-many-queues'
-      queues.change(command.queue).workers.setSlots(command.session, command.slots)
+      queues.change(command.queue).workers.setSlots(command.session, command.slots, sessions.isSilent(command.session))
       return done
     case 'configure':
       if (!queues.hasRoomFor(command.queue)) return 'too-many-queues'
       queues.change(command.queue).configure(command.settings)
       return done
     case 'remove-job': {
-      const job = queues.get(command.queue)?.jobs.get(command.id)
-      if (job !== undefined) queues.change(command.queue).remove(job, now)
-      return { ok: true, existed: job !== undefined }
+      if (!queues.get(command.queue)?.usesId(command.id)) return { ok: true, existed: false }
+      const queue = queues.change(command.queue)
+      const job = queue.jobs.get(command.id)
+      if (job === undefined) queue.keptIds.delete(command.id)
+      else queue.remove(job, now)
+      return { ok: true, existed: true }
     }
     case 'retry-job': {
       const job = queues.get(command.queue)?.jobs.get(command.id)
       if (job === undefined) return 'job-not-found'
-      const isPausing = job.state === 'delayed' && job.runs.attempts > 0 && tables.version >= retryNowVersion
+      const isPausing = job.state === 'delayed' && job.runs.attempts > 0 && tables.version >= since.retryNow
       if (isPausing) queues.change(command.queue).endPause(job, now)
       else if (job.state === 'failed') queues.change(command.queue).retry(job, ++queues.sequence, now)
       else return 'job-not-failed'
       return { ok: true, count: 1 }
     }
     case 'remove-jobs': {
-      const jobs = oldestJobs(tables, command, command.state)
+      const jobs = oldest(queues.get(command.queue)?.jobs.byState[command.state], command.count)
       for (const job of jobs) queues.change(command.queue).remove(job, now)
       return { ok: true, count: jobs.length }
     }
+    case 'free-ids': {
+      const count = Math.min(command.count, queues.get(command.queue)?.keptIds.size ?? 0)
+      for (let left = count; left > 0; left--) {
+        const { keptIds } = queues.change(command.queue)
+        keptIds.delete(keptIds.first?.[0] as string)
+      }
+      return { ok: true, count }
+    }
+    case 'end-pauses': {
+      const jobs = oldest(queues.get(command.queue)?.jobs.pausing, command.count)
+      for (const job of jobs) queues.change(command.queue).endPause(job, now)
+      return { ok: true, count: jobs.length }
+    }
     case 'retry-jobs': {
-      const jobs = oldestJobs(tables, command, 'failed')
+      const jobs = oldest(queues.get(command.queue)?.jobs.byState.failed, command.count)
       for (const job of jobs) queues.change(command.queue).retry(job, ++queues.sequence, now)
       return { ok: true, count: jobs.length }
     }
@@ -122,8 +140,8 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
     case 'schedule': {
       const old = schedules.get(command.name)
       if (old === undefined && schedules.size >= limits.schedules) return 'too-many-schedules'
-      if (!tables.hasRoom(scheduleBytes(command) - scheduleBytes(old))) return 'store-full'
-      schedules.define(command, now)
+      if (!tables.hasRoom(schedules.growthOf(command, tables.countsWide))) return 'store-full'
+      schedules.define(command, now, tables.version)
       return { ok: true, existed: old !== undefined }
     }
     case 'unschedule':
@@ -151,13 +169,9 @@ function lock({ sessions, locks, now }: Tables, command: Command<'lock'>): Coord
   return done
 }
 
-function oldestJobs(
-  { queues }: Tables,
-  { queue, count }: Command<'remove-jobs' | 'retry-jobs'>,
-  state: JobState,
-): readonly Job[] {
+function oldest(all: Ordered<Job, JobPlace> | undefined, count: number): readonly Job[] {
   const jobs: Job[] = []
-  for (const job of queues.get(queue)?.jobs.byState[state].from({ atMs: 0, sequence: 0 }) ?? []) {
+  for (const job of all?.from({ atMs: 0, sequence: 0 }) ?? []) {
     if (jobs.length === count) break
     jobs.push(job)
   }

@@ -1,6 +1,8 @@
 // The idempotency keys of the last day, in log order, so that the oldest key always expires first. Age is counted in
-// cluster time, because a wrong wall clock or an outage must not use it up.
+// cluster time, because a wrong wall clock or an outage must not use it up. Long results have a limit of their own.
+// Above it, the oldest ones are forgotten and their keys stay, so that a repeat is refused and takes no effect.
 
+import { since } from '../cluster-version.ts'
 import type { EntryId } from '../raft/entry.ts'
 
 export interface KeyedCommand {
@@ -18,6 +20,9 @@ export const keyLifetimeMs = 24 * 60 * 60 * 1000
 /** Every key is kept for at least this long, even above the limit, so that a client can repeat its request. */
 export const minKeyLifetimeMs = 60 * 1000
 
+/** Stands for a result that took too much memory. */
+export const forgottenResult = '{"forgotten":true}'
+
 /** How many keys a command counts for. The long result of a transaction takes the memory of several. */
 export function weightOf({ resultJson }: KeyedCommand): number {
   return 1 + ((resultJson?.length ?? 0) >> 8)
@@ -28,6 +33,8 @@ export class IdempotencyTable {
   /** In log order. Commands before `#oldest` have expired. */
   #queue: KeyedCommand[] = []
   #oldest = 0
+  /** No command before this position has a long result. */
+  #oldestLong = 0
   #weight = 0
 
   get weight(): number {
@@ -54,10 +61,19 @@ export class IdempotencyTable {
     this.#weight += weightOf(command)
   }
 
-  expire(clusterTimeMs: number, maxKeys: number): void {
+  /** When the table is at a limit: the cluster time of the command that must give way next. */
+  blockingSinceMs(maxKeys: number, version: number): number | undefined {
+    if (version < since.fairBlame) return this.#weight < maxKeys ? undefined : this.oldest?.clusterTimeMs
+    if (this.#weight - this.size >= maxKeys) return this.#firstLong()?.clusterTimeMs
+    return this.size < maxKeys ? undefined : this.oldest?.clusterTimeMs
+  }
+
+  expire(clusterTimeMs: number, maxKeys: number, version: number): void {
+    if (version >= since.fairBlame) this.#forgetLongResults(clusterTimeMs, maxKeys)
     for (let oldest = this.oldest; oldest !== null; oldest = this.oldest) {
       const ageMs = clusterTimeMs - oldest.clusterTimeMs
-      const isExpired = ageMs >= keyLifetimeMs || (this.#weight > maxKeys && ageMs >= minKeyLifetimeMs)
+      const count = version >= since.fairBlame ? this.size : this.#weight
+      const isExpired = ageMs >= keyLifetimeMs || (count > maxKeys && ageMs >= minKeyLifetimeMs)
       if (!isExpired) break
       this.#oldest++
       this.#weight -= weightOf(oldest)
@@ -66,8 +82,27 @@ export class IdempotencyTable {
     // Copies the queue only when more than half of it has expired, so that the average cost per key is constant.
     if (this.#oldest > 1024 && this.#oldest * 2 > this.#queue.length) {
       this.#queue = this.#queue.slice(this.#oldest)
+      this.#oldestLong = Math.max(this.#oldestLong - this.#oldest, 0)
       this.#oldest = 0
     }
+  }
+
+  #forgetLongResults(clusterTimeMs: number, maxWeight: number): void {
+    while (this.#weight - this.size > maxWeight) {
+      const long = this.#firstLong() as KeyedCommand
+      if (clusterTimeMs - long.clusterTimeMs < minKeyLifetimeMs) return
+      const short = { ...long, resultJson: forgottenResult }
+      this.#queue[this.#oldestLong] = short
+      if (this.#byKey.get(long.key) === long) this.#byKey.set(long.key, short)
+      this.#weight -= weightOf(long) - 1
+    }
+  }
+
+  #firstLong(): KeyedCommand | undefined {
+    this.#oldestLong = Math.max(this.#oldestLong, this.#oldest)
+    while (this.#oldestLong < this.#queue.length && weightOf(this.#queue[this.#oldestLong] as KeyedCommand) === 1)
+      this.#oldestLong++
+    return this.#queue[this.#oldestLong]
   }
 
   /** All commands that have not expired, in log order. */

@@ -1,8 +1,9 @@
 // A job, and the settings of its queue. Jobs are immutable, so a snapshot can be written while the queue changes.
 
 import { isIndex } from '../json.ts'
-import { errorText, type JobState, name, unixMs } from './coordination-command.ts'
-import { listOf, object, oneOf, orNull, type ValueOf } from './shape.ts'
+import { errorText, type JobState, name, stackText, unixMs } from './coordination-command.ts'
+import { listOf, object, oneOf, optional, orNull, type ValueOf } from './shape.ts'
+import type { Size } from './size.ts'
 
 const hourMs = 60 * 60 * 1000
 
@@ -28,9 +29,7 @@ export const defaultSettings = {
 }
 export type QueueSettings = Readonly<typeof defaultSettings>
 
-/**
- * A job whose id a client has chosen stays for at least this long after its end, so that adding it again adds nothing.
- */
+/** An id that a client has chosen stays in use for this long after the end of its job. */
 export const keepNamedMs = 24 * hourMs
 export const maxHistory = 10
 
@@ -40,6 +39,9 @@ const Attempt = object({
   outcome: oneOf('done', 'failed', 'released', 'lost', 'timed-out', 'cancelled'),
   error: orNull(errorText),
   endedMs: unixMs,
+  /** Number of the session that ran it. This and the stack are missing before `since.fairBlame`. */
+  worker: optional(isIndex),
+  stack: optional(stackText),
 })
 export type Attempt = ValueOf<typeof Attempt>
 
@@ -92,12 +94,25 @@ export function hasEnded({ state }: Job): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
 
+/** A job that was lost twice may be the cause: it may crash the process that runs it. */
+export function isSuspect({ runs: { history } }: Job): boolean {
+  return history.length >= 2 && history.filter(({ outcome }) => outcome === 'lost').length >= 2
+}
+
 /** Approximate memory of a job, and of an attempt, without their texts. */
 export const jobOverheadBytes = 256
 const attemptOverheadBytes = 192
 
-export function jobBytes({ id, group, runs, json }: Job): number {
-  let bytes = jobOverheadBytes + id.length + (group?.length ?? 0) + Buffer.byteLength(json)
-  for (const { error } of runs.history) bytes += attemptOverheadBytes + (error?.length ?? 0)
+/** Counts the job in `size`, and returns its bytes. `sign` is 1 to add it, and -1 to take it away. */
+export function countJob(size: Size, { id, isNamed, group, runs, json }: Job, sign: number): number {
+  // An id that the store has made is ASCII.
+  let bytes = size.countFixed(jobOverheadBytes + (isNamed ? 0 : id.length), sign) + size.countJson(json, sign)
+  if (isNamed) bytes += size.countName(id, sign)
+  if (group !== null) bytes += size.countName(group, sign)
+  for (const { error, stack } of runs.history) {
+    bytes += size.countFixed(attemptOverheadBytes, sign)
+    if (error !== null) bytes += size.countName(error, sign)
+    if (stack !== undefined) bytes += size.countName(stack, sign)
+  }
   return bytes
 }

@@ -3,6 +3,7 @@
 
 import { KeyOrder } from './key-order.ts'
 import { compareTexts, Ordered } from './ordered.ts'
+import { Size } from './size.ts'
 
 /** Immutable: a write replaces the whole item. */
 export interface KeyValue {
@@ -50,24 +51,24 @@ export class KeyValues {
   readonly #bySession = new Ordered<KeyValue, SessionPlace>(
     (a, b) => compareTexts(a.lifetime?.session ?? '', b.lifetime?.session ?? '') || compareTexts(a.key, b.key),
   )
+  readonly memory = new Size()
   #size = 0
-  #sizeBytes = 0
 
   get size(): number {
     return this.#size
-  }
-
-  get sizeBytes(): number {
-    return this.#sizeBytes
   }
 
   get hasLifetimes(): boolean {
     return this.#byExpiry.size + this.#bySession.size > 0
   }
 
-  /** How much `sizeBytes` would rise if the key got this value. Null: if it was deleted. */
-  growthOf(key: string, valueJson: string | null): number {
-    return bytesOf(key, valueJson) - bytesOf(key, this.get(key)?.valueJson ?? null)
+  /** How much the memory would grow if the key got this value. Null: if it was deleted. */
+  growthOf(key: string, valueJson: string | null, countsWide: boolean): number {
+    const growth = new Size()
+    const old = this.get(key)
+    if (valueJson !== null) count(growth, key, valueJson, 1)
+    if (old !== undefined) count(growth, key, old.valueJson, -1)
+    return growth.total(countsWide)
   }
 
   firstExpired(clusterTimeMs: number): KeyValue | undefined {
@@ -165,7 +166,7 @@ export class KeyValues {
     const { key, valueJson, lifetime } = item
     shard.set(key, item)
     this.#size++
-    this.#sizeBytes += bytesOf(key, valueJson)
+    count(this.memory, key, valueJson, 1)
     if (lifetime === undefined) return
     if (lifetime.expiresMs !== null) this.#byExpiry.add(item)
     if (lifetime.session !== null) this.#bySession.add(item)
@@ -176,7 +177,7 @@ export class KeyValues {
     const { key, valueJson, lifetime } = old
     for (const copy of this.#copies) copy.deref()?.preserve(shard, old)
     this.#size--
-    this.#sizeBytes -= bytesOf(key, valueJson)
+    count(this.memory, key, valueJson, -1)
     if (lifetime === undefined) return
     if (lifetime.expiresMs !== null) this.#byExpiry.remove(old)
     if (lifetime.session !== null) this.#bySession.remove(old)
@@ -226,8 +227,10 @@ function changedIndexOf({ lifetime, modifiedIndex }: KeyValue): number {
   return lifetime?.index ?? modifiedIndex
 }
 
-function bytesOf(key: string, valueJson: string | null): number {
-  return valueJson === null ? 0 : overheadBytes + key.length + Buffer.byteLength(valueJson)
+function count(size: Size, key: string, valueJson: string, sign: number): void {
+  size.countFixed(overheadBytes, sign)
+  size.countName(key, sign)
+  size.countJson(valueJson, sign)
 }
 
 /** Only so many characters of the key count. */

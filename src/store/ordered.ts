@@ -60,8 +60,19 @@ export class Ordered<Value extends Place, Place = Value> {
     const within = firstFrom(chunk, place, this.#compare)
     if (this.#compare(chunk[within] as Value, place) !== 0) return
     this.#size--
-    if (chunk.length === 1) this.#chunks.splice(at, 1)
-    else chunk.splice(within, 1)
+    chunk.splice(within, 1)
+    if (chunk.length === 0) this.#chunks.splice(at, 1)
+    else if (!this.#merge(at)) this.#merge(at - 1)
+  }
+
+  /** Joins this chunk and the next one if both are small. Otherwise each value could end up in a chunk of its own. */
+  #merge(at: number): boolean {
+    if (at < 0) return false
+    const chunk = this.#chunks[at]
+    const next = this.#chunks[at + 1]
+    if (chunk === undefined || next === undefined || chunk.length + next.length > maxChunkLength / 2) return false
+    this.#chunks.splice(at, 2, chunk.concat(next))
+    return true
   }
 
   #removeFirst(): void {
@@ -97,7 +108,10 @@ export class Ordered<Value extends Place, Place = Value> {
   /** All values, as a copy. It copies only references, so a million take a few milliseconds. */
   all(): readonly Value[] {
     this.#closeGap()
-    return ([] as Value[]).concat(...this.#chunks)
+    const values = new Array<Value>(this.#size)
+    let at = 0
+    for (const chunk of this.#chunks) for (const value of chunk) values[at++] = value
+    return values
   }
 
   /** Position of the first chunk that does not end before this place. The chunks have no gap afterwards. */

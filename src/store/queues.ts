@@ -3,29 +3,35 @@
 import { type AddJob, type Budget, type FinishJob, limits, type Now, type RefusalCode } from './coordination-command.ts'
 import { type Job, jobWith, noRuns } from './job.ts'
 import { compareTexts } from './ordered.ts'
-import { Queue } from './queue.ts'
-import type { Session, Sessions } from './sessions.ts'
+import { Queue, type Surroundings } from './queue.ts'
+import type { Session } from './sessions.ts'
+import { Size } from './size.ts'
 
 type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
+
+export interface JobChange {
+  readonly queue: string
+  readonly index: number
+  /** Null for a new job. */
+  readonly old: Job | null
+  /** Null for a deleted job. */
+  readonly next: Job | null
+}
 
 export class Queues {
   /** Counts the jobs that were added or retried. */
   sequence = 0
-  readonly #sessions: Sessions
+  readonly memory = new Size()
+  /** While this is a list, it receives every change of a job. It is not part of the replicated state. */
+  jobChanges: JobChange[] | null = null
+  readonly #around: Surroundings
   readonly #byName = new Map<string, Queue>()
   #sorted: readonly Queue[] = []
-  /** The queues that the current entry has changed, each with its size before. */
-  readonly #changed = new Map<Queue, number>()
-  #sizeBytes = 0
+  /** The queues that the current entry has changed. */
+  readonly #changed = new Set<Queue>()
 
-  constructor(sessions: Sessions) {
-    this.#sessions = sessions
-  }
-
-  get sizeBytes(): number {
-    let bytes = this.#sizeBytes
-    for (const [{ jobs }, before] of this.#changed) bytes += jobs.sizeBytes - before
-    return bytes
+  constructor(around: Surroundings) {
+    this.#around = around
   }
 
   get(name: string): Queue | undefined {
@@ -45,17 +51,19 @@ export class Queues {
   change(name: string): Queue {
     let queue = this.#byName.get(name)
     if (queue === undefined) {
-      queue = new Queue(name, this.#sessions)
+      queue = new Queue(name, this.#around, this.memory, (old, next) => {
+        this.jobChanges?.push({ queue: name, index: this.#around.now.index, old, next })
+      })
       this.#byName.set(name, queue)
       this.#sorted = [...this.#sorted, queue].sort((a, b) => compareTexts(a.name, b.name))
     }
-    if (!this.#changed.has(queue)) this.#changed.set(queue, queue.jobs.sizeBytes)
+    this.#changed.add(queue)
     return queue
   }
 
   /** Ends the current entry: starts the jobs that can start now. */
   advance(now: Now, budget: Budget): void {
-    for (const queue of this.#changed.keys()) {
+    for (const queue of this.#changed) {
       queue.advance(now, budget)
       if (!queue.isUnused) continue
       this.#byName.delete(queue.name)
@@ -65,9 +73,7 @@ export class Queues {
   }
 
   endChanges(): void {
-    if (this.#changed.size === 0) return
-    this.#sizeBytes = this.sizeBytes
-    this.#changed.clear()
+    if (this.#changed.size > 0) this.#changed.clear()
   }
 
   add(
@@ -77,11 +83,11 @@ export class Queues {
   ): { readonly id: string; readonly existed: boolean } {
     const { group = null, priority = 0, delayMs = 0, json } = added
     const queue = this.change(added.queue)
-    if (added.id !== undefined && queue.jobs.get(added.id) !== undefined) return { id: added.id, existed: true }
+    if (added.id !== undefined && queue.usesId(added.id)) return { id: added.id, existed: true }
     const sequence = ++this.sequence
     // The time keeps ids apart after a backup was restored. An index could not, because `recover` changes indexes.
     let id = added.id ?? [now.timestampMs, sequence].join('-')
-    while (queue.jobs.get(id) !== undefined) id = [now.timestampMs, ++this.sequence].join('-')
+    while (queue.usesId(id)) id = [now.timestampMs, ++this.sequence].join('-')
     const atMs = Math.max(added.atMs ?? 0, now.timestampMs + delayMs)
     const identity = { id, isNamed, sequence, group, priority }
     queue.add(jobWith(identity, atMs > now.timestampMs ? 'delayed' : 'waiting', atMs, noRuns, json))
@@ -95,10 +101,25 @@ export class Queues {
     return found.length > 1 ? 'job-ambiguous' : (found[0] ?? 'job-passed-on')
   }
 
+  /** A finish with the token of a cancelled or timed-out attempt shows that its handler has stopped. */
+  confirmStop({ queue, id, token }: FinishJob): void {
+    for (const each of queue === undefined ? this.#sorted : [this.get(queue)]) {
+      const attempt = each?.jobs.stopping.get(id)
+      if (each !== undefined && attempt?.token === token) this.change(each.name).jobs.setStopping(attempt, false)
+    }
+  }
+
+  /** Lets the workers follow the silence of their sessions. */
+  followSilence(): void {
+    for (const { name, workers } of this.#sorted) {
+      if (workers.setSilent((session) => this.#around.sessions.isSilent(session))) this.change(name)
+    }
+  }
+
   /** Takes back the jobs of an ended session, as far as the budget allows. */
   dismiss({ id, state }: Session, now: Now, budget: Budget): void {
-    for (const { name, workers } of this.#sorted) {
-      if (workers.has(id)) this.change(name).dismiss(id, state === 'closed', now, budget)
+    for (const { name, workers, jobs } of this.#sorted) {
+      if (workers.has(id) || jobs.stopping.size > 0) this.change(name).dismiss(id, state === 'closed', now, budget)
     }
   }
 }

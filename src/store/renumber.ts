@@ -31,6 +31,10 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     case 'schedule':
     case 'unschedule':
     case 'due':
+    case 'disk-full':
+    case 'silence':
+    case 'free-ids':
+    case 'end-pauses':
       return payload
     case 'set':
     case 'delete': {

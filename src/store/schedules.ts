@@ -1,9 +1,11 @@
 // Schedules, and how far the log has dealt with the due times of each. The store knows no calendar, because two
 // machines may have different rules for a time zone. The leader finds the due times (node/scheduler.ts).
 
+import { since } from '../cluster-version.ts'
 import type { Proposal } from '../raft/entry.ts'
 import { type Now, scheduleFields, unixMs } from './coordination-command.ts'
 import { object, orNull, type ValueOf } from './shape.ts'
+import { Size } from './size.ts'
 
 export const ScheduleHead = object({
   ...scheduleFields,
@@ -29,15 +31,19 @@ const overheadBytes = 512
 
 export class Schedules {
   readonly #byName = new Map<string, Schedule>()
-  #sizeBytes = 0
+  readonly memory = new Size()
   #changeCount = 0
 
   get size(): number {
     return this.#byName.size
   }
 
-  get sizeBytes(): number {
-    return this.#sizeBytes
+  /** How much the memory would grow if this schedule was set. */
+  growthOf(schedule: Pick<Schedule, 'name' | 'json'>, countsWide: boolean): number {
+    const growth = new Size()
+    count(growth, schedule, 1)
+    count(growth, this.get(schedule.name), -1)
+    return growth.total(countsWide)
   }
 
   /** Rises with every change. It is not part of the replicated state. */
@@ -56,10 +62,16 @@ export class Schedules {
   /**
    * With the same timing, the due times stay. So every instance of an application can set its schedules at each start.
    */
-  define({ name, timing, missed, job, json }: Omit<Schedule, 'startMs' | 'throughMs' | 'lastMs'>, now: Now): void {
+  define(
+    { name, timing, missed, job, json }: Omit<Schedule, 'startMs' | 'throughMs' | 'lastMs'>,
+    now: Now,
+    version: number,
+  ): void {
     const old = this.get(name)
     const isSame = old !== undefined && JSON.stringify(old.timing) === JSON.stringify(timing)
-    const fromMs = timing.kind === 'at' ? Math.max(timing.atMs - 1, 0) : now.timestampMs
+    // An older instance of the application may set a time again that has run already.
+    const ranMs = version >= since.fairBlame ? (old?.lastMs ?? 0) : 0
+    const fromMs = timing.kind === 'at' ? Math.max(timing.atMs - 1, ranMs) : now.timestampMs
     const { startMs, throughMs } = isSame ? old : { startMs: now.timestampMs, throughMs: fromMs }
     this.put({ name, timing, missed, job, startMs, throughMs, lastMs: old?.lastMs ?? null, json })
   }
@@ -73,20 +85,23 @@ export class Schedules {
   }
 
   put(schedule: Schedule): void {
-    this.#sizeBytes += scheduleBytes(schedule) - scheduleBytes(this.get(schedule.name))
+    count(this.memory, this.get(schedule.name), -1)
+    count(this.memory, schedule, 1)
     this.#byName.set(schedule.name, schedule)
     this.#changeCount++
   }
 
   delete(name: string): boolean {
-    this.#sizeBytes -= scheduleBytes(this.get(name))
+    count(this.memory, this.get(name), -1)
     this.#changeCount++
     return this.#byName.delete(name)
   }
 }
 
-export function scheduleBytes(schedule: Pick<Schedule, 'json'> | undefined): number {
-  return schedule === undefined ? 0 : overheadBytes + Buffer.byteLength(schedule.json)
+function count(size: Size, schedule: Pick<Schedule, 'json'> | undefined, sign: number): void {
+  if (schedule === undefined) return
+  size.countFixed(overheadBytes, sign)
+  size.countJson(schedule.json, sign)
 }
 
 /**

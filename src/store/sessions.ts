@@ -4,7 +4,7 @@
 import { isIndex } from '../json.ts'
 import { name } from './coordination-command.ts'
 import { Ordered } from './ordered.ts'
-import { object, oneOf, orNull, type ValueOf } from './shape.ts'
+import { object, oneOf, optional, orNull, type ValueOf } from './shape.ts'
 
 export const Session = object({
   /** A secret: it resumes the session. */
@@ -20,6 +20,8 @@ export const Session = object({
   label: orNull(name),
   /** An ended session stays until all that it held is free. `closed`: it ended in an orderly way. */
   state: oneOf('open', 'closed', 'lost'),
+  /** Its client or its node has not been heard for some seconds, or it belongs to an earlier cluster. */
+  isSilent: optional(oneOf(true)),
 })
 export type Session = ValueOf<typeof Session>
 
@@ -34,6 +36,8 @@ export class Sessions {
   /** Ids of the open sessions. No set is empty. */
   readonly #byMember = new Map<string, Set<string>>()
   readonly #ended = new Ordered<Session>((a, b) => a.number - b.number)
+  /** Number of running suspects of each session that has any, over all queues. See `isSuspect`. */
+  readonly #suspects = new Map<string, number>()
   #notices: Notice[] = []
 
   /** Number of open sessions. */
@@ -57,6 +61,27 @@ export class Sessions {
 
   isOpen(id: string): boolean {
     return this.#byId.get(id)?.state === 'open'
+  }
+
+  isSilent(id: string): boolean {
+    return this.#byId.get(id)?.isSilent === true
+  }
+
+  setSilent(id: string, isSilent: boolean): void {
+    const session = this.#byId.get(id)
+    if (session?.state !== 'open') return
+    const { isSilent: _, ...heard } = session
+    this.#byId.set(id, isSilent ? { ...heard, isSilent } : heard)
+  }
+
+  runsSuspect(id: string): boolean {
+    return this.#suspects.has(id)
+  }
+
+  countSuspect(id: string, change: 1 | -1): void {
+    const count = (this.#suspects.get(id) ?? 0) + change
+    if (count === 0) this.#suspects.delete(id)
+    else this.#suspects.set(id, count)
   }
 
   idsOf(member: string): readonly string[] {

@@ -6,19 +6,23 @@
 //   c {ScheduleHead}<tab>command or data
 //   q {QueueHead}                             its jobs follow
 //   j ["id",isNamed,sequence,group,priority,"state",atMs,{Runs} or null]<tab>data or result
+//   p {StoppingAttempt}                       these two belong to the queue, too, and exist from cluster version 9 on
+//   d ["id","state",untilS]                   a kept id
 //
 // From cluster version 8 on, a job leaves out its last three values if they are those of the job before it.
 
+import { since } from '../cluster-version.ts'
 import { isIndex, stringJson } from '../json.ts'
 import { jobStates, jsonText, name, priority } from './coordination-command.ts'
 import { type Job, jobWith, noRuns, Runs } from './job.ts'
+import { KeptId, unpackId } from './kept-ids.ts'
 import { Claim } from './locks.ts'
 import { type Queue, type QueueCopy, QueueHead } from './queue.ts'
 import { type Schedule, ScheduleHead } from './schedules.ts'
 import { Session } from './sessions.ts'
 import { flag, oneOf, orNull, tuple, type ValueOf } from './shape.ts'
+import { StoppingAttempt } from './stopping.ts'
 import type { Tables } from './tables.ts'
-import { linesVersion } from './transaction-lines.ts'
 
 export interface RowsCopy {
   readonly sessions: readonly Session[]
@@ -48,9 +52,11 @@ export function* encodeRows(
   for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
   for (const claim of claims) yield `l ${JSON.stringify(claim)}\n`
   for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
-  for (const { head, jobs } of queues) {
+  for (const { head, jobs, stopping, keptIds } of queues) {
     yield `q ${JSON.stringify(head)}\n`
-    for (const ofState of jobs) yield* jobLines(ofState, version >= linesVersion)
+    for (const ofState of jobs) yield* jobLines(ofState, version >= since.shortForms)
+    for (const attempt of stopping) yield `p ${JSON.stringify(attempt)}\n`
+    for (const packed of keptIds) yield `d ${JSON.stringify(unpackId(packed))}\n`
   }
 }
 
@@ -90,6 +96,15 @@ export class RowReader {
       case 'n ':
         if (!NumberedRecord(head) || head[2] > this.#tables.now.clusterTimeMs) return false
         this.#tables.numberedKeys.use(...head)
+        return true
+      case 'p ':
+        if (!StoppingAttempt(head) || !this.#hasSession(head.session) || this.#queue === null) return false
+        if (this.#queue.jobs.stopping.get(head.id) || this.#queue.jobs.get(head.id)?.state === 'running') return false
+        this.#queue.jobs.setStopping(head, true)
+        return true
+      case 'd ':
+        if (!KeptId(head) || this.#queue === null || this.#queue.usesId(head[0])) return false
+        this.#queue.keptIds.add(head)
         return true
       case 'e ':
         return Session(head) && this.#session(head)
@@ -139,13 +154,13 @@ export class RowReader {
   #job(head: unknown, json: string): boolean {
     const { queues, now } = this.#tables
     if (JobHead(head)) this.#lastJob = head
-    else if (!ShortJobHead(head) || this.#tables.version < linesVersion) return false
+    else if (!ShortJobHead(head) || this.#tables.version < since.shortForms) return false
     if (this.#queue === null || this.#lastJob === null) return false
     const [id, isNamed, sequence, group, priority] = head
     const { 5: state, 6: atMs } = this.#lastJob
     const runs = this.#lastJob[7] ?? noRuns
-    if (sequence > queues.sequence || this.#sequences.has(sequence) || this.#queue.jobs.get(id) !== undefined)
-      return false
+    if (sequence > queues.sequence || this.#sequences.has(sequence) || this.#queue.usesId(id)) return false
+    if (state === 'running' && this.#queue.jobs.stopping.get(id) !== undefined) return false
     const hasRightWorker =
       runs.session === null ? state !== 'running' : state === 'running' && this.#queue.workers.has(runs.session)
     if (!hasRightWorker || runs.token > now.index) return false

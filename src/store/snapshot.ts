@@ -16,11 +16,12 @@
 //
 // Writing and reading both return to the event loop after each chunk, whatever the size of the store.
 
+import { since } from '../cluster-version.ts'
 import { InvalidSnapshotError } from '../errors.ts'
 import { fieldsOf, indexText, isIndex, jsonProblem, parseJson } from '../json.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
-import { coordinationVersion, name, unixMs } from './coordination-command.ts'
+import { name, unixMs } from './coordination-command.ts'
 import type { KeyedCommand } from './idempotency-table.ts'
 import type { KeyValue } from './key-values.ts'
 import { integer, orNull, tuple } from './shape.ts'
@@ -33,9 +34,9 @@ export type NextTurn = () => Promise<void>
 /** A copy that can be read while the tables change. */
 export function copyOf(tables: Tables) {
   const { now, maxKeys, version, maxBytes, queues } = tables
-  const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: queues.sequence }
+  const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: queues.sequence, ...refusalsOf(tables) }
   return {
-    head: { clusterTimeMs: now.clusterTimeMs, maxKeys, version, ...(version < coordinationVersion ? {} : newer) },
+    head: { clusterTimeMs: now.clusterTimeMs, maxKeys, version, ...(version < since.coordination ? {} : newer) },
     idempotencyKeys: tables.idempotencyKeys.all(),
     numberedKeys: tables.numberedKeys.all(),
     skipped: tables.skips.skipped,
@@ -43,6 +44,11 @@ export function copyOf(tables: Tables) {
     rows: copyRows(tables),
     values: tables.values.copy(now.index),
   }
+}
+
+/** Missing until finishes could be refused for the first time. */
+function refusalsOf({ isDiskFull, resumedMs }: Tables): { readonly isDiskFull?: boolean; readonly resumedMs?: number } {
+  return isDiskFull || resumedMs > 0 ? { isDiskFull, resumedMs } : {}
 }
 
 export type StoreCopy = Readonly<ReturnType<typeof copyOf>>
@@ -175,7 +181,7 @@ class StoreReader {
       else if (kind === 'k ') this.#key(content)
       else if (kind === 's ') this.#skip(content)
       else if (kind === 'h ') this.#hold(content)
-      else if (kind[1] === ' ' && this.#tables.version >= coordinationVersion) this.#row(kind, content)
+      else if (kind[1] === ' ' && this.#tables.version >= since.coordination) this.#row(kind, content)
       else this.#end(line.toString())
     }
     this.#lines++
@@ -199,10 +205,13 @@ class StoreReader {
       timestampMs = 0,
       maxBytes = tables.maxBytes,
       jobSequence = 0,
+      isDiskFull = false,
+      resumedMs = 0,
     } = fieldsOf<StoreCopy['head']>(head)
     if (
       !isIndex(clusterTimeMs) ||
-      ![maxKeys, version, maxBytes].every(isIndex) ||
+      ![maxKeys, version, maxBytes, resumedMs].every(isIndex) ||
+      typeof isDiskFull !== 'boolean' ||
       !unixMs(timestampMs) ||
       !isIndex(jobSequence)
     )
@@ -211,7 +220,7 @@ class StoreReader {
     if (jobSequence > 2 ** 52) throw this.invalid('has an impossible count of jobs')
     // A time in the future would keep every key for too long.
     if (clusterTimeMs > this.#lastClusterTimeMs) throw this.invalid('has a cluster time that the log has not reached')
-    Object.assign(tables, { maxKeys, version, maxBytes })
+    Object.assign(tables, { maxKeys, version, maxBytes, isDiskFull, resumedMs })
     Object.assign(tables.now, { clusterTimeMs, timestampMs })
     tables.queues.sequence = jobSequence
   }

@@ -1,12 +1,13 @@
 // The replicated state that every node keeps: a deterministic function of the committed log. `apply` is the only way to
 // change it.
 
+import { since } from '../cluster-version.ts'
 import { assert } from '../raft/assert.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { Change } from './changes.ts'
 import { maxDeletedKeys, parseStoreCommand, type StoreCommand } from './command.ts'
 import { type CoordinationResult, coordinate } from './coordination.ts'
-import { coordinationVersion, limits, type Now } from './coordination-command.ts'
+import { limits, type Now, versionOf } from './coordination-command.ts'
 import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
 import type { KeyValue } from './key-values.ts'
 import type { Locks } from './locks.ts'
@@ -16,7 +17,7 @@ import type { Sessions } from './sessions.ts'
 import type { Skips } from './skips.ts'
 import { copyOf, type StoreCopy } from './snapshot.ts'
 import { Tables } from './tables.ts'
-import { hasLines, linesVersion } from './transaction-lines.ts'
+import { hasLines } from './transaction-lines.ts'
 
 /** Results are codes and numbers, never sentences, because all releases must produce the same result. */
 export type StoreResult =
@@ -128,6 +129,19 @@ export class Store implements StoreView {
     return this.#tables.sizeBytes
   }
 
+  get isBeyondReserve(): boolean {
+    return this.#tables.isBeyondReserve
+  }
+
+  get isDiskFull(): boolean {
+    return this.#tables.isDiskFull
+  }
+
+  /** Approximate memory of the keys, and of the schedules. Each queue knows its own. */
+  get bytesOf(): { readonly keys: number; readonly schedules: number } {
+    return { keys: this.#tables.values.memory.bytes, schedules: this.#tables.schedules.memory.bytes }
+  }
+
   get countsTime(): boolean {
     return this.#tables.countsTime
   }
@@ -159,7 +173,7 @@ export class Store implements StoreView {
   }
 
   isNumbered(key: string): boolean {
-    return this.version >= coordinationVersion && this.#tables.numberedKeys.isNumbered(key)
+    return this.version >= since.coordination && this.#tables.numberedKeys.isNumbered(key)
   }
 
   /** See NumberedKeys. */
@@ -181,8 +195,9 @@ export class Store implements StoreView {
    */
   fullOfKeysUntilMs(isNumbered: boolean): number | null {
     const { idempotencyKeys, numberedKeys, maxKeys } = this.#tables
-    const oldestMs = isNumbered ? numberedKeys.oldestMs : idempotencyKeys.oldest?.clusterTimeMs
-    if (oldestMs === undefined || (isNumbered ? numberedKeys : idempotencyKeys).weight < maxKeys) return null
+    const ofNumbered = numberedKeys.weight < maxKeys ? undefined : numberedKeys.oldestMs
+    const oldestMs = isNumbered ? ofNumbered : idempotencyKeys.blockingSinceMs(maxKeys, this.version)
+    if (oldestMs === undefined) return null
     return this.now.clusterTimeMs - oldestMs < minKeyLifetimeMs ? oldestMs + minKeyLifetimeMs : null
   }
 
@@ -211,16 +226,17 @@ export class Store implements StoreView {
     // Time must never go back, even if a faulty leader wrote the entry.
     now.clusterTimeMs = Math.max(now.clusterTimeMs, clusterTimeMs)
     // Earlier snapshots do not hold the timestamp, so it would differ between the nodes.
-    if (this.version >= coordinationVersion)
+    if (this.version >= since.coordination)
       now.timestampMs = Math.min(Math.max(now.timestampMs, entry.timestampMs), limits.unixMs)
+    this.#tables.noteRefusals()
     // Below its version, the short form must be as invalid here as it is on a node of an earlier release.
-    const isReadable = kind === 'store' && (this.version >= linesVersion || !hasLines(entry.payload))
+    const isReadable = kind === 'store' && (this.version >= since.shortForms || !hasLines(entry.payload))
     const command = isReadable ? parseStoreCommand(entry.payload) : null
     const result = kind === 'store' ? this.#execute(command, entry) : null
     const due = kind === 'json' ? dueOf(entry) : null
     if (due !== null) this.schedules.advance(due)
     else if (kind !== 'noop' && kind !== 'configuration') this.#remember(entry, command, result)
-    this.idempotencyKeys.expire(now.clusterTimeMs, this.maxKeys)
+    this.idempotencyKeys.expire(now.clusterTimeMs, this.maxKeys, this.version)
     numberedKeys.expire(now.clusterTimeMs, this.maxKeys)
     return result
   }
@@ -256,7 +272,7 @@ export class Store implements StoreView {
         const { key, valueJson, ifModifiedIndex } = command
         const failure = this.#checkCondition(key, ifModifiedIndex)
         if (failure !== null) return failure
-        if (!tables.hasRoom(tables.values.growthOf(key, valueJson))) return full
+        if (!tables.hasRoom(tables.values.growthOf(key, valueJson, tables.countsWide))) return full
         const { createdIndex, modifiedIndex } = tables.set(key, valueJson)
         return { ok: true, createdIndex, modifiedIndex }
       }
@@ -289,7 +305,7 @@ export class Store implements StoreView {
         tables.version = Math.max(tables.version, command.version)
         return done
       default:
-        return tables.version < coordinationVersion ? invalid : coordinate(tables, command)
+        return tables.version < versionOf(command) ? invalid : coordinate(tables, command)
     }
   }
 

@@ -1,6 +1,7 @@
 // All data of the store, and the rules that concern several tables: which keys are alive, what is due, and how large
 // the store is.
 
+import { since } from '../cluster-version.ts'
 import { Changes } from './changes.ts'
 import type { Budget, Now } from './coordination-command.ts'
 import { IdempotencyTable } from './idempotency-table.ts'
@@ -10,13 +11,16 @@ import { Locks } from './locks.ts'
 import { NumberedKeys } from './numbered-keys.ts'
 import type { Queue } from './queue.ts'
 import { Queues } from './queues.ts'
+import { drop, nextSpare } from './retention.ts'
 import { Schedules } from './schedules.ts'
 import { Sessions } from './sessions.ts'
 import { Skips } from './skips.ts'
 
 const crowdedShare = 0.75
-/** A client that waits for a result needs a moment to read it. */
-const minResultMs = 1000
+/** Finishes and their changes may exceed the limit of the store by this share of it, so that a backlog can drain. */
+export const reserveShare = 0.25
+/** A worker that has kept an outcome gets this long to send it again, before `maxRun` counts. */
+const resendWithinMs = 5000
 
 export class Tables {
   readonly idempotencyKeys = new IdempotencyTable()
@@ -25,7 +29,7 @@ export class Tables {
   readonly values = new KeyValues()
   readonly sessions = new Sessions()
   readonly locks = new Locks(this.sessions)
-  readonly queues = new Queues(this.sessions)
+  readonly queues = new Queues(this)
   readonly schedules = new Schedules()
   readonly changes: Changes
   readonly now: { -readonly [Name in keyof Now]: Now[Name] }
@@ -34,6 +38,10 @@ export class Tables {
   /** Both limits apply until an entry in the log sets others. */
   maxKeys = 250_000
   maxBytes = Number.MAX_SAFE_INTEGER
+  /** The leader's disk is full. */
+  isDiskFull = false
+  /** Cluster time from which `maxRun` counts again, after finishes were refused. 0 if that never happened. */
+  resumedMs = 0
 
   /** Empty tables after the entry at this index. */
   constructor(index: number) {
@@ -43,7 +51,36 @@ export class Tables {
 
   /** Approximate memory of keys, jobs and schedules. The other tables have limits in numbers. */
   get sizeBytes(): number {
-    return this.values.sizeBytes + this.queues.sizeBytes + this.schedules.sizeBytes
+    const { values, queues, schedules, countsWide } = this
+    return values.memory.total(countsWide) + queues.memory.total(countsWide) + schedules.memory.total(countsWide)
+  }
+
+  /** See size.ts. */
+  get countsWide(): boolean {
+    return this.version >= since.fairBlame
+  }
+
+  get isFull(): boolean {
+    return this.sizeBytes > this.maxBytes
+  }
+
+  /** Finishes that need room are refused now. The last one that was accepted may have passed the reserve. */
+  get isBeyondReserve(): boolean {
+    return this.sizeBytes > this.maxBytes * (1 + reserveShare)
+  }
+
+  /** No attempt counts as started before this cluster time. Its worker may be waiting for room for the outcome. */
+  get runsCountFromMs(): number {
+    return this.#mayRefuseFinishes ? Number.POSITIVE_INFINITY : this.resumedMs
+  }
+
+  get #mayRefuseFinishes(): boolean {
+    return this.version >= since.fairBlame && (this.isDiskFull || this.isBeyondReserve)
+  }
+
+  /** Call it before each entry, because the entry may make room. */
+  noteRefusals(): void {
+    if (this.#mayRefuseFinishes) this.resumedMs = this.now.clusterTimeMs + resendWithinMs
   }
 
   hasRoom(growthBytes: number): boolean {
@@ -109,7 +146,11 @@ export class Tables {
       hasExpiring ||
       this.queues
         .all()
-        .some(({ jobs, settings }) => jobs.timed.size > 0 || (settings.rate !== null && jobs.ready.size > 0))
+        .some(
+          ({ jobs, settings }) =>
+            jobs.timed.size + jobs.stopping.size > 0 ||
+            (settings.rate !== null && jobs.ready.size + jobs.readySuspects.size > 0),
+        )
     )
   }
 
@@ -136,15 +177,13 @@ export class Tables {
       for (; budget.left > 0; budget.left--) {
         const job = this.#crowdingResult(queue, this.now.clusterTimeMs)
         if (job === undefined) break
-        this.queues.change(queue.name).remove(job, this.now)
+        drop(this.queues.change(queue.name), job, this.version, this.now)
       }
     }
   }
 
-  #crowdingResult({ jobs }: Queue, clusterTimeMs: number): Job | undefined {
-    const job = jobs.results.first
-    if (job === undefined || clusterTimeMs - job.runs.clusterTimeMs < minResultMs) return undefined
-    return this.sizeBytes > this.maxBytes * crowdedShare ? job : undefined
+  #crowdingResult(queue: Queue, clusterTimeMs: number): Job | undefined {
+    return this.sizeBytes > this.maxBytes * crowdedShare ? nextSpare(queue, this.version, clusterTimeMs) : undefined
   }
 
   expireKeys(budget: Budget): void {

@@ -9,9 +9,6 @@
 import { parseJson } from '../json.ts'
 import { limits, type Transaction, type TransactionChange } from './coordination-command.ts'
 
-/** The cluster version that introduced this form, and the short rows of jobs in snapshot-rows.ts. */
-export const linesVersion = 8
-
 /** To earlier releases, this is an invalid command. */
 const head = '{"op":"transaction-lines"}'
 const newline = 0x0a

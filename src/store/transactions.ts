@@ -1,8 +1,10 @@
 // A transaction takes effect completely or not at all. So everything that could refuse it is checked before its first
 // change.
 
-import type { Condition, RefusalCode, Transaction, TransactionChange } from './coordination-command.ts'
-import { jobOverheadBytes } from './job.ts'
+import { since } from '../cluster-version.ts'
+import type { Condition, FinishJob, RefusalCode, Transaction, TransactionChange } from './coordination-command.ts'
+import { type Job, jobOverheadBytes } from './job.ts'
+import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
 export type ChangeResult =
@@ -25,12 +27,14 @@ export interface TransactionRefusal {
 
 export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 
-/** A full store must still let jobs end. Only long results that exceed its limit by this much are refused. */
-const resultReserveBytes = 128 * 1024 * 1024
+/** Before `since.fairBlame`, only results have a reserve, and it has this size. */
+const earlierReserveBytes = 128 * 1024 * 1024
 
 export function transact(tables: Tables, { conditions, changes }: Transaction): TransactionResult {
   const refusal = failedCondition(tables, conditions ?? []) ?? refusedChange(tables, changes)
-  return refusal ?? changes.map((change) => carryOut(tables, change))
+  if (refusal === null) return changes.map((change) => carryOut(tables, change))
+  for (const change of changes) if (change.op === 'finish') tables.queues.confirmStop(change)
+  return refusal
 }
 
 function failedCondition(tables: Tables, conditions: readonly Condition[]): TransactionRefusal | null {
@@ -45,38 +49,47 @@ function failedCondition(tables: Tables, conditions: readonly Condition[]): Tran
 
 function refusedChange(tables: Tables, changes: readonly TransactionChange[]): TransactionRefusal | null {
   let growthBytes = 0
+  let finishes = false
   for (const [at, change] of changes.entries()) {
     const growth = growthOf(tables, change)
     if (typeof growth === 'string') return { code: growth, at }
     growthBytes += growth
+    finishes ||= change.op === 'finish'
   }
-  return tables.hasRoom(growthBytes) ? null : { code: 'store-full', at: 0 }
+  const mayUseReserve = finishes && tables.version >= since.fairBlame && !tables.isBeyondReserve
+  return mayUseReserve || tables.hasRoom(growthBytes) ? null : { code: 'store-full', at: 0 }
 }
 
 /** The bytes that the change adds to the store, or why it is impossible. */
 function growthOf(tables: Tables, change: TransactionChange): number | RefusalCode {
-  const { values, sessions, queues } = tables
+  const { values, sessions, queues, countsWide } = tables
   switch (change.op) {
     case 'set':
       if (change.session !== undefined && !sessions.isOpen(change.session)) return 'session-ended'
-      return values.growthOf(change.key, change.json)
+      return values.growthOf(change.key, change.json, countsWide)
     case 'delete':
-      return values.growthOf(change.key, null)
+      return values.growthOf(change.key, null, countsWide)
     case 'extend':
       return tables.get(change.key) === null ? 'key-not-found' : 0
     case 'add':
       if (!queues.hasRoomFor(change.queue)) return 'too-many-queues'
-      if (change.id !== undefined && queues.get(change.queue)?.jobs.get(change.id) !== undefined) return 0
-      return jobOverheadBytes + Buffer.byteLength(change.json)
+      if (change.id !== undefined && queues.get(change.queue)?.usesId(change.id)) return 0
+      return jobOverheadBytes + (countsWide ? memoryOf(change.json) : Buffer.byteLength(change.json))
     case 'finish': {
       const found = queues.findRunning(change)
       if (typeof found === 'string') return found
+      if (tables.version >= since.fairBlame) return growthOfFinish(found.job, change)
       const grows = (change.json?.length ?? 0) > found.job.json.length + jobOverheadBytes
-      return grows && tables.sizeBytes > tables.maxBytes + resultReserveBytes ? 'store-full' : 0
+      return grows && tables.sizeBytes > tables.maxBytes + earlierReserveBytes ? 'store-full' : 0
     }
     default:
       return change satisfies never
   }
+}
+
+/** A job that is done is deleted soon on a full store. So all its room counts as free, apart from its result. */
+function growthOfFinish(job: Job, { outcome, json = '' }: FinishJob): number {
+  return outcome === 'done' ? memoryOf(json) - memoryOf(job.json) - jobOverheadBytes : 0
 }
 
 function carryOut(tables: Tables, change: TransactionChange): ChangeResult {

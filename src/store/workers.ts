@@ -18,14 +18,18 @@ export const SavedWorker = object({
 })
 export type SavedWorker = ValueOf<typeof SavedWorker>
 
-type Worker = { -readonly [Name in keyof SavedWorker]: SavedWorker[Name] } & { readonly jobIds: Set<string> }
+type Worker = { -readonly [Name in keyof SavedWorker]: SavedWorker[Name] } & {
+  readonly jobIds: Set<string>
+  /** A copy of the flag of its session. */
+  isSilent: boolean
+}
 
 /**
  * A broken worker fails quickly. Without a pause, it would always have the most free slots, and use up the attempts of
  * all jobs.
  */
 const minPauseMs = 50
-const maxPauseMs = 1000
+export const maxPauseMs = 1000
 
 export class Workers {
   readonly #bySession = new Map<string, Worker>()
@@ -56,6 +60,12 @@ export class Workers {
     return this.#paused.first?.pausedUntilMs ?? Number.POSITIVE_INFINITY
   }
 
+  /** The sessions that have a free slot, the freest first. The workers must not change meanwhile. */
+  *free(): Generator<string, void, undefined> {
+    const first = this.#free.first
+    if (first !== undefined) for (const { session } of this.#free.from(first)) yield session
+  }
+
   has(session: string): boolean {
     return this.#bySession.has(session)
   }
@@ -65,10 +75,15 @@ export class Workers {
     return [...(this.#bySession.get(session)?.jobIds ?? [])].sort()
   }
 
-  setSlots(session: string, slots: number): void {
-    const worker = this.#take(session)
-    worker.slots = slots
-    this.#put(worker)
+  setSlots(session: string, slots: number, isSilent = false): void {
+    this.#put(Object.assign(this.#take(session), { slots, isSilent }))
+  }
+
+  /** Returns whether a worker has changed. */
+  setSilent(isSilent: (session: string) => boolean): boolean {
+    const changed = [...this.#bySession.values()].filter((worker) => worker.isSilent !== isSilent(worker.session))
+    for (const { session, slots } of changed) this.setSlots(session, slots, isSilent(session))
+    return changed.length > 0
   }
 
   start(session: string, jobId: string, token: number): void {
@@ -100,19 +115,28 @@ export class Workers {
   }
 
   save(): readonly SavedWorker[] {
-    return [...this.#bySession.values()].map(({ jobIds: _, ...saved }) => saved)
+    return [...this.#bySession.values()].map(({ jobIds: _, isSilent: __, ...saved }) => saved)
   }
 
   /** Adds a worker from a snapshot. Its running jobs follow, so it stays even without slots. */
-  load({ session, slots, lastToken, failures, paused, pausedUntilMs }: SavedWorker): void {
-    this.#insert(Object.assign(this.#take(session), { slots, lastToken, failures, paused, pausedUntilMs }))
+  load({ session, slots, lastToken, failures, paused, pausedUntilMs }: SavedWorker, isSilent: boolean): void {
+    this.#insert(Object.assign(this.#take(session), { slots, lastToken, failures, paused, pausedUntilMs, isSilent }))
   }
 
   /** Takes a worker out of the orders, so that it can be changed. */
   #take(session: string): Worker {
     const worker = this.#bySession.get(session)
     if (worker === undefined)
-      return { session, slots: 0, lastToken: 0, failures: 0, paused: 0, pausedUntilMs: 0, jobIds: new Set() }
+      return {
+        session,
+        slots: 0,
+        lastToken: 0,
+        failures: 0,
+        paused: 0,
+        pausedUntilMs: 0,
+        jobIds: new Set(),
+        isSilent: false,
+      }
     if (freeSlots(worker) > 0) this.#free.remove(worker)
     if (worker.paused > 0) this.#paused.remove(worker)
     this.#slots -= worker.slots
@@ -132,8 +156,8 @@ export class Workers {
   }
 }
 
-function freeSlots({ slots, jobIds, paused }: Worker): number {
-  return slots - jobIds.size - paused
+function freeSlots({ slots, jobIds, paused, isSilent }: Worker): number {
+  return isSilent ? 0 : slots - jobIds.size - paused
 }
 
 /** Doubles the value so many times, up to the limit. It avoids `**`, whose result may differ between engines. */

@@ -108,8 +108,10 @@ test('each finish of a batch has its own answer, and failed jobs can be found an
   assert.deepEqual([failed, delayed, waiting, running, oldestWaitingSince], [2, 1, 1, 1, startTime])
   const [job] = (await ok('GET /v1/jobs/q?state=failed')).jobs
   assert.deepEqual([job.data, job.error], [1, `x${'😀'.repeat(999)}\uFFFD`])
-  for (const request of [`POST /v1/jobs/q/${job.id}/retry`, 'POST /v1/jobs/q/retry', 'DELETE /v1/jobs/q?state=running'])
-    assert.deepEqual(await ok(request), { count: 1 })
+  assert.deepEqual(await ok(`POST /v1/jobs/q/${job.id}/retry`), { count: 1 })
+  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 2 }, 'the other failed job, and the one that pauses')
+  assert.equal((await ok('GET /v1/queues/q')).waiting, 4)
+  assert.deepEqual(await ok('DELETE /v1/jobs/q?state=running'), { count: 1 })
   assert.equal((await worker.next('cancelled')).reason, 'cancelled')
 })
 

@@ -6,10 +6,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { project } from '../../scripts/build/compile.ts'
-import { spokenVersions } from '../../src/peers/protocol-version.ts'
+import { newestVersion } from '../../src/cluster-version.ts'
 
 /** The commit with this subject is the previous release. Name the next one when it is published. */
 const subject = 'release: version 0.4.0'
+
+/** The released commit of each cluster version. */
+const releasedCommits: Readonly<Record<number, string>> = { 5: '80d5300', 6: 'c285e47', 7: 'a233c05', 8: 'bc0b930' }
 
 const run = promisify(execFile)
 
@@ -30,9 +33,9 @@ export function previousRelease(): string {
   return newestCommit('--format=%H', `--grep=^${subject}$`)
 }
 
-/** The last commit before the newest cluster version. Unlike release 0.4, it has jobs and locks. */
+/** The release of the cluster version before the newest one. Unlike release 0.4, it has jobs and locks. */
 export function previousClusterVersion(): string {
-  return newestCommit('--format=%H^', `-Snewest: ${spokenVersions.newest} }`, '--', 'src/peers/protocol-version.ts')
+  return newestCommit('--format=%H', releasedCommits[newestVersion - 1] ?? 'unknown', '--')
 }
 
 /** Returns an empty text when there is no such commit, or no repository. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { pack, unpack } from 'msgpackr'
+import { newestVersion } from '../../src/cluster-version.ts'
 import { type Frame, frame, frameBytes } from '../../src/peers/frames.ts'
 import type { Greeting } from '../../src/peers/greeting.ts'
 import { encodeHello, encodeRefusal, type Identity } from '../../src/peers/handshake.ts'
@@ -40,7 +41,7 @@ function helloOfVersion1(): Frame {
 }
 
 const wrong: readonly (readonly [code: string, greeting: Frame])[] = [
-  ['protocol-version', laterHello(10, 9)],
+  ['protocol-version', laterHello(100, 90)],
   ['protocol-version', helloOfVersion4()],
   ['protocol-version', helloOfVersion1()],
   ['cluster', encodeHello(hello('b', 'a', { cluster: 'other' }))],
@@ -84,12 +85,12 @@ describe('callers', () => {
     withBench(async (bench) => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
-      peer.say(laterHello(10, 9))
+      peer.say(laterHello(100, 90))
       await until('the connection is closed', () => peer.ended)
       const [greeting] = peer.greetings
       assert.equal(
         greeting?.type === 'refused' && greeting.refusal.sentence,
-        'it speaks protocols 9 to 10, this node speaks protocols 5 to 8: run the same release on every node, or successive ones',
+        `it speaks protocols 90 to 100, this node speaks protocols 5 to ${newestVersion}: run the same release on every node, or successive ones`,
       )
     }))
 
@@ -97,11 +98,11 @@ describe('callers', () => {
     withBench(async (bench) => {
       const a = await listener(bench)
       const peer = new HandPeer(await bench.dial(a.address))
-      peer.say(laterHello(9, 5))
+      peer.say(laterHello(100, 5))
       await until('a answers', () => peer.greetings.length === 1)
       const [greeting] = peer.greetings
       assert.ok(greeting?.type === 'hello')
-      assert.equal(greeting.version, 8)
+      assert.equal(greeting.version, newestVersion)
       assert.deepEqual(greeting.hello, hello('a', 'b', { peerAddress: a.address }))
     }))
 
@@ -168,7 +169,7 @@ describe('callers', () => {
 // Each test waits for the long backoff after a refusal, so these tests run concurrently.
 describe('answers', { concurrency: true }, () => {
   const answers: readonly (readonly [code: string, answer: Frame, line: RegExp])[] = [
-    ['protocol-version', laterHello(10, 9), /^Refused the node that answers as b .*\(protocol-version\)/],
+    ['protocol-version', laterHello(100, 90), /^Refused the node that answers as b .*\(protocol-version\)/],
     [
       'cluster',
       encodeHello(hello('b', 'a', { cluster: 'other' })),

@@ -2,12 +2,12 @@
 // one. The production code must not raise the cluster version too early: a node of the previous release would then
 // exit.
 
+import { clusterVersions, newestVersion } from '../../src/cluster-version.ts'
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { Random } from './world/random.ts'
 
-/** The newest cluster version. */
-export const newestVersion = 8
-const next = newestVersion
+// The model does not know the rules of the newest version yet.
+const next = newestVersion - 1
 
 export class Rollout {
   readonly #random: Random
@@ -28,7 +28,7 @@ export class Rollout {
     this.#isActive = isActive
     this.#mayReturn = mayReturn
     this.#isBrisk = isBrisk
-    this.#previous = random.pick([5, 6, 7])
+    this.#previous = random.pick(clusterVersions.filter((version) => version < next))
   }
 
   /** The newest cluster version that the node supports in the process that starts now. */

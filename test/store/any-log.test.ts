@@ -3,18 +3,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { newestVersion, since } from '../../src/cluster-version.ts'
 import { InvalidSnapshotError } from '../../src/errors.ts'
 import { storeCommandProblem } from '../../src/store/command.ts'
-import { coordinationVersion, jobStates } from '../../src/store/coordination-command.ts'
+import { jobStates } from '../../src/store/coordination-command.ts'
+import type { Job } from '../../src/store/job.ts'
 import { renumbered } from '../../src/store/renumber.ts'
 import type { Store } from '../../src/store/store.ts'
-import { linesVersion } from '../../src/store/transaction-lines.ts'
 import { Random } from '../raft/random.ts'
 import { DrivenStore, set } from './driven-store.ts'
 import { randomCommand, withOddValue } from './random-commands.ts'
 import { linesOf, storeFrom, textOf } from './store-kit.ts'
 
-const versions = fc.constantFrom(coordinationVersion, linesVersion)
+const versions = fc.constantFrom(since.coordination, since.shortForms, newestVersion, newestVersion)
 const seeds = fc.array(fc.noShrink(fc.noBias(fc.nat())), { maxLength: 150, size: 'max' })
 
 /** Checks a store after some entries. `later` has the randomness for further ones. */
@@ -63,7 +64,12 @@ test('a sweep does all that is due, and only the first job of a group runs', () 
         assert.ok(
           running.all().every((job) => first.includes(job) && kit.store.sessions.isOpen(job.runs.session ?? '')),
         )
-        assert.deepEqual(new Set(jobs.ready.all()), new Set(first.filter(({ state }) => state === 'waiting')))
+        const isFree = ({ id, group }: Job) =>
+          !jobs.stopping.all().some((attempt) => attempt.id === id || (group !== null && attempt.group === group))
+        assert.deepEqual(
+          new Set([...jobs.ready.all(), ...jobs.readySuspects.all()]),
+          new Set(first.filter((job) => job.state === 'waiting' && isFree(job))),
+        )
       }
     }
   }))
@@ -72,7 +78,7 @@ test('no command that a leader accepts makes the store throw, or changes in a sn
   forAnyLog(async (kit, later) => {
     for (const random of later) {
       const payload = Buffer.from(withOddValue(random, JSON.stringify(randomCommand(random, kit.store))))
-      if (storeCommandProblem(payload, coordinationVersion) !== null) continue
+      if (storeCommandProblem(payload, kit.store.version) !== null) continue
       kit.apply({ kind: 'store', payload })
       kit.apply({
         kind: 'store',

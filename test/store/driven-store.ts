@@ -1,19 +1,20 @@
 // A store at cluster version 6 whose entries and two clocks a test controls.
 
 import assert from 'node:assert/strict'
+import { since } from '../../src/cluster-version.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import type { StoreCommand } from '../../src/store/command.ts'
-import {
-  type AddJob,
-  type Condition,
-  coordinationVersion,
-  type FinishJob,
-  type JobState,
-  type SomeQueueSettings,
-  type TransactionChange,
+import type {
+  AddJob,
+  Condition,
+  FinishJob,
+  JobState,
+  SomeQueueSettings,
+  TransactionChange,
 } from '../../src/store/coordination-command.ts'
 import type { Job } from '../../src/store/job.ts'
 import type { StoreResult } from '../../src/store/store.ts'
+import { encodeLines } from '../../src/store/transaction-lines.ts'
 import type { TransactionResult } from '../../src/store/transactions.ts'
 import { entry, type GivenFields } from '../entries.ts'
 import type { Random } from '../raft/random.ts'
@@ -30,7 +31,7 @@ export class DrivenStore {
 
   /** Opens these sessions on n1. */
   constructor(...sessions: readonly string[]) {
-    this.run({ op: 'version', version: coordinationVersion })
+    this.run({ op: 'version', version: since.coordination })
     for (const session of sessions) this.open(session)
   }
 
@@ -60,7 +61,9 @@ export class DrivenStore {
     this.timestampMs += random.pick(stepsMs)
     const numbered = `~0123456789abcde${random.integer(2)}.${this.index}.${random.integer(this.index)}`
     const key = random.chance(0.1) ? random.pick([`k${this.index}`, numbered, `${numbered}/3`]) : null
-    return this.apply({ kind: 'store', key, payload: commandOf(randomCommand(random, this.store)) })
+    const command = randomCommand(random, this.store)
+    const isShort = command.op === 'transactions' && this.store.version >= since.shortForms && random.chance(0.5)
+    return this.apply({ kind: 'store', key, payload: isShort ? encodeLines(command.list) : commandOf(command) })
   }
 
   /** Moves both clocks. Like a leader, it then appends a sweep only if something is due. */

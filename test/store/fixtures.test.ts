@@ -1,44 +1,43 @@
-// Every release must get the same results and the same store from entries of cluster version 6. Otherwise the nodes
-// differ during an upgrade. A change that breaks this test needs a new cluster version, and not new fixtures.
+// Every release must get the same results and the same store from entries of a released cluster version. Otherwise the
+// nodes differ during an upgrade. A change that breaks this test needs a new cluster version, and not new fixtures.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
+import { clusterVersions, newestVersion, since } from '../../src/cluster-version.ts'
 import { commandDigest } from '../../src/storage/command-digest.ts'
 import { decodeStore } from '../../src/store/snapshot.ts'
 import { Store } from '../../src/store/store.ts'
 import { entry } from '../entries.ts'
 import { linesOf, textOf } from './store-kit.ts'
 
-function read(name: string): Buffer {
-  return readFileSync(new URL(`fixtures/cluster-version-6/${name}.txt`, import.meta.url))
-}
+for (const version of clusterVersions.filter((each) => each >= since.coordination && each < newestVersion)) {
+  const read = (name: string) =>
+    readFileSync(new URL(`fixtures/cluster-version-${version}/${name}.txt`, import.meta.url))
+  const log = read('log').toString().split('\n').slice(0, -1)
 
-async function assertContinues(store: Store): Promise<void> {
-  for (const line of read('log').toString().split('\n').slice(store.appliedIndex, -1)) {
-    const [head = '', payload = '', result] = line.split('\t')
-    const [timestampMs, clusterTimeMs, key] = JSON.parse(head)
-    const next = entry({
-      term: 1,
-      index: store.appliedIndex + 1,
-      kind: 'store',
-      timestampMs,
-      clusterTimeMs,
-      key,
-      payload,
-    })
-    assert.equal(`${next.index} ${JSON.stringify(store.apply(next))}`, `${next.index} ${result}`)
+  async function assertContinues(store: Store): Promise<void> {
+    for (const line of log.slice(store.appliedIndex)) {
+      const [head = '', text = '', result] = line.split('\t')
+      const [timestampMs, clusterTimeMs, key, sizeBytes] = JSON.parse(head)
+      // The fixture of version 6 has its payloads without quotes, and no sizes.
+      const payload = text.startsWith('"') ? JSON.parse(text) : text
+      const index = store.appliedIndex + 1
+      const next = entry({ term: 1, index, kind: 'store', timestampMs, clusterTimeMs, key, payload })
+      assert.equal(`${index} ${JSON.stringify(store.apply(next))}`, `${index} ${result}`)
+      if (sizeBytes !== undefined) assert.equal(store.sizeBytes, sizeBytes, `size after entry ${index}`)
+    }
+    assert.deepEqual(linesOf(await textOf(store)), linesOf(read(`store-${log.length}`).toString()))
   }
-  assert.deepEqual(linesOf(await textOf(store)), linesOf(read('store-200').toString()))
+
+  test(`a log of version ${version} gives the recorded results and the recorded store`, () =>
+    assertContinues(new Store(commandDigest, null)))
+
+  test(`a snapshot of version ${version} is read, and the log continues from it`, async () => {
+    const index = log.length / 2
+    const metadata = { lastIncluded: { index, term: 1 }, clusterTimeMs: Number.MAX_SAFE_INTEGER }
+    const tables = await decodeStore(Readable.from(read(`store-${index}`)), metadata, async () => {})
+    await assertContinues(new Store(commandDigest, tables))
+  })
 }
-
-test('a log of version 6 gives the recorded results and the recorded store', () =>
-  assertContinues(new Store(commandDigest, null)))
-
-test('a snapshot of version 6 is read, and the log continues from it', async () => {
-  const metadata = { lastIncluded: { index: 100, term: 1 }, clusterTimeMs: Number.MAX_SAFE_INTEGER }
-  await assertContinues(
-    new Store(commandDigest, await decodeStore(Readable.from(read('store-100')), metadata, async () => {})),
-  )
-})

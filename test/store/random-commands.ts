@@ -1,4 +1,4 @@
-// Random commands of cluster version 6, for properties and fuzzers. They use few names and the current tokens, so that
+// Random commands of the store, for properties and fuzzers. They use few names and the current tokens, so that
 // most of them have an effect.
 
 import {
@@ -62,6 +62,10 @@ export function randomCommand(random: Random, store: StoreView): CoordinationCom
     'retry-job': { queue, id },
     'remove-jobs': { queue, state: random.pick(jobStates), count: 2 },
     'retry-jobs': { queue, count: 2 },
+    'end-pauses': { queue, count: 2 },
+    'free-ids': { queue, count: 1 },
+    'disk-full': { isFull: random.chance(0.2) },
+    silence: { sessions: [session], isSilent: random.chance(0.4) },
     schedule: {
       name,
       timing,
@@ -128,6 +132,7 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
       outcome,
       json,
       error: key,
+      stack: maybe(random, [key]),
       retryInMs: maybe(random, [null, 0, 100]),
     }
   }

@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { since } from '../../src/cluster-version.ts'
 import { parseStoreCommand, storeCommandProblem } from '../../src/store/command.ts'
 import { limits, type Transaction, type TransactionChange } from '../../src/store/coordination-command.ts'
 import { renumbered } from '../../src/store/renumber.ts'
-import { encodeLines, linesVersion } from '../../src/store/transaction-lines.ts'
+import { encodeLines } from '../../src/store/transaction-lines.ts'
 import { Random } from '../raft/random.ts'
 import { DrivenStore, refused, set } from './driven-store.ts'
 import { randomCommand } from './random-commands.ts'
@@ -22,7 +23,7 @@ function read(payload: Uint8Array): unknown {
 
 function upgraded(): DrivenStore {
   const kit = new DrivenStore('s0')
-  kit.run({ op: 'version', version: linesVersion })
+  kit.run({ op: 'version', version: since.shortForms })
   return kit
 }
 
@@ -79,9 +80,9 @@ test('no option of a change is lost', () => {
 test('below its cluster version the form is invalid, as it is for earlier releases', () => {
   const payload = encodeLines([single(set('k'))])
   const kit = new DrivenStore()
-  kit.run({ op: 'version', version: linesVersion - 1 })
+  kit.run({ op: 'version', version: since.shortForms - 1 })
   assert.deepEqual(kit.apply({ kind: 'store', payload }), refused('invalid-command'))
-  kit.run({ op: 'version', version: linesVersion })
+  kit.run({ op: 'version', version: since.shortForms })
   kit.apply({ kind: 'store', payload })
   assert.equal(kit.store.get('k')?.modifiedIndex, kit.index)
 })
@@ -102,7 +103,7 @@ for (const [what, lines] of Object.entries({
     .join('\n'),
 })) {
   test(`a leader refuses ${what}`, () => {
-    assert.notEqual(storeCommandProblem(Buffer.from(`${head}\n${lines}`), linesVersion), null)
+    assert.notEqual(storeCommandProblem(Buffer.from(`${head}\n${lines}`), since.shortForms), null)
   })
 }
 
@@ -111,7 +112,7 @@ test('whatever a leader accepts after a byte has changed, the store applies and 
   for (let at = 0; at < example.length; at++) {
     for (const byte of [0, 0xc3, ...Buffer.from('\t\n\r "{0a')]) {
       const payload = Buffer.from(example).fill(byte, at, at + 1)
-      if (storeCommandProblem(payload, linesVersion) !== null) continue
+      if (storeCommandProblem(payload, since.shortForms) !== null) continue
       const again = renumbered(payload, (index) => index, digest)
       assert.deepEqual(read(again), read(payload))
       assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)

@@ -1,8 +1,9 @@
 // A node under test in a managed cluster.
 
+import { since } from '../../src/cluster-version.ts'
 import type { MemberReport } from '../../src/node/contract.ts'
 import type { FetchEntries } from '../../src/node/peer-messages.ts'
-import { type Configuration, type Member, managedVersion } from '../../src/raft/configuration.ts'
+import type { Configuration, Member } from '../../src/raft/configuration.ts'
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { CommittedEntries } from '../../src/raft/messages.ts'
 import { type KitSetup, memberReport, type NodeKit } from '../node/node-kit.ts'
@@ -11,13 +12,13 @@ export function managed(voters: readonly NodeId[], standbys: readonly NodeId[], 
   const member = (role: Member['role']) => (id: NodeId) => ({ id, peerAddress: `${id}:1`, role })
   const members = [...voters.map(member('voter')), ...standbys.map(member('standby'))]
   const configuration: Configuration = { members, maxVoters: 5 }
-  return { configuration, version: managedVersion, hasApplication: false, ...more }
+  return { configuration, version: since.managedVoters, hasApplication: false, ...more }
 }
 
 /** These members run this release, and report this. */
 export async function meet(kit: NodeKit, reports: Readonly<Record<NodeId, Partial<MemberReport>>>): Promise<void> {
   for (const [id, report] of Object.entries(reports)) {
-    kit.transport.versions.set(id, managedVersion)
+    kit.transport.versions.set(id, since.managedVoters)
     await kit.receive(memberReport(id, report))
   }
 }

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../src/cluster-version.ts'
 import type { MemberReport } from '../../src/node/contract.ts'
-import { managedVersion } from '../../src/raft/configuration.ts'
 import { command, forwarded, type KitSetup, leader, memberReport, type NodeKit, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { disk } from '../statuses.ts'
@@ -15,8 +15,8 @@ const raft = { replaceAfterMs: 6000 }
 
 async function leading(standbys: readonly string[], more: KitSetup = {}): Promise<NodeKit> {
   const kit = await leader(managed(three, standbys, { raft, ...more }))
-  for (const id of [...three, ...standbys]) kit.transport.versions.set(id, managedVersion)
-  await commit(kit, { op: 'version', version: managedVersion })
+  for (const id of [...three, ...standbys]) kit.transport.versions.set(id, since.managedVoters)
+  await commit(kit, { op: 'version', version: since.managedVoters })
   return kit
 }
 

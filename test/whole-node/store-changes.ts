@@ -1,8 +1,8 @@
 // Changes the store of a node under test, which leads or follows n2.
 
 import assert from 'node:assert/strict'
+import { since } from '../../src/cluster-version.ts'
 import type { StoreCommand } from '../../src/store/command.ts'
-import { coordinationVersion } from '../../src/store/coordination-command.ts'
 import { entry } from '../entries.ts'
 import { follower, type KitSetup, leader, type NodeKit, testTimings, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
@@ -11,17 +11,17 @@ import { commandOf } from '../store/store-kit.ts'
 
 type Command = Exclude<StoreCommand, { readonly op: 'set' }>
 
-const upgrade = { op: 'version', version: coordinationVersion } as const
+const upgrade = { op: 'version', version: since.coordination } as const
 
 export async function upgradedLeader(setup: KitSetup = {}): Promise<NodeKit> {
-  const kit = await leader({ version: coordinationVersion, hasApplication: false, ...setup })
+  const kit = await leader({ version: since.coordination, hasApplication: false, ...setup })
   await commit(kit, upgrade)
   await kit.advanceAnswered(300, 'n2', 'n3')
   return kit
 }
 
 export async function upgradedFollower(): Promise<NodeKit> {
-  const kit = await follower({ version: coordinationVersion })
+  const kit = await follower({ version: since.coordination })
   await replicate(kit, upgrade)
   return kit
 }

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../src/cluster-version.ts'
 import { usedForMs } from '../../src/node/reads.ts'
-import { managedVersion } from '../../src/raft/configuration.ts'
 import { command, follower, type KitSetup, momentMs, type NodeKit, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { fetchEntries, managed } from './fleet-kit.ts'
@@ -12,7 +12,7 @@ import { opening, replicate } from './store-changes.ts'
 /** The member n4 has a session. The read with which the follower has caught up is long past. */
 async function unused(setup: KitSetup = {}): Promise<NodeKit> {
   const kit = await follower(managed(['n1', 'n2', 'n3'], ['n4', 'n5'], setup), 1)
-  await replicate(kit, { op: 'version', version: managedVersion }, opening('s', 'n4'))
+  await replicate(kit, { op: 'version', version: since.managedVoters }, opening('s', 'n4'))
   for (let waitedMs = 0; waitedMs <= usedForMs; waitedMs += momentMs) {
     await kit.advance(momentMs)
     await replicate(kit)

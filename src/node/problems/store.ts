@@ -1,8 +1,8 @@
 // The limits of the store, and the cluster version that it needs. These problems are warnings and fail
 // no check of /readyz, because their remedy is often a restart of one node after the other.
 
-import { managedVersion } from '../../raft/configuration.ts'
-import { coordinationVersion, limits } from '../../store/coordination-command.ts'
+import { since } from '../../cluster-version.ts'
+import { limits } from '../../store/coordination-command.ts'
 import type { NodeStatus, StoreStatus } from '../contract.ts'
 import { type FoundProblem, list, plural, some, warning } from './problem.ts'
 import { scheduleProblems } from './schedules.ts'
@@ -73,7 +73,7 @@ function timeProblems(status: NodeStatus): readonly FoundProblem[] {
 /** When no member holds the version back, the leader raises it within a moment. */
 function versionProblems(status: NodeStatus): readonly FoundProblem[] {
   const { clusterVersion, upgradeWaitsFor } = status
-  if (clusterVersion >= managedVersion || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
+  if (clusterVersion >= since.managedVoters || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
   const cause = (wanted: string, one: string, many: string) => {
     const ids = upgradeWaitsFor.flatMap(({ id, reason }) => (reason === wanted ? [id] : []))
     return ids.length === 0 ? [] : [`${some(ids)} ${ids.length === 1 ? one : many}`]
@@ -83,9 +83,9 @@ function versionProblems(status: NodeStatus): readonly FoundProblem[] {
     ...cause('unreachable', 'is not reachable', 'are not reachable'),
   ]
   const need =
-    clusterVersion < coordinationVersion
-      ? `Jobs, locks, schedules, transactions and expiring keys need cluster version ${coordinationVersion}.`
-      : `Until cluster version ${managedVersion}, every node that joins becomes a voter, and lost voters are not replaced.`
+    clusterVersion < since.coordination
+      ? `Jobs, locks, schedules, transactions and expiring keys need cluster version ${since.coordination}.`
+      : `Until cluster version ${since.managedVoters}, every node that joins becomes a voter, and lost voters are not replaced.`
   const what = `${need} The cluster stays at ${clusterVersion}, because ${list(causes)}.`
   const next = `Start this release on ${some(upgradeWaitsFor.map(({ id }) => id))}.`
   return [warning('upgrade-pending', what, next)]

@@ -109,7 +109,7 @@ export const coordinationBugs: readonly PlantedBug[] = [
   bug(
     'byte limit written before the version was raised',
     'node/leader-duties.ts',
-    'store.version >= coordinationVersion && ',
+    'store.version >= since.coordination && ',
     '',
   ),
 
@@ -125,7 +125,7 @@ export const coordinationBugs: readonly PlantedBug[] = [
   bug(
     'numbered key used before the version was raised',
     'store/store.ts',
-    'this.version >= coordinationVersion && this.#tables',
+    'this.version >= since.coordination && this.#tables',
     'this.#tables',
   ),
 
@@ -178,7 +178,7 @@ export const coordinationBugs: readonly PlantedBug[] = [
     'slots - jobIds.size - paused',
     'slots - (jobIds.size >> 1) - paused',
   ),
-  bug('job exceeds the concurrency', 'store/queue.ts', 'running.size >= concurrency', 'running.size > concurrency'),
+  bug('job exceeds the concurrency', 'store/queue.ts', 'stopping.size >= concurrency', 'stopping.size > concurrency'),
   bug('job exceeds the rate', 'store/queue.ts', 'this.#startsMs.slice(-rate.jobs)', '[]'),
   bug('job rate not taken from the snapshot', 'store/queue.ts', 'this.#startsMs = [...startsMs]', ''),
   bug('job not announced after a restart or a snapshot', 'node/local-session.ts', ', ...this.#runningJobs()]', ']'),

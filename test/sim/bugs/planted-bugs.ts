@@ -630,20 +630,15 @@ export const plantedBugs: readonly PlantedBug[] = [
     directed: 'test/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
   },
   {
-    ...bug(
-      'one key too many kept',
-      'store/idempotency-table.ts',
-      'this.#weight > maxKeys &&',
-      'this.#weight > maxKeys + 1 &&',
-    ),
+    ...bug('one key too many kept', 'store/idempotency-table.ts', 'count > maxKeys &&', 'count > maxKeys + 1 &&'),
     directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
   },
   {
     ...bug(
       'keys expire before a client can repeat its request',
       'store/idempotency-table.ts',
-      'this.#weight > maxKeys && ageMs >= minKeyLifetimeMs',
-      'this.#weight > maxKeys',
+      'count > maxKeys && ageMs >= minKeyLifetimeMs',
+      'count > maxKeys',
     ),
     directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
   },

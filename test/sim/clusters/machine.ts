@@ -2,6 +2,7 @@
 // src/sidecar.ts: with an empty directory, it first finds or founds its cluster.
 
 import { isDeepStrictEqual } from 'node:util'
+import { newestVersion } from '../../../src/cluster-version.ts'
 import { CursorSaver } from '../../../src/delivery/cursor.ts'
 import { ApplicationDelivery } from '../../../src/delivery/delivery.ts'
 import { exitCodes, FatalError, messageOf } from '../../../src/errors.ts'
@@ -16,7 +17,6 @@ import { encodeEntry } from '../../../src/storage/record.ts'
 import { ResultsFile } from '../../../src/storage/results-file.ts'
 import { type DurableStorage, openStorage } from '../../../src/storage/storage.ts'
 import { digestOf } from '../invariants/reference-store.ts'
-import { newestVersion } from '../rollout.ts'
 import { epochMs, MachineClock } from '../world/clock.ts'
 import { SimDisk } from '../world/disk.ts'
 import type { Random } from '../world/random.ts'

@@ -1,5 +1,6 @@
 // The processes that hold sessions. A supervisor replaces each one that dies, or whose member has left.
 
+import { since } from '../../../src/cluster-version.ts'
 import { ProposalError } from '../../../src/errors.ts'
 import type { Member } from '../member.ts'
 import type { Random } from '../world/random.ts'
@@ -53,7 +54,7 @@ export class Applications {
     for (;;) {
       const id = stage.unique('s')
       const opened = await stage.call(member, ({ store, sessions }) =>
-        store.version < 6 ? null : sessions.open(id, null, requestTimeoutMs),
+        store.version < since.coordination ? null : sessions.open(id, null, requestTimeoutMs),
       )
       const isOpen = opened !== null && !(opened instanceof ProposalError) && opened.ok
       await stage.sleep(isOpen ? 1 : 500, owner)

@@ -1,6 +1,7 @@
 // The part of a history that uses sessions, locks, queues and schedules. After the faults, all their work must end
 // within a bound, and leave no session behind.
 
+import { since } from '../../../src/cluster-version.ts'
 import type { CoordinationCommand } from '../../../src/store/coordination-command.ts'
 import type { Member } from '../member.ts'
 import { type Profile, sessionFaultKinds } from '../profile.ts'
@@ -53,7 +54,7 @@ export class Coordination {
   complete(core: readonly Member[]): void {
     const { model } = this.#stage
     this.#applications.hosts = core
-    if (model.version >= 6 && core[0] !== undefined) this.#completeWork(core[0])
+    if (model.version >= since.coordination && core[0] !== undefined) this.#completeWork(core[0])
     this.#applications.hosts = []
     this.#await('sessions of dead processes end', boundMs, () => [
       ...model.sessions,

@@ -1,6 +1,7 @@
 // Everything that needs no session: transactions, expiring keys, new jobs, schedules, and what operators do to locks
 // and queues.
 
+import { since } from '../../../src/cluster-version.ts'
 import type { NewCommand } from '../../../src/node/contract.ts'
 import type {
   AddJob,
@@ -69,7 +70,8 @@ export class Producer {
   }
 
   #draw(): NewCommand {
-    if (this.#stage.model.version >= 6 && this.#random.chance(0.9)) return storeCommand(this.#command())
+    if (this.#stage.model.version >= since.coordination && this.#random.chance(0.9))
+      return storeCommand(this.#command())
     return { kind: 'json', payload: Buffer.from(this.#applicationCommand()) }
   }
 

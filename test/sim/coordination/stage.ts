@@ -1,5 +1,6 @@
 // What the clients of locks, queues and schedules share. All their durations are in true time (World.trueMs).
 
+import { since } from '../../../src/cluster-version.ts'
 import { ProposalError } from '../../../src/errors.ts'
 import type { AppliedCommand, NewCommand } from '../../../src/node/contract.ts'
 import type { RaftNode } from '../../../src/node/node.ts'
@@ -69,8 +70,8 @@ export class Stage {
   ): Promise<readonly Answer[]> {
     const batch = await this.call(member, async (node) => {
       // The API refuses these commands in the same way.
-      if (node.store.version < 6 && commands.some(({ kind }) => kind === 'store')) return null
-      const sent = node.store.version < 8 ? commands : commands.map(inShortForm)
+      if (node.store.version < since.coordination && commands.some(({ kind }) => kind === 'store')) return null
+      const sent = node.store.version < since.shortForms ? commands : commands.map(inShortForm)
       if (sent.length > 1) return node.proposeBatch(sent, 'applied', timeoutMs)
       return [await node.propose(sent[0] as NewCommand, timeoutMs)]
     })

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../src/cluster-version.ts'
 import type { Member } from '../member.ts'
 import { calmProfile, Scene } from '../scene.ts'
 
@@ -12,7 +13,9 @@ test('a learner that has missed the upgrade receives a snapshot that takes long'
   const snapshots = { threshold: 10, bytesPerSecond: 1000, chunkBytes: 1024 }
   return Scene.play({ ...calm, learners: 1, snapshots, raft: { ...calm.raft, maxLogEntries: 0 } }, (scene) => {
     const learner = scene.members[3] as Member
-    scene.watchers.push({ committed: () => scene.invariants.model.version >= 7 && !scene.isHealed && learner.crash() })
+    scene.watchers.push({
+      committed: () => scene.invariants.model.version >= since.managedVoters && !scene.isHealed && learner.crash(),
+    })
     const leader = scene.untilManaged()
     const write = () => scene.world.soon(scene.world.nature, () => void scene.write(leader))
     for (let count = 0; count < 100; count++) {

@@ -5,6 +5,7 @@
 // entry. The rows of sessions, locks, schedules and queues on every node must equal those of the witness.
 
 import { crc32 } from 'node:zlib'
+import { since } from '../../../src/cluster-version.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import type { CoordinationCommand, Transaction } from '../../../src/store/coordination-command.ts'
 import { copyRows, encodeRows } from '../../../src/store/snapshot-rows.ts'
@@ -78,7 +79,11 @@ export class ReferenceStore {
   apply(entry: Entry): Record<string, unknown> | null {
     const { index, kind, key, origin, timestampMs, clusterTimeMs, payload } = entry
     const { model } = this
-    Object.assign(model.now, { index, clusterTimeMs, timestampMs: model.version < 6 ? 0 : timestampMs })
+    Object.assign(model.now, {
+      index,
+      clusterTimeMs,
+      timestampMs: model.version < since.coordination ? 0 : timestampMs,
+    })
     const found = this.#witness.apply(entry)
     const result = kind === 'store' ? this.#execute(entry, found) : null
     if (origin === 0 && key?.startsWith('schedule/')) {
@@ -92,7 +97,7 @@ export class ReferenceStore {
 
   #remember(key: string, entry: Entry, resultJson: string): void {
     const { index, kind, term, timestampMs, clusterTimeMs, payload } = entry
-    const isNumbered = this.model.version >= 6 && key.startsWith('~')
+    const isNumbered = this.model.version >= since.coordination && key.startsWith('~')
     const fields = [key, index, term, timestampMs, clusterTimeMs, isNumbered ? kind : digestOf(kind, payload)]
     const line = `k ${JSON.stringify(fields)}\t${resultJson}`
     if (isNumbered) {
@@ -116,8 +121,13 @@ export class ReferenceStore {
   #fewLines(): string[] {
     const { now, version, maxBytes, values } = this.model
     const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: this.#witness.queues.sequence }
-    const head = { clusterTimeMs: now.clusterTimeMs, maxKeys: this.#maxKeys, version, ...(version < 6 ? {} : newer) }
-    const rows = version < 6 ? [] : [...encodeRows(copyRows(this.#witnessTables), version)]
+    const head = {
+      clusterTimeMs: now.clusterTimeMs,
+      maxKeys: this.#maxKeys,
+      version,
+      ...(version < since.coordination ? {} : newer),
+    }
+    const rows = version < since.coordination ? [] : [...encodeRows(copyRows(this.#witnessTables), version)]
     return [
       `raft-sidecar-store 1 ${JSON.stringify(head)}`,
       ...[...this.#skipped].map(([index, reason]) => `s ${JSON.stringify([index, reason])}`),
@@ -175,10 +185,10 @@ export class ReferenceStore {
         model.version = Math.max(model.version, version)
         return { ok: true }
       case 'transaction-lines':
-        if (model.version < 8) this.#findings.violated('new entries wait for their version', head)
+        if (model.version < since.shortForms) this.#findings.violated('new entries wait for their version', head)
         return model.execute({ op: 'transactions', list: value.map(transactionOf) }, found)
       default:
-        if (model.version < 6) this.#findings.violated('new entries wait for their version', head)
+        if (model.version < since.coordination) this.#findings.violated('new entries wait for their version', head)
         return model.execute(JSON.parse(head) as CoordinationCommand, found)
     }
   }

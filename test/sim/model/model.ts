@@ -1,6 +1,7 @@
 // A sequential model of keys, transactions, sessions, locks, queues and schedules. This folder imports only types from
 // the production code. The histories stay far below the limits of one entry, so the model does not know them.
 
+import { since } from '../../../src/cluster-version.ts'
 import type { CoordinationCommand, Transaction, TransactionChange } from '../../../src/store/coordination-command.ts'
 import type { StoreResult, StoreView } from '../../../src/store/store.ts'
 import type { TransactionResult } from '../../../src/store/transactions.ts'
@@ -124,7 +125,7 @@ export class Model {
         const job = this.queue(command.queue).jobs.get(command.id)
         if (job === undefined) return refused('job-not-found')
         // The store decides the pause after a lost attempt, and when a job that is due begins to wait.
-        const mayPause = this.version >= 8 && job.state === 'queued' && job.attempts > 0
+        const mayPause = this.version >= since.retryNow && job.state === 'queued' && job.attempts > 0
         if (mayPause && (job.dueMs > this.now.timestampMs || found?.ok)) this.queue(command.queue).endPause(job)
         else if (job.state === 'failed') this.queue(command.queue).retry(job)
         else return refused('job-not-failed')

@@ -1,0 +1,25 @@
+// The cluster versions, and what each one brings. A cluster has the newest version that all its members support, and
+// only then uses what that version brings. A released version never changes: new formats and rules need the next one.
+
+export const since = {
+  /** Commands, keys, and this table. */
+  keys: 5,
+  /** Transactions, sessions, locks, queues, schedules and numbered keys. */
+  coordination: 6,
+  /** The cluster chooses its voters. Members without a vote fetch the log from followers. */
+  managedVoters: 7,
+  /** Short forms of transactions in the log, and of jobs in snapshots. */
+  shortForms: 8,
+  /** `retry-job` also ends the pause after a failed attempt. */
+  retryNow: 8,
+  /**
+   * No job pays for a fault that is not its own: the reserve for finishes, silent sessions, the choice of a worker,
+   * places that stay taken after a cancel, kept ids, and the count of wide characters.
+   */
+  fairBlame: 9,
+} as const
+
+/** The versions that this release supports, oldest first. */
+export const clusterVersions: readonly number[] = [...new Set(Object.values(since))]
+export const oldestVersion = Math.min(...clusterVersions)
+export const newestVersion = Math.max(...clusterVersions)

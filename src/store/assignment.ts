@@ -1,0 +1,50 @@
+// Which job starts next, and on which worker. An attempt should be spent by the job's own run, and not by a broken
+// worker or a neighbour that crashes their process.
+
+import { since } from '../cluster-version.ts'
+import type { Job } from './job.ts'
+import { byTurn, type JobTable } from './job-table.ts'
+import type { Sessions } from './sessions.ts'
+import type { Workers } from './workers.ts'
+
+export interface Assignment {
+  readonly job: Job
+  readonly session: string
+}
+
+/** Null when no job may start, or no worker has a slot for one. The limits of the queue are not checked here. */
+export function nextAssignment(
+  { ready, readySuspects }: JobTable,
+  workers: Workers,
+  sessions: Sessions,
+  version: number,
+): Assignment | null {
+  if (workers.next === undefined) return null
+  const [job, suspect] = [ready.first, readySuspects.first]
+  if (suspect !== undefined && (job === undefined || byTurn(suspect, job) < 0)) {
+    const session = version < since.fairBlame ? workers.next : workerFor(suspect, true, workers, sessions)
+    if (session !== undefined) return { job: suspect, session }
+  }
+  if (job === undefined) return null
+  const isNew = job.runs.history.length === 0
+  return { job, session: isNew ? workers.next : (workerFor(job, false, workers, sessions) as string) }
+}
+
+/**
+ * The freest worker among those that have failed the job least often. A suspect gets no session that runs another
+ * suspect, because one of them may crash the process.
+ */
+function workerFor(job: Job, isSuspect: boolean, workers: Workers, sessions: Sessions): string | undefined {
+  let best: string | undefined
+  let fewest = Number.POSITIVE_INFINITY
+  for (const session of workers.free()) {
+    if (isSuspect && sessions.runsSuspect(session)) continue
+    const number = sessions.get(session)?.number
+    const failures = job.runs.history.filter(
+      ({ worker, outcome }) => worker === number && (outcome === 'failed' || outcome === 'timed-out'),
+    ).length
+    if (failures === 0) return session
+    if (failures < fewest) [best, fewest] = [session, failures]
+  }
+  return best
+}

@@ -1,0 +1,63 @@
+// Attempts that were cancelled or have timed out, and whose handlers may still run. Each keeps its place: in its group,
+// under the queue's concurrency, and before the next attempt of its job. The place is free when the worker finishes
+// with the old token, when its session ends, or after `stopWithinMs`.
+
+import { isIndex } from '../json.ts'
+import { name } from './coordination-command.ts'
+import { compareTexts, Ordered } from './ordered.ts'
+import { object, orNull, type ValueOf } from './shape.ts'
+
+/** The same time that the holder of a revoked lock has. */
+export const stopWithinMs = 10_000
+
+export const StoppingAttempt = object({
+  id: name,
+  token: isIndex,
+  session: name,
+  group: orNull(name),
+  untilMs: isIndex,
+})
+export type StoppingAttempt = ValueOf<typeof StoppingAttempt>
+
+export class Stopping {
+  /** An id has at most one, because no job with this id starts meanwhile. */
+  readonly #byId = new Map<string, StoppingAttempt>()
+  readonly #byEnd = new Ordered<StoppingAttempt>((a, b) => a.untilMs - b.untilMs || compareTexts(a.id, b.id))
+  readonly #perGroup = new Map<string, number>()
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  /** The one whose time is over next. */
+  get first(): StoppingAttempt | undefined {
+    return this.#byEnd.first
+  }
+
+  get(id: string): StoppingAttempt | undefined {
+    return this.#byId.size === 0 ? undefined : this.#byId.get(id)
+  }
+
+  countIn(group: string): number {
+    return this.#perGroup.get(group) ?? 0
+  }
+
+  all(): readonly StoppingAttempt[] {
+    return this.#byEnd.all()
+  }
+
+  add(attempt: StoppingAttempt): void {
+    this.#byId.set(attempt.id, attempt)
+    this.#byEnd.add(attempt)
+    if (attempt.group !== null) this.#perGroup.set(attempt.group, this.countIn(attempt.group) + 1)
+  }
+
+  remove(attempt: StoppingAttempt): void {
+    const { id, group } = attempt
+    this.#byId.delete(id)
+    this.#byEnd.remove(attempt)
+    if (group === null) return
+    if (this.countIn(group) > 1) this.#perGroup.set(group, this.countIn(group) - 1)
+    else this.#perGroup.delete(group)
+  }
+}
