@@ -2,11 +2,14 @@
 // meanwhile is read. So the time is over only when the stream has nothing more to say.
 
 import { type Cancel, inBackgroundAfter, nextTurn, nowMs } from './clock.ts'
+import { pause } from './waiting.ts'
 
 /** The operating system buffers this much. After more, the sidecar may still hold further events. */
 const backlogBytes = 32 * 1024
 /** The sidecar leaves out `alive` while it holds many events. The next one follows within this time. */
 const backlogPatienceMs = 1500
+/** Deno reads a socket some time after the event loop has resumed, not in its next turn. */
+const readPatienceMs = 20
 
 export class Validity {
   readonly #expired: () => void
@@ -50,6 +53,7 @@ export class Validity {
   async #check(): Promise<void> {
     if (this.isValid) return this.#checkAt(this.#untilMs)
     const before = this.#lateBytes
+    await pause(readPatienceMs)
     // The first turn may only resume a paused socket.
     await nextTurn()
     await nextTurn()
