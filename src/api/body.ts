@@ -58,10 +58,11 @@ export async function readParameters<Schema extends TObject>(
   { bodies }: ApiContext,
   schema: Schema,
   form: string,
+  limitBytes = maxSmallBodyBytes,
 ): Promise<Static<Schema>> {
   const type = bodyTypeOf(raw.headers)
   const body = await new Promise<Buffer>((resolve, reject) =>
-    readBody(raw, maxSmallBodyBytes, notSmall, bodies, resolve, reject),
+    readBody(raw, limitBytes, () => notSmall(limitBytes), bodies, resolve, reject),
   )
   if (body.length > 0 && type !== 'json' && type !== 'form')
     throw unsupported(raw.headers, 'the parameters as application/json')
@@ -162,8 +163,8 @@ function saysUtf8(parameter: string): boolean {
   return name.trim() !== 'charset' || /^\s*"?utf-?8"?\s*$/.test(value)
 }
 
-function notSmall(): Refusal {
-  const detail = `The body is larger than ${maxSmallBodyBytes} bytes, which this path never needs.`
+function notSmall(limitBytes: number): Refusal {
+  const detail = `The body is larger than ${limitBytes} bytes, which this path never needs.`
   return new Refusal('invalid-parameter', detail)
 }
 

@@ -1,6 +1,6 @@
 // Jobs as people see them: finding them, cancelling them, and trying failed ones again.
 
-import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { type JobState, jobStates, limits, versionOf } from '../store/coordination-command.ts'
 import { hasEnded, type Job } from '../store/job.ts'
@@ -109,7 +109,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       const waitMs = waitMsOf(request.query.wait)
       if (waitMs > 0) reply.raw.once('close', context.streams.take())
       await readStore(context, request)
-      const job = await waitForEnd(context, reply, queue, id, waitMs)
+      const job = await context.jobEnds.wait(queue, id, waitMs, endOf(context, reply.raw))
       if (job === undefined) throw jobNotFound(context.node.store, queue, id)
       return answerJson(reply, 200, jobJson(context.node.store, queue, job))
     },
@@ -241,28 +241,6 @@ async function changeAll(
     })
   }
   return { count }
-}
-
-/** Resolves with the job when it has ended, the time is over, or the node stops. */
-export async function waitForEnd(
-  context: ApiContext,
-  reply: FastifyReply,
-  queue: string,
-  id: string,
-  waitMs: number,
-): Promise<Job | undefined> {
-  const { node } = context
-  const deadlineMs = performance.now() + waitMs
-  const left = endOf(context, reply.raw)
-  for (let canWait = true; ; ) {
-    const job = node.store.queues.get(queue)?.jobs.get(id)
-    const leftMs = deadlineMs - performance.now()
-    if (job === undefined || hasEnded(job) || leftMs <= 0 || left.aborted || !canWait) return job
-    canWait = await node.waitCommitted(node.store.appliedIndex, leftMs, left).then(
-      () => true,
-      () => false,
-    )
-  }
 }
 
 function* listJobs(

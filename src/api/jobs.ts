@@ -8,9 +8,10 @@ import { hasEnded } from '../store/job.ts'
 import { answerJson, answerWrite } from './answer.ts'
 import { type BodyType, bodyTypeOf, readProposal, refuseBody, unsupported } from './body.ts'
 import { proposalHeaders, requireJson } from './commands.ts'
+import { endOf } from './event-stream.ts'
 import { checked, onOneLine, parseExact } from './exact-body.ts'
 import { integerOf, nameOf, queueNameOf } from './fields.ts'
-import { JobResponse, jobJson, queueParams, waitForEnd } from './job-lists.ts'
+import { JobResponse, jobJson, queueParams } from './job-lists.ts'
 import { looksLikeJson, valueJsonOf } from './kv.ts'
 import type { ApiContext } from './options.ts'
 import { refuseConditions, timeoutMsOf } from './parameters.ts'
@@ -116,7 +117,8 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
       const answer = addedAnswer(transacted)
       if (answer instanceof Refusal) throw answer
       if (wait === undefined) return answerWrite(reply, context, transacted.applied, 200, answer)
-      const found = await waitForEnd(context, reply, job.queue, JSON.parse(answer).id, timeoutMsOf(timeout ?? '60s'))
+      const waitMs = timeoutMsOf(timeout ?? '60s')
+      const found = await context.jobEnds.wait(job.queue, JSON.parse(answer).id, waitMs, endOf(context, reply.raw))
       if (found === undefined) return answerJson(reply, 202, answer)
       return answerJson(reply, hasEnded(found) ? 200 : 202, jobJson(context.node.store, job.queue, found))
     },

@@ -6,6 +6,7 @@ import type { KnownProblem } from '../node/diagnosis.ts'
 import type { ActivityView } from '../telemetry/activity.ts'
 import type { BodyBudget } from './body-budget.ts'
 import type { ErrorLog } from './error-log.ts'
+import type { JobEnds } from './job-ends.ts'
 import type { Pace } from './pace.ts'
 import type { StreamSlots } from './stream-slots.ts'
 
@@ -50,6 +51,7 @@ export interface ApiContext extends ApiOptions {
   readonly streams: StreamSlots
   /** Sessions have their own limit, so that watches never crowd them out. */
   readonly sessionStreams: StreamSlots
+  readonly jobEnds: JobEnds
   readonly errors: ErrorLog
   /** Aborted when the API begins to close. From then on, every answer tells the client to close its connection. */
   readonly closing: AbortSignal

@@ -20,7 +20,9 @@ import { addEvents } from './events.ts'
 import { refuseGarbage } from './garbage.ts'
 import { createSiteCheck, createTokenCheck } from './guard.ts'
 import { addHealth } from './health.ts'
+import { JobEnds } from './job-ends.ts'
 import { addJobLists } from './job-lists.ts'
+import { addJobWaits } from './job-waits.ts'
 import { addJobs } from './jobs.ts'
 import { addKv } from './kv.ts'
 import { addLeader, addTransfer } from './leader.ts'
@@ -90,6 +92,7 @@ export function createApi(options: ApiOptions): Api {
     pace: new Pace(),
     streams: new StreamSlots(options.maxStreams ?? 2048),
     sessionStreams: new StreamSlots(4096, 'too-many-sessions'),
+    jobEnds: new JobEnds(options.node),
     errors: new ErrorLog(logger),
   }
   const main = createListener(context, listen, apiConnections, 'There is nothing at this path.', (app) => {
@@ -176,6 +179,7 @@ const guardedRoutes = [
   addSchedules,
   addJobs,
   addJobLists,
+  addJobWaits,
   addQueues,
   addLeader,
   addTransfer,

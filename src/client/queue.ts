@@ -6,6 +6,7 @@ import type { JobHandler } from './attempt.ts'
 import type { Caller, CallOptions, OnceOptions } from './caller.ts'
 import { nowMs } from './clock.ts'
 import { hasCode, ownError, SidecarError } from './error.ts'
+import { JobWaits } from './job-waits.ts'
 import type { ReadOptions } from './key-value.ts'
 import { itemsOf, type PageOptions, paged, read } from './pages.ts'
 import { refuseNonNumbers } from './refuse-non-numbers.ts'
@@ -74,14 +75,15 @@ const durationSettings: readonly DurationSetting[] = ['minBackoff', 'maxBackoff'
 /** Limits for one transaction of `addMany`. */
 const maxChanges = 128
 const maxLength = 64 * 1024
-/** Further calls of `result` ask from time to time. Otherwise they would take the connections that finishes need. */
+/** Without a stream of waits, further calls of `result` poll. Otherwise they would take every connection. */
 const maxWaitingRequests = 32
 
 /** Returns the function `queue` of a client. */
 export function createQueues(caller: Caller, transactions: Transactions, workers: Workers): (name: string) => Queue {
+  const waits = new JobWaits(caller)
   let waitingRequests = 0
 
-  async function result(target: string, options?: OnceOptions): Promise<unknown> {
+  async function result(queue: string, id: string, target: string, options?: OnceOptions): Promise<unknown> {
     const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options ?? {}
     const request = requestOf('result', target, options, once)
     const deadlineMs = nowMs() + timeoutMs
@@ -94,9 +96,12 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
       return (await caller.attempt(waiting, attemptMs, signal).finally(() => waitingRequests--)) as never
     }
     for (;;) {
-      const job = await caller.repeat({ ...options, timeoutMs: deadlineMs - nowMs() }, ask)
+      const answer = await waits.wait(queue, id, deadlineMs - nowMs(), signal)
+      const subject = `The job ${JSON.stringify(id)}`
+      if (answer === 'pending') throw ownError('job-pending', `${subject} has not ended yet: wait longer`)
+      const job =
+        answer === 'unknown' ? await caller.repeat({ ...options, timeoutMs: deadlineMs - nowMs() }, ask) : answer
       if (job.state === 'done') return job.result
-      const subject = `The job ${JSON.stringify(job.id)}`
       if (job.state === 'failed') throw ownError('job-failed', `${subject} has failed: ${job.error}`)
       if (job.state === 'cancelled') throw ownError('job-cancelled', `${subject} was cancelled`)
       if (!(await retries.again(null))) throw ownError('job-pending', `${subject} is still ${job.state}: wait longer`)
@@ -158,7 +163,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
           throw error
         }
       },
-      result: async (id, options) => await result(`GET ${pathOf(id)}`, options),
+      result: async (id, options) => await result(name, id, `GET ${pathOf(id)}`, options),
       list: (options) => itemsOf(caller, 'jobs', 'list', `GET ${jobs}`, options, { ...paged, state: '?state' }),
       remove: async (id, options) => await caller.write('remove', `DELETE ${pathOf(id)}`, options, call),
       removeAll: (state, options) => changeAll('removeAll', `DELETE ${jobs}`, { state }, options),

@@ -124,6 +124,26 @@ describe('lock', onLinux, () => {
 })
 
 describe('work', onLinux, () => {
+  it('a signal that arrives twice lets the program finish', async (t) => {
+    await ok('enqueue', 'twice', '0', '--id', 'twice')
+    const worker = start(
+      t,
+      'work',
+      'twice',
+      '--',
+      'sh',
+      '-c',
+      'echo "pids $$" >&2; until [ -e twice ]; do sleep 0.1; done',
+    )
+    await pidsOf(worker)
+    // Two equal signals could merge into one.
+    for (const signal of ['SIGSTOP', 'SIGINT', 'SIGTERM', 'SIGCONT'] as const) worker.child.kill(signal)
+    await until(async () => (await items('queue', 'twice'))[0].slots === 0)
+    script('twice', '')
+    assert.equal(await worker.exitCode, 0)
+    assert.equal((await items('job', 'twice', 'twice'))[0].state, 'done')
+  })
+
   it('the output of a program is the result, and the end of its standard error is the error', async (t) => {
     const program = `read -r data; case $data in
       facts) echo "$RAFT_JOB_QUEUE $RAFT_JOB_ID $RAFT_JOB_ATTEMPT $RAFT_JOB_GROUP $RAFT_JOB_TOKEN" ;;

@@ -227,6 +227,38 @@ test('a handler that continues after its job was cancelled keeps its slot, and h
   await queue.result('b')
 })
 
+test('thousands of waiting calls get their results with a few requests, also beyond `maxResults`', async (t) => {
+  let requests = 0
+  const counting: typeof fetch = (url, init) => {
+    requests++
+    return fetch(url, init)
+  }
+  const [queue, waiter] = [start(t).raft.queue<number>('waited'), start(t, { fetch: counting }).raft.queue('waited')]
+  await queue.configure({ maxResults: 1 })
+  const data = Array.from({ length: 2500 }, (_, at) => at)
+  const results = Promise.all((await queue.addMany(data)).map(({ id }) => waiter.result(id)))
+  // The sidecar takes the waits in order, so this answer comes after it has all others.
+  await queue.add(0, { id: 'last' })
+  await queue.remove('last')
+  await assert.rejects(waiter.result('last'), { code: 'job-cancelled' })
+  queue.work((job) => job.data, { slots: 200 })
+  assert.deepEqual(await results, data)
+  assert.ok(requests < 10, `${requests} requests`)
+})
+
+test('a wait for a result ends with its signal, its time or the client, and names a missing job', async (t) => {
+  const { raft } = start(t)
+  const queue = raft.queue('unfinished')
+  await queue.add(null, { id: 'a' })
+  const closed = failure(queue.result('a'))
+  await assert.rejects(queue.result('a', { signal: AbortSignal.timeout(20) }), { name: 'TimeoutError' })
+  for (const timeoutMs of [0, 1, 300]) await assert.rejects(queue.result('a', { timeoutMs }), { code: 'job-pending' })
+  await assert.rejects(queue.result('other'), { code: 'job-not-found' })
+  await assert.rejects(queue.result('x'.repeat(201)), { code: 'invalid-parameter' })
+  await raft.close()
+  assert.equal((await closed).code, 'client-closed')
+})
+
 test('jobs can be added with options, listed in pages, and removed', async (t) => {
   const { raft } = start(t)
   const queue = raft.queue('listed')
@@ -369,6 +401,17 @@ for (const [name, what, listener, end] of [
   })
 }
 
+test('a wait for a result keeps the process alive, and no longer', async (t) => {
+  const queue = start(t).raft.queue('script')
+  const program = startProgram(
+    t,
+    `const queue = raft.queue('script')
+    console.log(await queue.result((await queue.add(1, { delay: '300ms' })).id))`,
+  )
+  queue.work(() => 'printed')
+  assert.deepEqual([await program.closed, program.output], [[0, null], 'printed\n'])
+})
+
 test('one Ctrl-C that arrives twice says that it waits, and lets the job finish', async (t) => {
   const queue = start(t).raft.queue('twice')
   await queue.add(null, { id: 'a' })
@@ -443,13 +486,14 @@ test('a restart of the sidecar ends no lock and repeats no job', async (t) => {
   for (const id of ['early', 'late']) await queue.add(null, { id })
   queue.work(({ id }) => started.push(id) && ends[id as 'late']?.promise, { slots: 2 })
   await until(() => started.length === 2)
+  const late = queue.result('late')
   async function work(): Promise<void> {
     await cluster.kill('n1')
     ends.early.resolve()
     cluster.start('n1')
     await queue.result((await queue.add(null, { id: 'new' })).id)
     ends.late.resolve()
-    await queue.result('late')
+    await late
   }
   await raft.lock('restart', work, { again: false })
   assert.deepEqual(started, ['early', 'late', 'new'])

@@ -154,3 +154,14 @@ test('after the grace, a job is released only when its handler has tidied up', a
   await worker.stop({ graceMs: 0 })
   assert.deepEqual([finishesBeforeEnd, finishes], [0, [release]])
 })
+
+test('`result` reads the job itself when the sidecar has no stream of waits', async (t) => {
+  const { client, sidecar } = await scene(t, ({ method }) =>
+    method === 'GET' ? ok({ id: 'a', state: 'done', result: 7 }) : problem(404, 'not-found'),
+  )
+  for (const _ of [1, 2]) assert.equal(await client.queue('q').result('a'), 7)
+  assert.deepEqual(
+    sidecar.requests.map(({ path }) => path),
+    ['/v1/job-waits', '/v1/jobs/q/a', '/v1/jobs/q/a'],
+  )
+})
