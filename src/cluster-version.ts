@@ -17,6 +17,8 @@ export const since = {
    * places that stay taken after a cancel, kept ids, and the count of wide characters.
    */
   fairBlame: 9,
+  /** Every leader can read a step of a cron expression that begins at a number, such as 0/15. */
+  cronSteps: 9,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -3,8 +3,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
+import { since } from '../cluster-version.ts'
 import { nextDueMs, timingProblem } from '../node/calendar.ts'
-import { ambiguityOf } from '../node/cron-dialects.ts'
+import { ambiguityOf, hasShortStep } from '../node/cron-dialects.ts'
 import type { Timing } from '../store/coordination-command.ts'
 import type { Schedule } from '../store/schedules.ts'
 import { answerJson } from './answer.ts'
@@ -26,6 +27,7 @@ import {
   readJsonBody,
   readProblems,
   readStore,
+  requireCoordination,
 } from './store-calls.ts'
 import { additionOf, jobFields } from './transaction-body.ts'
 
@@ -103,6 +105,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const timing = timingOf(wanted)
       const target = targetOf(wanted, texts)
       await requireClear(context, request, name, timing)
+      if (hasShortStep(timing)) await requireCoordination(context, request, since.cronSteps)
       const { existed } = await changeStore(context, request, { op: 'schedule', name, timing, missed, ...target })
       const schedule = context.node.store.schedules.get(name)
       return { name, existed, next: schedule === undefined ? null : nextOf(schedule) }

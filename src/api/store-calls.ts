@@ -114,15 +114,19 @@ export async function readEachLine<Read>(
 /** The leader of a new cluster raises the version within a moment after its election. */
 const versionPatienceMs = 1000
 
-/** Rejects unless every member understands the commands of coordination-command.ts. */
-export async function requireCoordination({ node }: ApiContext, request: FastifyRequest): Promise<void> {
-  if (node.store.version >= since.coordination) return
+/** Rejects unless every member understands the commands of coordination-command.ts, as of this version. */
+export async function requireCoordination(
+  { node }: ApiContext,
+  request: FastifyRequest,
+  version: number = since.coordination,
+): Promise<void> {
+  if (node.store.version >= version) return
   const timeoutMs = timeoutMsOf((request.query as { readonly timeout?: string }).timeout)
   await node.readBarrier('store', timeoutMs)
   if (node.store.version === 0)
     await node.waitCommitted(node.store.appliedIndex, Math.min(timeoutMs, versionPatienceMs))
-  if (node.store.version >= since.coordination) return
-  const need = `This request needs cluster version ${since.coordination}, and the cluster has ${node.store.version}`
+  if (node.store.version >= version) return
+  const need = `This request needs cluster version ${version}, and the cluster has ${node.store.version}`
   throw new Refusal(
     'upgrade-pending',
     `${need}: start this release on every member. \`raft-sidecar status\` shows which ones differ or are missing.`,

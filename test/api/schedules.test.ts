@@ -91,3 +91,13 @@ for (const [what, timing, next, cause] of [
     assert.equal(await warning(), undefined)
   })
 }
+
+test('a step that begins at a number is accepted only when every leader can read it', async (t) => {
+  const old = await startStoreApi(t, { version: 8 })
+  const current = await startStoreApi(t)
+  for (const cron of ['0/15 * * * *', '/15 * * * *', '0 1,12/4 * * *']) {
+    await old.refuses(/^503 upgrade-pending: .*version 9/, 'PUT /v1/schedules/s', { cron, command: 1 })
+    await current.ok('PUT /v1/schedules/s', { cron, command: 1 })
+  }
+  await old.ok('PUT /v1/schedules/s', { cron: '*/15 8-18/2 * * MON-FRI/2', command: 1 })
+})
