@@ -1,7 +1,7 @@
 // A store at cluster version 6 whose entries and two clocks a test controls.
 
 import assert from 'node:assert/strict'
-import { since } from '../../src/cluster-version.ts'
+import { newestVersion, since } from '../../src/cluster-version.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import type { StoreCommand } from '../../src/store/command.ts'
 import type {
@@ -128,4 +128,11 @@ export function set(key: string, options: { json?: string; ttlMs?: number; sessi
 
 export function refused(code: string) {
   return { ok: false, code }
+}
+
+/** A store at the newest cluster version, with these sessions. */
+export function newest(...sessions: readonly string[]): DrivenStore {
+  const kit = new DrivenStore(...sessions)
+  kit.run({ op: 'version', version: newestVersion })
+  return kit
 }

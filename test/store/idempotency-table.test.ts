@@ -3,7 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { keyLifetimeMs, minKeyLifetimeMs } from '../../src/store/idempotency-table.ts'
+import { since } from '../../src/cluster-version.ts'
+import { forgottenResult, keyLifetimeMs, minKeyLifetimeMs } from '../../src/store/idempotency-table.ts'
 import type { Store } from '../../src/store/store.ts'
 import { change, commandOf, newStore, nextEntry, setOf, storeFrom, textOf } from './store-kit.ts'
 
@@ -81,4 +82,21 @@ test('expired keys leave nothing in the table, even after a hundred thousand of 
   assert.equal(store.idempotencyKeys.size, 10)
   const restored = await storeFrom(await textOf(store), store.appliedIndex)
   assert.deepEqual(restored.idempotencyKeys.all(), store.idempotencyKeys.all())
+})
+
+test('long results push no key out: the oldest ones are forgotten after a minute, and their keys stay', async () => {
+  const store = limited(10)
+  change(store, commandOf({ op: 'version', version: since.fairBlame }))
+  use(store, 'small', 0)
+  const changes = Array.from({ length: 40 }, (_, at) => ({ op: 'set', key: `k${at}`, json: '1' }) as const)
+  const payload = commandOf({ op: 'transactions', list: [{ changes }] })
+  for (const key of ['a', 'b', 'c']) store.apply(nextEntry(store, { kind: 'store', key, payload, clusterTimeMs: 0 }))
+  assert.equal(store.fullOfKeysUntilMs(false), minKeyLifetimeMs)
+  for (const each of [await storeFrom(await textOf(store), store.appliedIndex), store]) {
+    use(each, null, minKeyLifetimeMs)
+    const isForgotten = ['small', 'a', 'b', 'c'].map(
+      (key) => (each.find(key) ?? assert.fail(key)).resultJson === forgottenResult,
+    )
+    assert.deepEqual([isForgotten, each.fullOfKeysUntilMs(false)], [[false, true, false, false], null])
+  }
 })

@@ -46,3 +46,16 @@ test('the set behaves like a sorted array', () => {
   })
   fc.assert(property, { numRuns: 40 })
 })
+
+test('a set that was thinned out to one value in each chunk is still copied whole', () => {
+  const ordered = new Ordered(ascending)
+  // Each round fills a chunk, begins the next one, and leaves one value.
+  for (let round = 0; round < 300; round++) {
+    for (let at = 0; at < 513; at++) ordered.add(round * 1000 + at)
+    for (let at = 1; at < 513; at++) ordered.remove(round * 1000 + at)
+  }
+  assert.deepEqual(
+    ordered.all(),
+    Array.from({ length: 300 }, (_, round) => round * 1000),
+  )
+})

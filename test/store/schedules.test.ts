@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dueKey } from '../../src/store/schedules.ts'
-import { DrivenStore, hourMs } from './driven-store.ts'
+import { DrivenStore, hourMs, newest } from './driven-store.ts'
 
 const schedule = {
   op: 'schedule',
@@ -64,4 +64,16 @@ test("only the leader's own command advances a schedule, whatever key a client c
   assert.equal(kit.store.schedules.get('n')?.lastMs, null)
   kit.apply({ origin: 0, key: dueKey(due) })
   assert.equal(kit.store.schedules.get('n')?.lastMs, due.dueMs)
+})
+
+test('a time that has run does not run again after the schedule was moved and set back', () => {
+  const kit = newest()
+  const setTo = (atMs: number) => kit.run({ ...schedule, timing: { kind: 'at', atMs } })
+  setTo(due.dueMs)
+  kit.run(due)
+  for (const state of ['waiting', 'cancelled'] as const) kit.run({ op: 'remove-jobs', queue: 'q', state, count: 1 })
+  setTo(due.dueMs + hourMs)
+  setTo(due.dueMs)
+  kit.run(due)
+  assert.deepEqual(kit.ids('waiting'), [])
 })
