@@ -26,7 +26,7 @@ const WaitNumber = Type.Integer({
 const Name = Type.String({ maxLength: 1000 })
 const Wait = Type.Object({ number: WaitNumber, queue: Name, id: Name }, closed)
 
-const WaitsRequest = Type.Object(
+export const WaitsRequest = Type.Object(
   {
     add: Type.Optional(Type.Array(Wait, { maxItems: maxPerRequest })),
     remove: Type.Optional(Type.Array(WaitNumber, { maxItems: maxPerRequest })),
