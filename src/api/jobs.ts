@@ -11,7 +11,7 @@ import { proposalHeaders, requireJson } from './commands.ts'
 import { endOf } from './event-stream.ts'
 import { checked, onOneLine, parseExact } from './exact-body.ts'
 import { integerOf, nameOf, queueNameOf } from './fields.ts'
-import { JobResponse, jobJson, queueParams } from './job-lists.ts'
+import { JobResponse, jobJson, jobNotFound, queueParams } from './job-lists.ts'
 import { looksLikeJson, valueJsonOf } from './kv.ts'
 import type { ApiContext } from './options.ts'
 import { refuseConditions, timeoutMsOf } from './parameters.ts'
@@ -81,9 +81,16 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
             Type.Object({ results: Type.Array(Type.Union([AddedJob, ProblemResponse])) }),
           ]),
         ),
-        202: json('For `wait`: the job is added, but has not ended in time', Type.Union([JobResponse, AddedJob])),
+        202: json('For `wait`: the job is added, but has not ended in time', JobResponse),
       },
-      problems: [...changeProblems, 'store-full', 'too-many-queues', 'batch-too-large', 'too-many-streams'],
+      problems: [
+        ...changeProblems,
+        'store-full',
+        'too-many-queues',
+        'batch-too-large',
+        'too-many-streams',
+        'job-not-found',
+      ],
     },
     async (request, reply) => {
       const { priority, wait, timeout, ...given } = request.query
@@ -117,9 +124,14 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
       const answer = addedAnswer(transacted)
       if (answer instanceof Refusal) throw answer
       if (wait === undefined) return answerWrite(reply, context, transacted.applied, 200, answer)
+      const { id } = JSON.parse(answer)
       const waitMs = timeoutMsOf(timeout ?? '60s')
-      const found = await context.jobEnds.wait(job.queue, JSON.parse(answer).id, waitMs, endOf(context, reply.raw))
-      if (found === undefined) return answerJson(reply, 202, answer)
+      const found = await context.jobEnds.wait(job.queue, id, waitMs, endOf(context, reply.raw))
+      if (found === undefined) {
+        const { code, message } = jobNotFound(context.node.store, job.queue, id)
+        const { index, term } = transacted.applied
+        throw new Refusal(code, message, { outcome: 'committed', index, term })
+      }
       return answerJson(reply, hasEnded(found) ? 200 : 202, jobJson(context.node.store, job.queue, found))
     },
   )

@@ -40,6 +40,16 @@ test('a change of waits is refused when it is malformed, or its stream has close
   await until(async () => (await call(change, {})).status === 404)
 })
 
+test('a wait for a job whose id has outlasted its result is an error', async (t) => {
+  const { ok, open, call, pass, refuses } = await startStoreApi(t)
+  await ok('PUT /v1/queues/q', { keepResults: '1s' })
+  const worker = await open('/v1/jobs/q/work')
+  await ok('POST /v1/jobs/q?id=a', 1)
+  await ok('POST /v1/jobs/finish', { id: 'a', token: (await worker.next('job')).token })
+  await until(() => pass(500).then(async () => (await call('GET /v1/jobs/q/a')).status === 404))
+  await refuses(/^404 job-not-found.*has ended as done/, 'POST /v1/jobs/q?id=a&wait=finished', 1)
+})
+
 /** A node whose store holds these jobs of the queue `q`. */
 function nodeWith(jobs: Map<string, Job>) {
   const watchers = new Set<(job: Job) => void>()
