@@ -32,6 +32,7 @@ export class Beliefs {
 
   committed(): void {
     this.#commitsMs.push(this.#stage.world.trueMs)
+    this.#stage.blame.committed()
     this.check()
   }
 

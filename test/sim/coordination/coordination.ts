@@ -80,9 +80,25 @@ export class Coordination {
     this.#await('every job runs', boundMs + perJobMs * openJobs().length, () => {
       for (const queue of queueNames)
         if (model.queue(queue).settings.paused) send({ op: 'configure', queue, settings: { paused: false } })
+      const spare = this.#spareJob()
+      if (spare !== undefined) send({ op: 'remove-job', ...spare })
       return openJobs()
     })
     this.#await('every key expires', boundMs, () => [...this.#producer.watchedKeys])
+  }
+
+  /**
+   * Beyond the reserve, or in a cluster version without one, workers keep their outcomes until an operator makes room.
+   * Returns the job that the operator gives up for that.
+   */
+  #spareJob(): { readonly queue: string; readonly id: string } | undefined {
+    const { model } = this.#stage
+    const jobs = queueNames.flatMap((queue) => [...model.queue(queue).jobs.values()].map((job) => ({ ...job, queue })))
+    if (model.hasReserve || jobs.every(({ run }) => (run?.refusedMs ?? null) === null)) return undefined
+    const [spare] = ['failed', 'done', 'cancelled', 'queued', 'running'].flatMap((wanted) =>
+      jobs.filter(({ state }) => state === wanted),
+    )
+    return spare && { queue: spare.queue, id: spare.id }
   }
 
   /** Runs the world until nothing remains. */

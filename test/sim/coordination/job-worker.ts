@@ -1,15 +1,24 @@
-// The worker of a session. It finishes every job that it gets, also after the job was cancelled or the session has
-// ended, so the store must refuse its old tokens.
+// The worker of a session. Like the real client, it keeps an outcome until the store has room for it, and reports when
+// the handler of a cancelled job has stopped. Sometimes it sends the outcome instead, also after the session has ended,
+// so the store must refuse its old tokens.
 
 import type { SessionEvent } from '../../../src/node/contract.ts'
 import type { FinishJob, TransactionChange } from '../../../src/store/coordination-command.ts'
+import { kindOf } from './blame.ts'
 import type { Session } from './session.ts'
 import { isRefused, queueNames } from './stage.ts'
+
+type Event<Type> = Extract<SessionEvent, { readonly type: Type }>
+type Outcome = Pick<FinishJob, 'outcome' | 'json' | 'error' | 'stack' | 'retryInMs'>
+
+/** A few of these fill the reserve of a small store. */
+const longText = 'ü'.repeat(450)
 
 export class JobWorker {
   readonly #session: Session
   /** A new stream repeats the running jobs. */
   readonly #seen = new Set<string>()
+  readonly #cancelled = new Set<string>()
 
   constructor(session: Session) {
     this.#session = session
@@ -19,37 +28,69 @@ export class JobWorker {
     for (const queue of queueNames) void this.#offerSlots(queue)
   }
 
-  async run({ queue, id, token, dataJson }: Extract<SessionEvent, { readonly type: 'job' }>): Promise<void> {
-    const session = this.#session
-    const { stage } = session
-    const { random } = session.process
-    const name = `${id} of ${queue} with the token ${token}`
-    const started = stage.model.queue(queue).started.get(`${id} ${token}`)
-    if (started?.session !== session.id || started.json !== dataJson)
-      stage.world.violated('a job has one valid token', `${session.id} gets ${name}, unlike the log says`)
-    if (this.#seen.has(name)) return
-    this.#seen.add(name)
-    await session.sleep(stage.isHealed ? 10 : random.pick([10, 10, 500, 3000, 12_000]))
-    const finish: FinishJob = { op: 'finish', queue, id, token, ...this.#outcome() }
-    const json = `"${stage.unique('r')}"`
-    const followUp: TransactionChange[] = [
-      { op: 'set', key: 'last-result', json },
-      { op: 'add', queue: random.pick(queueNames), json },
-    ]
-    const answer = await this.#send(!stage.isHealed && random.chance(0.2) ? [...followUp, finish] : [finish])
-    if (isRefused(answer, 'store-full') || random.chance(0.15)) await this.#send([finish])
+  cancel(attempt: Event<'cancelled'>): void {
+    this.#cancelled.add(nameOf(attempt))
   }
 
-  #outcome(): Pick<FinishJob, 'outcome' | 'json' | 'error' | 'retryInMs'> {
+  async run(attempt: Event<'job'>): Promise<void> {
+    const { queue, id, token, dataJson } = attempt
+    const session = this.#session
+    const { stage } = session
+    const { random, owner } = session.process
+    const name = nameOf(attempt)
+    const run = stage.model.queue(queue).started.get(`${id} ${token}`)
+    if (run?.session !== session.id || run.json !== dataJson)
+      return stage.world.violated('a job has one valid token', `${session.id} gets ${name}, unlike the log says`)
+    if (this.#seen.has(name)) return
+    this.#seen.add(name)
+    const kind = stage.isHealed ? 'sound' : kindOf(dataJson)
+    const stopped = stage.blame.handlerStarts(queue, run, owner)
+    await session.sleep(stage.isHealed ? 10 : random.pick(kind === 'crash' ? [100] : [10, 10, 500, 3000, 12_000]))
+    stopped()
+    if (kind === 'crash') return owner.die()
+    const finish = { op: 'finish', queue, id, token } as const
+    if (this.#cancelled.has(name) && random.chance(0.7))
+      return void (await this.#send([{ ...finish, outcome: 'released' }]))
+    const outcome = kind === 'sound' || random.chance(0.5) ? this.#success() : this.#failure()
+    await this.#deliver([{ ...finish, ...outcome }, ...(outcome.outcome === 'done' ? this.#followUp() : [])])
+  }
+
+  async #deliver(changes: readonly TransactionChange[]): Promise<void> {
+    const session = this.#session
+    const ordered = session.process.random.chance(0.5) ? changes : changes.toReversed()
+    for (let pauseMs = 250; isRefused(await this.#send(ordered), 'store-full'); pauseMs = Math.min(2 * pauseMs, 2000))
+      await session.sleep(pauseMs)
+    if (session.process.random.chance(0.15)) await this.#send(ordered)
+  }
+
+  #success(): Outcome {
+    return { outcome: 'done', json: this.#text() }
+  }
+
+  #failure(): Outcome {
     const { stage, process } = this.#session
-    if (stage.isHealed || process.random.chance(0.65)) return { outcome: 'done', json: `"${stage.unique('r')}"` }
-    const failed = { outcome: 'failed', error: 'no answer' } as const
-    return process.random.pick([
+    const failed = { outcome: 'failed', error: process.random.pick(['no answer', 'keine Rückmeldung']) } as const
+    return process.random.pick<Outcome>([
       { outcome: 'released' },
-      failed,
-      { ...failed, retryInMs: 700 },
+      stage.model.isFair ? { ...failed, stack: 'at größe (job.js:1)' } : failed,
+      { ...failed, retryInMs: 1200 },
+      { ...failed, retryInMs: 1200 },
       { ...failed, retryInMs: null },
     ])
+  }
+
+  #followUp(): readonly TransactionChange[] {
+    const { stage, process } = this.#session
+    if (stage.isHealed || process.random.chance(0.7)) return []
+    return [
+      { op: 'set', key: 'last-result', json: this.#text() },
+      { op: 'add', queue: process.random.pick(queueNames), json: this.#text() },
+    ]
+  }
+
+  #text(): string {
+    const { stage, process } = this.#session
+    return `"${stage.unique('r')}${!stage.isHealed && process.random.chance(0.25) ? longText : ''}"`
   }
 
   #send(changes: readonly TransactionChange[]) {
@@ -65,4 +106,8 @@ export class JobWorker {
       await session.sleep(process.random.between(5000, 20_000))
     }
   }
+}
+
+function nameOf({ queue, id, token }: Event<'job' | 'cancelled'>): string {
+  return `${id} of ${queue} with the token ${token}`
 }

@@ -11,11 +11,12 @@ import type {
   TransactionChange,
 } from '../../../src/store/coordination-command.ts'
 import type { Random } from '../world/random.ts'
+import type { JobKind } from './blame.ts'
 import { NumberedClient } from './numbered-client.ts'
 import { isApplied, isRefused, lockNames, queueNames, type Stage, storeCommand } from './stage.ts'
 
 /** The plain clients also write and delete `ck0`, so the short forms meet keys with a lifetime. */
-const keys = ['ck0', 't1', 't2', 't3', 't4', 't5']
+const keys = ['ck0', 't1', 't2', 't3', 't4', '键5']
 /** More jobs would only make the end of a history longer. */
 const maxOpenJobs = 8
 const fastestClock = 1.1
@@ -28,22 +29,37 @@ export class Producer {
   readonly #stage: Stage
   readonly #random: Random
   readonly #clients: readonly NumberedClient[]
+  readonly #kinds: readonly JobKind[]
 
   constructor(stage: Stage) {
     this.#stage = stage
     this.#random = stage.world.random('producer')
     this.#clients = [1, 2].map(() => new NumberedClient(stage, this.#random))
+    // Crashing jobs leave few sessions that live long, so most histories have none.
+    this.#kinds = this.#random.chance(0.3) ? ['sound', 'sound', 'erratic', 'crash'] : ['sound', 'erratic', 'erratic']
   }
 
   async run(): Promise<void> {
     const random = this.#random
     const everyMs = random.pick([300, 600, 1500])
+    if (random.chance(0.3)) void this.#causeLongResult()
     while (!this.#stage.isHealed) {
       const client = random.pick(this.#clients)
       if (random.chance(0.08)) void this.#watchExpiry(client)
       else void client.send(Array.from({ length: random.pick([1, 1, 1, 3]) }, () => this.#draw()))
       await this.#stage.sleep(random.exponential(everyMs))
     }
+  }
+
+  /** Its result alone exceeds the smallest limit of idempotency keys. It comes early, because it stays for a minute. */
+  async #causeLongResult(): Promise<void> {
+    const stage = this.#stage
+    const list = ['a', 'b', 'c', 'd'].map((prefix) => ({
+      changes: Array.from({ length: 100 }, (_, at) => ({ op: 'delete', key: `${prefix}${at}` }) as const),
+    }))
+    const command = { ...storeCommand({ op: 'transactions', list }), key: 'long-result' }
+    while (!stage.isHealed && !(await stage.propose(this.#random.pick(stage.members), [command])).every(isApplied))
+      await stage.sleep(500)
   }
 
   /** The model counts cluster time. This counts true time, and reads from the nodes. */
@@ -76,7 +92,7 @@ export class Producer {
   }
 
   #applicationCommand(): string {
-    return JSON.stringify({ op: 'custom', name: this.#stage.unique('a') })
+    return JSON.stringify({ op: 'custom', name: this.#stage.unique(this.#random.pick(['a', 'a', 'å'])) })
   }
 
   #command(): CoordinationCommand {
@@ -92,6 +108,9 @@ export class Producer {
     if (dice < 26) return this.#configure(queue)
     if (dice < 34) return this.#schedule(name, queue)
     if (dice < 38) return { op: 'unschedule', name }
+    if (dice < 43 && this.#stage.model.isFair)
+      return { op: dice < 41 ? 'end-pauses' : 'free-ids', queue, count: random.pick([1, 100]) }
+    if (dice === 43) return { op: 'remove-job', queue, id: random.pick(keys) }
     // No two changes of one entry may concern the same key or job.
     const unused = random.shuffled(keys)
     return { op: 'transactions', list: Array.from({ length: random.pick([1, 1, 2]) }, () => this.#transaction(unused)) }
@@ -113,9 +132,9 @@ export class Producer {
   #change(key: string): TransactionChange {
     const random = this.#random
     const queue = random.pick(queueNames)
-    const json = `"${this.#stage.unique('v')}"`
+    const json = `"${this.#stage.unique(random.pick(['v', 'v', 'é', '€€€']))}"`
     if (random.chance(0.5) && this.#stage.model.queue(queue).open.length < maxOpenJobs)
-      return this.#job(queue, key, json)
+      return this.#job(queue, key, `"${random.pick(this.#kinds)} ${json.slice(1)}`)
     const ttlMs = random.pick([300, 3000, 15_000])
     return random.pick<TransactionChange>([
       { op: 'set', key, json },
@@ -132,8 +151,8 @@ export class Producer {
       op: 'add',
       queue,
       json,
-      ...random.pick([{}, {}, {}, { id }]),
-      ...random.pick([{}, { group: 'a' }, { group: 'b' }]),
+      ...random.pick([{}, {}, { id }]),
+      ...random.pick([{}, { group: 'a' }, { group: 'ß' }]),
       ...random.pick([{}, {}, { priority: 1 }, { priority: -1 }]),
       ...random.pick([{}, {}, {}, {}, { delayMs: 2000 }, { atMs: this.#stage.model.now.timestampMs + 3000 }]),
     }

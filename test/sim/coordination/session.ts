@@ -160,6 +160,7 @@ export class Session {
       this.#isSynced = true
     }
     if (event.type === 'job') void this.#worker.run(event)
+    else if (event.type === 'cancelled') this.#worker.cancel(event)
     else if (event.type === 'ended') this.#end()
     else if (event.type === 'replaced') this.#stream = null
     else this.#holder.hear(event)

@@ -10,6 +10,7 @@ import type { Invariants } from '../invariants/invariants.ts'
 import type { Member } from '../member.ts'
 import type { Model } from '../model/model.ts'
 import type { Owner, World } from '../world/world.ts'
+import { Blame } from './blame.ts'
 
 export const lockNames = ['report', 'import']
 export const queueNames = ['mails', 'chores']
@@ -22,6 +23,7 @@ export class Stage {
   readonly world: World
   readonly members: readonly Member[]
   readonly invariants: Invariants
+  readonly blame: Blame
   /** The faults have ended, and the clients only complete their work. */
   isHealed = false
   #count = 0
@@ -30,6 +32,7 @@ export class Stage {
     this.world = world
     this.members = members
     this.invariants = invariants
+    this.blame = new Blame(world, () => this.model)
   }
 
   get model(): Model {
@@ -68,6 +71,7 @@ export class Stage {
     commands: readonly NewCommand[],
     timeoutMs = requestTimeoutMs,
   ): Promise<readonly Answer[]> {
+    const sentMs = this.world.trueMs
     const batch = await this.call(member, async (node) => {
       // The API refuses these commands in the same way.
       if (node.store.version < since.coordination && commands.some(({ kind }) => kind === 'store')) return null
@@ -79,6 +83,7 @@ export class Stage {
     return commands.map((command, at) => {
       const answer = batch === null || batch instanceof ProposalError ? batch : (batch[at] ?? null)
       if (isApplied(answer)) this.#check(member, command, answer)
+      if (isApplied(answer) && command.key === undefined) this.blame.proposed(answer.index, sentMs)
       return answer
     })
   }

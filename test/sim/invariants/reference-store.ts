@@ -23,6 +23,8 @@ export interface KeyedEntry {
 
 interface Keyed extends KeyedEntry {
   readonly line: string
+  /** A long result takes the room of this many further keys. */
+  readonly surplus: number
 }
 
 interface Fields {
@@ -39,6 +41,7 @@ interface Fields {
 
 const dayMs = 24 * 60 * 60 * 1000
 const minuteMs = 60 * 1000
+const fairBlameOps = ['silence', 'disk-full', 'end-pauses', 'free-ids']
 
 /** Identifies a command. The simulated nodes use the same digest. */
 export function digestOf(kind: string, payload: Uint8Array): string {
@@ -58,6 +61,8 @@ export class ReferenceStore {
   readonly #held = new Map<number, { readonly at: number; readonly line: string }>()
   /** Digest of the lines of idempotency keys. It is updated incrementally, because most lines are of this kind. */
   #keysDigest = 0
+  /** Sum over the live keys. */
+  #surplus = 0
   #maxKeys = 250_000
   /** Whether any key has expired, by its age or by the limit. */
   hasExpired = false
@@ -79,11 +84,7 @@ export class ReferenceStore {
   apply(entry: Entry): Record<string, unknown> | null {
     const { index, kind, key, origin, timestampMs, clusterTimeMs, payload } = entry
     const { model } = this
-    Object.assign(model.now, {
-      index,
-      clusterTimeMs,
-      timestampMs: model.version < since.coordination ? 0 : timestampMs,
-    })
+    model.begin(index, clusterTimeMs, timestampMs)
     const found = this.#witness.apply(entry)
     const result = kind === 'store' ? this.#execute(entry, found) : null
     if (origin === 0 && key?.startsWith('schedule/')) {
@@ -104,7 +105,8 @@ export class ReferenceStore {
       this.#numberedKeys.add(key, line, resultJson, clusterTimeMs)
       return
     }
-    const keyed = { key, entry, line }
+    const keyed = { key, entry, line, surplus: Math.floor(resultJson.length / 256) }
+    this.#surplus += keyed.surplus
     this.#keys.set(index, keyed)
     this.#newest.set(key, keyed)
     this.#keysDigest += crc32(line)
@@ -119,13 +121,14 @@ export class ReferenceStore {
   }
 
   #fewLines(): string[] {
-    const { now, version, maxBytes, values } = this.model
+    const { now, version, maxBytes, values, isDiskFull, runsCountFromMs: resumedMs } = this.model
     const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: this.#witness.queues.sequence }
     const head = {
       clusterTimeMs: now.clusterTimeMs,
       maxKeys: this.#maxKeys,
       version,
       ...(version < since.coordination ? {} : newer),
+      ...(isDiskFull || resumedMs > 0 ? { isDiskFull, resumedMs } : {}),
     }
     const rows = version < since.coordination ? [] : [...encodeRows(copyRows(this.#witnessTables), version)]
     return [
@@ -142,12 +145,29 @@ export class ReferenceStore {
     const isExpired = (usedMs: number, count: number) =>
       this.model.now.clusterTimeMs - usedMs >= (count > this.#maxKeys ? minuteMs : dayMs)
     this.#numberedKeys.expire(isExpired)
+    const { isFair } = this.model
+    if (isFair) this.#forgetLongResults()
     for (const [index, keyed] of this.#keys) {
-      if (!isExpired(keyed.entry.clusterTimeMs, this.#keys.size)) return
+      if (!isExpired(keyed.entry.clusterTimeMs, this.#keys.size + (isFair ? 0 : this.#surplus))) return
+      this.#surplus -= keyed.surplus
       this.hasExpired = true
       this.#keys.delete(index)
       this.#keysDigest -= crc32(keyed.line)
       if (this.#newest.get(keyed.key) === keyed) this.#newest.delete(keyed.key)
+    }
+  }
+
+  /** Long results have a limit of their own. Above it, the oldest ones go and their keys stay. */
+  #forgetLongResults(): void {
+    for (const [index, keyed] of this.#keys) {
+      if (this.#surplus <= this.#maxKeys || this.model.now.clusterTimeMs - keyed.entry.clusterTimeMs < minuteMs) return
+      if (keyed.surplus === 0) continue
+      const short = { ...keyed, line: `${keyed.line.split('\t')[0]}\t{"forgotten":true}`, surplus: 0 }
+      this.#keys.set(index, short)
+      this.#keysDigest += crc32(short.line) - crc32(keyed.line)
+      this.#surplus -= keyed.surplus
+      if (this.#newest.get(keyed.key) === keyed) this.#newest.set(keyed.key, short)
+      this.#findings.reached('long result forgotten')
     }
   }
 
@@ -188,7 +208,8 @@ export class ReferenceStore {
         if (model.version < since.shortForms) this.#findings.violated('new entries wait for their version', head)
         return model.execute({ op: 'transactions', list: value.map(transactionOf) }, found)
       default:
-        if (model.version < since.coordination) this.#findings.violated('new entries wait for their version', head)
+        if (model.version < (fairBlameOps.includes(op) ? since.fairBlame : since.coordination))
+          this.#findings.violated('new entries wait for their version', head)
         return model.execute(JSON.parse(head) as CoordinationCommand, found)
     }
   }

@@ -9,11 +9,15 @@ import type { Findings } from './findings.ts'
 import { ModelLocks } from './locks.ts'
 import { ModelQueue } from './queue.ts'
 import { ModelSchedules } from './schedules.ts'
+import { jsonBytes } from './texts.ts'
 import { ModelValues } from './values.ts'
 
 type Result = Record<string, unknown>
 
 const done = { ok: true }
+/** After finishes could be refused, workers have this long to send them again. */
+const resendMs = 5000
+const reserveShare = 0.25
 
 /** The rule that is broken when the store accepts what the model refuses with this code. */
 const rules: Readonly<Record<string, string>> = {
@@ -28,23 +32,41 @@ export class Model {
   readonly locks: ModelLocks
   readonly schedules: ModelSchedules
   /** The open sessions. */
-  readonly sessions = new Map<string, { readonly member: string; run: number }>()
+  readonly sessions = new Map<string, { readonly member: string; run: number; isSilent: boolean }>()
   version = 0
   maxBytes = Number.MAX_SAFE_INTEGER
-  readonly #queues = new Map<string, ModelQueue>()
+  isDiskFull = false
+  /** Before this cluster time, no attempt uses up its `maxRun`. */
+  runsCountFromMs = 0
+  readonly queues = new Map<string, ModelQueue>()
   readonly #findings: Findings
   /** Room was short at the last sweep, so results may be deleted early. */
   #isCrowded = false
+  /** Whether finishes could be refused after the last entry. */
+  #wasRefusing = false
 
   constructor(findings: Findings) {
     this.#findings = findings
-    this.values = new ModelValues(findings, this.now)
+    this.values = new ModelValues(findings, this.now, this)
     this.locks = new ModelLocks(findings, this.now)
-    this.schedules = new ModelSchedules(findings, this.now)
+    this.schedules = new ModelSchedules(findings, this.now, this)
+  }
+
+  get isFair(): boolean {
+    return this.version >= since.fairBlame
+  }
+
+  get isFull(): boolean {
+    return this.sizeBytes > this.maxBytes
+  }
+
+  /** Whether a finish may take more room than the limit leaves. */
+  get hasReserve(): boolean {
+    return this.isFair && this.sizeBytes <= (1 + reserveShare) * this.maxBytes
   }
 
   get sizeBytes(): number {
-    return [this.values, this.schedules, ...this.#queues.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    return [this.values, this.schedules, ...this.queues.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   }
 
   hasRoom(growthBytes: number): boolean {
@@ -52,9 +74,15 @@ export class Model {
   }
 
   queue(name: string): ModelQueue {
-    const queue = this.#queues.get(name) ?? new ModelQueue(this.#findings, this.now)
-    this.#queues.set(name, queue)
+    const queue = this.queues.get(name) ?? new ModelQueue(this.#findings, this)
+    this.queues.set(name, queue)
     return queue
+  }
+
+  /** Call it before each entry. */
+  begin(index: number, clusterTimeMs: number, timestampMs: number): void {
+    Object.assign(this.now, { index, clusterTimeMs, timestampMs: this.version < since.coordination ? 0 : timestampMs })
+    if (this.#wasRefusing) this.runsCountFromMs = clusterTimeMs + resendMs
   }
 
   /** Returns the expected result. `found` is that of the production store, which chooses the ids of jobs. */
@@ -71,9 +99,13 @@ export class Model {
       case 'limit-bytes':
         this.maxBytes = command.maxBytes
         return done
+      case 'disk-full':
+        if (command.isFull) this.#findings.reached('full disk written into the log')
+        this.isDiskFull = command.isFull
+        return done
 
       case 'open-session':
-        this.sessions.set(command.session, { member: command.member, run: command.run })
+        this.sessions.set(command.session, { member: command.member, run: command.run, isSilent: false })
         return done
       case 'resume-session': {
         const session = this.sessions.get(command.session)
@@ -91,6 +123,12 @@ export class Model {
         this.#end(ids, false)
         return done
       }
+      case 'silence':
+        for (const session of command.sessions.flatMap((id) => this.sessions.get(id) ?? [])) {
+          if (session.isSilent && !command.isSilent) this.#findings.reached('silent session heard again')
+          session.isSilent = command.isSilent
+        }
+        return done
 
       case 'lock':
         if (!this.sessions.has(command.session)) return refused('session-ended')
@@ -131,6 +169,10 @@ export class Model {
         else return refused('job-not-failed')
         return { ok: true, count: 1 }
       }
+      case 'end-pauses':
+        return { ok: true, count: this.queue(command.queue).endPauses(command.count) }
+      case 'free-ids':
+        return { ok: true, count: this.queue(command.queue).keptIds.free(command.count) }
 
       case 'schedule':
         if (!this.hasRoom(this.schedules.growthOf(command))) return refused('store-full')
@@ -154,14 +196,20 @@ export class Model {
   compare(store: StoreView): void {
     this.values.compare(store)
     this.locks.compare(store)
-    for (const [name, queue] of this.#queues)
-      queue.follow((id) => store.queues.get(name)?.jobs.get(id), this.#isCrowded)
-    const found = store.sessions.all().map(({ id }) => id)
-    const expected = [...this.sessions.keys()]
+    const queues = [...this.queues]
+    const suspected = queues.flatMap(([name, queue]) => queue.follow(store.queues.get(name), this.#isCrowded))
+    for (const session of suspected) {
+      const ids = queues.flatMap(([, queue]) => queue.suspectsOf(session))
+      if (ids.length > 1) this.#findings.violated('jobs that were lost twice run apart', `${session} runs ${ids}`)
+    }
+    const found = store.sessions.all().map(({ id, isSilent }) => (isSilent ? `${id} (silent)` : id))
+    const expected = [...this.sessions].map(([id, { isSilent }]) => (isSilent ? `${id} (silent)` : id))
     if (found.join() !== expected.join())
       this.#findings.violated('sessions follow their commands', `[${found}] instead of [${expected}]`)
-    if (store.sizeBytes !== this.sizeBytes)
-      this.#findings.violated('the store knows its size', `${store.sizeBytes} bytes instead of ${this.sizeBytes}`)
+    const { sizeBytes } = this
+    if (store.sizeBytes !== sizeBytes)
+      this.#findings.violated('the store knows its size', `${store.sizeBytes} bytes instead of ${sizeBytes}`)
+    this.#wasRefusing = this.isFair && (this.isDiskFull || sizeBytes > (1 + reserveShare) * this.maxBytes)
   }
 
   /** Whether the session is open, and no later run of its node has continued it. */
@@ -175,7 +223,8 @@ export class Model {
     for (const id of ids) {
       this.sessions.delete(id)
       this.values.dismiss(id)
-      for (const queue of this.#queues.values()) queue.dismiss(id, isOrderly)
+      // The order matters, because the record of one release can fill the store before the next.
+      for (const name of [...this.queues.keys()].sort()) this.queue(name).dismiss(id, isOrderly)
     }
   }
 
@@ -186,14 +235,20 @@ export class Model {
     const ids = 'code' in found ? [] : found.map((result) => ('id' in result ? result.id : ''))
     const expected = refusal ?? transaction.changes.map((change, at) => this.#change(change, ids[at]))
     if (refusal === null) this.#findings.reached('transaction applied')
+    else
+      for (const change of transaction.changes)
+        if (change.op === 'finish') this.queue(change.queue ?? '').refuse(change, refusal.code)
     if (JSON.stringify(found) !== JSON.stringify(expected)) {
       const message = `${JSON.stringify(transaction)} gives ${JSON.stringify(found)}, not ${JSON.stringify(expected)}`
-      this.#findings.violated(rules[refusal?.code ?? ''] ?? 'transactions are sequential', message)
+      const isRoomDenied = refusal === null && 'code' in found && found.code === 'store-full' && finishes(transaction)
+      const rule = isRoomDenied ? 'a full store drains' : rules[refusal?.code ?? '']
+      this.#findings.violated(rule ?? 'transactions are sequential', message)
     }
     return expected
   }
 
-  #refusalOf({ conditions = [], changes }: Transaction): (Result & { readonly code: string }) | null {
+  #refusalOf(transaction: Transaction): (Result & { readonly code: string }) | null {
+    const { conditions = [], changes } = transaction
     for (const [at, condition] of conditions.entries()) {
       if (condition.op === 'key') {
         const modifiedIndex = this.values.versionOf(condition.key)
@@ -211,7 +266,11 @@ export class Model {
       if (code !== null) return { code, at }
     }
     if (this.hasRoom(changes.reduce((sum, change) => sum + this.#growthOf(change), 0))) return null
-    this.#findings.reached('store full')
+    if (finishes(transaction) && this.hasReserve) {
+      this.#findings.reached('finish used the reserve')
+      return null
+    }
+    this.#findings.reached(finishes(transaction) && this.isFair ? 'finish refused beyond the reserve' : 'store full')
     return { code: 'store-full', at: 0 }
   }
 
@@ -224,7 +283,9 @@ export class Model {
   #growthOf(change: TransactionChange): number {
     if (change.op === 'set') return this.values.growthOf(change.key, change.json)
     if (change.op === 'delete') return this.values.growthOf(change.key)
-    return change.op === 'add' && !this.queue(change.queue).jobs.has(change.id ?? '') ? 256 + change.json.length : 0
+    if (change.op === 'finish') return this.queue(change.queue ?? '').growthOf(change)
+    const isNew = change.op === 'add' && !this.queue(change.queue).usesId(change.id ?? '')
+    return isNew ? 256 + jsonBytes(change.json, this) : 0
   }
 
   #change(change: TransactionChange, drawnId: string | undefined): object {
@@ -244,6 +305,10 @@ export class Model {
         return change satisfies never
     }
   }
+}
+
+function finishes({ changes }: Transaction): boolean {
+  return changes.some(({ op }) => op === 'finish')
 }
 
 function existed(value: boolean): Result {

@@ -3,11 +3,14 @@
 import type { CoordinationCommand, Now } from '../../../src/store/coordination-command.ts'
 import type { Due } from '../../../src/store/schedules.ts'
 import type { Findings } from './findings.ts'
+import { type Counting, jsonBytes } from './texts.ts'
 
 type Definition = Extract<CoordinationCommand, { readonly op: 'schedule' }>
 
 interface Schedule extends Definition {
   nextMs: number
+  /** The due time that ran last, under any timing. 0 if none did. */
+  ranMs: number
 }
 
 const maxLateMs = 60_000
@@ -16,18 +19,20 @@ export class ModelSchedules {
   readonly all = new Map<string, Schedule>()
   readonly #findings: Findings
   readonly #now: Now
+  readonly #rules: Counting
 
-  constructor(findings: Findings, now: Now) {
+  constructor(findings: Findings, now: Now, rules: Counting) {
+    this.#rules = rules
     this.#findings = findings
     this.#now = now
   }
 
   get sizeBytes(): number {
-    return [...this.all.values()].reduce((sum, schedule) => sum + bytesOf(schedule), 0)
+    return [...this.all.values()].reduce((sum, schedule) => sum + this.#bytesOf(schedule), 0)
   }
 
   growthOf(definition: Definition): number {
-    return bytesOf(definition) - bytesOf(this.all.get(definition.name))
+    return this.#bytesOf(definition) - this.#bytesOf(this.all.get(definition.name))
   }
 
   /** Returns whether the schedule existed. */
@@ -39,7 +44,11 @@ export class ModelSchedules {
     const fromMs = timing.kind === 'cron' ? timestampMs - (timestampMs % periodMs) : timestampMs
     const firstMs = timing.kind === 'at' ? timing.atMs : fromMs + periodMs
     const isSame = old !== undefined && JSON.stringify(old.timing) === JSON.stringify(timing)
-    this.all.set(name, { ...definition, nextMs: isSame ? old.nextMs : firstMs })
+    const ranMs = old?.ranMs ?? 0
+    const isPast = this.#rules.isFair && timing.kind === 'at' && firstMs <= ranMs
+    if (isPast && !isSame) this.#findings.reached('one-time schedule set to a time that has run')
+    const nextMs = isPast ? Number.POSITIVE_INFINITY : firstMs
+    this.all.set(name, { ...definition, nextMs: isSame ? old.nextMs : nextMs, ranMs })
     return old !== undefined
   }
 
@@ -55,6 +64,7 @@ export class ModelSchedules {
     if (problem !== null) this.#findings.violated('each due time runs once', `${JSON.stringify(due)} ${problem}`)
     if (throughMs !== dueMs) this.#findings.reached('due times missed')
     else this.#findings.reached(command === null ? 'due job' : 'due command')
+    schedule.ranMs = dueMs ?? schedule.ranMs
     const periodMs = periodOf(schedule)
     schedule.nextMs += (Math.floor((throughMs - schedule.nextMs) / periodMs) + 1) * periodMs
     return schedule
@@ -69,14 +79,14 @@ export class ModelSchedules {
     if (lateMs <= maxLateMs) return `drops due times that are only ${lateMs} ms late`
     return (dueMs === null) === (missed === 'skip') ? null : `does not follow "${missed}"`
   }
+
+  #bytesOf(schedule: Definition | undefined): number {
+    return schedule === undefined ? 0 : 512 + jsonBytes(schedule.json, this.#rules)
+  }
 }
 
 /** The cron expressions of the clients only name a step of seconds that divides a minute. */
 function periodOf({ timing }: Definition): number {
   if (timing.kind === 'at') return Number.POSITIVE_INFINITY
   return timing.kind === 'every' ? timing.everyMs : Number.parseInt(timing.cron.slice(2), 10) * 1000
-}
-
-function bytesOf(schedule: Definition | undefined): number {
-  return schedule === undefined ? 0 : 512 + schedule.json.length
 }

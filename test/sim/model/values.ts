@@ -4,19 +4,24 @@ import type { Now } from '../../../src/store/coordination-command.ts'
 import type { KeyValue } from '../../../src/store/key-values.ts'
 import type { StoreView } from '../../../src/store/store.ts'
 import type { Findings } from './findings.ts'
+import { type Counting, jsonBytes, nameBytes } from './texts.ts'
 
 export class ModelValues {
   readonly #findings: Findings
   readonly #now: Now
+  readonly #counting: Counting
   readonly #items = new Map<string, KeyValue>()
 
-  constructor(findings: Findings, now: Now) {
+  constructor(findings: Findings, now: Now, counting: Counting) {
+    this.#counting = counting
     this.#findings = findings
     this.#now = now
   }
 
   get sizeBytes(): number {
-    return [...this.#items.values()].reduce((sum, { key, valueJson }) => sum + bytesOf(key, valueJson), 0)
+    let bytes = 0
+    for (const { key, valueJson } of this.#items.values()) bytes += this.#bytesOf(key, valueJson)
+    return bytes
   }
 
   get lines(): readonly string[] {
@@ -37,7 +42,7 @@ export class ModelValues {
 
   /** Without a value, the key would be deleted. */
   growthOf(key: string, valueJson?: string): number {
-    return bytesOf(key, valueJson) - bytesOf(key, this.#items.get(key)?.valueJson)
+    return this.#bytesOf(key, valueJson) - this.#bytesOf(key, this.#items.get(key)?.valueJson)
   }
 
   set(key: string, valueJson: string, ttlMs: number | null = null, session: string | null = null) {
@@ -91,8 +96,8 @@ export class ModelValues {
       this.#findings.violated(isAlive ? 'no key expires early' : 'a due key is absent', message)
     }
   }
-}
 
-function bytesOf(key: string, valueJson: string | undefined): number {
-  return valueJson === undefined ? 0 : 192 + key.length + valueJson.length
+  #bytesOf(key: string, valueJson: string | undefined): number {
+    return valueJson === undefined ? 0 : 192 + nameBytes(key, this.#counting) + jsonBytes(valueJson, this.#counting)
+  }
 }
