@@ -5,6 +5,7 @@
 import { isMember, isVoter, nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Core } from './core.ts'
+import type { Peer } from './ports.ts'
 
 export interface Reachability {
   readonly connected: boolean
@@ -63,8 +64,11 @@ export class Contacts {
     const isSame = before?.size === wanted?.size && [...(wanted ?? [])].every((id) => before?.has(id))
     this.#wanted = wanted
     if (!isSame) transport.setWanted(wanted)
+    const peers = transport.peers()
+    const isKnown = ({ id, connected }: Peer) => this.#reachability.get(id)?.connected === connected
+    if (peers.length === this.#reachability.size && peers.every(isKnown)) return
     this.#reachability = new Map(
-      transport.peers().map(({ id, connected }) => {
+      peers.map(({ id, connected }) => {
         const known = this.#reachability.get(id)
         return [id, known?.connected === connected ? known : { connected, sinceUnixMs: clock.unixMs(), sinceMs: nowMs }]
       }),
@@ -74,7 +78,10 @@ export class Contacts {
   #choose(): ReadonlySet<NodeId> | null {
     const { raft, members, voters, options } = this.#core
     if (!this.#core.isManaged) return null
-    const wanted = new Set([...this.#untilMs.keys(), ...this.#sources, ...(raft.leader === null ? [] : [raft.leader])])
+    const wanted = new Set<NodeId>()
+    for (const id of this.#untilMs.keys()) wanted.add(id)
+    for (const id of this.#sources) wanted.add(id)
+    if (raft.leader !== null) wanted.add(raft.leader)
     const { configuration } = raft.log.configuration
     const committed = raft.log.configurationAt(raft.commitIndex).configuration
     // Until a change is committed, a former voter may have to campaign, and the other voters may need its vote.

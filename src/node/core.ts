@@ -2,7 +2,7 @@
 // fail. It knows no part.
 
 import { exitCodes, FatalError, messageOf } from '../errors.ts'
-import { isManaged, isMember, type Member, nodeName, voterIds } from '../raft/configuration.ts'
+import { type Configuration, isManaged, isMember, type Member, nodeName, voterIds } from '../raft/configuration.ts'
 import type { EncodeEntry, Entry, EntryId, NodeId } from '../raft/entry.ts'
 import { Raft } from '../raft/raft.ts'
 import type { RaftOptions } from '../raft/state.ts'
@@ -119,12 +119,15 @@ export class Core {
   #isTurnScheduled = false
   /** The newest committed configuration that holds this node. The log may not have it yet. */
   #ownIndex: number
+  /** Each tick asks for the voters many times. */
+  #voters: { readonly of: Configuration; readonly ids: readonly NodeId[] } | null = null
 
   constructor(options: NodeOptions, loop: Turns) {
     this.options = options
     this.startedMs = options.clock.monotonicMs()
     this.origin = this.randomId()
-    this.raft = new Raft({ ...options.raft, ...options, recovered: options.storage.recovered }, this.startedMs)
+    const { id, encodeEntry, random, storage } = options
+    this.raft = new Raft({ id, encodeEntry, random, recovered: storage.recovered, ...options.raft }, this.startedMs)
     this.clocks = new Clocks(options)
     this.beginning = options.beginning ?? { index: 0, isEmpty: true }
     this.store = new Store(options.digest, null)
@@ -243,7 +246,9 @@ export class Core {
   }
 
   get voters(): readonly NodeId[] {
-    return voterIds(this.raft.log.configuration.configuration)
+    const { configuration } = this.raft.log.configuration
+    if (this.#voters?.of !== configuration) this.#voters = { of: configuration, ids: voterIds(configuration) }
+    return this.#voters.ids
   }
 
   get isLeaving(): boolean {

@@ -197,11 +197,11 @@ export class Fetcher {
   /** The voters, and all connected nodes, because the voters that this node knows may be gone. The best come first. */
   #rank(): readonly NodeId[] {
     const { voters, options } = this.#core
-    const connected = options.transport.peers().flatMap(({ id, connected }) => (connected ? [id] : []))
-    const ids = [...new Set([...voters, ...connected, ...(this.#source === null ? [] : [this.#source.id])])].filter(
-      (id) => id !== options.id,
-    )
-    return sortedBy(ids, (id) => {
+    const ids = new Set(voters)
+    for (const { id, connected } of options.transport.peers()) if (connected) ids.add(id)
+    if (this.#source !== null) ids.add(this.#source.id)
+    ids.delete(options.id)
+    return sortedBy([...ids], (id) => {
       const report = this.#reports.of(id)
       const votes = report === null ? voters.includes(id) : report.source === undefined
       // A zone that is still unknown is worth a connection.

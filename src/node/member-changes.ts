@@ -138,10 +138,8 @@ export class MemberChanges {
   #ownAddress(known: string): string | null {
     const { options } = this.#core
     const own = nodeName(options.id)
-    const addresses = this.#reports.current.flatMap(
-      ({ leader, leaderAddress }) => (leader === own && leaderAddress) || [],
-    )
-    return addresses.includes(known) ? known : (addresses[0] ?? null)
+    const reports = this.#reports.current.filter(({ leader, leaderAddress }) => leader === own && leaderAddress)
+    return reports.some(({ leaderAddress }) => leaderAddress === known) ? known : (reports[0]?.leaderAddress ?? null)
   }
 
   #isMember(id: NodeId): boolean {

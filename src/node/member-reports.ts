@@ -99,11 +99,13 @@ export class MemberReports {
   get current(): readonly MemberReport[] {
     const { members, options } = this.#core
     const nowMs = options.clock.monotonicMs()
-    return options.transport.peers().flatMap(({ id, connected }) => {
+    const reports: MemberReport[] = []
+    for (const { id, connected } of options.transport.peers()) {
       const isCurrent = connected && this.heard(id, nowMs) && members.some((member) => member.id === id)
       const report = isCurrent ? this.of(id) : null
-      return report === null ? [] : [report]
-    })
+      if (report !== null) reports.push(report)
+    }
+    return reports
   }
 
   /** How much of the log the member has, as it says itself if it fetches the log, and otherwise as the leader says. */

@@ -79,6 +79,7 @@ export class PendingProposals {
   #isShuffled = false
   #lookups = new Set<Pending>()
   #lastSequence = 0
+  #renewedAtSequence = 0
   #bytes = 0
   #windowBytes = 0
 
@@ -170,6 +171,8 @@ export class PendingProposals {
    * every proposal that was in them.
    */
   renewCollections(): void {
+    if (this.#all.size === 0 && this.#renewedAtSequence === this.#lastSequence) return
+    this.#renewedAtSequence = this.#lastSequence
     this.#all = new Map(this.#all)
     this.#queued = new Set(this.#queued)
     this.#lookups = new Set(this.#lookups)

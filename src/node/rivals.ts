@@ -280,7 +280,9 @@ export class Rivals {
   #decide(nowMs: number): void {
     const { options } = this.#core
     const own = nodeName(options.id)
-    const reported = this.#reports.current.flatMap(({ otherCluster }) => otherCluster ?? [])
+    const reported = this.#reports.current
+      .map(({ otherCluster }) => otherCluster ?? null)
+      .filter((found) => found !== null)
     this.#other = this.#strongest([...this.#foundHere(nowMs), ...reported])
     if (this.#other !== null && this.#isReverted(this.#other)) {
       const { id, peerAddress } = this.#other

@@ -106,13 +106,14 @@ export class Roster {
     const report = this.#reports.of(id)
     const connectedMs = this.#contacts.connectedMs(id, nowMs)
     return {
-      ...member,
       state: leads ? 'ready' : this.#stateOf(member, role, nowMs),
       zone: (leads ? options.zone : report?.zone) ?? null,
       leads,
       isLeaving: leads ? this.#core.isLeaving : report?.isLeaving === true && this.#reports.heard(id, nowMs),
       isSteady: connectedMs !== null && connectedMs >= steadyShare * options.raft.replaceAfterMs,
       isChosen: this.#chosen.includes(id),
+      // Last, because V8 gives each object a layout of its own when properties follow a spread that comes first.
+      ...member,
     }
   }
 

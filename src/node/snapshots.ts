@@ -46,8 +46,9 @@ export class Snapshots {
 
   /** Index of the oldest snapshot that is being relayed. Its receiver needs the log after it. */
   get firstRelayedIndex(): number {
-    const indexes = [...this.#relayed].flatMap((id) => this.#senders.get(id)?.file.lastIncluded.index ?? [])
-    return Math.min(...indexes)
+    let first = Number.POSITIVE_INFINITY
+    for (const id of this.#relayed) first = Math.min(first, this.#senders.get(id)?.file.lastIncluded.index ?? first)
+    return first
   }
 
   async #open({ to, lastIncluded }: SnapshotToSend): Promise<void> {
