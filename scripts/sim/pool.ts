@@ -22,6 +22,18 @@ export interface PoolOptions {
  */
 const seedsPerOrder = 4
 
+/**
+ * Each history runs much code a few times, with objects of new layouts, so V8 spends a third of the time on optimising
+ * it again. Less inlining makes that cheaper. Every core has a worker already, so helper threads would only add cost.
+ */
+const engineFlags = [
+  '--max-inlined-bytecode-size=60',
+  '--max-inlined-bytecode-size-cumulative=100',
+  '--single-threaded-gc',
+  '--min-semi-space-size=16',
+  '--no-flush-bytecode',
+]
+
 /** The next multiples of `step`. */
 export function seedsFrom(from: number, count: number, step = 1): number[] {
   return Array.from({ length: count }, (_, at) => (Math.ceil(from / step) + at) * step)
@@ -40,7 +52,7 @@ export async function runSeeds(options: PoolOptions): Promise<void> {
       else reject(error)
     }
     for (let job = 0; job < options.jobs; job++) {
-      const worker = fork(program, [], { execArgv: [], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
+      const worker = fork(program, [], { execArgv: engineFlags, stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
       workers.add(worker)
       let stderr = ''
       let pending = 0

@@ -300,10 +300,11 @@ export class Machine {
         },
       },
       raft: {
+        promisedMs: storage.promisedMs,
         ...timing,
         ...{ leaseReads: false, maxClockDriftPpm: 500, replaceAfterMs: 30 * timing.electionTimeoutMaxMs },
         ...{ maxInFlightMessages: 64, maxMessageBytes: 65_536, maxUncommittedBytes: 1_000_000 },
-        ...{ maxCachedBytes: 1_000_000, maxLogEntries: 20, promisedMs: storage.promisedMs },
+        ...{ maxCachedBytes: 1_000_000, maxLogEntries: 20 },
       },
       snapshots: { threshold: 50, bytesPerSecond: 100_000_000 },
       limits: {

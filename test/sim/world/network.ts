@@ -84,6 +84,8 @@ interface Connection {
 }
 
 interface Lane {
+  /** Key of the connection. */
+  readonly pair: string
   lastAtMs: number
   lastOrderedAtMs: number
   lastBulkAtMs: number
@@ -127,7 +129,8 @@ export class Network {
   readonly #newAddresses = new Map<NodeId, string>()
   readonly #endpoints = new Map<NodeId, Endpoint>()
   readonly #connections = new Map<string, Connection>()
-  readonly #lanes = new Map<string, Lane>()
+  /** By sender and receiver. A key of both would have to be built and hashed for each message. */
+  readonly #lanes = new Map<NodeId, Map<NodeId, Lane>>()
   /** Some bulk link is reconnecting until this time. */
   #bulkDownUntilMs = 0
 
@@ -247,7 +250,7 @@ export class Network {
     this.delayChance = 0
     this.duplicateChance = 0
     this.reorderChance = 0
-    for (const lane of this.#lanes.values()) {
+    for (const lane of [...this.#lanes.values()].flatMap((lanes) => [...lanes.values()])) {
       lane.isBlocked = false
       lane.clogMs = 0
       lane.bytesPerMs = this.#options.bytesPerMs
@@ -255,9 +258,12 @@ export class Network {
   }
 
   #attach(process: Process, events: TransportEvents, wishes: Wishes): void {
-    const { id, version } = process
+    const { id, version, owner, cluster } = process
     this.#endpoints.set(id, {
-      ...process,
+      id,
+      version,
+      owner,
+      cluster,
       events,
       wishes,
       callers: new Set(),
@@ -446,8 +452,15 @@ export class Network {
 
   #visit({ id, owner }: Process, peerAddress: string): Promise<Visited> {
     return new Promise((resolve, reject) => {
-      const answer = (visited: Visited) => this.#world.after(owner, this.#flightMs(), () => resolve(visited))
-      this.#world.after(owner, handshakeTimeoutMs, () => reject(new Error(`${peerAddress}: it does not answer`)))
+      let isAnswered = false
+      const answer = (visited: Visited) =>
+        this.#world.after(owner, this.#flightMs(), () => {
+          isAnswered = true
+          resolve(visited)
+        })
+      this.#world.after(owner, handshakeTimeoutMs, () => {
+        if (!isAnswered) reject(new Error(`${peerAddress}: it does not answer`))
+      })
       if (this.#random.chance(this.lossChance)) return
       const resident = this.#residents.get(peerAddress)
       const waiting = resident === undefined ? this.#waiting.get(peerAddress) : undefined
@@ -526,9 +539,9 @@ export class Network {
     const { from, to } = message
     this.#events.sent(owner, message)
     const sender = this.#endpoints.get(from)
-    const connection = this.#connections.get(pairOf(from, to))
-    if (sender?.owner !== owner || !sender.connected.has(to) || connection === undefined || !connection.isUp) return
     const lane = this.#lane(from, to)
+    const connection = this.#connections.get(lane.pair)
+    if (sender?.owner !== owner || !sender.connected.has(to) || connection === undefined || !connection.isUp) return
     if (message.type === 'MemberReport' && lane.reportedEpoch !== connection.epoch) {
       // The sender's clock is in the first message of a connection, and TCP keeps the order. So it always arrives
       // before a vote.
@@ -639,10 +652,11 @@ export class Network {
   }
 
   #lane(from: NodeId, to: NodeId): Lane {
-    const key = `${from}>${to}`
-    let lane = this.#lanes.get(key)
+    const lanes = this.#lanes.get(from) ?? new Map<NodeId, Lane>()
+    let lane = lanes.get(to)
     if (lane === undefined) {
       lane = {
+        pair: pairOf(from, to),
         lastAtMs: 0,
         lastOrderedAtMs: 0,
         lastBulkAtMs: 0,
@@ -653,7 +667,7 @@ export class Network {
         freeAtMs: 0,
         reportedEpoch: -1,
       }
-      this.#lanes.set(key, lane)
+      this.#lanes.set(from, lanes.set(to, lane))
     }
     return lane
   }
