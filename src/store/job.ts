@@ -102,13 +102,15 @@ export function isSuspect({ runs: { history } }: Job): boolean {
 /** Approximate memory of a job, and of an attempt, without their texts. */
 export const jobOverheadBytes = 256
 const attemptOverheadBytes = 192
+const runningOverheadBytes = 128
 
 /** Counts the job in `size`, and returns its bytes. `sign` is 1 to add it, and -1 to take it away. */
-export function countJob(size: Size, { id, isNamed, group, runs, json }: Job, sign: number): number {
+export function countJob(size: Size, { id, isNamed, group, state, runs, json }: Job, sign: number): number {
   // An id that the store has made is ASCII.
   let bytes = size.countFixed(jobOverheadBytes + (isNamed ? 0 : id.length), sign) + size.countJson(json, sign)
   if (isNamed) bytes += size.countName(id, sign)
   if (group !== null) bytes += size.countName(group, sign)
+  if (state === 'running') bytes += size.countNew(runningOverheadBytes, sign)
   for (const { error, stack } of runs.history) {
     bytes += size.countFixed(attemptOverheadBytes, sign)
     if (error !== null) bytes += size.countName(error, sign)

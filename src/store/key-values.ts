@@ -94,9 +94,11 @@ export class KeyValues {
   }
 
   /** Returns the new item. */
-  set(key: string, valueJson: string, modifiedIndex: number, lifetime?: Lifetime): KeyValue {
-    const shard = this.#shard(key)
-    const old = shard.get(key)
+  set(givenKey: string, valueJson: string, modifiedIndex: number, lifetime?: Lifetime): KeyValue {
+    const shard = this.#shard(givenKey)
+    const old = shard.get(givenKey)
+    // The shard and the order keep the first string, so a second one would double the memory of the key.
+    const key = old?.key ?? givenKey
     if (old === undefined) this.#order.add(key)
     else this.#takeOut(shard, old)
     const createdIndex = old?.createdIndex ?? modifiedIndex

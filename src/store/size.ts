@@ -1,6 +1,9 @@
 // Counts approximate memory. The engine stores a text with two bytes per character as soon as one character needs that.
 // Earlier cluster versions did not count this, so the difference is kept apart: an upgrade then needs no new count.
 
+/** The heap that the store takes is at most this multiple of its count. test/store/heap.test.ts measures it. */
+export const heapPerCountedByte = 1.5
+
 export class Size {
   bytes = 0
   /** The part of `bytes` that counts only from `since.fairBlame` on. */
@@ -19,6 +22,11 @@ export class Size {
 
   countFixed(bytes: number, sign: number): number {
     return this.#count(bytes, bytes, sign)
+  }
+
+  /** For memory that earlier versions did not count. */
+  countNew(bytes: number, sign: number): number {
+    return this.#count(bytes, 0, sign)
   }
 
   /** The count of a cluster version with or without wide characters. */

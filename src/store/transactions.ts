@@ -96,7 +96,9 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
   const { values, queues, now } = tables
   switch (change.op) {
     case 'set': {
-      const { key, json, ttlMs, session = null } = change
+      const { key, json, ttlMs } = change
+      // All keys of a session share the string of its id.
+      const session = change.session === undefined ? null : (tables.sessions.get(change.session)?.id ?? change.session)
       const expiresMs = ttlMs === undefined ? null : now.clusterTimeMs + ttlMs
       const lifetime = expiresMs === null && session === null ? undefined : { expiresMs, session, index: now.index }
       const { createdIndex, modifiedIndex } = tables.set(key, json, lifetime)
