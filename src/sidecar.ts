@@ -14,6 +14,7 @@ import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { answerAsMember } from './founding/member.ts'
 import type { Surroundings } from './node/core.ts'
 import { Diagnosis, summarize } from './node/diagnosis.ts'
+import { defaultStoreBytes, heapShortage } from './node/heap.ts'
 import { RaftNode } from './node/node.ts'
 import type { Newcomer } from './node/peer-messages.ts'
 import { systemClock } from './node/system-clock.ts'
@@ -40,6 +41,7 @@ import { createServiceNotifier, type ServiceNotifier } from './telemetry/systemd
 import { version } from './version.ts'
 
 const mebibyte = 1024 * 1024
+const heapLimitBytes = getHeapStatistics().heap_size_limit
 
 /**
  * Limits on the messages and the memory of the Raft core. They are not settings, because no user needs other values.
@@ -71,10 +73,12 @@ interface Sidecar {
  * process.
  */
 export async function runSidecar(): Promise<void> {
-  const config = await withReachableListeners(loadConfig())
+  const config = await withReachableListeners(loadConfig(undefined, undefined, defaultStoreBytes(heapLimitBytes)))
   const { cluster, nodeId: node, logLevel: level, serviceManager } = config
   const logger = createLogger({ level, cluster, node, journal: serviceManager.logsToJournal })
   for (const warning of config.warnings) logger.warn({ event: 'settings' }, warning)
+  const shortage = heapShortage(node, config.maxStoreBytes, heapLimitBytes)
+  if (shortage !== null) logger.warn({ event: 'heap-small', heapLimitBytes }, `${shortage.what} ${shortage.next}`)
   const notifier = createServiceNotifier({ ...serviceManager, logger })
   let answerClients = async () => {}
   const onFatal = (error: FatalError) => {
@@ -164,7 +168,7 @@ async function assemble(
     const activity = new Activity()
     const allowsInsecurePeers = config.peerInsecure && config.peerCredentials !== null
     const { appUrl } = config
-    const diagnosisSettings = { allowsInsecurePeers, appUrl, heapLimitBytes: getHeapStatistics().heap_size_limit }
+    const diagnosisSettings = { allowsInsecurePeers, appUrl, heapLimitBytes }
     const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
     const metrics = createMetrics({ version, node: () => node, problems: () => diagnosis.problems() })
     const node: RaftNode = new RaftNode({

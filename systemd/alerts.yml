@@ -6,7 +6,7 @@ groups:
   - name: raft-sidecar
     rules:
       - alert: RaftSidecarWritesFail
-        expr: raft_sidecar_problem{severity="critical"} == 1
+        expr: raft_sidecar_problem{severity="critical",name!="store-full"} == 1
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -32,7 +32,7 @@ groups:
           summary: 'Voters{{ with $labels.cluster }} of {{ . }}{{ end }} are missing, and one more failure stops all writes. Run `raft-sidecar voters`.'
       # The problems that this rule leaves out have their own rules below. `member-lost` has none.
       - alert: RaftSidecarProblem
-        expr: raft_sidecar_problem{severity="warning",member="",name!~"store-full|queue-.*|group-blocked|jobs-failed|member-lost"} == 1
+        expr: raft_sidecar_problem{severity="warning",member="",name!~"store-full|key-window-short|queue-.*|group-blocked|jobs-failed|member-lost"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -68,7 +68,19 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: 'The store is full, so new keys and jobs are refused. Delete some, or raise MAX_STORE_BYTES.'
+          summary: 'The store is full, so new keys and jobs are refused. Run `raft-sidecar why` to see what takes the room.'
+      - alert: RaftSidecarOutcomesRefused
+        expr: max by (job, cluster) (raft_sidecar_problem{name="store-full",severity="critical"}) == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: 'The store has used up its reserve, so workers keep their outcomes. Keep them running, and run `raft-sidecar why`.'
+      - alert: RaftSidecarKeyWindowShort
+        expr: max by (job, cluster) (raft_sidecar_problem{name="key-window-short"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Idempotency keys are kept for less than 24 hours. Run `raft-sidecar why` to see for how long.'
       # The reason is not a label of the alert, because each change of it would start the five minutes again.
       - alert: RaftSidecarQueueStuck
         expr: max by (job, cluster, queue) (raft_sidecar_queue_stuck) == 1

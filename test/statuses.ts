@@ -36,12 +36,17 @@ export const store: StoreStatus = {
   keys: 12,
   sizeBytes: 4096,
   maxBytes: GiB,
+  bytes: { keys: 4096, schedules: 0 },
+  isBeyondReserve: false,
+  shortKeyWindowMs: null,
   timeAheadMs: 0,
   sessions: 0,
   locks: { held: 0, awaited: 0 },
   schedules: { count: 0, overdue: null, unreadable: null, skipped: null, ambiguous: null },
   queues: [],
 }
+
+export const noBytes = { waiting: 0, delayed: 0, running: 0, failed: 0, done: 0, cancelled: 0, keptIds: 0 }
 
 export function queue(name: string, change: Partial<QueueStatus> = {}): QueueStatus {
   return {
@@ -50,12 +55,15 @@ export function queue(name: string, change: Partial<QueueStatus> = {}): QueueSta
     delayed: 0,
     running: 0,
     failed: 0,
+    keptIds: 0,
+    bytes: noBytes,
     oldestWaitingMs: null,
     workers: 2,
     slots: 8,
     paused: false,
     waitReason: null,
     isStuck: false,
+    hasBlockedGroup: false,
     isFailing: false,
     totals: { added: 90, done: 70, failed: 3, retried: 5 },
     ...change,
@@ -65,6 +73,8 @@ export function queue(name: string, change: Partial<QueueStatus> = {}): QueueSta
 /** What a queue shows when its jobs wait without a worker. */
 export const withoutWorkers: Partial<QueueStatus> = {
   waiting: 17,
+  keptIds: 10,
+  bytes: { ...noBytes, waiting: 5100, keptIds: 920 },
   oldestWaitingMs: 252_000,
   workers: 0,
   slots: 0,

@@ -12,6 +12,7 @@ import type { ApiContext } from './options.ts'
 import { Refusal } from './problem.ts'
 import { type AddRoute, json } from './route.ts'
 import { closed, orNull, WaitQuery } from './schemas.ts'
+import { KeptIdCount, QueueBytes } from './status-store.ts'
 import { changeProblems, changeStore, ReadQuery, readJsonBody, readProblems, readStore } from './store-calls.ts'
 
 function Count(description: string) {
@@ -46,6 +47,8 @@ export const QueueResponse = Type.Object(
     failed: Type.Integer({ description: 'Without any attempt left' }),
     done: Type.Integer({ description: 'Jobs whose result is still kept' }),
     cancelled: Type.Integer(),
+    keptIds: Type.Optional(KeptIdCount),
+    bytes: Type.Optional(QueueBytes),
     oldestWaitingSince: orNull(Type.String({ format: 'date-time' })),
     oldestWaitingMs: orNull(Type.Integer(), "The same as an age, by this node's clock"),
     workers: Type.Integer({ description: 'Sessions that take its jobs, or still run some' }),
@@ -150,6 +153,8 @@ function rateOf(text: string): QueueSettings['rate'] {
   )
 }
 
+const noBytes = { waiting: 0, delayed: 0, running: 0, failed: 0, done: 0, cancelled: 0 }
+
 function queueResponse(name: string, queue: Queue | undefined): QueueResponse {
   const count = (state: JobState) => queue?.jobs.byState[state].size ?? 0
   const oldestMs = queue?.jobs.byState.waiting.first?.atMs
@@ -162,6 +167,8 @@ function queueResponse(name: string, queue: Queue | undefined): QueueResponse {
     failed: count('failed'),
     done: count('done'),
     cancelled: count('cancelled'),
+    keptIds: queue?.keptIds.size ?? 0,
+    bytes: { ...(queue?.jobs.bytesByState ?? noBytes), keptIds: queue?.keptIds.sizeBytes ?? 0 },
     oldestWaitingSince: oldestMs === undefined ? null : timeText(oldestMs),
     oldestWaitingMs: oldestMs === undefined ? null : Math.max(Date.now() - oldestMs, 0),
     workers: queue?.workers.size ?? 0,

@@ -4,20 +4,40 @@ import { Type } from 'typebox'
 import { waitReasons } from '../node/diagnosis.ts'
 import { orNull } from './schemas.ts'
 
+export const KeptIdCount = Type.Integer({ description: 'Chosen ids that stay in use after their jobs are gone' })
+
+export const QueueBytes = Type.Object(
+  {
+    waiting: Type.Integer(),
+    delayed: Type.Integer(),
+    running: Type.Integer(),
+    failed: Type.Integer(),
+    done: Type.Integer(),
+    cancelled: Type.Integer(),
+    keptIds: Type.Integer(),
+  },
+  { description: 'Approximate memory of the jobs in each state, and of the kept ids' },
+)
+
 const QueueStatus = Type.Object({
   name: Type.String(),
   waiting: Type.Integer(),
   delayed: Type.Integer({ description: 'Not due yet, or pausing after a failed attempt' }),
   running: Type.Integer(),
   failed: Type.Integer({ description: 'Without any attempt left' }),
+  keptIds: Type.Optional(KeptIdCount),
+  bytes: Type.Optional(QueueBytes),
   oldestWaitingMs: orNull(Type.Integer(), 'For how long the oldest waiting job has waited'),
   workers: Type.Integer(),
   slots: Type.Integer(),
   paused: Type.Boolean(),
   waitReason: orNull(Type.Enum(waitReasons), 'Why the oldest waiting job does not start'),
   isStuck: Type.Boolean({
-    description: 'A job has waited for a minute, or waits while the queue is paused or has no worker',
+    description: 'A job has waited for a minute, or waits while the queue is paused or has no worker that answers',
   }),
+  hasBlockedGroup: Type.Optional(
+    Type.Boolean({ description: 'A job waits for an earlier job of its group that has failed an attempt' }),
+  ),
   isFailing: Type.Boolean({ description: 'The next delayed job, or the oldest running one, has failed three times' }),
   totals: Type.Object(
     { added: Type.Integer(), done: Type.Integer(), failed: Type.Integer(), retried: Type.Integer() },
@@ -30,6 +50,21 @@ export const StoreResponse = Type.Object(
     keys: Type.Integer(),
     sizeBytes: Type.Integer({ description: 'Approximate memory of keys, jobs and schedules' }),
     maxBytes: orNull(Type.Integer(), 'MAX_STORE_BYTES of the leader; null before cluster version 6'),
+    bytes: Type.Optional(
+      Type.Object(
+        { keys: Type.Integer(), schedules: Type.Integer() },
+        { description: 'The parts of `sizeBytes` that belong to no queue' },
+      ),
+    ),
+    isBeyondReserve: Type.Optional(
+      Type.Boolean({ description: 'The store refuses outcomes of jobs that need room, so the workers keep them' }),
+    ),
+    shortKeyWindowMs: Type.Optional(
+      orNull(
+        Type.Integer(),
+        'For how long idempotency keys are kept, while MAX_IDEMPOTENCY_KEYS makes that less than a day',
+      ),
+    ),
     timeAheadMs: Type.Integer({
       description: "How far the newest timestamp of the log is ahead of the quorum's clock",
     }),

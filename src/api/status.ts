@@ -28,7 +28,7 @@ export const ProblemResponse = Type.Object({
   name: Type.Enum(problemNames),
   severity: Type.Enum(['critical', 'warning'], {
     description:
-      '`critical`: writes through this node fail or get no answer. `warning`: they succeed, within the limits of the store, or will in a moment',
+      '`critical`: writes through this node fail or get no answer, or the store refuses the outcomes of jobs. `warning`: they succeed, within the limits of the store, or will in a moment',
   }),
   member: orNull(Type.String(), 'The other member that the problem is about, if it is about one'),
   others: Type.Optional(
@@ -114,7 +114,8 @@ export const StatusResponse = Type.Object(
     ),
     uptimeMs: Type.Number(),
     acceptsWrites: Type.Boolean({
-      description: 'Whether writes through this node succeed: it is a member, and no problem is critical',
+      description:
+        'Whether writes through this node succeed: it is a member, and no problem but `store-full` is critical',
     }),
     diagnosis: Type.String({ description: 'The worst problem and what to do about it, or that all is well' }),
     problems: Type.Array(ProblemResponse, { description: 'Everything that is wrong now, the worst first' }),
@@ -134,7 +135,10 @@ export function describe(
     store: { ...store, queues: [...store.queues] },
     members: members.map(memberOf),
     configuration: { members: [...configuration.members] },
-    acceptsWrites: !problems.some(({ severity, fails }) => severity === 'critical' || fails.includes('leader')),
+    // A full store still takes deletes and commands. Its remedy may be a rolling restart, which waits for this flag.
+    acceptsWrites: !problems.some(
+      ({ name, severity, fails }) => (severity === 'critical' && name !== 'store-full') || fails.includes('leader'),
+    ),
     diagnosis: summarize(status, problems),
     problems: problems.map(({ name, severity, member, others, sinceMs, what, next }) => {
       return {

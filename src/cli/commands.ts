@@ -9,7 +9,7 @@ import { given, parseDocument, parseValue } from './input.ts'
 import { memberTable } from './member-table.ts'
 import { jsonOf } from './number-text.ts'
 import type { Printed } from './sidecar-call.ts'
-import { statusScreen, whyScreen } from './status-screen.ts'
+import { isCritical, statusScreen, whyScreen } from './status-screen.ts'
 import { columns, oneLine } from './terminal.ts'
 
 export interface TimeoutOption {
@@ -69,7 +69,9 @@ export async function* showStatus(
   const isReady = timeoutMs === undefined || (await waitUntilReady(client, timeoutMs, unreachable, waiting))
   for (;;) {
     const status = await client.status()
-    const exitCode = status.acceptsWrites && isReady ? cliExitCodes.ok : cliExitCodes.refused
+    // A rolling restart uses `--wait`, and is how a full store gets a higher limit.
+    const isWell = wait === undefined ? !isCritical(status) : status.acceptsWrites && isReady
+    const exitCode = isWell ? cliExitCodes.ok : cliExitCodes.refused
     const problems = status.problems.map((each) => (each.next === waitAdvice ? { ...each, next: null } : each))
     const text = statusScreen(wait === undefined ? status : { ...status, problems }, Date.now())
     yield { json: status, text, exitCode, replaces: watch }
@@ -115,7 +117,7 @@ async function waitUntilReady(
 
 export async function showWhy(client: Client): Promise<Printed> {
   const status = await client.status()
-  const exitCode = status.acceptsWrites ? cliExitCodes.ok : cliExitCodes.refused
+  const exitCode = isCritical(status) ? cliExitCodes.refused : cliExitCodes.ok
   return { json: status, text: whyScreen(status, Date.now()), exitCode }
 }
 

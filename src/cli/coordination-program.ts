@@ -133,14 +133,19 @@ ${examples(
   timed('retry', 'give a failed job all its attempts again, or end its pause after a failed attempt', 30)
     .argument('<queue>', 'name of the queue', parseName)
     .argument('[id]', 'id of the job', parseName)
-    .option('--all', 'all failed jobs of the queue')
+    .option('--all', 'all failed jobs of the queue, and all that pause after a failed attempt')
     .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all'))
     .action(call(retry))
 
   timed('cancel', 'cancel a job, or delete one that has ended', 30)
     .argument('<queue>', 'name of the queue', parseName)
     .argument('[id]', 'id of the job', parseName)
-    .addOption(new Option('--state <state>', 'all jobs in this state').choices(jobStates))
+    .addOption(
+      new Option(
+        '--state <state>',
+        'all jobs in this state; with done, the kept ids of ended jobs are free again, too',
+      ).choices(jobStates),
+    )
     .addHelpText('after', examples('cancel mails welcome-7', 'cancel mails --state waiting'))
     .action(call(cancel))
 }

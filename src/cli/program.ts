@@ -144,7 +144,10 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     )
     .action(() => environment.run())
 
-  command('status', 'show whether writes succeed, what is wrong, and the members; exit code 1 when writes fail')
+  command(
+    'status',
+    'show whether writes succeed, what is wrong, and the members; exit code 1 when a problem is critical',
+  )
     .option('--watch', 'update the screen until you interrupt it')
     .option(
       '--wait [duration]',

@@ -9,6 +9,7 @@ import { CliFailure, usageError } from './failure.ts'
 import { given } from './input.ts'
 import { jsonOf } from './number-text.ts'
 import type { Printed } from './sidecar-call.ts'
+import { size } from './status-screen.ts'
 import { fieldLines, table } from './table.ts'
 import { oneLine } from './terminal.ts'
 
@@ -62,6 +63,8 @@ export async function showQueue(client: Client, name: string, options: QueueOpti
   const summary = fieldLines({
     Queue: `${name}, ${stateOf(info)}`,
     Jobs: jobStates.map((state) => `${info[state]} ${state}`).join(', '),
+    'Kept ids': info.keptIds || null,
+    Memory: memoryOf(info),
     Oldest: oldestOf(info),
     Workers: `${info.workers}, with ${counted(info.slots, 'slot')}`,
     Note: isEmpty(info) ? emptyHint : null,
@@ -119,7 +122,7 @@ export async function retry(
   const queue = client.queue(name)
   const call = { timeoutMs: timeout }
   const answer = id === undefined ? await queue.retryAll(call) : await queue.retry(id, call)
-  const hint = answer.count === 0 ? '. `raft-sidecar queues` shows which queues have failed jobs' : ''
+  const hint = answer.count === 0 ? '. `raft-sidecar queues` shows which queues have failed or delayed jobs' : ''
   return { json: answer, text: `${counted(answer.count, 'job')} of ${name} will be tried again${hint}` }
 }
 
@@ -133,8 +136,13 @@ export async function cancel(
   const call = { timeoutMs: timeout }
   const verbFor = (was: JobState) => (endedStates.includes(was) ? 'Deleted' : 'Cancelled')
   if (id === undefined && state !== undefined) {
+    const keptIds = state === 'done' ? ((await queue.info(call)).keptIds ?? 0) : 0
     const answer = await queue.removeAll(state, call)
-    return { json: answer, text: `${verbFor(state)} ${counted(answer.count, `${state} job`)} of ${name}` }
+    const jobs = counted(answer.count, `${state} job`)
+    // The count includes the ids that have outlasted their jobs.
+    const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
+    const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
+    return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}` }
   }
   if (id === undefined || state !== undefined) throw usageError('Give either the id of a job or --state')
   const job = await queue.get(id, call)
@@ -154,7 +162,12 @@ function noJob(queue: string, id: string): CliFailure {
 
 /** Every name is a valid queue, so a misspelt one looks like this. */
 function isEmpty(queue: QueueResponse): boolean {
-  return queue.workers === 0 && jobStates.every((state) => queue[state] === 0)
+  return queue.workers === 0 && !queue.keptIds && jobStates.every((state) => queue[state] === 0)
+}
+
+function memoryOf({ bytes }: QueueResponse): string | null {
+  const parts = Object.entries(bytes ?? {}).filter(([, taken]) => taken > 0)
+  return parts.map(([kind, taken]) => `${size(taken)} ${kind === 'keptIds' ? 'kept ids' : kind}`).join(', ') || null
 }
 
 function stateOf({ settings, slots }: QueueResponse): string {

@@ -10,6 +10,7 @@ const screen = { columns: 80, lines: 24 }
 /** Width of the severity in front of each problem. */
 const margin = 10
 const maxQueues = { status: 5, why: 30 }
+const maxParts = 10
 /** Lines for members. Voters and this node always get one. */
 const maxMembers = { status: 8, why: 60 }
 
@@ -55,6 +56,7 @@ export function whyScreen(status: Status, nowMs: number): string {
     ...nodeFacts(status),
     ...logFacts(status),
     ...storeFacts(status),
+    ...roomFacts(status),
     ['Durable', `through entry ${status.durableIndex} of ${status.lastIndex}`],
     ['Store', `has applied ${status.storeIndex} of ${status.commitIndex} committed entries`],
     ['Waiting', counted(status.pendingProposals, 'proposal')],
@@ -76,8 +78,13 @@ function text(lines: readonly string[]): string {
   return printable(`${lines.join('\n')}\n`)
 }
 
-function headline({ cluster, id, acceptsWrites, problems }: Status): string {
+export function isCritical({ acceptsWrites, problems }: Status): boolean {
+  return !acceptsWrites || problems.some(({ severity }) => severity === 'critical')
+}
+
+function headline({ cluster, id, acceptsWrites, problems, store }: Status): string {
   if (!acceptsWrites) return `Writes to cluster ${cluster} through ${id} fail.`
+  if (store?.isBeyondReserve) return `Cluster ${cluster} accepts no new keys or jobs, and no outcomes that need room.`
   const isFull = problems.some(({ name }) => name === 'store-full')
   return isFull ? `Cluster ${cluster} accepts no new keys or jobs.` : `Cluster ${cluster} accepts writes.`
 }
@@ -117,9 +124,10 @@ function queueLines(queues: readonly Queue[], maxRows: number): readonly string[
   return [...table, `${counted(queues.length - rows.length, 'queue')} not shown: run \`raft-sidecar queues\``]
 }
 
-function queueState({ isStuck, waitReason, isFailing, failed, paused }: Queue): string {
+function queueState({ isStuck, waitReason, hasBlockedGroup, isFailing, failed, paused }: Queue): string {
   const reason = paused ? 'paused' : (waitReason?.replace('-', ' ') ?? 'ok')
   if (isStuck) return reason.toUpperCase()
+  if (hasBlockedGroup) return 'GROUP FAILING'
   if (isFailing) return 'JOBS FAIL'
   return failed > 0 ? 'FAILED JOBS' : reason
 }
@@ -189,7 +197,7 @@ function applicationState(application: Status['application'], commitIndex: numbe
   return lagMs < 1000 || appliedIndex >= commitIndex ? 'ok' : `${duration(Math.round(lagMs / 1000))} behind`
 }
 
-function size(bytes: number): string {
+export function size(bytes: number): string {
   const units = ['KiB', 'MiB', 'GiB', 'TiB']
   let left = bytes / 1024
   while (left >= 1024 && units.length > 1) {
@@ -229,6 +237,21 @@ function storeFacts({ store }: Status): Facts {
   const data = ['Data', `${used}, ${counted(keys, 'key')}, ${counted(schedules.count, 'schedule')}`]
   if (sessions === 0) return [data]
   return [data, ['Sessions', `${sessions}, with ${counted(locks.held, 'lock')} held and ${locks.awaited} awaited`]]
+}
+
+/** The largest parts of the store. A node of an earlier release does not report them. */
+function roomFacts({ store }: Status): Facts {
+  const ofQueues = (store?.queues ?? []).flatMap(({ name, keptIds, bytes }) =>
+    Object.entries(bytes ?? {}).map(
+      ([kind, taken]) =>
+        [`${kind === 'keptIds' ? counted(keptIds ?? 0, 'kept id') : `${kind} jobs`} of ${name}`, taken] as const,
+    ),
+  )
+  return [...Object.entries(store?.bytes ?? {}), ...ofQueues]
+    .filter(([, taken]) => taken > 0)
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, maxParts)
+    .map(([what, taken], at) => [at === 0 ? 'Room' : '', `${size(taken)} for ${what}`])
 }
 
 function counted(count: number, thing: string): string {

@@ -38,11 +38,11 @@ const GiB = 1024 * MiB
 
 /**
  * Throws FatalError `configuration`: one line that names each invalid variable, its value and how to fix it. The file
- * `.env` is in the working directory, and relative paths start there.
+ * `.env` is in the working directory, and relative paths start there. `storeBytes` is the default of MAX_STORE_BYTES.
  */
-export function loadConfig(env: Environment = process.env, workingDirectory = process.cwd()): Config {
+export function loadConfig(env: Environment = process.env, workingDirectory = process.cwd(), storeBytes = GiB): Config {
   const problems = new Problems()
-  const config = readConfig(env, workingDirectory, problems)
+  const config = readConfig(env, workingDirectory, problems, storeBytes)
   checkCombinations(config, problems)
   problems.throwIfAny()
   return deepFreeze(config)
@@ -82,9 +82,10 @@ export function loadInstanceDirectoryConfig(name: string, directory = instanceDi
   return loadDirectoryConfig({ ...dataDir, ...given, ...(hasOwn ? {} : credentials) }, directory)
 }
 
-function readConfig(env: Environment, workingDirectory: string, problems: Problems): Config {
+function readConfig(env: Environment, workingDirectory: string, problems: Problems, storeBytes = GiB): Config {
   const environment = readEnvironment(env, workingDirectory, problems)
-  const given = readSettings(settings, environment, workingDirectory, problems)
+  const read = readSettings(settings, environment, workingDirectory, problems)
+  const given = { ...read, MAX_STORE_BYTES: read.MAX_STORE_BYTES ?? formatSize(storeBytes) }
   const peerSecretFile = secretFile('PEER_SECRET', environment, workingDirectory)
   const config = parse(given, peerSecretFile, env, workingDirectory, problems)
   problems.throwIfAny()
@@ -93,7 +94,7 @@ function readConfig(env: Environment, workingDirectory: string, problems: Proble
 
 /** Reads each setting independently of the others. The result is valid only when no problem was added. */
 function parse(
-  given: Settings,
+  given: Settings & { readonly MAX_STORE_BYTES: string },
   peerSecretFile: string | null,
   env: Environment,
   workingDirectory: string,

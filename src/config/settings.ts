@@ -5,6 +5,7 @@ import { type Static, Type } from 'typebox'
 import { peerSecretPattern } from './peer-secret.ts'
 
 const size = '^[1-9][0-9]{0,11}(B|KiB|MiB|GiB)?$'
+const sizeDescription = 'a size such as 65536, 64KiB, 16MiB or 1GiB'
 
 /** Base64 of 24 to 64 bytes, with padding. */
 const secret = 'whsec_(?:(?:[A-Za-z0-9+/]{4}){8,21}(?:[A-Za-z0-9+/]{2}==)?|(?:[A-Za-z0-9+/]{4}){8,20}[A-Za-z0-9+/]{3}=)'
@@ -18,7 +19,7 @@ function milliseconds(minimum: number, maximum: number, byDefault: number) {
 }
 
 function sizeBytes(byDefault: string) {
-  return Type.String({ pattern: size, default: byDefault, description: 'a size such as 65536, 64KiB, 16MiB or 1GiB' })
+  return Type.String({ pattern: size, default: byDefault, description: sizeDescription })
 }
 
 function choice<const T extends string>(values: readonly T[], byDefault: NoInfer<T>) {
@@ -127,7 +128,8 @@ export const settings = Type.Object({
   MAX_PENDING_PROPOSALS: count(1, 1_000_000, 20_000),
   MAX_PENDING_BYTES: sizeBytes('64MiB'),
   MAX_IDEMPOTENCY_KEYS: count(1, 10_000_000, 250_000),
-  MAX_STORE_BYTES: sizeBytes('1GiB'),
+  /** Its default depends on the heap. */
+  MAX_STORE_BYTES: Type.Optional(Type.String({ pattern: size, description: sizeDescription })),
   APPLY_BATCH_COMMANDS: count(1, 100_000, 1000),
   APPLY_BATCH_BYTES: sizeBytes('1MiB'),
   MAX_INFLIGHT_APPENDS: count(1, 256, 2),

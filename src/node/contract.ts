@@ -6,6 +6,7 @@ import type { Configuration, Member } from '../raft/configuration.ts'
 import type { CommandKind, EntryId } from '../raft/entry.ts'
 import type { RoleName } from '../raft/work.ts'
 import type { CoordinationResult } from '../store/coordination.ts'
+import type { JobState } from '../store/coordination-command.ts'
 import type { Job } from '../store/job.ts'
 import type { JobChange } from '../store/queues.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
@@ -316,6 +317,12 @@ export interface StoreStatus {
   readonly sizeBytes: number
   /** Null until the log has set a limit. */
   readonly maxBytes: number | null
+  /** The parts of `sizeBytes` that belong to no queue. */
+  readonly bytes: { readonly keys: number; readonly schedules: number }
+  /** The store refuses the outcomes of jobs that need room. */
+  readonly isBeyondReserve: boolean
+  /** For how long idempotency keys are kept, while their limit makes that less than a day. Otherwise null. */
+  readonly shortKeyWindowMs: number | null
   /** How far the newest timestamp of the log is ahead of the quorum's clock. */
   readonly timeAheadMs: number
   readonly sessions: number
@@ -338,12 +345,18 @@ export interface SchedulesStatus {
   readonly ambiguous: { readonly count: number; readonly name: string; readonly reason: string } | null
 }
 
+/** Approximate memory of the jobs in each state, and of the kept ids. */
+export type QueueBytes = Readonly<Record<JobState | 'keptIds', number>>
+
 export interface QueueStatus {
   readonly name: string
   readonly waiting: number
   readonly delayed: number
   readonly running: number
   readonly failed: number
+  /** Chosen ids that stay in use after their jobs are gone. */
+  readonly keptIds: number
+  readonly bytes: QueueBytes
   /** For how long the oldest waiting job has waited. */
   readonly oldestWaitingMs: number | null
   readonly workers: number
@@ -351,8 +364,10 @@ export interface QueueStatus {
   readonly paused: boolean
   /** Why the oldest waiting job does not start. */
   readonly waitReason: WaitReason | null
-  /** A job has waited for a minute, or waits while the queue is paused or has no worker. */
+  /** A job has waited for a minute, or waits while the queue is paused or has no worker that answers. */
   readonly isStuck: boolean
+  /** A job waits for an earlier job of its group that has failed an attempt. */
+  readonly hasBlockedGroup: boolean
   /** The next delayed job, or the oldest running one, has failed several times. */
   readonly isFailing: boolean
   readonly totals: Readonly<Record<'added' | 'done' | 'failed' | 'retried', number>>

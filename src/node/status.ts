@@ -1,7 +1,10 @@
 // The status of a node and its cluster, for its clients and for its reports to the other members.
 
+import { since } from '../cluster-version.ts'
 import { hasDeparted, type Member, nodeName, withNames } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
+import { keyLifetimeMs } from '../store/idempotency-table.ts'
+import type { Store } from '../store/store.ts'
 import type { Contacts } from './contacts.ts'
 import type {
   ApplicationStatus,
@@ -115,17 +118,21 @@ export class Status {
   }
 
   #store(nowMs: number): StoreStatus {
-    const { size, sizeBytes, maxBytes, now, sessions, locks, schedules, queues } = this.#core.store
+    const { store } = this.#core
+    const { size, sizeBytes, maxBytes, now, sessions, locks, schedules, queues } = store
     const unixMs = this.#core.unixMs()
     return {
       keys: size,
       sizeBytes,
       maxBytes: maxBytes === Number.MAX_SAFE_INTEGER ? null : maxBytes,
+      bytes: store.bytesOf,
+      isBeyondReserve: store.version >= since.fairBlame && store.isBeyondReserve,
+      shortKeyWindowMs: shortKeyWindowMs(store, unixMs),
       timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),
       sessions: sessions.size,
       locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
       schedules: this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
-      queues: describeQueues(queues.all(), unixMs),
+      queues: describeQueues(queues.all(), sessions, unixMs),
     }
   }
 
@@ -267,4 +274,12 @@ export class Status {
       return progress === null ? [] : [{ id: nodeName(id), ...progress }]
     })
   }
+}
+
+function shortKeyWindowMs({ crowdedKeysSinceMs, now }: Store, unixMs: number): number | null {
+  if (crowdedKeysSinceMs === null) return null
+  // The store learns the time only from entries, and keys also grow older while none arrives.
+  const idleMs = now.timestampMs === 0 ? 0 : Math.max(unixMs - now.timestampMs, 0)
+  const windowMs = Math.round(now.clusterTimeMs - crowdedKeysSinceMs + idleMs)
+  return windowMs < keyLifetimeMs ? windowMs : null
 }

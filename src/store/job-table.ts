@@ -75,6 +75,12 @@ export class JobTable {
     return first?.group === group ? first : undefined
   }
 
+  /** The job that follows this one in its group. */
+  nextInGroup({ group, sequence }: Job): Job | undefined {
+    const next = group === null ? undefined : this.#grouped.firstFrom({ group, sequence: sequence + 1 })
+    return next?.group === group ? next : undefined
+  }
+
   /**
    * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id and
    * group.

@@ -201,6 +201,15 @@ export class Store implements StoreView {
     return this.now.clusterTimeMs - oldestMs < minKeyLifetimeMs ? oldestMs + minKeyLifetimeMs : null
   }
 
+  /** Cluster time of the key that gives way next, in a table that is at `maxKeys`. Null when both have room. */
+  get crowdedKeysSinceMs(): number | null {
+    const { idempotencyKeys, numberedKeys, maxKeys } = this.#tables
+    const count = this.version >= since.fairBlame ? idempotencyKeys.size : idempotencyKeys.weight
+    const ordinary = count < maxKeys ? undefined : idempotencyKeys.oldest?.clusterTimeMs
+    const numbered = numberedKeys.weight < maxKeys ? undefined : numberedKeys.oldestMs
+    return (ordinary ?? numbered) === undefined ? null : Math.max(ordinary ?? 0, numbered ?? 0)
+  }
+
   /** See DeliverySource. */
   get oldestKeyIndex(): number {
     return this.#tables.numberedKeys.weight > 0

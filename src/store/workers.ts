@@ -50,6 +50,12 @@ export class Workers {
     return this.#slots
   }
 
+  /** Whether a session that is not silent offers a slot. */
+  get hasHeardSlots(): boolean {
+    for (const { slots, isSilent } of this.#bySession.values()) if (slots > 0 && !isSilent) return true
+    return false
+  }
+
   /** The session that gets the next job. */
   get next(): string | undefined {
     return this.#free.first?.session

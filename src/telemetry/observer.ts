@@ -115,7 +115,8 @@ function entryOf({ lastIncluded, sizeBytes }: SnapshotFile): string {
 
 function storageSentence({ isFull, isStalled }: { readonly isFull: boolean; readonly isStalled: boolean }): string {
   const hang = 'The disk does not answer: a write takes longer than an election timeout. Check the disk'
-  const full = 'The disk is full, so this node accepts only deletes: free some disk space, or enlarge the disk'
+  const full =
+    'The disk is full, so this node accepts no new keys, jobs or commands: free some disk space, or enlarge the disk'
   return [...(isStalled ? [hang] : []), ...(isFull ? [full] : [])].join('. ')
 }
 

@@ -6,10 +6,19 @@ import type { QueueStatus, StoreStatus } from '../node/contract.ts'
 
 type Readings<Source> = readonly (readonly [name: string, help: string, read: (source: Source) => number])[]
 
+const dayMs = 24 * 60 * 60 * 1000
+
 const storeGauges: Readings<StoreStatus> = [
   ['store_keys', 'Keys in the store.', (store) => store.keys],
   ['store_bytes', 'Approximate memory of keys, jobs and schedules.', (store) => store.sizeBytes],
   ['store_limit_bytes', 'Limit of the store. NaN while it has none.', (store) => store.maxBytes ?? Number.NaN],
+  ['store_keys_bytes', 'Approximate memory of the keys.', (store) => store.bytes.keys],
+  ['store_schedules_bytes', 'Approximate memory of the schedules.', (store) => store.bytes.schedules],
+  [
+    'idempotency_window_seconds',
+    'For how long idempotency keys are kept. Less than a day while they are at their limit.',
+    (store) => (store.shortKeyWindowMs ?? dayMs) / 1000,
+  ],
   ['sessions', 'Open sessions in the cluster.', (store) => store.sessions],
   ['locks_held', 'Locks that have a holder.', (store) => store.locks.held],
   ['locks_awaited', 'Claims that wait in line for a lock.', (store) => store.locks.awaited],
@@ -25,6 +34,7 @@ const queueGauges: Readings<QueueStatus> = [
   ],
   ['queue_workers', 'Sessions that take jobs of the queue, or still run some.', (queue) => queue.workers],
   ['queue_slots', 'Jobs that the workers of the queue take at a time.', (queue) => queue.slots],
+  ['queue_kept_ids', 'Chosen ids that stay in use after their jobs are gone.', (queue) => queue.keptIds],
   ['queue_paused', '1 while the queue is paused.', (queue) => Number(queue.paused)],
 ]
 
@@ -36,6 +46,11 @@ export function storeMetrics(store: StoreStatus): string {
   const perQueue = (samples: (queue: QueueStatus, label: string) => readonly string[]) =>
     store.queues.flatMap((queue) => samples(queue, `queue="${queue.name}"`))
   const jobs = perQueue((queue, label) => states.map((state) => `{${label},state="${state}"} ${queue[state]}`))
+  const bytes = perQueue((queue, label) =>
+    Object.entries(queue.bytes).map(
+      ([kind, taken]) => `{${label},state="${kind === 'keptIds' ? 'kept-id' : kind}"} ${taken}`,
+    ),
+  )
   const totals = perQueue((queue, label) => events.map((event) => `{${label},event="${event}"} ${queue.totals[event]}`))
   const stuck = perQueue(({ isStuck, waitReason }, label) => (isStuck ? [`{${label},reason="${waitReason}"} 1`] : []))
   return [
@@ -48,6 +63,7 @@ export function storeMetrics(store: StoreStatus): string {
       ),
     ),
     family('queue_jobs', 'Jobs of the queue by state.', jobs),
+    family('queue_bytes', 'Approximate memory of the jobs of the queue by state, and of its kept ids.', bytes),
     family('queue_stuck', '1 for each queue that the status shows as stuck.', stuck),
     family('queue_events_total', 'Jobs that were added, were done, have failed, or were retried.', totals, 'counter'),
   ].join('')

@@ -87,7 +87,7 @@ test('the page says that all is well, and shows the members, the last minutes an
   await page.getByText('Commit latency: 2 ms').waitFor()
   await page.getByText('Application delay: 0.4 s').waitFor()
   assert.match(String(await page.locator('.events li').first().textContent()), /n1 leads in term 3$/)
-  assert.equal(await page.locator('dl div').count(), 16)
+  assert.equal(await page.locator('dl div').count(), 17)
 })
 
 test('the page shows a new problem, and how long it has existed', { skip }, async (t) => {
@@ -119,7 +119,7 @@ test('the page shows which queue is stuck and why, and only counts most of 1,000
   node.status = () => status
   await page.getByText('The cluster accepts writes, but the queue mails is stuck.').waitFor()
   const cells = await page.locator('#queues tbody tr').first().locator('th, td').allTextContents()
-  assert.deepEqual(cells, ['▲ mails', 'stuck: no workers', '17', '4 min', '0', '0', '0', '70', '0'])
+  assert.deepEqual(cells, ['▲ mails', 'stuck: no workers', '17', '4 min', '0', '0', '0', '70', '0', '5.9 KiB'])
   await page.getByText('And 980 more').waitFor()
 })
 

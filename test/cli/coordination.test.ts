@@ -157,3 +157,14 @@ it('`log dump` shows values without escapes, and never the id of a session', asy
     assert.ok(dump.includes('"json":{"session":"mine","n":18446744073709551616}'))
   }
 })
+
+it('a queue shows its kept ids, and deleting its done jobs says that they are free again', async () => {
+  await ok('queue', 'kept', '--keep-results', '1s')
+  await ok('enqueue', 'kept', '1', '--id', 'once')
+  await ok('cancel', 'kept', 'once')
+  await until('only the id to stay', async () =>
+    /Kept ids +1\nMemory +0\.1 KiB kept ids/.test(await ok('queue', 'kept')),
+  )
+  assert.match(await ok('cancel', 'kept', '--state', 'done'), /^Deleted 1 done job or kept id of kept\. .* added again/)
+  assert.doesNotMatch(await ok('queue', 'kept'), /Kept ids/)
+})

@@ -114,7 +114,7 @@ bills  ok          0        -       4        3        0       2
   it('both screens show a node of release 0.4, which does not report its store', () => {
     const { store: _store, upgradeWaitsFor: _members, ...old } = statusOf()
     for (const show of [statusScreen, whyScreen])
-      assert.equal(show(old, nowMs), show(statusOf(), nowMs).replace(/^Data .*\n/m, ''))
+      assert.equal(show(old, nowMs), show(statusOf(), nowMs).replace(/^(Data|Room) .*\n/gm, ''))
   })
 
   it('the status screen has no control characters', () => {

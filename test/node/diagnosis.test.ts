@@ -154,7 +154,7 @@ const cases: readonly Case[] = [
   {
     when: 'the disk of the leader is full, even if it is also slow',
     change: { leader: self, holdsQuorum: true, disk: { ...disk, isFull: true, isStalled: true } },
-    says: 'The disk of n1 is full, so it accepts only deletes. Free some space, and the node continues automatically. `df -h` shows the disks.',
+    says: 'The disk of n1 is full, so it accepts no new keys, jobs or commands. Free some space, and the node continues automatically. `df -h` shows the disks.',
     fails: ['storage'],
     isCritical: true,
   },
@@ -173,12 +173,12 @@ const cases: readonly Case[] = [
   {
     when: 'the disk is nearly full',
     change: { disk: { ...disk, room: { freeBytes: 1.9 * GiB, totalBytes: 40 * GiB } } },
-    says: `The disk of n1 is nearly full. When it is full, n1 accepts only deletes. ${freeSome}`,
+    says: `The disk of n1 is nearly full. When it is full, n1 accepts no new keys, jobs or commands. ${freeSome}`,
   },
   {
     when: 'less than a tenth of a small disk is free',
     change: { disk: { ...disk, room: { freeBytes: 0.09 * GiB, totalBytes: GiB } } },
-    says: `The disk of n1 is nearly full. When it is full, n1 accepts only deletes. ${freeSome}`,
+    says: `The disk of n1 is nearly full. When it is full, n1 accepts no new keys, jobs or commands. ${freeSome}`,
   },
   {
     when: 'half of a small disk is free',
@@ -427,7 +427,7 @@ const cases: readonly Case[] = [
     change: {
       members: [member('n1'), member('n2', { report: report({ disk: { ...disk, isFull: true } }) }), member('n3')],
     },
-    says: 'The disk of n2 is full, so it accepts only deletes. On the machine of n2, run `raft-sidecar why`.',
+    says: 'The disk of n2 is full, so it accepts no new keys, jobs or commands. On the machine of n2, run `raft-sidecar why`.',
     isCritical: true,
   },
   {

@@ -1,24 +1,33 @@
 // What the status says about the store, its queues and its schedules.
 
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
+import { since } from '../../src/cluster-version.ts'
 import type { NodeStatus, StoreStatus } from '../../src/node/contract.ts'
 import { findProblems, sentencesOf } from '../../src/node/diagnosis.ts'
 import { DueTimes } from '../../src/node/due-times.ts'
+import { defaultStoreBytes } from '../../src/node/heap.ts'
 import { describeQueues } from '../../src/node/queue-status.ts'
 import { ScheduleWatch } from '../../src/node/schedule-watch.ts'
 import type { SomeQueueSettings, Timing } from '../../src/store/coordination-command.ts'
 import { Schedules } from '../../src/store/schedules.ts'
-import { Tables } from '../../src/store/tables.ts'
-import { nodeStatus, queue, settings, sinceMs, store, withoutWorkers } from '../statuses.ts'
+import { heapPerCountedByte } from '../../src/store/size.ts'
+import { reserveShare, Tables } from '../../src/store/tables.ts'
+import { noBytes, nodeStatus, queue, settings, sinceMs, store, withoutWorkers } from '../statuses.ts'
+import { DrivenStore } from '../store/driven-store.ts'
 
 const minuteMs = 60_000
 const now = { index: 5, clusterTimeMs: 0, timestampMs: sinceMs }
 
 /** One line for each problem. Also asserts that the node stays ready. */
-function problemsOf(change: Partial<StoreStatus>, ofNode: Partial<NodeStatus> = {}): string {
+function problemsOf(
+  change: Partial<StoreStatus>,
+  ofNode: Partial<NodeStatus> = {},
+  heapLimitBytes = settings.heapLimitBytes,
+): string {
   const status = nodeStatus({ store: { ...store, ...change }, ...ofNode })
-  const problems = findProblems(status, { ...settings, heapLimitBytes: 1_000_000 })
+  const problems = findProblems(status, { ...settings, heapLimitBytes })
   for (const { severity, fails } of problems) assert.deepEqual([severity, fails], ['warning', []])
   return problems.map((problem) => `${problem.name}: ${sentencesOf(problem)}`).join('\n')
 }
@@ -50,7 +59,7 @@ function queuesAfter(ms: number, { slots = 9, group, failures = 0, ...changed }:
     )
     mails.advance(now, { left: 100 })
   }
-  return describeQueues(queues.all(), sinceMs + ms)
+  return describeQueues(queues.all(), sessions, sinceMs + ms)
 }
 
 const troubles: Readonly<Record<string, readonly [Setup, afterMs: number, RegExp]>> = {
@@ -60,7 +69,11 @@ const troubles: Readonly<Record<string, readonly [Setup, afterMs: number, RegExp
   'is at its concurrency': [{ concurrency: 1 }, minuteMs, /^queue-behind: .*its concurrency.*$/],
   'is at its rate': [{ rate: { jobs: 1, perMs: 10 * minuteMs } }, minuteMs, /^queue-behind: .*its rate.*$/],
   'has a slow job in a group': [{ group: 'secret' }, minuteMs, /^queue-behind: .*an earlier job of their group.*$/],
-  'has a failing job in a group': [{ group: 'secret', failures: 1 }, minuteMs, /^group-blocked: .*--state delayed.*$/],
+  'has a failing job in a group': [
+    { group: 'secret', failures: 1 },
+    0,
+    /^group-blocked: Jobs wait .*--state delayed.*$/,
+  ],
   'has a job that keeps failing': [{ failures: 3 }, 0, /^jobs-failing: .*--state delayed.*$/],
   'has a failed job': [
     { attempts: 1, failures: 1 },
@@ -95,8 +108,100 @@ test('the status warns before the store or the heap is full', () => {
   assert.match(problemsOf({ sizeBytes: 90_000, maxBytes: 100_000 }), /^store-nearly-full: The store is 90 % full/)
   for (const sizeBytes of [99_500, 200_000])
     assert.match(problemsOf({ sizeBytes, maxBytes: 100_000 }), /^store-full: .*$/)
-  assert.equal(problemsOf({ sizeBytes: 500_000, maxBytes: null }), '')
-  assert.match(problemsOf({ sizeBytes: 500_001 }), /^memory-low: /)
+  assert.equal(problemsOf({ sizeBytes: 500_000, maxBytes: null }, {}, 1_000_000), '')
+  assert.match(problemsOf({ sizeBytes: 500_001 }, {}, 1_000_000), /^memory-low: /)
+})
+
+test('the default limit fits the heap, and both remedies for a limit that does not fit end the warning', () => {
+  const MiB = 1024 * 1024
+  const warningOf = (maxBytes: number, heapBytes: number) => problemsOf({ maxBytes }, {}, heapBytes)
+  for (const heapBytes of [100 * MiB, 259 * MiB, 560 * MiB, 1072 * MiB]) {
+    assert.equal(warningOf(defaultStoreBytes(heapBytes), heapBytes), '')
+    assert.ok(defaultStoreBytes(heapBytes) * (1 + reserveShare) * heapPerCountedByte < heapBytes)
+    const advice = /^heap-small: .*MAX_STORE_BYTES=(\d+)MiB.*--max-old-space-size=(\d+) /
+    const [, limitMiB, oldMiB] = advice.exec(warningOf(1024 * MiB, heapBytes)) ?? assert.fail()
+    assert.equal(warningOf(Number(limitMiB) * MiB, heapBytes), '')
+    const script = 'v8.getHeapStatistics().heap_size_limit'
+    const raised = execFileSync(process.execPath, [`--max-old-space-size=${oldMiB}`, '-p', script], {
+      encoding: 'utf8',
+    })
+    assert.equal(warningOf(1024 * MiB, Number(raised)), '')
+  }
+  assert.equal(defaultStoreBytes(4096 * MiB), 1024 * MiB)
+})
+
+test('a full store names its largest parts, and advice that deletes something says what is lost', () => {
+  const full = { sizeBytes: 100_000, maxBytes: 100_000, bytes: { keys: 20_000, schedules: 100 } }
+  const remedies = {
+    waiting: /start more workers for mails/,
+    delayed: /jobs mails --state delayed/,
+    running: /jobs mails --state running/,
+    failed: /retry mails --all.*cancel mails --state failed` deletes them, and their data is lost/,
+    done: /cancel mails --state done.*added and run again/,
+    cancelled: /cancel mails --state cancelled.*added and run again/,
+    keptIds: /24 hours.*cancel mails --state done` frees all now and deletes the results.*added and run again/,
+  }
+  for (const [kind, remedy] of Object.entries(remedies)) {
+    const text = problemsOf({ ...full, queues: [queue('mails', { bytes: { ...noBytes, [kind]: 79_900 } })] })
+    assert.match(text, /Its largest parts: [a-z ]+ of mails \(80 %\) and keys \(20 %\)\./)
+    assert.match(text, remedy)
+  }
+  const queues = Array.from({ length: 100 }, (_, n) => queue(`q${n}`, { bytes: { ...noBytes, keptIds: 750 + n } }))
+  assert.match(problemsOf({ ...full, queues }), /the ids of ended jobs of 100 queues, most in q99 \(80 %\)/)
+  assert.match(problemsOf(full, { clusterVersion: since.fairBlame }), /leaves no record.*Delete keys/)
+  assert.doesNotMatch(problemsOf(full, { clusterVersion: since.fairBlame - 1 }), /no record/)
+})
+
+/** A store with the session `a`, which takes jobs. */
+function working(slots: number): DrivenStore {
+  const driven = new DrivenStore('a')
+  driven.run({ op: 'version', version: since.fairBlame })
+  driven.work('a', slots)
+  return driven
+}
+
+/** The wait reason of the queue, and the problems after this time. */
+function waitIn({ store: { queues, sessions }, timestampMs }: DrivenStore, afterMs: number): string {
+  const described = describeQueues(queues.all(), sessions, timestampMs + afterMs)
+  return `${described[0]?.waitReason} ${problemsOf({ queues: described })}`
+}
+
+test('the status says at once that no worker answers', () => {
+  const driven = working(5)
+  driven.run({ op: 'silence', sessions: ['a'], isSilent: true })
+  driven.add('j')
+  assert.match(waitIn(driven, 0), /^workers-silent queue-without-workers: .*none of its workers answers/)
+})
+
+test('the status says that a cancelled attempt keeps the place in its group, or under the concurrency', () => {
+  for (const group of ['g', undefined]) {
+    const driven = working(5)
+    if (group === undefined) driven.configure({ concurrency: 1 })
+    for (const id of ['first', 'second']) driven.add(id, { group })
+    driven.run({ op: 'remove-job', queue: 'q', id: 'first' })
+    assert.equal(waitIn(driven, 0), 'attempt-stopping ')
+    assert.match(waitIn(driven, minuteMs), /queue-behind: .*cancelled or has timed out/)
+  }
+})
+
+test('the status says that a job that was lost twice waits for a worker of its own', () => {
+  const driven = working(5)
+  for (const id of ['first', 'second']) driven.add(id)
+  for (const [lost, next] of Object.entries({ a: 'b', b: 'c' })) {
+    driven.end(lost)
+    driven.open(next)
+    driven.work(next, 5)
+    driven.pass(5000)
+  }
+  assert.match(waitIn(driven, minuteMs), /^lost-twice queue-behind: .*Start more worker processes/)
+})
+
+test('the status shows a blocked group while an older job waits for another reason', () => {
+  const driven = working(5)
+  for (const group of ['slow', 'failing']) for (const n of [1, 2]) driven.add(`${group}-${n}`, { group })
+  assert.equal(waitIn(driven, 0), 'group-order ')
+  driven.finish('failing-1', 'failed')
+  assert.match(waitIn(driven, 0), /^group-order group-blocked: /)
 })
 
 test('the status names the members that keep the cluster version too low', () => {

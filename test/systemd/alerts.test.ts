@@ -29,6 +29,7 @@ describe('Prometheus', { skip }, () => {
     // alerts.test.yml tests the rules of these warnings.
     const withOwnRule = [
       'store-full',
+      'key-window-short',
       'queue-without-workers',
       'queue-paused',
       'queue-behind',
@@ -51,7 +52,7 @@ describe('Prometheus', { skip }, () => {
           eval_time: '6m',
           alertname,
           exp_alerts: problemNames
-            .filter((name) => severity === 'critical' || !withOwnRule.includes(name))
+            .filter((name) => (severity === 'critical' ? name !== 'store-full' : !withOwnRule.includes(name)))
             .map((name) => ({
               exp_labels: { ...labels(name), severity },
               exp_annotations: { summary: `${summary(name)} Run \`raft-sidecar why\` there.` },

@@ -184,7 +184,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: raft-sidecar, severity: critical }
             exp_annotations:
-              summary: "The store is full, so new keys and jobs are refused. Delete some, or raise MAX_STORE_BYTES."
+              summary: "The store is full, so new keys and jobs are refused. Run `raft-sidecar why` to see what takes the room."
       - { eval_time: 4m, alertname: RaftSidecarQueueStuck, exp_alerts: [] }
       - eval_time: 5m
         alertname: RaftSidecarQueueStuck
@@ -198,3 +198,26 @@ tests:
           - exp_labels: { job: raft-sidecar, queue: bills, severity: warning }
             exp_annotations:
               summary: "The queue bills has failed jobs. Run `raft-sidecar jobs bills --state failed`."
+
+  - name: a store beyond its reserve, and a short window of keys, each alert once for a cluster
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="store-full",severity="critical",member=""}
+        values: 1x6
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n2",name="store-full",severity="critical",member=""}
+        values: 1x6
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="key-window-short",severity="warning",member=""}
+        values: 1x6
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RaftSidecarOutcomesRefused
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, severity: critical }
+            exp_annotations:
+              summary: "The store has used up its reserve, so workers keep their outcomes. Keep them running, and run `raft-sidecar why`."
+      - eval_time: 5m
+        alertname: RaftSidecarKeyWindowShort
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, severity: warning }
+            exp_annotations:
+              summary: "Idempotency keys are kept for less than 24 hours. Run `raft-sidecar why` to see for how long."

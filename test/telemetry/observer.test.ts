@@ -72,7 +72,7 @@ describe('events', () => {
     [
       { type: 'storage', isStalled: true, isFull: true },
       'error',
-      'The disk does not answer: a write takes longer than an election timeout. Check the disk. The disk is full, so this node accepts only deletes: free some disk space, or enlarge the disk',
+      'The disk does not answer: a write takes longer than an election timeout. Check the disk. The disk is full, so this node accepts no new keys, jobs or commands: free some disk space, or enlarge the disk',
     ],
     [{ type: 'storage', isStalled: false, isFull: false }, 'info', 'The disk works again, and has free space'],
     [{ type: 'peer', id: 'n2', connected: true }, 'info', 'Connected to n2'],

@@ -170,11 +170,14 @@ export const script = `'use strict'
       element('tbody', {}, ...rows))
   }
 
-  const queueColumns = ['Queue', 'State', 'Waiting', 'Oldest', 'Delayed', 'Running', 'Failed', 'Done', 'Workers']
+  const queueColumns = ['Queue', 'State', 'Waiting', 'Oldest', 'Delayed', 'Running', 'Failed', 'Done', 'Workers', 'Memory']
   const maxQueues = 20
   const waitReasons = {
     paused: 'paused',
     'no-workers': 'no workers',
+    'workers-silent': 'no worker answers',
+    'attempt-stopping': 'an earlier attempt has not stopped yet',
+    'lost-twice': 'a job that was lost twice waits for a worker of its own',
     'group-failing': 'a failing job blocks its group',
     'group-order': 'jobs wait for their group',
     concurrency: 'at its concurrency limit',
@@ -182,9 +185,9 @@ export const script = `'use strict'
     'rate-limit': 'at its rate limit',
   }
 
-  function stateOf({ isStuck, isFailing, waitReason, paused, failed, running }) {
+  function stateOf({ isStuck, hasBlockedGroup, isFailing, waitReason, paused, failed, running }) {
     if (isStuck) return ['warning', 'stuck: ' + waitReasons[waitReason]]
-    if (waitReason === 'group-failing') return ['warning', waitReasons[waitReason]]
+    if (hasBlockedGroup || waitReason === 'group-failing') return ['warning', waitReasons['group-failing']]
     if (isFailing) return ['warning', 'a job keeps failing']
     if (failed > 0) return ['warning', 'has failed jobs']
     return paused ? 'paused' : waitReasons[waitReason] ?? (running > 0 ? 'working' : 'idle')
@@ -201,6 +204,7 @@ export const script = `'use strict'
       [failed > 0 ? 'warning' : '', count(failed)],
       count(totals.done),
       count(workers),
+      queue.bytes === undefined ? '-' : size(Object.values(queue.bytes).reduce((sum, bytes) => sum + bytes)),
     ])
   }
 
@@ -215,9 +219,20 @@ export const script = `'use strict'
     ]
   }
 
-  function storeOf({ keys, sizeBytes, maxBytes, sessions, locks, schedules }) {
+  const maxParts = 5
+
+  /** The largest parts of the store. A node of an earlier release does not report them. */
+  function roomOf(bytes, queues) {
+    const ofQueues = queues.flatMap((queue) => Object.entries(queue.bytes ?? {}).map(([kind, taken]) =>
+      [(kind === 'keptIds' ? 'kept ids' : kind + ' jobs') + ' of ' + queue.name, taken]))
+    const parts = [...Object.entries(bytes ?? {}), ...ofQueues].filter(([, taken]) => taken > 0)
+    return parts.sort(([, a], [, b]) => b - a).slice(0, maxParts).map(([what, taken]) => ['Size of ' + what, size(taken)])
+  }
+
+  function storeOf({ keys, sizeBytes, maxBytes, bytes, queues, sessions, locks, schedules }) {
     return [element('h2', {}, 'Store'), facts([
       ['Size', size(sizeBytes) + (maxBytes === null ? '' : ' of ' + size(maxBytes))],
+      ...roomOf(bytes, queues),
       ['Keys', count(keys)],
       ['Sessions', count(sessions)],
       ['Locks held', count(locks.held)],
@@ -230,8 +245,9 @@ export const script = `'use strict'
     return value.toLocaleString('en')
   }
 
-  function headlineOf({ acceptsWrites, problems }, queues) {
+  function headlineOf({ acceptsWrites, problems, store }, queues) {
     if (!acceptsWrites) return 'Writes through this node fail.'
+    if (store?.isBeyondReserve) return 'The cluster accepts no new keys or jobs, and no outcomes that need room.'
     if (problems.some(({ name }) => name === 'store-full')) return 'The cluster accepts no new keys or jobs.'
     const stuck = queues.filter(({ isStuck }) => isStuck)
     if (stuck.length === 0) return 'The cluster accepts writes.'

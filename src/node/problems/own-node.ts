@@ -25,7 +25,13 @@ export function diskProblems(
   }
   if (isFull) {
     const next = 'Free some space, and the node continues automatically. `df -h` shows the disks.'
-    return [serious('disk-full', `The disk of ${id} is full${isNeeded ? ', so it accepts only deletes' : ''}.`, next)]
+    return [
+      serious(
+        'disk-full',
+        `The disk of ${id} is full${isNeeded ? ', so it accepts no new keys, jobs or commands' : ''}.`,
+        next,
+      ),
+    ]
   }
   const problems: FoundProblem[] = []
   if (isStalled) {
@@ -36,7 +42,7 @@ export function diskProblems(
     problems.push(warning('disk-slow', what, 'To see which programs use it, run `iotop -o`.'))
   }
   if (room !== null && room.freeBytes < Math.min(room.totalBytes / 10, enoughRoomBytes)) {
-    const what = `The disk of ${id} is nearly full. When it is full, ${id} accepts only deletes.`
+    const what = `The disk of ${id} is nearly full. When it is full, ${id} accepts no new keys, jobs or commands.`
     problems.push(warning('disk-nearly-full', what, 'Free some space. `df -h` shows the disks.'))
   }
   return problems

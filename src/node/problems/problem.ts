@@ -38,6 +38,8 @@ export const problemNames = [
   'schedule-unreadable',
   'schedule-ambiguous',
   'limit-reached',
+  'heap-small',
+  'key-window-short',
   'disk-slow',
   'clock-wrong',
   'log-grows',
@@ -54,15 +56,19 @@ export type ProblemName = (typeof problemNames)[number]
 
 /**
  * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
- * is not due.
+ * is not due. `attempt-stopping`: an attempt that was cancelled or has timed out still keeps the place. `lost-twice`:
+ * the job was lost twice, and every session with a free slot runs another such job.
  */
 export const waitReasons = [
   'paused',
   'no-workers',
+  'workers-silent',
   'group-failing',
   'group-order',
+  'attempt-stopping',
   'concurrency',
   'slots-busy',
+  'lost-twice',
   'rate-limit',
 ] as const
 export type WaitReason = (typeof waitReasons)[number]
@@ -70,8 +76,8 @@ export type WaitReason = (typeof waitReasons)[number]
 export interface Problem {
   readonly name: ProblemName
   /**
-   * `critical`: writes through this node fail or get no answer. `warning`: the node works, but something needs
-   * attention.
+   * `critical`: writes through this node fail or get no answer, or the store refuses the outcomes of jobs. `warning`:
+   * the node works, but something needs attention.
    */
   readonly severity: 'critical' | 'warning'
   /** The other member that the problem is about. Null when it is about this node or the whole cluster. */

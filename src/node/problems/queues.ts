@@ -1,6 +1,7 @@
 // Queues whose jobs do not get done. Each kind of problem appears once, however many queues have it. None fails a check
 // of /readyz: every node has the same queues, so all nodes would be taken out of service together.
 
+import { stopWithinMs } from '../../store/stopping.ts'
 import type { QueueStatus } from '../contract.ts'
 import { failingAfterAttempts, stuckAfterMs } from '../queue-status.ts'
 import { type FoundProblem, list, type ProblemName, plural, type WaitReason, warning } from './problem.ts'
@@ -9,12 +10,19 @@ type Describe = (queue: QueueStatus) => FoundProblem
 
 const maxOtherNames = 2
 
-const whenStuck: Readonly<Record<WaitReason, Describe>> = {
+/** A blocked group is a problem at once, whichever job is the oldest. */
+const whenStuck: Readonly<Record<Exclude<WaitReason, 'group-failing'>, Describe>> = {
   'no-workers': ({ name }) =>
     warning(
       'queue-without-workers',
       `Jobs wait in the queue ${name}, but no worker takes them.`,
       `Start its workers, or run \`raft-sidecar work ${name} -- COMMAND\`.`,
+    ),
+  'workers-silent': ({ name }) =>
+    warning(
+      'queue-without-workers',
+      `Jobs wait in the queue ${name}, because none of its workers answers.`,
+      'Check their processes and machines: `raft-sidecar sessions` lists them. Or start other workers.',
     ),
   paused: ({ name }) =>
     warning(
@@ -22,8 +30,20 @@ const whenStuck: Readonly<Record<WaitReason, Describe>> = {
       `Jobs wait in the queue ${name}, because it is paused.`,
       `To continue, run \`raft-sidecar queue ${name} --resume\`.`,
     ),
-  'group-failing': ({ name }) =>
-    longWait('group-blocked', name, 'a failing job blocks their group', failingAdvice(name)),
+  'attempt-stopping': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'an attempt that was cancelled or has timed out keeps their place until it has stopped',
+      `That takes at most ${stopWithinMs / 1000} s. To see the jobs, run \`raft-sidecar jobs ${name}\`.`,
+    ),
+  'lost-twice': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'they have lost their worker twice, and each worker runs only one such job at a time',
+      `Start more worker processes. To see the jobs, run \`raft-sidecar jobs ${name} --state waiting\`.`,
+    ),
   'group-order': ({ name }) =>
     longWait(
       'queue-behind',
@@ -60,13 +80,10 @@ export function queueProblems(queues: readonly QueueStatus[]): readonly FoundPro
   )
   return [
     ...stuck,
+    ...oneProblem(queues, ({ hasBlockedGroup }) => hasBlockedGroup, blockedGroup),
     ...oneProblem(queues, ({ failed }) => failed > 0, failedJobs),
-    ...oneProblem(queues, (queue) => queue.isFailing && !isBlocked(queue), failingJobs),
+    ...oneProblem(queues, (queue) => queue.isFailing && !queue.hasBlockedGroup, failingJobs),
   ]
-}
-
-function isBlocked({ isStuck, waitReason }: QueueStatus): boolean {
-  return isStuck && waitReason === 'group-failing'
 }
 
 /** Describes the first queue that has the problem, and names some of the others. */
@@ -87,6 +104,12 @@ function oneProblem(
 function longWait(name: ProblemName, queue: string, cause: string, next: string): FoundProblem {
   const what = `Jobs in the queue ${queue} have waited for over a minute, because ${cause}.`
   return { ...warning(name, what, next), ageMs: stuckAfterMs }
+}
+
+function blockedGroup({ name, isStuck, waitReason }: QueueStatus): FoundProblem {
+  const cause = 'a failing job blocks their group'
+  if (isStuck && waitReason === 'group-failing') return longWait('group-blocked', name, cause, failingAdvice(name))
+  return warning('group-blocked', `Jobs wait in the queue ${name}, because ${cause}.`, failingAdvice(name))
 }
 
 function failedJobs({ name, failed }: QueueStatus): FoundProblem {

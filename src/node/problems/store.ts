@@ -1,21 +1,21 @@
-// The limits of the store, and the cluster version that it needs. These problems are warnings and fail
+// The limits of the store, and the cluster version that it needs. These problems fail
 // no check of /readyz, because their remedy is often a restart of one node after the other.
 
 import { since } from '../../cluster-version.ts'
 import { limits } from '../../store/coordination-command.ts'
 import type { NodeStatus, StoreStatus } from '../contract.ts'
+import { heapShortage } from '../heap.ts'
 import { type FoundProblem, list, plural, some, warning } from './problem.ts'
+import { isFull, roomProblems } from './room.ts'
 import { scheduleProblems } from './schedules.ts'
 
-const nearlyFull = 0.9
 const maxTimeAheadMs = 60_000
-/** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
-const leftoverBytes = { least: 512, most: 1024 * 1024 }
 
 export function storeProblems(status: NodeStatus, heapLimitBytes: number): readonly FoundProblem[] {
   return [
-    ...sizeProblems(status.store),
+    ...roomProblems(status),
     ...memoryProblems(status, heapLimitBytes),
+    ...keyWindowProblems(status.store),
     ...countProblems(status.store),
     ...timeProblems(status),
     ...scheduleProblems(status, isCurrent(status), isFull(status.store)),
@@ -23,29 +23,23 @@ export function storeProblems(status: NodeStatus, heapLimitBytes: number): reado
   ]
 }
 
-function isFull({ sizeBytes, maxBytes }: StoreStatus): boolean {
-  if (maxBytes === null) return false
-  return maxBytes - sizeBytes < Math.min(Math.max(maxBytes / 100, leftoverBytes.least), leftoverBytes.most)
-}
-
-function sizeProblems(store: StoreStatus): readonly FoundProblem[] {
-  const { sizeBytes, maxBytes } = store
-  const next = 'Delete keys or jobs, or raise MAX_STORE_BYTES on every member.'
-  if (isFull(store)) {
-    const what = 'The store is full: new keys, jobs and schedules are refused. Deletes and workers continue.'
-    return [warning('store-full', what, next)]
-  }
-  if (maxBytes === null || sizeBytes < nearlyFull * maxBytes) return []
-  const what = `The store is ${Math.floor((100 * sizeBytes) / maxBytes)} % full. When it is full, new keys and jobs are refused.`
-  return [warning('store-nearly-full', what, next)]
-}
-
-/** On a small machine, the heap is full before the store is. */
+/** A node that receives a snapshot holds two stores for a moment, so half of the heap is a danger under any limit. */
 function memoryProblems({ id, store }: NodeStatus, heapLimitBytes: number): readonly FoundProblem[] {
-  if (2 * store.sizeBytes <= heapLimitBytes) return []
+  const shortage = store.maxBytes === null ? null : heapShortage(id, store.maxBytes, heapLimitBytes)
+  if (2 * store.sizeBytes <= heapLimitBytes)
+    return shortage === null ? [] : [warning('heap-small', shortage.what, shortage.next)]
   const what = `The store takes more than half of the heap of ${id}, so the process may run out of memory.`
-  const next = 'Delete keys or jobs and lower MAX_STORE_BYTES, or raise --max-old-space-size in NODE_OPTIONS.'
+  const next = 'Raise --max-old-space-size in NODE_OPTIONS, or make room in the store and lower MAX_STORE_BYTES.'
   return [warning('memory-low', what, next)]
+}
+
+function keyWindowProblems({ shortKeyWindowMs: windowMs }: StoreStatus): readonly FoundProblem[] {
+  if (windowMs === null) return []
+  const minutes = Math.max(Math.floor(windowMs / 60_000), 1)
+  const window = minutes < 120 ? plural(minutes, 'minute', 'minutes') : `${Math.floor(minutes / 60)} hours`
+  const what = `Idempotency keys are kept for only ${window} instead of 24 hours, because of MAX_IDEMPOTENCY_KEYS. A later repeat takes effect again.`
+  const next = 'If clients repeat requests that late, raise MAX_IDEMPOTENCY_KEYS on every member.'
+  return [warning('key-window-short', what, next)]
 }
 
 function countProblems({ queues, schedules, sessions, locks }: StoreStatus): readonly FoundProblem[] {
