@@ -2,11 +2,11 @@
 // among the workers. A handler takes its slot until it returns, even if its job was cancelled.
 
 import { randomUUID } from 'node:crypto'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { SessionEvents } from '../api/sessions.ts'
 import type { Job } from './answers.ts'
 import { currentContext, type InContext } from './async-context.ts'
 import { Attempt, freePlace, type JobHandler } from './attempt.ts'
+import { inBackgroundAfter, nextTurn } from './clock.ts'
 import { closedError, ownError, type SidecarError } from './error.ts'
 import type { Json } from './exact-json.ts'
 import { stopBeforeExit } from './exit-signals.ts'
@@ -262,7 +262,7 @@ export class Workers {
       if (workers.some(({ state }) => state === 'starting')) this.#refuse(workers, error)
       else if (workers.length > 0) {
         this.#report(error)
-        setTimeout(() => this.#offer(queue), offerAgainMs).unref()
+        inBackgroundAfter(offerAgainMs, () => this.#offer(queue))
       }
     }
     await Promise.all(surplus.map((attempt) => this.#passOn(queue, attempt)))

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { readdir, readFile } from 'node:fs/promises'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { machineOffsetMs, nowMs } from '../../src/client/clock.ts'
@@ -75,4 +76,14 @@ test('without a shared clock, a stream that was slow to open neither shortens no
   assert.equal(sentMs(48_000), readMs - 2001)
   // A wall clock that has jumped, or that is faked, does not count.
   assert.deepEqual([sentMs(60_000), sentMs(0)], [askedMs, askedMs])
+})
+
+test('only clock.ts uses the timers and clocks that tests can fake', async () => {
+  const fakeable = /\bset(Timeout|Interval|Immediate)\b|\bperformance\.|\bhrtime\.|node:timers|AbortSignal\.timeout/
+  const folder = new URL('../../src/client/', import.meta.url)
+  const users: string[] = []
+  for (const name of await readdir(folder)) {
+    if (name.endsWith('.ts') && fakeable.test(await readFile(new URL(name, folder), 'utf8'))) users.push(name)
+  }
+  assert.deepEqual(users, ['clock.ts'])
 })
