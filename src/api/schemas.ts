@@ -97,7 +97,7 @@ export const FoundCluster = {
 
 export const DiskResponse = Type.Object({
   isStalled: Type.Boolean({ description: 'A write takes longer than an election timeout' }),
-  isFull: Type.Boolean({ description: 'A leader accepts only deletes until there is free space' }),
+  isFull: Type.Boolean({ description: 'A leader accepts no new keys, jobs or commands until there is free space' }),
   syncMs: orNull(Type.Number(), 'Mean time to make a write durable, in the last seconds; null after too few writes'),
   room: orNull(Type.Object({ freeBytes: Type.Number(), totalBytes: Type.Number() })),
 })

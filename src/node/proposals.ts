@@ -94,7 +94,7 @@ export class Proposals {
       return this.refusal('idempotency-key-reused', sentence)
     }
     if (key !== null && first === null && store.fullOfKeysUntilMs(store.isNumbered(key)) !== null) {
-      const sentence = `Cannot take another idempotency key: ${store.maxKeys} were used within a minute. Try again later`
+      const sentence = `Cannot take another idempotency key: the keys of the last minute, or their long results, fill MAX_IDEMPOTENCY_KEYS (${store.maxKeys}). Try again later`
       return this.refusal('too-many-keys', sentence)
     }
     return null
