@@ -182,4 +182,42 @@ export const coordinationBugs: readonly PlantedBug[] = [
   bug('job exceeds the rate', 'store/queue.ts', 'this.#startsMs.slice(-rate.jobs)', '[]'),
   bug('job rate not taken from the snapshot', 'store/queue.ts', 'this.#startsMs = [...startsMs]', ''),
   bug('job not announced after a restart or a snapshot', 'node/local-session.ts', ', ...this.#runningJobs()]', ']'),
+
+  // Blame
+  bug('blame: finishes have no reserve', 'store/transactions.ts', 'return mayUseReserve || ', 'return '),
+  bug('blame: failures fill a full store', 'store/queue.ts', '!this.#around.isFull', 'true'),
+  bug(
+    'blame: maxRun counts beyond the reserve',
+    'store/queue.ts',
+    ' && this.#around.runsCountFromMs <= latestStartMs',
+    '',
+  ),
+  bug(
+    'blame: suspects run together',
+    'store/assignment.ts',
+    'if (isSuspect && sessions.runsSuspect(session)) continue',
+    '',
+  ),
+  bug(
+    'blame: retry returns to the worker that failed it',
+    'store/assignment.ts',
+    'if (failures === 0) return',
+    'return',
+  ),
+  bug('blame: silent sessions get jobs', 'store/workers.ts', 'isSilent ? 0 : ', ''),
+  bug('blame: place freed at once', 'store/queue.ts', 'clusterTimeMs + stopWithinMs', 'clusterTimeMs'),
+  bug(
+    'blame: chosen id forgotten with its result',
+    'store/retention.ts',
+    'isNamed && untilMs > now.clusterTimeMs',
+    'false',
+  ),
+  bug('blame: result deleted before it can be read', 'store/retention.ts', 'Math.max(keepMs, minResultMs)', 'keepMs'),
+  bug('blame: wide characters counted as narrow', 'store/size.ts', 'Math.max(utf8Bytes, 2 * text.length)', 'utf8Bytes'),
+  bug(
+    'blame: one-time schedule runs again',
+    'store/schedules.ts',
+    'Math.max(timing.atMs - 1, ranMs)',
+    'timing.atMs - 1',
+  ),
 ].map((planted) => ({ ...planted, needsSessions: true }))

@@ -11,8 +11,9 @@ import { isRefused, queueNames } from './stage.ts'
 type Event<Type> = Extract<SessionEvent, { readonly type: Type }>
 type Outcome = Pick<FinishJob, 'outcome' | 'json' | 'error' | 'stack' | 'retryInMs'>
 
-/** A few of these fill the reserve of a small store. */
-const longText = 'ü'.repeat(450)
+/** A finish with this text still fits into the smallest limit of pending bytes. */
+const longText = 'ü'.repeat(700)
+const smallStoreBytes = 100_000
 
 export class JobWorker {
   readonly #session: Session
@@ -64,7 +65,7 @@ export class JobWorker {
   }
 
   #success(): Outcome {
-    return { outcome: 'done', json: this.#text() }
+    return { outcome: 'done', json: `"${this.#session.stage.unique('résultat ')}"` }
   }
 
   #failure(): Outcome {
@@ -79,18 +80,17 @@ export class JobWorker {
     ])
   }
 
+  /** On a small store, most successes bring a long follow-up job, so that they use up the reserve. */
   #followUp(): readonly TransactionChange[] {
     const { stage, process } = this.#session
-    if (stage.isHealed || process.random.chance(0.7)) return []
+    const share = stage.model.maxBytes < smallStoreBytes ? 0.8 : 0.2
+    if (stage.isHealed || !process.random.chance(share)) return []
+    const name = stage.unique('f')
+    const json = `"${name}${process.random.chance(share) ? longText : ''}"`
     return [
-      { op: 'set', key: 'last-result', json: this.#text() },
-      { op: 'add', queue: process.random.pick(queueNames), json: this.#text() },
+      { op: 'set', key: 'last-result', json: `"${name}"` },
+      { op: 'add', queue: process.random.pick(queueNames), json },
     ]
-  }
-
-  #text(): string {
-    const { stage, process } = this.#session
-    return `"${stage.unique('r')}${!stage.isHealed && process.random.chance(0.25) ? longText : ''}"`
   }
 
   #send(changes: readonly TransactionChange[]) {

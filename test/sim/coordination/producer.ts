@@ -36,13 +36,13 @@ export class Producer {
     this.#random = stage.world.random('producer')
     this.#clients = [1, 2].map(() => new NumberedClient(stage, this.#random))
     // Crashing jobs leave few sessions that live long, so most histories have none.
-    this.#kinds = this.#random.chance(0.3) ? ['sound', 'sound', 'erratic', 'crash'] : ['sound', 'erratic', 'erratic']
+    this.#kinds = this.#random.chance(0.3) ? ['sound', 'sound', 'crash'] : ['sound', 'erratic', 'erratic']
   }
 
   async run(): Promise<void> {
     const random = this.#random
     const everyMs = random.pick([300, 600, 1500])
-    if (random.chance(0.3)) void this.#causeLongResult()
+    if (random.chance(0.5)) void this.#causeLongResult()
     while (!this.#stage.isHealed) {
       const client = random.pick(this.#clients)
       if (random.chance(0.08)) void this.#watchExpiry(client)
@@ -104,7 +104,8 @@ export class Producer {
     const dice = random.below(100)
     if (dice < 6) return { op: 'revoke', lock: random.pick(lockNames) }
     if (dice < 11) return { op: 'remove-job', queue, id: preferring(random.pick(['running', 'queued', 'done'])) }
-    if (dice < 16) return { op: 'retry-job', queue, id: preferring(dice < 14 ? 'failed' : 'queued') }
+    const pausing = jobs.find(({ pauseEndMs }) => pauseEndMs !== null)
+    if (dice < 16) return { op: 'retry-job', queue, id: pausing?.id ?? preferring(dice < 14 ? 'failed' : 'queued') }
     if (dice < 26) return this.#configure(queue)
     if (dice < 34) return this.#schedule(name, queue)
     if (dice < 38) return { op: 'unschedule', name }
@@ -161,7 +162,7 @@ export class Producer {
   #configure(queue: string): CoordinationCommand {
     const random = this.#random
     const settings = {
-      attempts: random.pick([1, 3, 10]),
+      attempts: random.pick(this.#kinds.includes('crash') ? [3, 10, 10] : [1, 3, 10]),
       minBackoffMs: random.pick([0, 500]),
       maxBackoffMs: 3000,
       maxRunMs: random.pick([2000, 3_600_000]),

@@ -109,8 +109,9 @@ export class ModelQueue {
   get sizeBytes(): number {
     const around = this.#around
     let bytes = this.keptIds.sizeBytes
-    for (const { id, group, json, history } of this.jobs.values()) {
+    for (const { id, group, state, json, history } of this.jobs.values()) {
       bytes += 256 + nameBytes(id, around) + nameBytes(group ?? '', around) + jsonBytes(json, around)
+      if (around.isFair && state === 'running') bytes += 128
       for (const { error, stack } of history) bytes += 192 + nameBytes(error, around) + nameBytes(stack, around)
     }
     return bytes
