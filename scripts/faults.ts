@@ -16,7 +16,7 @@ import { hasPassed } from '../test/faults/verdict.ts'
 const usage = `Usage: npm run test:faults -- [options]
 Without options: two minutes of faults in namespaces, and then 200 SIGKILLs on loopback.
   --seed N      decides which faults happen, and when (default: random); timing still differs between runs
-Only the faults in namespaces (Linux; test/README.md lists the tools that they need; disks and delays need root):
+Only the faults in namespaces (Linux; docs/testing.md lists the tools that they need; disks and delays need root):
   --minutes N   how long new faults begin (default 2)
   --nodes N     3 or 5 (default: 5 for an even seed)
   --only A,B    only these faults, or groups of faults

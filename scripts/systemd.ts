@@ -1,4 +1,4 @@
-// npm run test:systemd [-- --debian trixie] [WORD ...]: runs every runbook of systemd/README.md on machines with a real
+// npm run test:systemd [-- --debian trixie] [WORD ...]: runs every runbook of docs/ on machines with a real
 // systemd, while clients write. With words, it installs the service and then runs only the runbooks whose heading
 // contains one of them. The machines are containers in namespaces of this process, which end with it.
 

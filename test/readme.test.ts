@@ -1,18 +1,25 @@
-// The files, functions and links that the READMEs name exist.
+// The manual and the READMEs agree with the code: what they name exists, and they name every call and command.
+// test/cluster/manual.test.ts runs their examples.
 
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import type { Command } from 'commander'
+import type { CliEnvironment } from '../src/cli/environment.ts'
+import { createProgram } from '../src/cli/program.ts'
+import { createClient } from '../src/client/client.ts'
+import { newestVersion } from '../src/cluster-version.ts'
+import { readRunbooks } from './systemd/machines/runbooks.ts'
 
-const readmes = ['README.md', ...['src', 'test', 'scripts', 'systemd'].flatMap(readmesIn)]
+const pages = ['README.md', 'CHANGELOG.md', ...['docs', 'src', 'test', 'scripts', 'systemd'].flatMap(pagesIn)]
 
-function readmesIn(folder: string): readonly string[] {
+function pagesIn(folder: string): readonly string[] {
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-  return files.filter((file) => file.endsWith('README.md')).map((file) => join(folder, file))
+  return files.filter((file) => file.endsWith('.md')).map((file) => join(folder, file))
 }
 
-for (const readme of readmes) {
+for (const readme of pages) {
   const text = readFileSync(readme, 'utf8')
   /** A file may be named from the folder of the README, from src/ or from the root. */
   const find = (name: string) => [dirname(readme), 'src', '.'].map((from) => join(from, name)).find(existsSync)
@@ -28,6 +35,8 @@ for (const readme of readmes) {
   })
 
   test(`every file and function that ${readme} names exists`, () => {
+    for (const [, folder = ''] of text.matchAll(/`(\w[\w/-]*\/)`/g))
+      assert.ok(find(folder) !== undefined || folder === 'dist/', `${folder} does not exist`)
     // For example `node/saves.ts`: `promise`, or `election.ts` alone.
     for (const [, name = '', , member] of text.matchAll(/`([\w/.-]+\.ts)`(: `(#?\w+)`)?/g)) {
       const file = find(name)
@@ -36,6 +45,51 @@ for (const readme of readmes) {
         assert.match(readFileSync(file, 'utf8'), new RegExp(`${member}\\b`), `${name}: ${member}`)
     }
   })
+}
+
+test('the README links to every page of the manual', () => {
+  assertNames('README.md', pagesIn('docs'), (page) => `](${page})`)
+})
+
+test('the page of the client names every call', () => {
+  const client = createClient()
+  const callsOf = (object: object, prefix = '') =>
+    Object.entries(object).flatMap(([name, value]) => (typeof value === 'function' ? [prefix + name] : []))
+  const [general = '', ofQueues = ''] = readFileSync('docs/client.md', 'utf8').split('\n## Queues\n')
+  for (const [text, calls] of [
+    [general, [...callsOf(client), ...callsOf(client.kv, 'kv.')]],
+    [ofQueues, callsOf(client.queue('any'))],
+  ] as const) {
+    const named = [...text.matchAll(/^\| (.*?) \|/gm)].flatMap(
+      ([, cell = '']) => cell.match(/(?<=`)[\w.]+(?=\()/g) ?? [],
+    )
+    assert.deepEqual(named.sort(), [...calls].sort())
+  }
+})
+
+test('the page of the command line names every command', () => {
+  const namesOf = ({ commands }: Command): readonly string[] =>
+    commands.flatMap((command) =>
+      command.commands.length === 0 ? [command.name()] : namesOf(command).map((name) => `${command.name()} ${name}`),
+    )
+  const program = createProgram({ version: '' } as CliEnvironment, () => {})
+  assertNames('docs/command-line.md', namesOf(program), (name) => `\`${name}\``)
+})
+
+test('the manual and the changelog name this release and its cluster version', () => {
+  const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
+  assert.equal(/^## (\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
+  assert.ok(readRunbooks().preparation.includes(`package=raft-sidecar-${version}.tgz`))
+  assertNames('docs/upgrading.md', [String(newestVersion)], (number) => `\n| ${number} | `)
+})
+
+function assertNames(page: string, names: readonly string[], written: (name: string) => string): void {
+  const text = readFileSync(page, 'utf8')
+  assert.ok(names.length > 0)
+  assert.deepEqual(
+    names.filter((name) => !text.includes(written(name))),
+    [],
+  )
 }
 
 function headingsOf(file: string): readonly string[] {

@@ -45,7 +45,7 @@ test('the package holds the programs, the client, licences, manuals and examples
     path
       .replace(/^dist\/[a-z-]+-[A-Z0-9]{8}\.js$/, 'dist/part-of-main.js')
       .replace(/^dist\/types\/.*/, 'dist/types')
-      .replace(/^src\/.*README.md$/, 'src/README.md')
+      .replace(/^docs\/.*\.md$/, 'docs')
       .replace(/^(test\/apps\/[a-z-]+)\/.*\.(go|py|ts)$/, '$1'),
   )
   assert.deepEqual([...new Set(parts)].sort(), [
@@ -61,11 +61,9 @@ test('the package holds the programs, the client, licences, manuals and examples
     'dist/main.js',
     'dist/part-of-main.js',
     'dist/types',
+    'docs',
     'package.json',
-    'scripts/README.md',
     'scripts/install.sh',
-    'src/README.md',
-    'systemd/README.md',
     'systemd/alerts.yml',
     'systemd/application@.service',
     'systemd/dashboard.json',
@@ -73,8 +71,6 @@ test('the package holds the programs, the client, licences, manuals and examples
     'systemd/raft-sidecar-backup@.service',
     'systemd/raft-sidecar-backup@.timer',
     'systemd/raft-sidecar@.service',
-    'test/README.md',
-    'test/apps/README.md',
     'test/apps/go',
     'test/apps/python',
     'test/apps/task-queue',
@@ -147,11 +143,10 @@ test('applications compile against the types of the installed client', async () 
       const isRefused = (() => { try { misspelt() } catch (error) { return !(error instanceof SidecarError) } })()
       process.exit(modifiedIndex > 0 && isRefused ? 0 : 1)
     })`
-  const [, readme = ''] = /```ts\n(.*?)```/s.exec(await readFile('README.md', 'utf8')) ?? []
-  const example = readme
+  const [, manual = ''] = /```ts\n(.*?)```/s.exec(await readFile('docs/state-machine.md', 'utf8')) ?? []
+  const example = manual
     .replace('8080', 'Number(process.env.APP_PORT)')
-    .replace("'http://127.0.0.1:4031'", 'String(process.env.API_URL)')
-    .concat('process.exit()\n')
+    .replace('createClient()', 'createClient({ url: String(process.env.API_URL) })')
   // TypeScript keeps the `import` of user.mts, and compiles that of user.cts to `require`.
   const hooks = example.slice(0, example.indexOf('const raft'))
   const whole = `import all, { type Client } from 'raft-sidecar/client'\nexport const client: Client = all.createClient()`
@@ -258,7 +253,7 @@ test('an installed node serves the client, the command line, browsers and Promet
   await sidecar({ ...env, DATA_DIR: join(directory, 'restored') }, 'restore', backup)
 })
 
-test('the example of the README proposes a command, applies it, and reads the outcome', async (t) => {
+test('the example of the manual proposes a command, applies it, and reads the outcome', async (t) => {
   const [appPort = 0] = await freePorts(1)
   const program = join(directory, 'node_modules/raft-sidecar/dist/main.js')
   const appUrl = `http://127.0.0.1:${appPort}/raft`
@@ -272,26 +267,19 @@ test('the example of the README proposes a command, applies it, and reads the ou
   assert.equal(await application('example.mjs', { API_URL: apiUrl, APP_PORT: String(appPort) }), '1\n')
 })
 
-test('the examples of jobs, locks, keys and schedules in the README print what it says', async (t) => {
+test('the first example of the README prints what it says', async (t) => {
   const cluster = await ClusterProcesses.start({
     size: 1,
     program: join(directory, 'node_modules/raft-sidecar/dist/main.js'),
   })
   t.after(() => cluster.close())
   const { apiUrl } = await cluster.leader()
-  const examples = [...(await readFile('README.md', 'utf8')).matchAll(/```js\n(.*?)```/gs)]
-  assert.equal(examples.length, 2)
-  for (const [, example = ''] of examples) {
-    await writeFile(
-      join(directory, 'jobs.mjs'),
-      example.replace('createClient()', `createClient({ url: '${apiUrl}' })`),
-    )
-    const printed = [...example.matchAll(/\/\/ prints: (.*\n)/g)].map(([, line]) => line)
-    assert.equal(await application('jobs.mjs', {}), printed.join(''))
-  }
+  const [, example = ''] = /```js\n(.*?)```/s.exec(await readFile('README.md', 'utf8')) ?? []
+  await writeFile(join(directory, 'jobs.mjs'), example.replace('createClient()', `createClient({ url: '${apiUrl}' })`))
+  assert.equal(await application('jobs.mjs', {}), /\/\/ prints: (.*\n)/.exec(example)?.[1])
 })
 
-test('the hooks in the example of the README pass every conformance check', async (t) => {
+test('the hooks in the example of the manual pass every conformance check', async (t) => {
   const [appPort = 0] = await freePorts(1)
   const env = { ...process.env, APP_PORT: String(appPort) }
   const child = spawn(process.execPath, [join(directory, 'hooks.mjs')], { env, stdio: 'inherit' })

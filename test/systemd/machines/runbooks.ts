@@ -1,6 +1,6 @@
-// The runbooks of systemd/README.md: the code blocks below each heading, as an operator would copy them.
+// The runbooks of the manual: the code blocks below each heading, as an operator would copy them.
 
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 
 export interface Runbooks {
   /** What the operator adapts and pastes first. */
@@ -9,11 +9,21 @@ export interface Runbooks {
   readonly blocks: ReadonlyMap<string, readonly string[]>
 }
 
+const manual = new URL('../../../docs/', import.meta.url)
+
+/** Reads the section "Runbooks" of every page that has one. */
 export function readRunbooks(): Runbooks {
-  const text = readFileSync(new URL('../../../systemd/README.md', import.meta.url), 'utf8')
-  const [, section = ''] = /^## Runbooks\n(.*?)^## /ms.exec(text) ?? []
-  const [first = '', ...others] = section.split(/^### /m)
-  const blocksOf = (part: string) => [...part.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block]) => String(block))
-  const blocks = others.map((part) => [part.slice(0, part.indexOf('\n')), blocksOf(part)] as const)
-  return { preparation: blocksOf(first).join(''), blocks: new Map(blocks) }
+  let preparation = ''
+  const blocks = new Map<string, readonly string[]>()
+  for (const page of readdirSync(manual)) {
+    const sections = readFileSync(new URL(page, manual), 'utf8').split(/^## /m)
+    const [first = '', ...others] = sections.find((section) => section.startsWith('Runbooks\n'))?.split(/^### /m) ?? []
+    preparation += blocksOf(first).join('')
+    for (const part of others) blocks.set(part.slice(0, part.indexOf('\n')), blocksOf(part))
+  }
+  return { preparation, blocks }
+}
+
+function blocksOf(part: string): readonly string[] {
+  return [...part.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block]) => String(block))
 }
