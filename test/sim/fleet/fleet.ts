@@ -1,6 +1,7 @@
 // The part of a history in which about 20 machines come and go. After the faults, the members must find their balance
 // without any operator. Then one more thing happens to them while the clients continue: see `finales`.
 
+import { isMember } from '../../../src/raft/configuration.ts'
 import type { Clients } from '../clients.ts'
 import type { Member } from '../member.ts'
 import type { FleetProfile } from '../profile.ts'
@@ -99,6 +100,24 @@ export class Fleet {
     for (const member of this.#random.shuffled(absent).slice(0, Math.max(size - present.length, 0))) member.switchOn()
   }
 
+  /**
+   * No node calls a departed member. It can return only through a machine that it knows: a member of its last
+   * configuration, or a founder. If all of those are off, one is switched on. If all are gone, it is taken away too.
+   */
+  #helpStranded(): void {
+    const { members, profile, invariants } = this.#site
+    for (const departed of this.#waves.present) {
+      if (!departed.hasDeparted || departed.node === null) continue
+      const last = invariants.configurationAt(Math.min(departed.node.status().lastIndex, invariants.commitIndex))
+      const known = members.filter(
+        (member, at) =>
+          member !== departed && !member.hasRefused && (at < profile.members || isMember(last, member.id)),
+      )
+      if (known.length === 0) departed.takeAway()
+      else if (known.every(({ isOff }) => isOff)) known[0]?.switchOn()
+    }
+  }
+
   /** Waits until the members are in balance, and have stayed the same for longer than any pause between two reports. */
   #settle(invariant: string): void {
     const { world, invariants, operator } = this.#site
@@ -106,6 +125,7 @@ export class Fleet {
     this.#site.await(invariant, boundMs, () => {
       const { configuration, possibleConfigurations } = invariants
       if (configuration !== last.configuration) last = { configuration, sinceMs: world.trueMs }
+      this.#helpStranded()
       const { present } = this.#waves
       if (this.#site.leader === undefined) return 'no node leads'
       const isCalm = operator.isIdle && possibleConfigurations.length === 1 && world.trueMs - last.sinceMs > 6000
