@@ -1,5 +1,5 @@
 // A sidecar that cannot start prints the reason in one line, without a stack trace, and exits with the code from the
-// README.
+// manual.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
