@@ -65,11 +65,11 @@ test('histories with sessions reach every situation that their checks are about'
   const earlier = await histories
   const missing = (reports: readonly Report[]) =>
     sessionSituations.filter((situation) => ![...earlier, ...reports].some((report) => situation in report.situations))
-  // The first four seeds complete the list. After a change of the code, it may take a few of the others.
+  // The first seeds complete the list. After a change of the code, it may take a few of the others.
   const small = seedsFrom(400, 300, sessionSeedStep).filter(
     (seed) => drawProfile(seed).members === 3 && seed % fleetSeedStep !== 0,
   )
-  const seeds = [28, 104, 480, 756, ...small]
+  const seeds = [88, 292, 592, 816, 1976, 2784, ...small]
   const reports = await run(seeds, (sofar) => missing(sofar).length === 0)
   assertKept(reports)
   assert.deepEqual(missing(reports), [])
