@@ -87,7 +87,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'config/address.ts',
       'store/command.ts',
       'store/coordination-command.ts',
-      'store/job.ts',
+      'store/jobs/job.ts',
       'store/transaction-lines.ts',
       'node/calendar.ts',
       'node/cron-dialects.ts',

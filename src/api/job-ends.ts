@@ -2,7 +2,7 @@
 // them even if the store drops it right afterwards.
 
 import type { Node } from '../node/contract.ts'
-import { hasEnded, type Job } from '../store/job.ts'
+import { hasEnded, type Job } from '../store/jobs/job.ts'
 
 /** `job` is undefined when the queue has no such job. It runs in the node's loop, so it must only take note. */
 type Ended = (job: Job | undefined) => void

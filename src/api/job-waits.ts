@@ -2,7 +2,7 @@
 // between two requests, as it can with polling.
 
 import { type Static, Type } from 'typebox'
-import type { Job } from '../store/job.ts'
+import type { Job } from '../store/jobs/job.ts'
 import { readParameters, refuseBody } from './body.ts'
 import { eventText, heartbeat, heartbeatMs, portionBytes, sendEvents, streamOf } from './event-stream.ts'
 import { JobResponse, jobJson } from './job-lists.ts'

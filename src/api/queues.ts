@@ -2,8 +2,8 @@
 
 import { type Static, Type } from 'typebox'
 import { type JobState, limits, type SomeQueueSettings } from '../store/coordination-command.ts'
-import { defaultSettings, type QueueSettings } from '../store/job.ts'
-import type { Queue } from '../store/queue.ts'
+import { defaultSettings, type QueueSettings } from '../store/jobs/job.ts'
+import type { Queue } from '../store/jobs/queue.ts'
 import { proposalHeaders } from './commands.ts'
 import { checked, parseExact, quoted } from './exact-body.ts'
 import { Duration, durationOf, durationText, queueNameOf, timeText } from './fields.ts'

@@ -1,8 +1,8 @@
 // Tells requests of each change of a job. They could miss a state by reading the store, because the entries of one turn
 // may end a job and delete it. Without watchers, the store records nothing.
 
-import type { Job } from '../store/job.ts'
-import type { JobChange, Queues } from '../store/queues.ts'
+import type { Job } from '../store/jobs/job.ts'
+import type { JobChange, Queues } from '../store/jobs/queues.ts'
 
 /** `job` is the new state, or the last one of a deleted job. */
 export type JobWatcher = (job: Job, change: JobChange) => void

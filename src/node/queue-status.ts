@@ -1,8 +1,8 @@
 // The numbers of each queue, and why its jobs wait. The cost does not grow with the jobs, because only the first ones
 // are read. The status needs no token, so it holds no id, group, data or error of a job.
 
-import { isSuspect, type Job } from '../store/job.ts'
-import type { Queue } from '../store/queue.ts'
+import { isSuspect, type Job } from '../store/jobs/job.ts'
+import type { Queue } from '../store/jobs/queue.ts'
 import type { Sessions } from '../store/sessions.ts'
 import type { QueueStatus } from './contract.ts'
 import type { WaitReason } from './problems/problem.ts'

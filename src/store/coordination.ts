@@ -2,8 +2,8 @@
 
 import { since } from '../cluster-version.ts'
 import { type Budget, type CoordinationCommand, limits, type RefusalCode } from './coordination-command.ts'
-import type { Job } from './job.ts'
-import type { JobPlace } from './job-table.ts'
+import type { Job } from './jobs/job.ts'
+import type { JobPlace } from './jobs/job-table.ts'
 import type { Ordered } from './ordered.ts'
 import type { Tables } from './tables.ts'
 import { type TransactionResult, transact } from './transactions.ts'

@@ -14,14 +14,14 @@
 import { since } from '../cluster-version.ts'
 import { isIndex, stringJson } from '../json.ts'
 import { jobStates, jsonText, name, priority } from './coordination-command.ts'
-import { type Job, jobWith, noRuns, Runs } from './job.ts'
-import { KeptId, unpackId } from './kept-ids.ts'
+import { type Job, jobWith, noRuns, Runs } from './jobs/job.ts'
+import { KeptId, unpackId } from './jobs/kept-ids.ts'
+import { type Queue, type QueueCopy, QueueHead } from './jobs/queue.ts'
+import { StoppingAttempt } from './jobs/stopping.ts'
 import { Claim } from './locks.ts'
-import { type Queue, type QueueCopy, QueueHead } from './queue.ts'
 import { type Schedule, ScheduleHead } from './schedules.ts'
 import { Session } from './sessions.ts'
 import { flag, oneOf, orNull, tuple, type ValueOf } from './shape.ts'
-import { StoppingAttempt } from './stopping.ts'
 import type { Tables } from './tables.ts'
 
 export interface RowsCopy {

@@ -3,7 +3,7 @@
 
 import { since } from '../cluster-version.ts'
 import type { Condition, FinishJob, RefusalCode, Transaction, TransactionChange } from './coordination-command.ts'
-import { type Job, jobOverheadBytes } from './job.ts'
+import { type Job, jobOverheadBytes } from './jobs/job.ts'
 import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 

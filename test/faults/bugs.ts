@@ -27,7 +27,7 @@ const earlyEnd = bug(
 /** The simulator's bug of this kind needs a client that ends its session before it has released its jobs. */
 const lostJob = bug(
   'job lost with its killed worker',
-  'store/queue.ts',
+  'store/jobs/queue.ts',
   'if (isOrderly) this.#release(job, now)',
   'if (!isOrderly) { this.#release(job, now); this.jobs.replace(this.jobs.get(id), null) }',
 )

@@ -12,7 +12,7 @@ import type {
   SomeQueueSettings,
   TransactionChange,
 } from '../../src/store/coordination-command.ts'
-import type { Job } from '../../src/store/job.ts'
+import type { Job } from '../../src/store/jobs/job.ts'
 import type { StoreResult } from '../../src/store/store.ts'
 import { encodeLines } from '../../src/store/transaction-lines.ts'
 import type { TransactionResult } from '../../src/store/transactions.ts'

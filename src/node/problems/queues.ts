@@ -1,7 +1,7 @@
 // Queues whose jobs do not get done. Each kind of problem appears once, however many queues have it. None fails a check
 // of /readyz: every node has the same queues, so all nodes would be taken out of service together.
 
-import { stopWithinMs } from '../../store/stopping.ts'
+import { stopWithinMs } from '../../store/jobs/stopping.ts'
 import type { QueueStatus } from '../contract.ts'
 import { failingAfterAttempts, stuckAfterMs } from '../queue-status.ts'
 import { type FoundProblem, list, type ProblemName, plural, type WaitReason, warning } from './problem.ts'

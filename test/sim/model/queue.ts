@@ -2,8 +2,8 @@
 // out and are deleted. The model checks that each such choice is allowed, and then follows it.
 
 import type { AddJob, FinishJob, Now } from '../../../src/store/coordination-command.ts'
-import type { Attempt, QueueSettings, Job as StoredJob } from '../../../src/store/job.ts'
-import type { Queue as StoredQueue } from '../../../src/store/queue.ts'
+import type { Attempt, QueueSettings, Job as StoredJob } from '../../../src/store/jobs/job.ts'
+import type { Queue as StoredQueue } from '../../../src/store/jobs/queue.ts'
 import type { Findings } from './findings.ts'
 import { ModelKeptIds } from './kept-ids.ts'
 import { type Counting, jsonBytes, nameBytes } from './texts.ts'

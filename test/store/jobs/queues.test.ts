@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits, type SomeQueueSettings } from '../../src/store/coordination-command.ts'
-import { DrivenStore, hourMs, refused, set } from './driven-store.ts'
+import { limits, type SomeQueueSettings } from '../../../src/store/coordination-command.ts'
+import { DrivenStore, hourMs, refused, set } from '../driven-store.ts'
 
 /** The session `w` takes jobs. */
 function working(slots: number, settings: SomeQueueSettings = {}): DrivenStore {

@@ -1,7 +1,7 @@
 // When the ended jobs of one queue are deleted. A chosen id outlasts its job, so that adding it again adds nothing.
 
-import { since } from '../cluster-version.ts'
-import type { Now } from './coordination-command.ts'
+import { since } from '../../cluster-version.ts'
+import type { Now } from '../coordination-command.ts'
 import { type Job, jobWith, keepNamedMs, type QueueSettings } from './job.ts'
 import { byClusterTime, type JobTable } from './job-table.ts'
 import type { KeptId, KeptIds } from './kept-ids.ts'

@@ -1,10 +1,10 @@
 // The jobs of one queue, in every order that the queue needs. `replace` is the only change, so the orders always agree.
 
-import type { JobState } from './coordination-command.ts'
+import type { JobState } from '../coordination-command.ts'
+import { compareTexts, Ordered } from '../ordered.ts'
+import type { Size } from '../size.ts'
 import { countJob, hasEnded, isSuspect, type Job } from './job.ts'
 import { JobIndex } from './job-index.ts'
-import { compareTexts, Ordered } from './ordered.ts'
-import type { Size } from './size.ts'
 import { Stopping, type StoppingAttempt } from './stopping.ts'
 
 /** The position of a job among those of its state. */

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/cluster-version.ts'
-import { addsData } from '../../src/store/command.ts'
-import type { TransactionChange } from '../../src/store/coordination-command.ts'
-import { stopWithinMs } from '../../src/store/stopping.ts'
-import { DrivenStore, newest, refused, set } from './driven-store.ts'
-import { commandOf, storeFrom, textOf } from './store-kit.ts'
+import { since } from '../../../src/cluster-version.ts'
+import { addsData } from '../../../src/store/command.ts'
+import type { TransactionChange } from '../../../src/store/coordination-command.ts'
+import { stopWithinMs } from '../../../src/store/jobs/stopping.ts'
+import { DrivenStore, newest, refused, set } from '../driven-store.ts'
+import { commandOf, storeFrom, textOf } from '../store-kit.ts'
 
 function textOfLength(length: number): string {
   return `"${'x'.repeat(length - 2)}"`

@@ -1,9 +1,9 @@
 // The sessions that take jobs of one queue. The one with the most free slots gets the next job.
 
-import { isIndex } from '../json.ts'
-import { name } from './coordination-command.ts'
-import { compareTexts, Ordered } from './ordered.ts'
-import { object, type ValueOf } from './shape.ts'
+import { isIndex } from '../../json.ts'
+import { name } from '../coordination-command.ts'
+import { compareTexts, Ordered } from '../ordered.ts'
+import { object, type ValueOf } from '../shape.ts'
 
 export const SavedWorker = object({
   session: name,

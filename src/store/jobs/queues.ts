@@ -1,11 +1,18 @@
 // All queues. A queue exists while it has jobs, workers or settings of its own.
 
-import { type AddJob, type Budget, type FinishJob, limits, type Now, type RefusalCode } from './coordination-command.ts'
+import {
+  type AddJob,
+  type Budget,
+  type FinishJob,
+  limits,
+  type Now,
+  type RefusalCode,
+} from '../coordination-command.ts'
+import { compareTexts } from '../ordered.ts'
+import type { Session } from '../sessions.ts'
+import { Size } from '../size.ts'
 import { type Job, jobWith, noRuns } from './job.ts'
-import { compareTexts } from './ordered.ts'
 import { Queue, type Surroundings } from './queue.ts'
-import type { Session } from './sessions.ts'
-import { Size } from './size.ts'
 
 type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
 

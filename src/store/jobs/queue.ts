@@ -1,9 +1,8 @@
 // The rules of one queue: when a job starts, and what follows each end of an attempt. Only `#assign` starts jobs, and
 // it runs once, at the end of an entry. So no job gets the same token twice.
 
-import { since } from '../cluster-version.ts'
-import { isIndex } from '../json.ts'
-import { type Assignment, nextAssignment } from './assignment.ts'
+import { since } from '../../cluster-version.ts'
+import { isIndex } from '../../json.ts'
 import {
   type Budget,
   type FinishJob,
@@ -12,7 +11,11 @@ import {
   limits,
   type Now,
   SomeQueueSettings,
-} from './coordination-command.ts'
+} from '../coordination-command.ts'
+import type { Sessions } from '../sessions.ts'
+import { listOf, object, type ValueOf } from '../shape.ts'
+import type { Size } from '../size.ts'
+import { type Assignment, nextAssignment } from './assignment.ts'
 import {
   type Attempt,
   defaultSettings,
@@ -27,9 +30,6 @@ import {
 import { JobTable } from './job-table.ts'
 import { KeptIds } from './kept-ids.ts'
 import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
-import type { Sessions } from './sessions.ts'
-import { listOf, object, type ValueOf } from './shape.ts'
-import type { Size } from './size.ts'
 import { type StoppingAttempt, stopWithinMs } from './stopping.ts'
 import { doubled, maxPauseMs, SavedWorker, Workers } from './workers.ts'
 

@@ -1,10 +1,10 @@
 // Which job starts next, and on which worker. An attempt should be spent by the job's own run, and not by a broken
 // worker or a neighbour that crashes their process.
 
-import { since } from '../cluster-version.ts'
+import { since } from '../../cluster-version.ts'
+import type { Sessions } from '../sessions.ts'
 import type { Job } from './job.ts'
 import { byTurn, type JobTable } from './job-table.ts'
-import type { Sessions } from './sessions.ts'
 import type { Workers } from './workers.ts'
 
 export interface Assignment {

@@ -2,10 +2,10 @@
 // under the queue's concurrency, and before the next attempt of its job. The place is free when the worker finishes
 // with the old token, when its session ends, or after `stopWithinMs`.
 
-import { isIndex } from '../json.ts'
-import { name } from './coordination-command.ts'
-import { compareTexts, Ordered } from './ordered.ts'
-import { object, orNull, type ValueOf } from './shape.ts'
+import { isIndex } from '../../json.ts'
+import { name } from '../coordination-command.ts'
+import { compareTexts, Ordered } from '../ordered.ts'
+import { object, orNull, type ValueOf } from '../shape.ts'
 
 /** The same time that the holder of a revoked lock has. */
 export const stopWithinMs = 10_000

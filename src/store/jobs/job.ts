@@ -1,9 +1,9 @@
 // A job, and the settings of its queue. Jobs are immutable, so a snapshot can be written while the queue changes.
 
-import { isIndex } from '../json.ts'
-import { errorText, type JobState, name, stackText, unixMs } from './coordination-command.ts'
-import { listOf, object, oneOf, optional, orNull, type ValueOf } from './shape.ts'
-import type { Size } from './size.ts'
+import { isIndex } from '../../json.ts'
+import { errorText, type JobState, name, stackText, unixMs } from '../coordination-command.ts'
+import { listOf, object, oneOf, optional, orNull, type ValueOf } from '../shape.ts'
+import type { Size } from '../size.ts'
 
 const hourMs = 60 * 60 * 1000
 

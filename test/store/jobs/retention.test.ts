@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/cluster-version.ts'
-import { DrivenStore, hourMs, newest, set } from './driven-store.ts'
-import { storeFrom, textOf } from './store-kit.ts'
+import { since } from '../../../src/cluster-version.ts'
+import { DrivenStore, hourMs, newest, set } from '../driven-store.ts'
+import { storeFrom, textOf } from '../store-kit.ts'
 
 function isInUse(kit: DrivenStore, id: string): boolean {
   return kit.store.queues.get('q')?.usesId(id) ?? false
