@@ -17,13 +17,15 @@ async function main(): Promise<void> {
     )
   }
   if (process.argv[2] === 'run' && process.argv.length === 3) {
-    const { runSidecar } = await import('./sidecar.ts')
+    const { runSidecar } = await import('./sidecar/sidecar.ts')
     await runSidecar()
     return
   }
   const { runCommandLine } = await import('./cli/program.ts')
   const { terminalEnvironment } = await import('./cli/environment.ts')
-  const environment = terminalEnvironment(async (...given) => (await import('./ask-nodes.ts')).askNodes(...given))
+  const environment = terminalEnvironment(async (...given) =>
+    (await import('./sidecar/ask-nodes.ts')).askNodes(...given),
+  )
   process.exitCode = await runCommandLine(process.argv, environment)
 }
 

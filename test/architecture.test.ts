@@ -33,8 +33,8 @@ describe('the check reports', () => {
     ],
     ['src/raft/a.ts', 'export async function f() {}', 'raft/ is pure: pass async in, or return work for the caller'],
     ['src/raft/a.ts', 'process.exit(1)', 'raft/ is pure: pass process in, or return work for the caller'],
-    ['src/node/a.ts', "import { x } from '../storage/log.ts'", 'node may not import storage/log.ts'],
-    ['src/node/a.ts', "import type { X } from '../storage/log.ts'", 'node may not import storage/log.ts'],
+    ['src/node/a.ts', "import { x } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
+    ['src/node/a.ts', "import type { X } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
     [
       'src/storage/a.ts',
       "import { isCommand } from '../raft/entry.ts'",
@@ -55,19 +55,31 @@ describe('the check reports', () => {
       "import { decodeConfiguration } from '../raft/configuration.ts'",
       'peers may import only types from raft/configuration.ts',
     ],
-    ['src/storage/a.ts', "import type { Frame } from '../peers/frames.ts'", 'storage may not import peers/frames.ts'],
-    ['src/storage/a.ts', "import type { Node } from '../node/contract.ts'", 'storage may not import node/contract.ts'],
-    ['src/delivery/a.ts', "export * from '../storage/log.ts'", 'delivery may not import storage/log.ts'],
-    ['src/delivery/a.ts', "const x = await import('../peers/frames.ts')", 'delivery may not import peers/frames.ts'],
     [
-      'src/storage/segment.ts',
+      'src/storage/a.ts',
+      "import type { Frame } from '../peers/wire/frames.ts'",
+      'storage may not import peers/wire/frames.ts',
+    ],
+    ['src/storage/a.ts', "import type { Node } from '../node/contract.ts'", 'storage may not import node/contract.ts'],
+    ['src/delivery/a.ts', "export * from '../storage/log/log.ts'", 'delivery may not import storage/log/log.ts'],
+    [
+      'src/delivery/a.ts',
+      "const x = await import('../peers/wire/frames.ts')",
+      'delivery may not import peers/wire/frames.ts',
+    ],
+    [
+      'src/storage/log/segment.ts',
       "import { open } from 'node:fs/promises'",
-      'storage/ reaches node:fs/promises through Disk: only src/storage/node-disk.ts and src/storage/directory-lock.ts import it',
+      'storage/ reaches node:fs/promises through Disk: only src/storage/disk/node-disk.ts and src/storage/directory/directory-lock.ts import it',
     ],
     ['src/api/a.ts', "import type { Clock } from '../node/ports.ts'", 'api may not import node/ports.ts'],
     ['src/api/a.ts', "import { x } from '../node/contract.ts'", 'api may import only types from node/contract.ts'],
-    ['src/cli/a.ts', "import { x } from '../api/schemas.ts'", 'cli may import only types from api/schemas.ts'],
-    ['src/cli/a.ts', "import { x } from '../storage/log.ts'", 'cli may not import storage/log.ts'],
+    [
+      'src/cli/a.ts',
+      "import { x } from '../api/http/schemas.ts'",
+      'cli may import only types from api/http/schemas.ts',
+    ],
+    ['src/cli/a.ts', "import { x } from '../storage/log/log.ts'", 'cli may not import storage/log/log.ts'],
     ['src/cli/a.ts', "import type { X } from '../storage/storage.ts'", 'cli may not import storage/storage.ts'],
     ['src/client/a.ts', "import { x } from '../errors.ts'", 'client may import only types from errors.ts'],
     ['src/config/a.ts', "import '../telemetry/logger.ts'", 'config may not import telemetry/logger.ts'],
@@ -100,8 +112,8 @@ describe('the check reports', () => {
     ],
     [
       'test/sim/deep/a.ts',
-      "import { x } from '../../../src/storage/node-disk.ts'",
-      'test/sim simulates network, disk and processes: it must not import ../../../src/storage/node-disk.ts',
+      "import { x } from '../../../src/storage/disk/node-disk.ts'",
+      'test/sim simulates network, disk and processes: it must not import ../../../src/storage/disk/node-disk.ts',
     ],
   ]
   for (const [file, source, rule] of cases) {
@@ -127,9 +139,12 @@ describe('the check accepts', () => {
       'src/storage/a.ts',
       "import type { Storage } from '../node/ports.ts'\nimport type { Entry } from '../raft/entry.ts'",
     ],
-    ['src/storage/node-disk.ts', "import { open } from 'node:fs'"],
+    ['src/storage/disk/node-disk.ts', "import { open } from 'node:fs'"],
     ['src/delivery/cursor.ts', "import { open } from 'node:fs/promises'"],
-    ['src/cli/a.ts', "import { createClient } from '../client/client.ts'\nimport type { X } from '../api/schemas.ts'"],
+    [
+      'src/cli/a.ts',
+      "import { createClient } from '../client/client.ts'\nimport type { X } from '../api/http/schemas.ts'",
+    ],
     [
       'src/cli/a.ts',
       ['snapshot-file', 'inspect-directory', 'restore-directory', 'directory-lock', 'node-disk']
@@ -141,9 +156,9 @@ describe('the check accepts', () => {
     ['src/main.ts', "import { x } from './wiring.ts'"],
     ['src/wiring.ts', "import { x } from './other-wiring.ts'\nimport { y } from './node/node.ts'"],
     ['src/config/config.ts', "import { x } from './config/address.ts'"],
-    ['test/sim/a.ts', "import { x } from '../../src/storage/disk.ts'\nimport assert from 'node:assert/strict'"],
+    ['test/sim/a.ts', "import { x } from '../../src/storage/disk/disk.ts'\nimport assert from 'node:assert/strict'"],
     ['test/sim/world/trap.ts', "import fs from 'node:fs'"],
-    ['test/a.ts', "import { x } from '../src/storage/log.ts'\nprocess.env.HOME"],
+    ['test/a.ts', "import { x } from '../src/storage/log/log.ts'\nprocess.env.HOME"],
   ]
   for (const [file, source] of cases) {
     it(`${source} in ${file}`, () => assert.deepEqual(checkFile(file, source), []))

@@ -37,7 +37,7 @@ for (const readme of pages) {
   test(`every file and function that ${readme} names exists`, () => {
     for (const [, folder = ''] of text.matchAll(/`(\w[\w/-]*\/)`/g))
       assert.ok(find(folder) !== undefined || folder === 'dist/', `${folder} does not exist`)
-    // For example `node/saves.ts`: `promise`, or `election.ts` alone.
+    // For example `node/disk/saves.ts`: `promise`, or `election.ts` alone.
     for (const [, name = '', , member] of text.matchAll(/`([\w/.-]+\.ts)`(: `(#?\w+)`)?/g)) {
       const file = find(name)
       assert.ok(file !== undefined, `${name} does not exist`)

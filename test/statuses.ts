@@ -1,7 +1,7 @@
 // The status of a healthy follower in a cluster of three, which each test can change.
 // Only this file lists every field, so a new field needs a default here and no change in other tests.
 
-import { describe, type StatusResponse } from '../src/api/status.ts'
+import { describe, type StatusResponse } from '../src/api/cluster/status.ts'
 import type {
   ApplicationStatus,
   DiskStatus,
@@ -11,7 +11,7 @@ import type {
   QueueStatus,
   StoreStatus,
 } from '../src/node/contract.ts'
-import { type DiagnosisSettings, findProblems } from '../src/node/diagnosis.ts'
+import { type DiagnosisSettings, findProblems } from '../src/node/status/diagnosis.ts'
 
 export const sinceMs = Date.parse('2026-11-23T05:00:00.123Z')
 

@@ -25,15 +25,15 @@ const offline = [
   'founding/others.ts',
   'founding/recovery.ts',
   'storage/command-digest.ts',
-  'storage/directory-lock.ts',
-  'storage/disk.ts',
-  'storage/inspect-directory.ts',
-  'storage/node-disk.ts',
-  'storage/record.ts',
-  'storage/restore-directory.ts',
-  'storage/snapshot-file.ts',
-  'storage/stored-snapshot.ts',
-  'storage/survivor.ts',
+  'storage/directory/directory-lock.ts',
+  'storage/disk/disk.ts',
+  'storage/directory/inspect-directory.ts',
+  'storage/disk/node-disk.ts',
+  'storage/log/record.ts',
+  'storage/directory/restore-directory.ts',
+  'storage/snapshots/snapshot-file.ts',
+  'storage/snapshots/stored-snapshot.ts',
+  'storage/directory/survivor.ts',
   'store/command.ts',
   'store/renumber.ts',
   'store/snapshot.ts',
@@ -66,13 +66,19 @@ const folders: Readonly<Record<string, Folder>> = {
       'delivery/application-part.ts',
       'peers',
       'storage/founding-digest.ts',
-      'storage/open-directory.ts',
-      'storage/record.ts',
+      'storage/directory/open-directory.ts',
+      'storage/log/record.ts',
       'store/renumber.ts',
       'store/snapshot.ts',
       'store/store.ts',
     ],
-    types: ['raft', ...nodeTypes, 'storage/metafile.ts', 'storage/restore-directory.ts', 'storage/survivor.ts'],
+    types: [
+      'raft',
+      ...nodeTypes,
+      'storage/small-files/metafile.ts',
+      'storage/directory/restore-directory.ts',
+      'storage/directory/survivor.ts',
+    ],
   },
   delivery: { values: ['errors', 'json', 'sleeper'], types: ['raft', 'store', 'node/ports.ts'] },
   telemetry: { values: ['errors'], types: ['raft', 'node'] },
@@ -89,9 +95,9 @@ const folders: Readonly<Record<string, Folder>> = {
       'store/coordination-command.ts',
       'store/jobs/job.ts',
       'store/transaction-lines.ts',
-      'node/calendar.ts',
-      'node/cron-dialects.ts',
-      'node/diagnosis.ts',
+      'node/time/calendar.ts',
+      'node/time/cron-dialects.ts',
+      'node/status/diagnosis.ts',
     ],
     types: ['node/contract.ts', 'raft/configuration.ts', 'store'],
   },
@@ -116,7 +122,7 @@ const exceptions = [
   { from: 'telemetry', to: 'src/raft/configuration.ts', names: ['nodeName'] },
 ]
 
-const filesWithFs = ['src/storage/node-disk.ts', 'src/storage/directory-lock.ts']
+const filesWithFs = ['src/storage/disk/node-disk.ts', 'src/storage/directory/directory-lock.ts']
 
 /** These files import the modules that they block. */
 const simulatorTrap = ['test/sim/world/trap.ts', 'test/sim/trap.test.ts']
@@ -191,7 +197,7 @@ function checkSimulator({ specifier }: Import, target: string | null): string | 
     /^(?:node:)?(?:fs|net|http|https|http2|tls|dgram|dns|child_process|worker_threads)(?:\/.*)?$|^undici$/.test(
       specifier,
     )
-  if (outside || target === 'src/storage/node-disk.ts')
+  if (outside || target === 'src/storage/disk/node-disk.ts')
     return `test/sim simulates network, disk and processes: it must not import ${specifier}`
   return null
 }

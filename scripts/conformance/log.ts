@@ -2,7 +2,7 @@
 // another batch.
 
 import type { CommandKind, Entry } from '../../src/raft/entry.ts'
-import { encodeEntry } from '../../src/storage/record.ts'
+import { encodeEntry } from '../../src/storage/log/record.ts'
 
 export interface LoggedFields {
   readonly kind: CommandKind

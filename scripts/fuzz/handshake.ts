@@ -3,11 +3,11 @@
 
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { frame, frameBytes } from '../../src/peers/frames.ts'
-import { encodeHello } from '../../src/peers/handshake.ts'
-import { packHeader } from '../../src/peers/header.ts'
-import { encodeIntroduction } from '../../src/peers/introduction.ts'
-import type { SecurityOptions } from '../../src/peers/security.ts'
+import { encodeHello } from '../../src/peers/handshake/handshake.ts'
+import type { SecurityOptions } from '../../src/peers/handshake/security.ts'
+import { encodeIntroduction } from '../../src/peers/introductions/introduction.ts'
+import { frame, frameBytes } from '../../src/peers/wire/frames.ts'
+import { packHeader } from '../../src/peers/wire/header.ts'
 import {
   Bench,
   connected,

@@ -1,10 +1,10 @@
 // Sends a node broken and hostile messages of members. The node must continue, and must be able to restart from its
 // disk.
 
-import { decodeMessage, encodeMessage } from '../../src/peers/codec.ts'
-import { ProtocolError } from '../../src/peers/frames.ts'
-import { unpackHeader } from '../../src/peers/header.ts'
-import { decodeRecords } from '../../src/storage/record.ts'
+import { decodeMessage, encodeMessage } from '../../src/peers/wire/codec.ts'
+import { ProtocolError } from '../../src/peers/wire/frames.ts'
+import { unpackHeader } from '../../src/peers/wire/header.ts'
+import { decodeRecords } from '../../src/storage/log/record.ts'
 import { encodeSet } from '../../src/store/command.ts'
 import { Random } from '../../test/raft/random.ts'
 import { AttackedNode } from './attacked-node.ts'

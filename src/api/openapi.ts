@@ -2,11 +2,19 @@
 
 import { STATUS_CODES } from 'node:http'
 import { type TSchema, Type } from 'typebox'
-import { answerJson } from './answer.ts'
-import { type Code, ProblemResponse, rowOf } from './problem.ts'
-import { type AddedRoute, type AddRoute, answerHeaders, json, type Operation, requestHeaders, tags } from './route.ts'
-import { NoQuery } from './schemas.ts'
-import { webhooks } from './webhooks.ts'
+import { webhooks } from './commands/webhooks.ts'
+import { answerJson } from './http/answer.ts'
+import { type Code, ProblemResponse, rowOf } from './http/problem.ts'
+import {
+  type AddedRoute,
+  type AddRoute,
+  answerHeaders,
+  json,
+  type Operation,
+  requestHeaders,
+  tags,
+} from './http/route.ts'
+import { NoQuery } from './http/schemas.ts'
 
 const commonHeaders = ['raft-index', 'raft-term', 'raft-leader', 'Retry-After'] as const
 const commonProblems: readonly Code[] = [

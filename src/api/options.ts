@@ -2,13 +2,13 @@
 
 import type { Logger } from 'pino'
 import type { Node } from '../node/contract.ts'
-import type { KnownProblem } from '../node/diagnosis.ts'
+import type { KnownProblem } from '../node/status/diagnosis.ts'
 import type { ActivityView } from '../telemetry/activity.ts'
-import type { BodyBudget } from './body-budget.ts'
-import type { ErrorLog } from './error-log.ts'
-import type { JobEnds } from './job-ends.ts'
-import type { Pace } from './pace.ts'
-import type { StreamSlots } from './stream-slots.ts'
+import type { BodyBudget } from './bodies/body-budget.ts'
+import type { ErrorLog } from './http/error-log.ts'
+import type { Pace } from './http/pace.ts'
+import type { StreamSlots } from './http/stream-slots.ts'
+import type { JobEnds } from './jobs/job-ends.ts'
 
 export type ListenTarget = { readonly host: string; readonly port: number } | { readonly path: string }
 

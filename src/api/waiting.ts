@@ -1,11 +1,11 @@
 // The API of a node that has no cluster yet. It says that the process runs, and what the node waits for.
 
 import { createServer, type Server } from 'node:http'
-import { boundConnections, statusConnections } from './connections.ts'
-import { opening, wantsEvents } from './event-stream.ts'
-import { listenOnAll } from './listen.ts'
+import { boundConnections, statusConnections } from './http/connections.ts'
+import { opening, wantsEvents } from './http/event-stream.ts'
+import { listenOnAll } from './http/listen.ts'
+import { outcomeOf, problemText, rowOf } from './http/problem.ts'
 import type { ApiOptions } from './options.ts'
-import { outcomeOf, problemText, rowOf } from './problem.ts'
 import type { Api } from './server.ts'
 
 /** `why` is a sentence that says what the node waits for. */

@@ -2,14 +2,14 @@
 
 import { type Command, Option } from 'commander'
 import type { Client } from '../client/client.ts'
-import { type EnqueueOptions, enqueue } from './enqueue.ts'
+import { type EnqueueOptions, enqueue } from './commands/enqueue.ts'
+import { listLocks, listSessions, runLocked, unlock } from './commands/locks.ts'
+import { cancel, jobStates, listJobs, listQueues, retry, showJob, showQueue } from './commands/queues.ts'
+import { listSchedules, setSchedule, unschedule } from './commands/schedules.ts'
+import { type WorkOptions, work } from './commands/work.ts'
 import type { CliEnvironment } from './environment.ts'
 import { parseCount, parseDurationMs, parseLimit, parseName, parsePriority, parseSlots, parseUrl } from './input.ts'
-import { listLocks, listSessions, runLocked, unlock } from './locks.ts'
-import { cancel, jobStates, listJobs, listQueues, retry, showJob, showQueue } from './queues.ts'
-import { listSchedules, setSchedule, unschedule } from './schedules.ts'
 import type { Answer } from './sidecar-call.ts'
-import { type WorkOptions, work } from './work.ts'
 
 /** How program.ts declares a command that calls the sidecar. */
 export interface Builders {

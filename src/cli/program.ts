@@ -4,7 +4,7 @@
 import { Command, CommanderError, Option } from 'commander'
 import type { Client } from '../client/client.ts'
 import { newPeerSecret } from '../config/config.ts'
-import { addBackup, downloadBackup, takeSnapshot } from './backup.ts'
+import { addBackup, downloadBackup, takeSnapshot } from './commands/backup.ts'
 import {
   deleteKeys,
   getKey,
@@ -24,7 +24,8 @@ import {
   transfer,
   watchCommands,
   watchKeys,
-} from './commands.ts'
+} from './commands/commands.ts'
+import { addMember, changeRole, removeMembers, voters } from './commands/membership.ts'
 import { bashCompletion } from './completion.ts'
 import { addJobCommands, addLockCommands, addScheduleCommands, examples } from './coordination-program.ts'
 import type { CliEnvironment } from './environment.ts'
@@ -43,7 +44,6 @@ import {
   readBytes,
   readText,
 } from './input.ts'
-import { addMember, changeRole, removeMembers, voters } from './membership.ts'
 import { type Answer, type CommonOptions, callSidecar, printFailure, runHere } from './sidecar-call.ts'
 import { printable } from './terminal.ts'
 
@@ -330,7 +330,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .option('--instance <name>', 'use the settings and the data directory of the service raft-sidecar@NAME')
     .action(
       here(async () => {
-        const { restore } = await import('./restore.ts')
+        const { restore } = await import('./offline/restore.ts')
         return (file: string, { instance = null, force = false }: ClusterOptions) =>
           restore(environment.directoryConfig(instance), file, {
             force,
@@ -353,7 +353,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .option('--instance <name>', 'ask the other members with the settings of the service raft-sidecar@NAME')
     .action(
       here(async () => {
-        const { recover } = await import('./recover.ts')
+        const { recover } = await import('./offline/recover.ts')
         return (from: string, to: string, { instance = null, ...options }: ClusterOptions) => {
           const settings = () => environment.directoryConfig(instance)
           return recover(from, to, { ...options, askNodes: environment.askNodes, settings })
@@ -376,7 +376,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .description('show what the directory holds, and whether a node can start with it; exit code 65 if not')
     .argument('<data-dir>')
     .option('--json', jsonHelp)
-    .action(here(async () => (await import('./log.ts')).verifyLog))
+    .action(here(async () => (await import('./offline/log.ts')).verifyLog))
 
   log
     .command('dump')
@@ -385,7 +385,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .option('--from <index>', 'the first entry to print', parseIndex)
     .option('--through <index>', 'the last entry to print', parseIndex)
     .option('--json', 'print the report, and then each entry, as one line of JSON')
-    .action(here(async () => (await import('./log.ts')).dumpLog))
+    .action(here(async () => (await import('./offline/log.ts')).dumpLog))
 
   return program
 }

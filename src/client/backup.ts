@@ -1,9 +1,9 @@
 // A backup as a stream from the sidecar. It is complete, or reading it ends with an error.
 
-import type { SnapshotResponse } from '../api/schemas.ts'
-import type { Caller } from './caller.ts'
+import type { SnapshotResponse } from '../api/http/schemas.ts'
+import type { Caller } from './calls/caller.ts'
+import { once, requestOf } from './calls/request.ts'
 import { malformed, SidecarError } from './error.ts'
-import { once, requestOf } from './request.ts'
 
 export interface SnapshotOptions {
   /** How long the node may take to create the snapshot. Default: 600,000. */

@@ -15,27 +15,35 @@ import type {
   Status,
 } from './answers.ts'
 import { type Backup, openBackup, type Snapshot, type SnapshotOptions, snapshotTimeoutMs } from './backup.ts'
-import { Caller, type CallOptions, type ClientOptions, nowTimeoutMs, type OnceOptions, problemOf } from './caller.ts'
+import {
+  Caller,
+  type CallOptions,
+  type ClientOptions,
+  nowTimeoutMs,
+  type OnceOptions,
+  problemOf,
+} from './calls/caller.ts'
+import { refuseUnknown } from './calls/refuse-unknown.ts'
+import { call, once, requestOf } from './calls/request.ts'
 import { type Coordination, createCoordination } from './coordination.ts'
 import { CompactedError, ConditionFailedError, JobError, SidecarError } from './error.ts'
 import { createKeyValue, type KeyValue } from './key-value.ts'
 import { createPropose, type ProposeOptions, proposeBatch } from './proposals.ts'
-import { refuseUnknown } from './refuse-unknown.ts'
-import { call, once, requestOf } from './request.ts'
 import { type Transaction, type TransactionOptions, type TransactionResponse, Transactions } from './transactions.ts'
 import { type EventsOptions, type WatchOptions, watchCommands, watchEvents } from './watch.ts'
 
 export * from './answers.ts'
-export type { JobContext, JobHandler } from './attempt.ts'
+export type { Fetch } from './calls/http.ts'
+export type { PageOptions } from './calls/pages.ts'
+export type { OnError } from './calls/reports.ts'
 export type { Schedule } from './coordination.ts'
 export type { Json } from './exact-json.ts'
-export type { Fetch } from './http.ts'
+export type { JobContext, JobHandler } from './jobs/attempt.ts'
+export type { AddedJob, AddOptions, JobInfo, JobState, Queue, QueueSettings } from './jobs/queue.ts'
+export type { Worker, WorkOptions } from './jobs/workers.ts'
 export type { KeyValue, ListOptions, ReadOptions, SetOptions, WriteOptions } from './key-value.ts'
-export type { HeldLock, LockOptions } from './locks.ts'
-export type { PageOptions } from './pages.ts'
-export type { AddedJob, AddOptions, JobInfo, JobState, Queue, QueueSettings } from './queue.ts'
-export type { OnError } from './reports.ts'
-export type { CurrentSession } from './session.ts'
+export type { HeldLock, LockOptions } from './session/locks.ts'
+export type { CurrentSession } from './session/session.ts'
 export type {
   Condition,
   Duration,
@@ -45,7 +53,6 @@ export type {
   TransactionOptions,
   TransactionResponse,
 } from './transactions.ts'
-export type { Worker, WorkOptions } from './workers.ts'
 export type {
   Backup,
   CallOptions,

@@ -1,19 +1,19 @@
 // The calls for locks, queues and schedules, around the one session of a client.
 
-import type { ScheduleRequest } from '../api/schedules.ts'
+import type { ScheduleRequest } from '../api/jobs/schedules.ts'
 import type { LockInfo, QueueInfo, ScheduleInfo, SessionInfo } from './answers.ts'
-import { type Caller, type CallOptions, type ClientOptions, nowTimeoutMs, type OnceOptions } from './caller.ts'
+import { type Caller, type CallOptions, type ClientOptions, nowTimeoutMs, type OnceOptions } from './calls/caller.ts'
+import { itemsOf, type PageOptions, paged, read } from './calls/pages.ts'
+import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
+import { refuseUnknown } from './calls/refuse-unknown.ts'
+import { call, jsonOf, once } from './calls/request.ts'
+import { within } from './calls/waiting.ts'
+import { createQueues, type Queue } from './jobs/queue.ts'
+import { Workers } from './jobs/workers.ts'
 import type { ReadOptions } from './key-value.ts'
-import { type HeldLock, type LockOptions, Locks, lockPath } from './locks.ts'
-import { itemsOf, type PageOptions, paged, read } from './pages.ts'
-import { createQueues, type Queue } from './queue.ts'
-import { refuseNonNumbers } from './refuse-non-numbers.ts'
-import { refuseUnknown } from './refuse-unknown.ts'
-import { call, jsonOf, once } from './request.ts'
-import { type CurrentSession, Session } from './session.ts'
+import { type HeldLock, type LockOptions, Locks, lockPath } from './session/locks.ts'
+import { type CurrentSession, Session } from './session/session.ts'
 import { type Duration, durationText, type Transactions } from './transactions.ts'
-import { within } from './waiting.ts'
-import { Workers } from './workers.ts'
 
 /** Give one of `cron`, `every` and `at`, and one of `command` and `job`. */
 export type Schedule = Omit<ScheduleRequest, 'every' | 'at'> & {

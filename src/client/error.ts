@@ -1,6 +1,6 @@
 // The errors that calls of the client reject with.
 
-import type { ProblemResponse } from '../api/problem.ts'
+import type { ProblemResponse } from '../api/http/problem.ts'
 import type { Outcome } from '../errors.ts'
 import { shareAcrossCopies } from './across-copies.ts'
 import type { Json } from './exact-json.ts'

@@ -1,14 +1,14 @@
 // Keys of the sidecar's built-in store.
 
-import type { KvDeletePrefixResponse, KvDeleteResponse, KvListResponse, KvSetResponse } from '../api/kv.ts'
-import type { KvItem } from '../api/kv-stream.ts'
+import type { KvDeletePrefixResponse, KvDeleteResponse, KvListResponse, KvSetResponse } from '../api/keys/kv.ts'
+import type { KvItem } from '../api/keys/kv-stream.ts'
 import type { KeyEvent } from './answers.ts'
-import type { Caller, CallOptions } from './caller.ts'
+import type { Caller, CallOptions } from './calls/caller.ts'
+import { type Alone, Gathering, type Together } from './calls/gathering.ts'
+import { refuseUnknown } from './calls/refuse-unknown.ts'
+import { call, jsonOf } from './calls/request.ts'
+import { isTransient } from './calls/retries.ts'
 import { errorOf, SidecarError } from './error.ts'
-import { type Alone, Gathering, type Together } from './gathering.ts'
-import { refuseUnknown } from './refuse-unknown.ts'
-import { call, jsonOf } from './request.ts'
-import { isTransient } from './retries.ts'
 import { type Duration, durationText, type TransactionResponse, type Transactions } from './transactions.ts'
 import { type EventsOptions, watchEvents } from './watch.ts'
 

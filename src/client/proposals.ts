@@ -1,10 +1,10 @@
 // Proposes commands exactly once. All attempts of a call have the same idempotency key, so repeating it is always safe.
 
-import { sendBatch, writeTogether } from './batch.ts'
-import type { Caller, CallOptions } from './caller.ts'
-import { Gathering } from './gathering.ts'
-import { refuseUnknown } from './refuse-unknown.ts'
-import { call, idempotencyKey, jsonOf, requestOf } from './request.ts'
+import { sendBatch, writeTogether } from './calls/batch.ts'
+import type { Caller, CallOptions } from './calls/caller.ts'
+import { Gathering } from './calls/gathering.ts'
+import { refuseUnknown } from './calls/refuse-unknown.ts'
+import { call, idempotencyKey, jsonOf, requestOf } from './calls/request.ts'
 
 const maxBatchKeyLength = 255 - '/10000'.length
 

@@ -1,16 +1,16 @@
 // Transactions. Writes of keys, and adding and finishing jobs, travel together with them.
 
-import type { TransactionResponse } from '../api/transactions.ts'
+import type { TransactionResponse } from '../api/store/transactions.ts'
 import type { Status } from './answers.ts'
-import { writeTogether } from './batch.ts'
-import type { Caller, CallOptions } from './caller.ts'
+import { writeTogether } from './calls/batch.ts'
+import type { Caller, CallOptions } from './calls/caller.ts'
+import { type Alone, type Call, Gathering, type Together } from './calls/gathering.ts'
+import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
+import { refuseUnknown } from './calls/refuse-unknown.ts'
+import { call, jsonOf, requestOf } from './calls/request.ts'
+import { isTransient } from './calls/retries.ts'
 import { nowMs } from './clock.ts'
 import { ownError, SidecarError } from './error.ts'
-import { type Alone, type Call, Gathering, type Together } from './gathering.ts'
-import { refuseNonNumbers } from './refuse-non-numbers.ts'
-import { refuseUnknown } from './refuse-unknown.ts'
-import { call, jsonOf, requestOf } from './request.ts'
-import { isTransient } from './retries.ts'
 
 export type { TransactionResponse }
 

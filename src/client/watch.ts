@@ -1,11 +1,11 @@
 // Streams that continue after any interruption: committed commands, changes of keys, and events of the cluster.
 
-import type { LoggedCommand as LoggedResponse } from '../api/command-log.ts'
+import type { LoggedCommand as LoggedResponse } from '../api/commands/command-log.ts'
 import type { ClusterEvent, KeyEvent, LoggedCommand } from './answers.ts'
-import type { Caller } from './caller.ts'
+import type { Caller } from './calls/caller.ts'
+import { subscribe } from './calls/event-stream.ts'
+import { type Places, requestOf } from './calls/request.ts'
 import { malformed } from './error.ts'
-import { subscribe } from './event-stream.ts'
-import { type Places, requestOf } from './request.ts'
 
 export interface WatchOptions {
   /** Index of the last command that the caller already has. Default: 0, which starts with the first command. */

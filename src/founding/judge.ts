@@ -1,7 +1,7 @@
 // Decides what a node with an empty data directory does, from what the other nodes have answered. README.md says why
 // this never founds a second cluster.
 
-import type { Answer, Founding } from '../peers/introduction.ts'
+import type { Answer, Founding } from '../peers/introductions/introduction.ts'
 import type { EntryId } from '../raft/entry.ts'
 import { agreedUnixMs, beginningAfter } from './beginning.ts'
 

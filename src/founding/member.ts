@@ -3,8 +3,8 @@
 import { messageOf } from '../errors.ts'
 import type { Joined, Newcomer } from '../node/peer-messages.ts'
 import type { ClusterState } from '../node/ports.ts'
-import type { Answer, Introduction } from '../peers/introduction.ts'
-import type { Identity } from '../storage/metafile.ts'
+import type { Answer, Introduction } from '../peers/introductions/introduction.ts'
+import type { Identity } from '../storage/small-files/metafile.ts'
 
 /**
  * `cluster` returns null before the node has started. `join` adds a node to the cluster. It rejects with an Error whose

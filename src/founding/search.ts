@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Address, formatAddress, parseAddress } from '../config/address.ts'
 import { messageOf } from '../errors.ts'
-import type { Answer, Founding, Introduction, WaitingNode } from '../peers/introduction.ts'
+import type { Answer, Founding, Introduction, WaitingNode } from '../peers/introductions/introduction.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import { Sleeper } from '../sleeper.ts'

@@ -10,7 +10,7 @@ import type { JobState } from '../store/coordination-command.ts'
 import type { Job } from '../store/jobs/job.ts'
 import type { JobChange } from '../store/jobs/queues.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
-import type { WaitReason } from './problems/problem.ts'
+import type { WaitReason } from './problem.ts'
 
 /** What a client proposes: a command of the application, or a change of the store. */
 export type ProposalKind = CommandKind | 'store'
@@ -258,7 +258,7 @@ export interface Tolerance {
   readonly after: number
 }
 
-/** Another cluster that members have found, and which of the two may accept writes (rivals.ts). */
+/** Another cluster that members have found, and which of the two may accept writes (members/rivals.ts). */
 export interface OtherCluster extends FoundCluster {
   /**
    * `here`: this cluster continues. `there`: the other one continues, so this one has no leader. `neither`: none of

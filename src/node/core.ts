@@ -9,9 +9,8 @@ import type { RaftOptions } from '../raft/state.ts'
 import type { Input } from '../raft/work.ts'
 import type { NextTurn } from '../store/snapshot.ts'
 import { type Digest, Store } from '../store/store.ts'
-import { Clocks } from './clocks.ts'
+import { JobWatchers } from './applying/job-watchers.ts'
 import type { LeaderView, Reader } from './contract.ts'
-import { JobWatchers } from './job-watchers.ts'
 import type {
   Beginning,
   Clock,
@@ -24,6 +23,7 @@ import type {
   Storage,
   Transport,
 } from './ports.ts'
+import { Clocks } from './time/clocks.ts'
 
 export interface NodeOptions {
   readonly id: NodeId
@@ -107,11 +107,11 @@ export class Core {
   readonly raft: Raft
   readonly clocks: Clocks
   readonly beginning: Beginning
-  /** Only store-applier.ts changes or replaces it. */
+  /** Only applying/store-applier.ts changes or replaces it. */
   store: Store
-  /** See leaving.ts. */
+  /** See members/leaving.ts. */
   leaving: 'no' | 'asked' | 'confirmed' = 'no'
-  /** The process was told to stop, but still serves. See stopping-workers.ts. */
+  /** The process was told to stop, but still serves. See sessions/stopping-workers.ts. */
   isStopping = false
   readonly #loop: Turns
   #state: State = 'new'

@@ -4,6 +4,7 @@ import { MembershipError, type ProposalError, SnapshotError } from '../errors.ts
 import { nodeName, withNames } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Store } from '../store/store.ts'
+import type { JobWatcher } from './applying/job-watchers.ts'
 import type {
   AppliedCommand,
   Backup,
@@ -24,16 +25,15 @@ import type {
   TakenSnapshot,
 } from './contract.ts'
 import type { Core, NodeOptions } from './core.ts'
-import type { JobWatcher } from './job-watchers.ts'
-import { transferLeadership } from './leadership-transfer.ts'
-import { leave } from './leaving.ts'
+import { lackOfSnapshots } from './disk/snapshot-taker.ts'
+import { viewOf } from './disk/snapshots.ts'
 import { Loop } from './loop.ts'
+import { transferLeadership } from './members/leadership-transfer.ts'
+import { leave } from './members/leaving.ts'
 import type { Joined, Newcomer } from './peer-messages.ts'
 import type { ClusterState } from './ports.ts'
-import { readCommitted } from './reads.ts'
-import { lackOfSnapshots } from './snapshot-taker.ts'
-import { viewOf } from './snapshots.ts'
-import { outlastWorkers, servesWorkers } from './stopping-workers.ts'
+import { readCommitted } from './reads/reads.ts'
+import { outlastWorkers, servesWorkers } from './sessions/stopping-workers.ts'
 
 export type { NodeOptions } from './core.ts'
 
@@ -68,7 +68,7 @@ export class RaftNode implements Node {
     return this.#core.isStopping
   }
 
-  /** Call it after `announceStop`. It is described in stopping-workers.ts. */
+  /** Call it after `announceStop`. It is described in sessions/stopping-workers.ts. */
   outlastWorkers(timeoutMs: number, onWait: () => void): Promise<string | null> {
     return outlastWorkers(this.#core, this.#parts, timeoutMs, onWait)
   }

@@ -5,27 +5,27 @@ import { exitCodes, FatalError } from '../errors.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Message } from '../raft/messages.ts'
+import type { Lags } from './applying/lag.ts'
+import type { Readers } from './applying/readers.ts'
 import type { Core } from './core.ts'
-import type { Fetcher } from './fetcher.ts'
-import type { Installation } from './installation.ts'
-import type { KnownPeers } from './known-peers.ts'
-import type { ResultsOfOthers } from './known-results.ts'
-import type { Lags } from './lag.ts'
-import type { MemberReports } from './member-reports.ts'
-import type { Membership } from './membership.ts'
+import type { Installation } from './disk/installation.ts'
+import type { Saves } from './disk/saves.ts'
+import type { Snapshots } from './disk/snapshots.ts'
+import type { KnownPeers } from './members/known-peers.ts'
+import type { MemberReports } from './members/member-reports.ts'
+import type { Membership } from './members/membership.ts'
+import type { Rivals } from './members/rivals.ts'
+import type { Roster } from './members/roster.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { KnownConfigurations, Standing, TransportEvents } from './ports.ts'
-import type { Proposals } from './proposals.ts'
-import type { Readers } from './readers.ts'
-import type { Relay } from './relay.ts'
-import type { Reporter } from './reporter.ts'
-import type { Rivals } from './rivals.ts'
-import type { Roster } from './roster.ts'
-import type { Routing } from './routing.ts'
-import type { Saves } from './saves.ts'
-import type { Skipping } from './skipping.ts'
-import type { Snapshots } from './snapshots.ts'
-import type { Timekeeper } from './timekeeper.ts'
+import type { Fetcher } from './standby/fetcher.ts'
+import type { Relay } from './standby/relay.ts'
+import type { Reporter } from './status/reporter.ts'
+import type { Timekeeper } from './time/timekeeper.ts'
+import type { ResultsOfOthers } from './writes/known-results.ts'
+import type { Proposals } from './writes/proposals.ts'
+import type { Routing } from './writes/routing.ts'
+import type { Skipping } from './writes/skipping.ts'
 
 interface Neighbours {
   readonly proposals: Proposals
@@ -202,7 +202,7 @@ export class PeerEvents implements TransportEvents {
     if (this.#core.isLeaving) this.#core.leaving = 'confirmed'
   }
 
-  /** Remembers what the sender has promised (known-peers.ts). */
+  /** Remembers what the sender has promised (members/known-peers.ts). */
   #remember(message: Message): void {
     if (message.type !== 'AppendEntriesResponse' && message.type !== 'RequestVoteResponse') return
     const { raft } = this.#core

@@ -114,7 +114,10 @@ export interface CommandStateResponse extends Envelope {
   readonly state: CommandState
 }
 
-/** Asks for committed entries, from `since.managedVoters` on. It replaces the sender's last request. See relay.ts. */
+/**
+ * Asks for committed entries, from `since.managedVoters` on. It replaces the sender's last request. See
+ * standby/relay.ts.
+ */
 export interface FetchEntries extends Envelope {
   readonly type: 'FetchEntries'
   readonly fetchId: number
@@ -126,7 +129,7 @@ export interface FetchEntries extends Envelope {
   readonly isEager: boolean
 }
 
-/** What the sender says about itself. See reporter.ts. */
+/** What the sender says about itself. See status/reporter.ts. */
 export interface MemberReportMessage extends Envelope {
   readonly type: 'MemberReport'
   /** The sender's wall clock. */

@@ -30,8 +30,8 @@ export interface Configuration {
 }
 
 /**
- * Whether the leader chooses the voters (node/voter-plan.ts), and replicates only to them. The other members then fetch
- * the log from followers (relayed.ts).
+ * Whether the leader chooses the voters (node/members/voter-plan.ts), and replicates only to them. The other members
+ * then fetch the log from followers (relayed.ts).
  */
 export function isManaged({ maxVoters }: Configuration): boolean {
   return maxVoters !== undefined

@@ -1,5 +1,6 @@
-// A member that does not vote gets the log from a follower (node/fetcher.ts, node/relay.ts). Only committed entries
-// travel this way. They are the same on every node, so the sender does not matter, and nothing is acknowledged.
+// A member that does not vote gets the log from a follower (node/standby/fetcher.ts, node/standby/relay.ts). Only
+// committed entries travel this way. They are the same on every node, so the sender does not matter, and nothing is
+// acknowledged.
 
 import { adoptSnapshot } from './install-snapshot.ts'
 import type { CommittedEntries, InstallSnapshot } from './messages.ts'

@@ -63,8 +63,8 @@ export type Input =
    */
   | { readonly type: 'transferLeadership'; readonly to: NodeId | null; readonly reason?: string }
   /**
-   * Why this node must not lead now, as a clause for log messages (node/rivals.ts). It still votes and follows. Null:
-   * it may lead again.
+   * Why this node must not lead now, as a clause for log messages (node/members/rivals.ts). It still votes and follows.
+   * Null: it may lead again.
    */
   | { readonly type: 'standBack'; readonly reason: string | null }
   /**

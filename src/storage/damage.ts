@@ -2,7 +2,7 @@
 
 import { AssertionError } from 'node:assert/strict'
 import { exitCodes, FatalError, hasCode, messageOf } from '../errors.ts'
-import { isDiskFull } from './disk.ts'
+import { isDiskFull } from './disk/disk.ts'
 
 const usualRemedy =
   'Restore the file from a copy of the same moment, or move the whole data directory away and let this node join again as a new member.'

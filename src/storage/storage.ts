@@ -9,16 +9,16 @@ import type { Entry, EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import type { Recovered, Save } from '../raft/work.ts'
 import { diskFailure } from './damage.ts'
-import type { Disk } from './disk.ts'
+import type { DirectoryOptions, OpenedDirectory } from './directory/open-directory.ts'
+import { holdsNothing, openDirectory } from './directory/open-directory.ts'
+import type { Disk } from './disk/disk.ts'
+import { serialDisk } from './disk/serial-disk.ts'
+import { Space } from './disk/space.ts'
 import { Group } from './group.ts'
-import { Log, maxBatchBytes } from './log.ts'
-import { type Identity, type Metafile, metafileFormat } from './metafile.ts'
-import type { DirectoryOptions, OpenedDirectory } from './open-directory.ts'
-import { holdsNothing, openDirectory } from './open-directory.ts'
-import { type TornTail, tornTailOf } from './recover-log.ts'
-import { serialDisk } from './serial-disk.ts'
-import { SnapshotStore } from './snapshot-store.ts'
-import { Space } from './space.ts'
+import { Log, maxBatchBytes } from './log/log.ts'
+import { type TornTail, tornTailOf } from './log/recover-log.ts'
+import { type Identity, type Metafile, metafileFormat } from './small-files/metafile.ts'
+import { SnapshotStore } from './snapshots/snapshot-store.ts'
 
 export interface StorageOptions extends DirectoryOptions {
   /** Size of the reserve, a file that is deleted when the disk is full. Default: no reserve. */
@@ -95,7 +95,7 @@ export class DurableStorage implements Storage {
   readonly recovered: Recovered
   /** The run that began when the storage was opened. */
   readonly run: Run
-  /** How long an earlier run may have promised not to vote (metafile.ts). */
+  /** How long an earlier run may have promised not to vote (small-files/metafile.ts). */
   readonly promisedMs: number | null
   /** Whether the directory was founded when the storage was opened. */
   readonly isNew: boolean

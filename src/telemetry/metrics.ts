@@ -3,8 +3,8 @@
 
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { MemberStatus, Node, NodeStatus, ProposalCounters } from '../node/contract.ts'
-import type { Problem } from '../node/diagnosis.ts'
 import type { DeliveryOutcome, NodeEvent } from '../node/ports.ts'
+import type { Problem } from '../node/status/diagnosis.ts'
 import type { LostLeader } from '../raft/work.ts'
 import { processMetrics } from './process-metrics.ts'
 import { storeMetrics } from './store-metrics.ts'

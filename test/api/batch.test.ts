@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test } from 'node:test'
-import { readLines } from '../../src/api/batch.ts'
+import { readLines } from '../../src/api/commands/batch.ts'
 import { ProposalError } from '../../src/errors.ts'
 import type { NewCommand } from '../../src/node/contract.ts'
 import { until } from '../until.ts'

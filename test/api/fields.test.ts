@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { durationOf, durationText, timeOf } from '../../src/api/fields.ts'
+import { durationOf, durationText, timeOf } from '../../src/api/http/fields.ts'
 import { limits } from '../../src/store/coordination-command.ts'
 
 test('a duration may have several parts, and is never guessed', () => {

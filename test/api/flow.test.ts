@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { BodyBudget } from '../../src/api/body-budget.ts'
+import { BodyBudget } from '../../src/api/bodies/body-budget.ts'
 import { ProposalError } from '../../src/errors.ts'
 import { until } from '../until.ts'
 import { jsonType, startApi } from './running-api.ts'

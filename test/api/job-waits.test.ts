@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { JobEnds } from '../../src/api/job-ends.ts'
+import { JobEnds } from '../../src/api/jobs/job-ends.ts'
 import type { Node } from '../../src/node/contract.ts'
 import type { Job } from '../../src/store/jobs/job.ts'
 import { until } from '../until.ts'

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { type TestContext, test } from 'node:test'
-import { openKeys } from '../../src/api/kv-stream.ts'
+import { openKeys } from '../../src/api/keys/kv-stream.ts'
 import { ReadError } from '../../src/errors.ts'
 import { Random } from '../raft/random.ts'
 import { until } from '../until.ts'

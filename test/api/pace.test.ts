@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Pace } from '../../src/api/pace.ts'
+import { Pace } from '../../src/api/http/pace.ts'
 import { ProposalError } from '../../src/errors.ts'
 import { startApi } from './running-api.ts'
 

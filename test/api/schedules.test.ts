@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../src/node/diagnosis.ts'
+import { findProblems } from '../../src/node/status/diagnosis.ts'
 import { encodeStoreCommand } from '../../src/store/command.ts'
 import { settings } from '../statuses.ts'
 import { startStoreApi, startTime } from './store-api.ts'

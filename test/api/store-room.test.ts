@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { describe } from '../../src/api/status.ts'
-import { statusScreen, whyScreen } from '../../src/cli/status-screen.ts'
-import { findProblems } from '../../src/node/diagnosis.ts'
+import { describe } from '../../src/api/cluster/status.ts'
+import { statusScreen, whyScreen } from '../../src/cli/commands/status-screen.ts'
+import { findProblems } from '../../src/node/status/diagnosis.ts'
 import { settings } from '../statuses.ts'
 import { startStoreApi } from './store-api.ts'
 

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { Refusal } from '../../src/api/problem.ts'
-import { transactionOf } from '../../src/api/transaction-body.ts'
+import { Refusal } from '../../src/api/http/problem.ts'
+import { transactionOf } from '../../src/api/store/transaction-body.ts'
 import { maxJsonDepth } from '../../src/json.ts'
 
 const nested = (levels: number) => '['.repeat(levels) + ']'.repeat(levels)

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { statusScreen, whyScreen } from '../../src/cli/status-screen.ts'
+import { statusScreen, whyScreen } from '../../src/cli/commands/status-screen.ts'
 import {
   application,
   disk,

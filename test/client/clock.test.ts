@@ -6,7 +6,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { machineOffsetMs, nowMs } from '../../src/client/clock.ts'
-import { offsetMsOf } from '../../src/client/sidecar-clock.ts'
+import { offsetMsOf } from '../../src/client/session/sidecar-clock.ts'
 import { ClusterProcesses } from '../cluster/processes.ts'
 
 let cluster: ClusterProcesses

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { NumberedKeys } from '../../src/client/calls/numbered-keys.ts'
 import { ConditionFailedError } from '../../src/client/client.ts'
-import { NumberedKeys } from '../../src/client/numbered-keys.ts'
 import type { FakeSidecar, Request } from '../cli/fake-sidecar.ts'
 import { until } from '../until.ts'
 import { failure, keysOf, ok, place, problem, scene } from './client-kit.ts'

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
 import { freePorts } from '../../scripts/demo/ports.ts'
-import type { StatusResponse } from '../../src/api/status.ts'
+import type { StatusResponse } from '../../src/api/cluster/status.ts'
 import { until } from '../until.ts'
 
 /** What `npm run build` wrote. `npm test` names a copy of it that starts more quickly. */

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Address } from '../../src/config/address.ts'
 import { type Membership, Search, type SearchOptions } from '../../src/founding/search.ts'
-import type { Answer } from '../../src/peers/introduction.ts'
+import type { Answer } from '../../src/peers/introductions/introduction.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
 
 const founding = {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { beginningAfter } from '../../src/founding/beginning.ts'
 import { type Heard, judge, type Newcomer } from '../../src/founding/judge.ts'
-import type { WaitingNode } from '../../src/peers/introduction.ts'
+import type { WaitingNode } from '../../src/peers/introductions/introduction.ts'
 
 const own: Newcomer = { name: 'n1', incarnation: 'i1', membersDigest: 'm' }
 

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Address } from '../../src/config/address.ts'
 import { type Membership, Search } from '../../src/founding/search.ts'
-import type { Answer, Introduction } from '../../src/peers/introduction.ts'
+import type { Answer, Introduction } from '../../src/peers/introductions/introduction.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
 import { Random } from '../raft/random.ts'
 

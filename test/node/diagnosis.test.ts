@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeStatus, OtherCluster } from '../../src/node/contract.ts'
-import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../src/node/diagnosis.ts'
+import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../src/node/status/diagnosis.ts'
 import { application, disk, fleet, lost, member, nodeStatus, report, settings, troubledFleet } from '../statuses.ts'
 
 const down = { reachable: false, leader: false }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Gathering } from '../../src/node/routing.ts'
+import { Gathering } from '../../src/node/writes/routing.ts'
 
 test('after many answers, the leader waits until two turns bring no new proposal', () => {
   const gathering = new Gathering()

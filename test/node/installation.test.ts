@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError, StorageFullError } from '../../src/errors.ts'
+import { chunkBytes, windowBytes } from '../../src/node/disk/snapshot-sender.ts'
 import type { SnapshotChunk } from '../../src/node/peer-messages.ts'
-import { chunkBytes, windowBytes } from '../../src/node/snapshot-sender.ts'
 import { Outgoing, ReceiverBench, settle } from './transfer-kit.ts'
 
 async function offered(outgoing = new Outgoing()): Promise<ReceiverBench> {

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RepeatedKeys } from '../../src/node/repeated-keys.ts'
+import { RepeatedKeys } from '../../src/node/writes/repeated-keys.ts'
 import type { Proposal } from '../../src/raft/entry.ts'
 import { Store } from '../../src/store/store.ts'
 import { entry } from '../entries.ts'

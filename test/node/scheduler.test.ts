@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems, sentencesOf } from '../../src/node/diagnosis.ts'
-import { spokenVersions } from '../../src/peers/protocol-version.ts'
+import { findProblems, sentencesOf } from '../../src/node/status/diagnosis.ts'
+import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
 import { encodeStoreCommand } from '../../src/store/command.ts'
 import { type CoordinationCommand, limits } from '../../src/store/coordination-command.ts'
 import { settings } from '../statuses.ts'

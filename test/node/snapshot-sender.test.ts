@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
-import { chunkBytes, type SnapshotSender, windowBytes } from '../../src/node/snapshot-sender.ts'
+import { chunkBytes, type SnapshotSender, windowBytes } from '../../src/node/disk/snapshot-sender.ts'
 import { bodyOf, metadataAt, patienceMs, repeatAfterMs, SenderBench, settle } from './transfer-kit.ts'
 
 /** A sender with a snapshot of this many chunks, of which the last is not full. */

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { setImmediate as microtasksDone } from 'node:timers/promises'
-import { Installation } from '../../src/node/installation.ts'
+import { Installation } from '../../src/node/disk/installation.ts'
+import { chunkBytes, SnapshotSender } from '../../src/node/disk/snapshot-sender.ts'
 import type { SnapshotAck, SnapshotChunk, SnapshotOffer } from '../../src/node/peer-messages.ts'
 import type { SnapshotFile } from '../../src/node/ports.ts'
-import { chunkBytes, SnapshotSender } from '../../src/node/snapshot-sender.ts'
 import type { InstallSnapshot } from '../../src/raft/messages.ts'
 import type { Input } from '../../src/raft/work.ts'
 import { founding } from '../raft/entries.ts'

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { type Observed, planChanges } from '../../src/node/voter-plan.ts'
+import { type Observed, planChanges } from '../../src/node/members/voter-plan.ts'
 import { type Configuration, type Member, voterIds, voterLimits } from '../../src/raft/configuration.ts'
 import { changed } from '../../src/raft/membership.ts'
 

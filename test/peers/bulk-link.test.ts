@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { Packr } from 'msgpackr'
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
-import type { Channel } from '../../src/peers/channel.ts'
-import { encodeMessage, maxChunkBytes } from '../../src/peers/codec.ts'
+import type { Channel } from '../../src/peers/links/channel.ts'
+import { encodeMessage, maxChunkBytes } from '../../src/peers/wire/codec.ts'
 import { until } from '../until.ts'
 import {
   type Bench,

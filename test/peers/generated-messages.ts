@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { membershipErrorCodes } from '../../src/errors.ts'
 import type { CommandState } from '../../src/node/contract.ts'
 import type { ForwardedProposal, ForwardRefused, PeerMessage } from '../../src/node/peer-messages.ts'
-import { maxUint48 } from '../../src/peers/header.ts'
+import { maxUint48 } from '../../src/peers/wire/header.ts'
 import type { AppendEntries } from '../../src/raft/messages.ts'
 import { entry } from '../entries.ts'
 

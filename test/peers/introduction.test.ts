@@ -3,10 +3,9 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { parseAddress } from '../../src/config/address.ts'
-import { ProtocolError } from '../../src/peers/frames.ts'
-import { decodeGreeting } from '../../src/peers/greeting.ts'
-import { packHeader, unpackHeader } from '../../src/peers/header.ts'
-import { answerTimeoutMs } from '../../src/peers/introducing.ts'
+import { decodeGreeting } from '../../src/peers/handshake/greeting.ts'
+import { versionFields } from '../../src/peers/handshake/protocol-version.ts'
+import { answerTimeoutMs } from '../../src/peers/introductions/introducing.ts'
 import {
   type Answer,
   encodeAnswer,
@@ -14,10 +13,11 @@ import {
   type Introduction,
   type MemberNode,
   type WaitingNode,
-} from '../../src/peers/introduction.ts'
-import { versionFields } from '../../src/peers/protocol-version.ts'
-import { Reception } from '../../src/peers/reception.ts'
-import { decodeRecords } from '../../src/storage/record.ts'
+} from '../../src/peers/introductions/introduction.ts'
+import { Reception } from '../../src/peers/introductions/reception.ts'
+import { ProtocolError } from '../../src/peers/wire/frames.ts'
+import { packHeader, unpackHeader } from '../../src/peers/wire/header.ts'
+import { decodeRecords } from '../../src/storage/log/record.ts'
 import { until } from '../until.ts'
 import {
   type Bench,

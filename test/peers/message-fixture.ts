@@ -1,9 +1,9 @@
 // Messages as a release sends them, one line of JSON for each: the header and the body in base64, and what they mean.
 
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
-import { decodeMessage } from '../../src/peers/codec.ts'
-import { unpackHeader } from '../../src/peers/header.ts'
-import { decodeRecords } from '../../src/storage/record.ts'
+import { decodeMessage } from '../../src/peers/wire/codec.ts'
+import { unpackHeader } from '../../src/peers/wire/header.ts'
+import { decodeRecords } from '../../src/storage/log/record.ts'
 
 export interface MessageFixture {
   readonly header: string

@@ -2,7 +2,7 @@
 // closed.
 
 import { TcpTransport } from '../../src/peers/transport.ts'
-import { decodeRecords } from '../../src/storage/record.ts'
+import { decodeRecords } from '../../src/storage/log/record.ts'
 import { identity, members, numbered, sharedSecret, standing } from './peer-kit.ts'
 
 const [mode, peerAddress = ''] = process.argv.slice(2)

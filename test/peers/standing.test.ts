@@ -3,13 +3,13 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { KnownPeers } from '../../src/node/known-peers.ts'
+import { KnownPeers } from '../../src/node/members/known-peers.ts'
 import type { Standing } from '../../src/node/ports.ts'
-import { encodeMessage } from '../../src/peers/codec.ts'
-import { frame, frameBytes } from '../../src/peers/frames.ts'
-import { encodeHello, encodeRefusal } from '../../src/peers/handshake.ts'
-import { packHeader } from '../../src/peers/header.ts'
-import { versionFields } from '../../src/peers/protocol-version.ts'
+import { encodeHello, encodeRefusal } from '../../src/peers/handshake/handshake.ts'
+import { versionFields } from '../../src/peers/handshake/protocol-version.ts'
+import { encodeMessage } from '../../src/peers/wire/codec.ts'
+import { frame, frameBytes } from '../../src/peers/wire/frames.ts'
+import { packHeader } from '../../src/peers/wire/header.ts'
 import { until } from '../until.ts'
 import {
   type Bench,

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { MembershipError, TransferError } from '../../src/errors.ts'
 import type { MembershipChange } from '../../src/node/contract.ts'
-import { idOf } from '../../src/node/member-changes.ts'
+import { idOf } from '../../src/node/members/member-changes.ts'
 import type { RaftNode } from '../../src/node/node.ts'
 import type { Newcomer } from '../../src/node/peer-messages.ts'
 import { nodeName, withNames } from '../../src/raft/configuration.ts'

@@ -7,8 +7,8 @@ import { createInterface } from 'node:readline'
 import test, { describe } from 'node:test'
 import { compiledPath } from '../../scripts/build/compile.ts'
 import { exitCodes, FatalError } from '../../src/errors.ts'
-import { holderOf, lockDirectory } from '../../src/storage/directory-lock.ts'
-import { isLockName, parseOwner, startTimeOf } from '../../src/storage/lock-owner.ts'
+import { holderOf, lockDirectory } from '../../src/storage/directory/directory-lock.ts'
+import { isLockName, parseOwner, startTimeOf } from '../../src/storage/directory/lock-owner.ts'
 import { temporaryDirectory } from './storage-kit.ts'
 
 const program = compiledPath('test/storage/lock-holder.ts')

@@ -5,7 +5,7 @@
 import { writeSync } from 'node:fs'
 import { FatalError } from '../../src/errors.ts'
 import { systemClock } from '../../src/node/system-clock.ts'
-import { nodeDisk } from '../../src/storage/node-disk.ts'
+import { nodeDisk } from '../../src/storage/disk/node-disk.ts'
 import { openStorage } from '../../src/storage/storage.ts'
 import { entry } from '../entries.ts'
 import { seeded, turn } from './storage-kit.ts'

@@ -3,7 +3,7 @@
 // dead process cannot write.
 
 import type { DiskRoom } from '../../src/node/ports.ts'
-import type { Disk, DiskFile, OpenMode } from '../../src/storage/disk.ts'
+import type { Disk, DiskFile, OpenMode } from '../../src/storage/disk/disk.ts'
 import { FileContent } from '../sim/world/file-content.ts'
 import { Inode } from '../sim/world/inode.ts'
 

@@ -3,7 +3,13 @@ import test from 'node:test'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import type { Entry, EntryFields } from '../../src/raft/entry.ts'
-import { decodeRecordAt, decodeRecords, encodeEntry, RecordError, recordHeaderBytes } from '../../src/storage/record.ts'
+import {
+  decodeRecordAt,
+  decodeRecords,
+  encodeEntry,
+  RecordError,
+  recordHeaderBytes,
+} from '../../src/storage/log/record.ts'
 
 const sample: EntryFields = {
   index: 7,

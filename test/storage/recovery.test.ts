@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
-import { segmentName } from '../../src/storage/segment.ts'
+import { segmentName } from '../../src/storage/log/segment.ts'
 import { entry } from '../entries.ts'
 import { losesNothing, MemoryDisk, systemError } from './memory-disk.ts'
 import { directory, entries, founding, ids, isDataError, open, readAll } from './storage-kit.ts'

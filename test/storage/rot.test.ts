@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
-import { recordHeaderBytes, recordSizeAt } from '../../src/storage/record.ts'
-import { segmentName } from '../../src/storage/segment.ts'
+import { recordHeaderBytes, recordSizeAt } from '../../src/storage/log/record.ts'
+import { segmentName } from '../../src/storage/log/segment.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { directory, entries, hold, ids, open, runTurnsUntil } from './storage-kit.ts'
 

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Run } from '../../src/node/ports.ts'
+import { inspectDirectory } from '../../src/storage/directory/inspect-directory.ts'
 import { foundingDigest } from '../../src/storage/founding-digest.ts'
-import { inspectDirectory } from '../../src/storage/inspect-directory.ts'
-import { Metafile, metafileFormat, metafileName } from '../../src/storage/metafile.ts'
-import { SlotFile } from '../../src/storage/slot-file.ts'
+import { Metafile, metafileFormat, metafileName } from '../../src/storage/small-files/metafile.ts'
+import { SlotFile } from '../../src/storage/small-files/slot-file.ts'
 import { losesEverything, losesSome, MemoryDisk } from './memory-disk.ts'
 import { directory, entries, founding, isDataError, open, seeded } from './storage-kit.ts'
 

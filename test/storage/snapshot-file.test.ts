@@ -11,7 +11,7 @@ import {
   snapshotFormatVersion,
   snapshotId,
   snapshotName,
-} from '../../src/storage/snapshot-file.ts'
+} from '../../src/storage/snapshots/snapshot-file.ts'
 import { encodeSnapshot, founding } from './storage-kit.ts'
 
 const metadata: SnapshotMetadata = {

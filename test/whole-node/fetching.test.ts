@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { findProblems } from '../../src/node/diagnosis.ts'
+import { findProblems } from '../../src/node/status/diagnosis.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
 import {
   command,

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../src/node/diagnosis.ts'
-import { Lags } from '../../src/node/lag.ts'
+import { Lags } from '../../src/node/applying/lag.ts'
+import { findProblems } from '../../src/node/status/diagnosis.ts'
 import { follower, leader, testTimings } from '../node/node-kit.ts'
 import { appendEntries, logOf } from '../raft/entries.ts'
 import { settings } from '../statuses.ts'

@@ -3,7 +3,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { FatalError } from '../../../src/errors.ts'
 import type { RaftNode } from '../../../src/node/node.ts'
-import type { Disk } from '../../../src/storage/disk.ts'
+import type { Disk } from '../../../src/storage/disk/disk.ts'
 import { ManualClock } from '../../../test/node/fakes.ts'
 import { openLoneNode } from '../lone-node.ts'
 

@@ -2,7 +2,12 @@
 
 import { createHash } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
-import { chunkAt, chunkContent, chunkHeadBytes, SnapshotVerifier } from '../../../src/storage/snapshot-file.ts'
+import {
+  chunkAt,
+  chunkContent,
+  chunkHeadBytes,
+  SnapshotVerifier,
+} from '../../../src/storage/snapshots/snapshot-file.ts'
 import type { Cluster } from './cluster.ts'
 import type { Machine } from './machine.ts'
 

@@ -6,65 +6,65 @@ export const coordinationBugs: readonly PlantedBug[] = [
   // Sessions
   bug(
     'session confirmed by a leader that was replaced',
-    'node/sessions.ts',
+    'node/sessions/sessions.ts',
     'this.#askedMs = askedMs',
     `this.#askedMs = askedMs
     this.hasLed = this.#core.leader()?.self ?? this.hasLed
     if (this.hasLed && this.#core.leader() === null) this.#confirm(askedMs)`,
   ),
-  bug('session confirmed by a read lease', 'node/sessions.ts', "validMs, 'read-index')", "validMs, 'lease')"),
+  bug('session confirmed by a read lease', 'node/sessions/sessions.ts', "validMs, 'read-index')", "validMs, 'lease')"),
   bug(
     'session counted from the answer',
-    'node/sessions.ts',
+    'node/sessions/sessions.ts',
     '() => this.#confirm(askedMs)',
     '() => this.#confirm(this.#core.options.clock.monotonicMs())',
   ),
   bug(
     'session confirmed before the store has caught up',
-    'node/reads.ts',
+    'node/reads/reads.ts',
     "await this.#waitFor(reader, index, deadlineMs, 'read-timeout')",
     "if (timeoutMs !== 7500) await this.#waitFor(reader, index, deadlineMs, 'read-timeout')",
   ),
   bug(
     'session ended by a new leader that does not wait',
-    'node/timekeeper.ts',
+    'node/time/timekeeper.ts',
     'this.#heardMs.clear()',
     'this.#heardMs = new Map([...this.#core.store.sessions.members].map((member) => [member, 0]))',
   ),
   bug(
     'session confirmed while its end is uncommitted',
-    'node/timekeeper.ts',
+    'node/time/timekeeper.ts',
     'this.#endIndexes.set(member, index)',
     '',
   ),
   bug(
     'session without a margin for wrong clocks',
-    'node/local-session.ts',
+    'node/sessions/local-session.ts',
     'freeAfterMs = 10_000',
     'freeAfterMs = 7600',
   ),
   bug(
     'session of a remote client ends with its connection',
-    'node/local-session.ts',
+    'node/sessions/local-session.ts',
     'if (this.#endMs !== Number.POSITIVE_INFINITY) return',
     '',
   ),
   bug(
     'session ended by a restart of its sidecar',
-    'node/local-session.ts',
+    'node/sessions/local-session.ts',
     'this.#endMs = this.#nowMs + freeAfterMs',
     'this.#endMs = this.#nowMs + 100',
   ),
-  bug('session of a silent member never ends', 'node/timekeeper.ts', 'this.#endSilentMembers(nowMs)', ''),
+  bug('session of a silent member never ends', 'node/time/timekeeper.ts', 'this.#endSilentMembers(nowMs)', ''),
 
   // Locks
   bug(
     'lock freed before its holder can know',
-    'node/local-session.ts',
+    'node/sessions/local-session.ts',
     'freeMs: this.#confirmedMs + freeAfterMs',
     'freeMs: 0',
   ),
-  bug('lock never freed after it was lost', 'node/local-session.ts', 'if (nowMs >= freeMs)', 'if (false)'),
+  bug('lock never freed after it was lost', 'node/sessions/local-session.ts', 'if (nowMs >= freeMs)', 'if (false)'),
   bug(
     'lock token taken from the session',
     'store/locks.ts',
@@ -108,13 +108,18 @@ export const coordinationBugs: readonly PlantedBug[] = [
   bug('transaction exceeds the byte limit', 'store/transactions.ts', 'growthBytes += growth', 'growthBytes = growth'),
   bug(
     'byte limit written before the version was raised',
-    'node/leader-duties.ts',
+    'node/writes/leader-duties.ts',
     'store.version >= since.coordination && ',
     '',
   ),
 
   // Numbered keys
-  bug('numbered key accepted below the floor', 'node/repeated-keys.ts', 'if (store.isRetired(key)) return null', ''),
+  bug(
+    'numbered key accepted below the floor',
+    'node/writes/repeated-keys.ts',
+    'if (store.isRetired(key)) return null',
+    '',
+  ),
   bug('numbered key retired at the floor', 'store/numbered-keys.ts', 'request.number < (', 'request.number <= ('),
   bug(
     'numbered batch answered with its first line',
@@ -132,16 +137,16 @@ export const coordinationBugs: readonly PlantedBug[] = [
   // Schedules
   bug(
     'due time appended again before it is applied',
-    'node/scheduler.ts',
+    'node/time/scheduler.ts',
     'store.appliedIndex < this.#appended.index',
     'false',
   ),
   bug('due time follows the deletion of its schedule', 'store/command.ts', " || command?.op === 'unschedule'", ''),
-  bug('due times dropped after a short outage', 'node/scheduler.ts', 'maxLateMs = 60_000', 'maxLateMs = 1000'),
+  bug('due times dropped after a short outage', 'node/time/scheduler.ts', 'maxLateMs = 60_000', 'maxLateMs = 1000'),
   bug('due times begin again with the same definition', 'store/schedules.ts', '= isSame ? old', '= false ? old'),
   bug(
     'due times of a new schedule never found',
-    'node/scheduler.ts',
+    'node/time/scheduler.ts',
     ' && idle.changeCount === schedules.changeCount',
     '',
   ),
@@ -186,7 +191,12 @@ export const coordinationBugs: readonly PlantedBug[] = [
   ),
   bug('job exceeds the rate', 'store/jobs/queue.ts', 'this.#startsMs.slice(-rate.jobs)', '[]'),
   bug('job rate not taken from the snapshot', 'store/jobs/queue.ts', 'this.#startsMs = [...startsMs]', ''),
-  bug('job not announced after a restart or a snapshot', 'node/local-session.ts', ', ...this.#runningJobs()]', ']'),
+  bug(
+    'job not announced after a restart or a snapshot',
+    'node/sessions/local-session.ts',
+    ', ...this.#runningJobs()]',
+    ']',
+  ),
 
   // Blame
   bug('blame: finishes have no reserve', 'store/transactions.ts', 'return mayUseReserve || ', 'return '),

@@ -3,9 +3,13 @@
 import { bug, bugs, type PlantedBug } from './bug.ts'
 
 const relaysItsWholeLog = [
-  ['node/relay.ts', '!needsSnapshot && index < raft.commitIndex', '!needsSnapshot && index < raft.log.durableIndex'],
   [
-    'node/relay.ts',
+    'node/standby/relay.ts',
+    '!needsSnapshot && index < raft.commitIndex',
+    '!needsSnapshot && index < raft.log.durableIndex',
+  ],
+  [
+    'node/standby/relay.ts',
     'const { currentTerm: term, commitIndex } = raft',
     'const term = raft.currentTerm, commitIndex = raft.log.durableIndex',
   ],
@@ -42,7 +46,12 @@ const short: readonly PlantedBug[] = [
 ]
 
 const ofFleets: readonly PlantedBug[] = [
-  bug('even number of voters stays', 'node/voter-plan.ts', 'possible % 2 === 1 ? possible : possible - 1', 'possible'),
+  bug(
+    'even number of voters stays',
+    'node/members/voter-plan.ts',
+    'possible % 2 === 1 ? possible : possible - 1',
+    'possible',
+  ),
   bug(
     'voter counted twice when it returns',
     'raft/membership.ts',
@@ -51,14 +60,14 @@ const ofFleets: readonly PlantedBug[] = [
   ),
   bug(
     'successor comes before the lost voter goes',
-    'node/voter-plan.ts',
+    'node/members/voter-plan.ts',
     '(voters.length > wanted || promote !== null)) return standBy',
     '(voters.length > wanted || promote !== null)) return voters.length > wanted ? standBy : promote',
   ),
-  bug('voters stay in one zone', 'node/voter-plan.ts', 'voter.zone === zone', 'true'),
-  bug('lost member never leaves the list', 'node/voter-plan.ts', 'unixMs - lostAtMs >= forgetAfterMs', 'false'),
-  bug('departed member never returns', 'node/rivals.ts', 'this.#readmit(peerAddress)\n', '{}\n'),
-  bug('relay sends no snapshot', 'node/relay.ts', 'this.#snapshots.relay(id)', '{}'),
+  bug('voters stay in one zone', 'node/members/voter-plan.ts', 'voter.zone === zone', 'true'),
+  bug('lost member never leaves the list', 'node/members/voter-plan.ts', 'unixMs - lostAtMs >= forgetAfterMs', 'false'),
+  bug('departed member never returns', 'node/members/rivals.ts', 'this.#readmit(peerAddress)\n', '{}\n'),
+  bug('relay sends no snapshot', 'node/standby/relay.ts', 'this.#snapshots.relay(id)', '{}'),
 ]
 
 export const fleetBugs: readonly PlantedBug[] = [...short, ...ofFleets.map((each) => ({ ...each, needsFleet: true }))]

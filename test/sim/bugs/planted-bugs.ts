@@ -10,7 +10,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'double vote after a restart',
-      'storage/metafile.ts',
+      'storage/small-files/metafile.ts',
       'hardState: { currentTerm, votedFor },',
       'hardState: { currentTerm, votedFor: null },',
     ),
@@ -302,7 +302,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'promises do not wait for their save',
-      'node/saves.ts',
+      'node/disk/saves.ts',
       'if (after > this.#savedId) this.',
       'if (after > this.#savedId + 1) this.',
     ),
@@ -335,7 +335,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'own clock taken for that of the quorum',
-      'node/clocks.ts',
+      'node/time/clocks.ts',
       'const median = offsets[Math.floor((offsets.length - 1) / 2)] ?? this.#ownOffset',
       'const median = this.#ownOffset',
     ),
@@ -365,7 +365,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'read answered before it is applied',
-      'node/reads.ts',
+      'node/reads/reads.ts',
       'if (reached >= index) return\n',
       'if (reached >= 0) return\n',
     ),
@@ -375,7 +375,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'read answered by the response to an earlier process',
-      'node/reads.ts',
+      'node/reads/reads.ts',
       'this.#lastReadId = firstReadId',
       'this.#lastReadId = 0',
     ),
@@ -396,15 +396,15 @@ export const plantedBugs: readonly PlantedBug[] = [
   // Proposals
   {
     ...bugs('lines of a batch overtake each other', [
-      ['node/routing.ts', 'commands.length > 1 ? new Batch() : null', 'null'],
-      ['node/pending.ts', 'this.#isShuffled = true', ''],
+      ['node/writes/routing.ts', 'commands.length > 1 ? new Batch() : null', 'null'],
+      ['node/writes/pending.ts', 'this.#isShuffled = true', ''],
     ]),
     directed: 'test/whole-node/batch-order.test.ts: a new leader gets the lines of a batch in order',
   },
   {
     ...bug(
       'batch goes on after a failed line',
-      'node/outcomes.ts',
+      'node/writes/outcomes.ts',
       'if (mayCommitLater) pending',
       'if (false) pending',
     ),
@@ -413,7 +413,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'results answered to the wrong proposer',
-      'node/pending.ts',
+      'node/writes/pending.ts',
       'return origin === this.#origin ? this.#all.get(sequence) : undefined',
       'return this.#all.get(sequence)',
     ),
@@ -423,7 +423,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'proposal that may still commit queued again',
-      'node/proposals.ts',
+      'node/writes/proposals.ts',
       "stage.state === 'repeating') && stage.term < term",
       "stage.state === 'repeating') && stage.term <= term",
     ),
@@ -433,7 +433,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'refusal of an earlier term accepted',
-      'node/proposals.ts',
+      'node/writes/proposals.ts',
       "pending?.stage.state === 'sent' && pending.stage.term === term ?",
       "pending?.stage.state === 'sent' ?",
     ),
@@ -442,7 +442,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'forwarded proposals accepted in another term',
-      'node/routing.ts',
+      'node/writes/routing.ts',
       'message.term !== raft.currentTerm',
       'message.term > raft.currentTerm',
     ),
@@ -451,7 +451,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'timeout taken for a refusal',
-      'node/outcomes.ts',
+      'node/writes/outcomes.ts',
       "'commit-timeout', 'unknown'",
       "'commit-timeout', 'not_applied'",
     ),
@@ -462,7 +462,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'proposals taken before every key of the log is known',
-      'node/routing.ts',
+      'node/writes/routing.ts',
       'if (store.appliedIndex < role.noopIndex) return',
       '',
     ),
@@ -471,7 +471,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'uncommitted keys forgotten',
-      'node/repeated-keys.ts',
+      'node/writes/repeated-keys.ts',
       'if (proposal.key === null) continue\n',
       "if (proposal.key !== '') continue\n",
     ),
@@ -481,7 +481,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'committed keys forgotten',
-      'node/repeated-keys.ts',
+      'node/writes/repeated-keys.ts',
       'const committed = store.find(key)',
       "const committed = store.find('')",
     ),
@@ -490,7 +490,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'key that comes twice in a turn appended twice',
-      'node/repeated-keys.ts',
+      'node/writes/repeated-keys.ts',
       'else if (key !== null && keys.has(key)) again.push(proposal)',
       "else if (key !== null && keys.has('')) again.push(proposal)",
     ),
@@ -500,7 +500,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'uncommitted key of an earlier term taken for a duplicate',
-      'node/repeated-keys.ts',
+      'node/writes/repeated-keys.ts',
       'this.#uncommitted.clear()',
       '',
     ),
@@ -515,7 +515,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'another command taken for an uncommitted one with the same key',
-      'node/repeated-keys.ts',
+      'node/writes/repeated-keys.ts',
       'kind === proposal.kind && isSame',
       'kind === proposal.kind',
     ),
@@ -525,7 +525,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'repeat answered before the first is committed',
-      'node/proposals.ts',
+      'node/writes/proposals.ts',
       "this.#pending.become(pending, { state: 'repeating', term, first })\n",
       'this.#commitAsRepeat(pending, { id: first, timestampMs: 0 })\n',
     ),
@@ -535,7 +535,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'repeat not marked as a duplicate',
-      'node/proposals.ts',
+      'node/writes/proposals.ts',
       'const command = { ...id, timestampMs, duplicate: true }',
       'const command = { ...id, timestampMs, duplicate: false }',
     ),
@@ -545,7 +545,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'not_applied answered for a command that may be in a snapshot',
-      'node/outcomes.ts',
+      'node/writes/outcomes.ts',
       "if (pending.doubt === null) this.fail(pending, code, 'not_applied', sentence)",
       "if (pending.sequence > 0) this.fail(pending, code, 'not_applied', sentence)",
     ),
@@ -554,7 +554,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands without a key forwarded again after a reconnect',
-      'node/proposals.ts',
+      'node/writes/proposals.ts',
       'if (pending.key === null) continue',
       '',
     ),
@@ -564,7 +564,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'keyed command answered by its last entry instead of the first',
-      'node/proposals.ts',
+      'node/writes/proposals.ts',
       "if (pending === undefined || pending.stage.state === 'committed') continue",
       'if (pending === undefined) continue',
     ),
@@ -647,7 +647,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'command skipped that an application has applied',
-      'node/skipping.ts',
+      'node/writes/skipping.ts',
       'const problem = isForced ? null : problemOf(index, states)',
       'const problem = index < 0 ? problemOf(index, states) : null',
     ),
@@ -665,7 +665,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member answers for a command that it may still deliver',
-      'node/skipping.ts',
+      'node/writes/skipping.ts',
       'if (store.skips.holdOf(index)?.at.index !== heldAt) return',
       '',
     ),
@@ -684,7 +684,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands delivered before it is known what is skipped',
-      'node/readers.ts',
+      'node/applying/readers.ts',
       'if (this.isCaughtUp) this.#deliverThrough(store.appliedIndex)',
       'this.#deliverThrough(store.appliedIndex)',
     ),
@@ -704,7 +704,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'acquired before the application has caught up',
-      'node/events.ts',
+      'node/status/events.ts',
       "this.#acquiredTerm === null && this.#core.appliedIndex('application') >= role.noopIndex",
       'this.#acquiredTerm === null',
     ),
@@ -714,7 +714,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'lost event not sent',
-      'node/events.ts',
+      'node/status/events.ts',
       "this.#acquiredTerm = null\n      tell('lost')",
       'this.#acquiredTerm = null',
     ),
@@ -736,7 +736,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'read before the application has shown what it holds',
-      'node/reads.ts',
+      'node/reads/reads.ts',
       'if (confirmation === null) return\n',
       'if (confirmation !== undefined) return\n',
     ),
@@ -791,7 +791,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'append not synced',
-      'storage/log.ts',
+      'storage/log/log.ts',
       'await this.#put(bytes, position.offset)\n    await this.#file.sync()',
       'await this.#put(bytes, position.offset)',
     ),
@@ -800,7 +800,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'term and vote not synced',
-      'storage/slot-file.ts',
+      'storage/small-files/slot-file.ts',
       'await this.#file.sync().catch(neverAgain)\n    this.#doubled',
       'this.#doubled',
     ),
@@ -808,7 +808,12 @@ export const plantedBugs: readonly PlantedBug[] = [
       'test/storage/slot-file.test.ts: a value that an opened file returns is durable, even if the last sync had failed',
   },
   {
-    ...bug('metafile slot reused', 'storage/slot-file.ts', 'this.#newest.number === 0 ? 1 : 0', 'this.#newest.number'),
+    ...bug(
+      'metafile slot reused',
+      'storage/small-files/slot-file.ts',
+      'this.#newest.number === 0 ? 1 : 0',
+      'this.#newest.number',
+    ),
     directed: 'test/storage/slot-file.test.ts: writes alternate between the slots, and the newest value is read',
   },
   {
@@ -823,21 +828,21 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'torn tail accepted',
-      'storage/segment.ts',
+      'storage/log/segment.ts',
       'return crc32(content) === header.contentChecksum ? content : null',
       'return content',
     ),
     directed: 'test/storage/recovery.test.ts: is cut off durably and reported',
   },
   {
-    ...bug('torn tail left behind', 'storage/recover-log.ts', 'if (torn) await cut(disk, directory, torn)', ''),
+    ...bug('torn tail left behind', 'storage/log/recover-log.ts', 'if (torn) await cut(disk, directory, torn)', ''),
     directed:
       'test/storage/recovery.test.ts: a torn batch that was cut off does not return when the log continues in the next segment',
   },
   {
     ...bug(
       'corrupt record truncated as torn',
-      'storage/recover-log.ts',
+      'storage/log/recover-log.ts',
       'if (bad.mark && isBefore(log.torn.at, bad.mark)) {',
       'if (bad.mark && isBefore(bad.mark, log.torn.at)) {',
     ),
@@ -846,21 +851,21 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'last batch trusted from the page cache',
-      'storage/recover-log.ts',
+      'storage/log/recover-log.ts',
       'await makeCertain(disk, directory, log)',
       '',
     ),
     directed: 'test/storage/append.test.ts: every pending and later save rejects after a failed',
   },
   {
-    ...bug('name of a new file not synced', 'storage/disk.ts', 'await disk.syncDirectory(directory)', ''),
+    ...bug('name of a new file not synced', 'storage/disk/disk.ts', 'await disk.syncDirectory(directory)', ''),
     directed: 'test/storage/slot-file.test.ts: crashes while a slot file is being opened never lose its newest value',
   },
 
   {
     ...bug(
       'mark written too early',
-      'storage/log.ts',
+      'storage/log/log.ts',
       'position, mark: this.#durableEnd, records, firstIndex })',
       'position, mark: { ...position, offset: position.offset + bytes.length }, records, firstIndex })',
     ),
@@ -869,7 +874,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'new file named before its content is synced',
-      'storage/disk.ts',
+      'storage/disk/disk.ts',
       'await fill(file)\n    await file.sync()',
       'await fill(file)',
     ),
@@ -972,7 +977,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'store captured after the application has answered',
-      'node/snapshot-taker.ts',
+      'node/disk/snapshot-taker.ts',
       'const copy = encodeStore(store.copy(), this.#core.nextTurn)',
       'await application\n    const copy = encodeStore(store.copy(), this.#core.nextTurn)',
     ),
@@ -981,7 +986,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'snapshot named for an earlier entry',
-      'node/snapshot-taker.ts',
+      'node/disk/snapshot-taker.ts',
       'const metadata = this.#describe(appliedIndex)',
       'const metadata = this.#describe(Math.max(appliedIndex - 1, 1))',
     ),
@@ -1017,7 +1022,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'log kept after its snapshot has replaced it',
-      'storage/recover-snapshots.ts',
+      'storage/snapshots/recover-snapshots.ts',
       'return snapshot === null || contents.termAt(snapshot.index) === snapshot.term',
       'return true',
     ),
@@ -1026,7 +1031,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'segment removed that still holds entries',
-      'storage/log.ts',
+      'storage/log/log.ts',
       'this.#wantedFrom = position.segment',
       'this.#wantedFrom = position.segment + 1',
     ),
@@ -1036,7 +1041,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'segments never removed',
-      'storage/log.ts',
+      'storage/log/log.ts',
       'for (; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {',
       'for (; this.#firstSegment < 0; this.#firstSegment++) {',
     ),
@@ -1046,12 +1051,12 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bugs('segments removed from the end', [
       [
-        'storage/log.ts',
+        'storage/log/log.ts',
         'for (; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {',
         'for (const first = this.#firstSegment; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {',
       ],
       [
-        'storage/log.ts',
+        'storage/log/log.ts',
         'segmentName(this.#firstSegment)',
         'segmentName(first + this.#wantedFrom - 1 - this.#firstSegment)',
       ],
@@ -1062,7 +1067,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'name of a snapshot not synced',
-      'storage/snapshot-store.ts',
+      'storage/snapshots/snapshot-store.ts',
       'await disk.syncDirectory(directory).catch((error: unknown) => {\n        throw failed(error)\n      })',
       'void failed',
     ),
@@ -1071,7 +1076,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'newest snapshot is the one that was named last',
-      'storage/snapshot-store.ts',
+      'storage/snapshots/snapshot-store.ts',
       'if (this.#stored.at(-1) === lastIncluded) this.#newest = verified',
       'this.#newest = verified',
     ),
@@ -1080,17 +1085,17 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bugs('corrupt snapshot accepted', [
       [
-        'storage/snapshot-file.ts',
+        'storage/snapshots/snapshot-file.ts',
         'if (crc32(content, beforeContent) !== stored) throw chunkDamaged(this.#offset)',
         '',
       ],
       [
-        'storage/snapshot-file.ts',
+        'storage/snapshots/snapshot-file.ts',
         'if (readU32(yield checksumBytes, 0) !== checksum)',
         'if ((yield checksumBytes).length === 0)',
       ],
       [
-        'storage/snapshot-file.ts',
+        'storage/snapshots/snapshot-file.ts',
         'if (crc32(chunk.subarray(4)) !== readU32(chunk, 0)) throw chunkDamaged(offset)',
         '',
       ],
@@ -1100,27 +1105,27 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bugs('transfer continues with another file, and is not verified', [
       [
-        'node/installation.ts',
+        'node/disk/installation.ts',
         'isDeepStrictEqual(current.file, file)',
         'isDeepStrictEqual({ ...current.file, checksum: file.checksum }, file)',
       ],
       [
-        'storage/snapshot-store.ts',
+        'storage/snapshots/snapshot-store.ts',
         'isDeepStrictEqual(current.file, file)',
         'isDeepStrictEqual({ ...current.file, checksum: file.checksum }, file)',
       ],
       [
-        'storage/snapshot-file.ts',
+        'storage/snapshots/snapshot-file.ts',
         'if (crc32(content, beforeContent) !== stored) throw chunkDamaged(this.#offset)',
         '',
       ],
       [
-        'storage/snapshot-file.ts',
+        'storage/snapshots/snapshot-file.ts',
         'if (readU32(yield checksumBytes, 0) !== checksum)',
         'if ((yield checksumBytes).length === 0)',
       ],
       [
-        'storage/incoming-snapshot.ts',
+        'storage/snapshots/incoming-snapshot.ts',
         'isDeepStrictEqual(verified.file, this.file)',
         'isDeepStrictEqual({ ...verified.file, checksum: this.file.checksum }, this.file)',
       ],
@@ -1130,7 +1135,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'chunks accepted at any offset',
-      'node/installation.ts',
+      'node/disk/installation.ts',
       'if (length === 0 || offset !== transfer.receivedBytes || offset + length > file.sizeBytes) return',
       'if (length === 0 || transfer.receivedBytes + length > file.sizeBytes) return',
     ),
@@ -1188,7 +1193,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'proposals repeated that a snapshot may hold',
-      'node/proposals.ts',
+      'node/writes/proposals.ts',
       "this.#outcomes.fail(pending, 'leadership-lost', 'unknown', sentence)",
       'void sentence\n        this.#queue(pending, nowMs)',
     ),
@@ -1198,7 +1203,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'results invented for commands in a snapshot',
-      'node/proposals.ts',
+      'node/writes/proposals.ts',
       'if (key === null) this.#outcomes.resultUnknown(pending, why)',
       'if (key === null) this.#outcomes.answerResult(pending, stage.command, { ok: true, why })',
     ),
@@ -1237,7 +1242,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'write to a full disk taken for complete',
-      'storage/log.ts',
+      'storage/log/log.ts',
       'await this.#options.space.retry(error, bytes.length, () => this.#file.write(bytes, offset))',
       'void error',
     ),
@@ -1246,7 +1251,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'full disk taken for a fatal error',
-      'storage/space.ts',
+      'storage/disk/space.ts',
       'if (!isDiskFull(error)) throw error\n    this.#needs++',
       'if (error) throw error\n    this.#needs++',
     ),
@@ -1255,7 +1260,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'waiting write not repeated when there is room',
-      'storage/space.ts',
+      'storage/disk/space.ts',
       'for (const wake of woken) wake()',
       'for (const wake of woken.slice(1)) wake()',
     ),
@@ -1264,7 +1269,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'failed sync of a snapshot overlooked',
-      'storage/snapshot-store.ts',
+      'storage/snapshots/snapshot-store.ts',
       'throw this.#options.failed(error)',
       "throw new StorageFullError('Cannot take a snapshot', { cause: error })",
     ),
@@ -1275,7 +1280,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member with an emptied disk accepted',
-      'node/known-peers.ts',
+      'node/members/known-peers.ts',
       'const what = this.#otherDirectory(known, shown) ?? this.#lessThanBefore',
       'const what = this.#lessThanBefore',
     ),
@@ -1285,7 +1290,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member with an older copy of its directory accepted',
-      'node/known-peers.ts',
+      'node/members/known-peers.ts',
       'if (then === null || then === run.id) return null',
       'if (then !== undefined) return null',
     ),
@@ -1295,7 +1300,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member with an older term accepted',
-      'node/known-peers.ts',
+      'node/members/known-peers.ts',
       'if (shown.currentTerm < known.currentTerm)',
       'if (shown.currentTerm < 0)',
     ),
@@ -1305,7 +1310,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member without its acknowledged entries accepted',
-      'node/known-peers.ts',
+      'node/members/known-peers.ts',
       'if (shown.lastIndex < index)',
       'if (shown.lastIndex < 0)',
     ),
@@ -1315,7 +1320,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member accepted before its identity is saved',
-      'node/known-peers.ts',
+      'node/members/known-peers.ts',
       'await this.#remember(id, standing).durable\n',
       'void this.#remember(id, standing).durable\n',
     ),
@@ -1336,7 +1341,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'application receives entries beyond the commit index',
-      'node/readers.ts',
+      'node/applying/readers.ts',
       'delivery?.commit(index)',
       'delivery?.commit(this.#core.raft.log.lastIndex)',
     ),
@@ -1381,14 +1386,14 @@ export const plantedBugs: readonly PlantedBug[] = [
 
   // Moved machines, and several clusters with one name
   {
-    ...bug('moved members never dialled', 'node/rivals.ts', 'options.transport.dialAt(id, peerAddress)', '{}'),
+    ...bug('moved members never dialled', 'node/members/rivals.ts', 'options.transport.dialAt(id, peerAddress)', '{}'),
     directed:
       'test/whole-node/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
   },
   {
     ...bug(
       'clusters accept writes side by side',
-      'node/rivals.ts',
+      'node/members/rivals.ts',
       'return other.hasQuorum && isStronger(other, this.#strength)',
       'return false',
     ),
@@ -1397,13 +1402,13 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bugs('two founders win the same members', [
       [
-        'storage/newcomer-file.ts',
+        'storage/small-files/newcomer-file.ts',
         'if (founder === this.#founder) return this.#incarnation',
         'return this.#incarnation',
       ],
       ['founding/search.ts', 'if (this.#founding !== null && this.#founding.by !== founder)', 'if (founder === null)'],
       // The losing cluster would give way, which hides the bug.
-      ['node/rivals.ts', 'return other.hasQuorum && isStronger(other, this.#strength)', 'return false'],
+      ['node/members/rivals.ts', 'return other.hasQuorum && isStronger(other, this.#strength)', 'return false'],
     ]),
     directed:
       'test/founding/search.test.ts: two machines with the NODE_ID of the founder found at most one cluster, whichever of them the others reach',
@@ -1411,7 +1416,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'smaller of two clusters continues',
-      'node/rivals.ts',
+      'node/members/rivals.ts',
       'if (other.voters !== own.voters) return other.voters > own.voters',
       'if (other.voters !== own.voters) return other.voters < own.voters',
     ),
@@ -1420,7 +1425,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'both of two clusters give way',
-      'node/rivals.ts',
+      'node/members/rivals.ts',
       'if (other.after.index !== own.after.index) return other.after.index > own.after.index',
       'if (other.after.index !== own.after.index) return true',
     ),
@@ -1428,8 +1433,16 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     ...bugs('silent cluster still stops the other one', [
-      ['node/rivals.ts', 'place.found !== null && nowMs - place.found.heardMs < this.#holdMs', 'place.found !== null'],
-      ['node/rivals.ts', 'hasQuorum: nowMs - quorumMs < this.#holdMs || isStarting', 'hasQuorum: true || isStarting'],
+      [
+        'node/members/rivals.ts',
+        'place.found !== null && nowMs - place.found.heardMs < this.#holdMs',
+        'place.found !== null',
+      ],
+      [
+        'node/members/rivals.ts',
+        'hasQuorum: nowMs - quorumMs < this.#holdMs || isStarting',
+        'hasQuorum: true || isStarting',
+      ],
     ]),
     directed: 'test/whole-node/rivals.test.ts: and continues when that one is silent',
   },

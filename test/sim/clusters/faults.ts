@@ -213,8 +213,8 @@ export class Faults {
   #setBack(machine: Machine, random: Random): void {
     const image = this.#images.get(machine)
     if (image === undefined || !this.#mayLose(machine)) return
-    // The other members cannot detect a copy that was made during the newest run (node/known-peers.ts). It counts as a
-    // disk that lies.
+    // The other members cannot detect a copy that was made during the newest run (node/members/known-peers.ts). It
+    // counts as a disk that lies.
     if (!image.isLone && image.owner === machine.owner) return
     this.#takeDown(machine, random, () => machine.losePower())
     machine.disk.setBack(image.disk)

@@ -1,17 +1,17 @@
-// The first start of a node, as in src/first-start.ts: the production code asks the addresses in MEMBERS until the node
-// has found its cluster, or may found it.
+// The first start of a node, as in src/sidecar/first-start.ts: the production code asks the addresses in MEMBERS until
+// the node has found its cluster, or may found it.
 
 import { formatAddress } from '../../../src/config/address.ts'
 import { emptyState } from '../../../src/founding/empty-state.ts'
 import { answerAsMember } from '../../../src/founding/member.ts'
 import { Search } from '../../../src/founding/search.ts'
 import type { Clock } from '../../../src/node/ports.ts'
-import type { Answer, Introduction } from '../../../src/peers/introduction.ts'
+import type { Answer, Introduction } from '../../../src/peers/introductions/introduction.ts'
 import type { Configuration } from '../../../src/raft/configuration.ts'
-import type { Disk } from '../../../src/storage/disk.ts'
-import type { Identity } from '../../../src/storage/metafile.ts'
-import { NewcomerFile } from '../../../src/storage/newcomer-file.ts'
-import { prepareLog, type WantedIdentity } from '../../../src/storage/open-directory.ts'
+import { prepareLog, type WantedIdentity } from '../../../src/storage/directory/open-directory.ts'
+import type { Disk } from '../../../src/storage/disk/disk.ts'
+import type { Identity } from '../../../src/storage/small-files/metafile.ts'
+import { NewcomerFile } from '../../../src/storage/small-files/newcomer-file.ts'
 import type { Owner, World } from '../world/world.ts'
 import { clusterName, segmentBytes } from './machine.ts'
 import { randomId } from './random-id.ts'

@@ -14,9 +14,9 @@ import {
   type Refusal,
   refuseLostData,
   refuseWaiting,
-} from '../../../src/peers/handshake.ts'
-import type { Answer, Introduction } from '../../../src/peers/introduction.ts'
-import { LostDataCheck } from '../../../src/peers/lost-data-check.ts'
+} from '../../../src/peers/handshake/handshake.ts'
+import { LostDataCheck } from '../../../src/peers/handshake/lost-data-check.ts'
+import type { Answer, Introduction } from '../../../src/peers/introductions/introduction.ts'
 import type { Member } from '../../../src/raft/configuration.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
 import type { Random } from '../world/random.ts'

@@ -1,5 +1,5 @@
 // One machine: its address, disk, clock and application, and the processes of its node. A process begins like
-// src/sidecar.ts: with an empty directory, it first finds or founds its cluster.
+// src/sidecar/sidecar.ts: with an empty directory, it first finds or founds its cluster.
 
 import { isDeepStrictEqual } from 'node:util'
 import { newestVersion } from '../../../src/cluster-version.ts'
@@ -10,11 +10,11 @@ import { answerAsMember } from '../../../src/founding/member.ts'
 import { RaftNode } from '../../../src/node/node.ts'
 import type { Clock } from '../../../src/node/ports.ts'
 import { type Configuration, nodeName } from '../../../src/raft/configuration.ts'
-import { Cursor } from '../../../src/storage/cursor.ts'
-import { KnownPeersFile } from '../../../src/storage/known-peers.ts'
-import { beginningOf, isFounded, type WantedIdentity } from '../../../src/storage/open-directory.ts'
-import { encodeEntry } from '../../../src/storage/record.ts'
-import { ResultsFile } from '../../../src/storage/results-file.ts'
+import { beginningOf, isFounded, type WantedIdentity } from '../../../src/storage/directory/open-directory.ts'
+import { encodeEntry } from '../../../src/storage/log/record.ts'
+import { Cursor } from '../../../src/storage/small-files/cursor.ts'
+import { KnownPeersFile } from '../../../src/storage/small-files/known-peers.ts'
+import { ResultsFile } from '../../../src/storage/small-files/results-file.ts'
 import { type DurableStorage, openStorage } from '../../../src/storage/storage.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 import { epochMs, MachineClock } from '../world/clock.ts'

@@ -1,16 +1,16 @@
 // Runs `restore` and `recover` with the production code, as an operator does. Some runs use `--force` although other
 // nodes object, because an operator cannot always tell whether the other machines are lost or only unreachable.
 
-import { nothing } from '../../../src/cli/new-cluster.ts'
+import { nothing } from '../../../src/cli/offline/new-cluster.ts'
 import { exitCodes, FatalError, messageOf, SnapshotError } from '../../../src/errors.ts'
 import { beginningAfter } from '../../../src/founding/beginning.ts'
 import { type Asked, considerOthers } from '../../../src/founding/others.ts'
 import { recoveryOf } from '../../../src/founding/recovery.ts'
 import type { EntryId } from '../../../src/raft/entry.ts'
-import { createDurably, type Disk } from '../../../src/storage/disk.ts'
-import { checkBackup, type RestoreOptions, restoreDirectory } from '../../../src/storage/restore-directory.ts'
-import { OpenSnapshot } from '../../../src/storage/stored-snapshot.ts'
-import { openSurvivor } from '../../../src/storage/survivor.ts'
+import { checkBackup, type RestoreOptions, restoreDirectory } from '../../../src/storage/directory/restore-directory.ts'
+import { openSurvivor } from '../../../src/storage/directory/survivor.ts'
+import { createDurably, type Disk } from '../../../src/storage/disk/disk.ts'
+import { OpenSnapshot } from '../../../src/storage/snapshots/stored-snapshot.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner, World } from '../world/world.ts'

@@ -1,4 +1,5 @@
-// What the members of a fleet must become without any operator. This is written apart from src/node/voter-plan.ts.
+// What the members of a fleet must become without any operator. This is written apart from
+// src/node/members/voter-plan.ts.
 
 import type { Configuration } from '../../../src/raft/configuration.ts'
 import type { Member } from '../member.ts'

@@ -2,9 +2,9 @@
 
 import { loadConfig, newPeerSecret } from '../../../src/config/config.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import { encodeMessage } from '../../../src/peers/codec.ts'
-import { frame } from '../../../src/peers/frames.ts'
-import { controlTypes, packHeader } from '../../../src/peers/header.ts'
+import { encodeMessage } from '../../../src/peers/wire/codec.ts'
+import { frame } from '../../../src/peers/wire/frames.ts'
+import { controlTypes, packHeader } from '../../../src/peers/wire/header.ts'
 import type { Member } from '../member.ts'
 import { calmProfile, Scene } from '../scene.ts'
 

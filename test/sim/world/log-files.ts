@@ -9,7 +9,7 @@ import {
   logIdentity,
   segmentHeaderBytes,
   segmentNumber,
-} from '../../../src/storage/segment.ts'
+} from '../../../src/storage/log/segment.ts'
 import type { SimDisk } from './disk.ts'
 import type { Inode } from './inode.ts'
 

@@ -2,8 +2,8 @@
 // the damage, or where the bit does not matter. It leaves out entries that are not marked as durable yet, because their
 // damage looks like a torn write.
 
-import { isBefore, type Position, segmentHeaderBytes } from '../../../src/storage/segment.ts'
-import { snapshotHeaderBytes } from '../../../src/storage/snapshot-file.ts'
+import { isBefore, type Position, segmentHeaderBytes } from '../../../src/storage/log/segment.ts'
+import { snapshotHeaderBytes } from '../../../src/storage/snapshots/snapshot-file.ts'
 import type { SimDisk } from './disk.ts'
 import type { Inode } from './inode.ts'
 import { batchesOf, logIdentityOf, segmentsOf } from './log-files.ts'

@@ -1,0 +1,181 @@
+// Reads the body of a request, byte for byte and bounded. It reads the stream directly, because Fastify's body parsing
+// is slower.
+
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { Static, TObject } from 'typebox'
+import { jsonProblem } from '../../json.ts'
+import { validatorOf } from '../../schema.ts'
+import { Refusal } from '../http/problem.ts'
+import type { ApiContext } from '../options.ts'
+import type { BodyBudget, BodyLease } from './body-budget.ts'
+
+/** Makes Fastify pass requests on without reading their bodies. */
+export function keepBodiesUnread(app: FastifyInstance): void {
+  for (const method of ['POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS']) {
+    app.addHttpMethod(method, { hasBody: false, overrideExisting: true })
+  }
+}
+
+/** Type of a body, from the header content-type. `form`: curl sends it by default. `none`: the header is missing. */
+export type BodyType = 'json' | 'bytes' | 'lines' | 'text' | 'form' | 'other' | 'none'
+
+/** Resolves with the complete body of a proposal, in the turn of the event loop in which its last byte arrives. */
+export function readProposal(
+  { raw }: FastifyRequest,
+  { node, bodies, pace, maxCommandBytes }: ApiContext,
+  limitBytes = maxCommandBytes,
+  tooLarge = () => commandTooLarge('The command', maxCommandBytes),
+): Promise<Buffer> {
+  const announcedBytes = Number(raw.headers['content-length'] ?? 0)
+  return new Promise((resolve, reject) => {
+    // Other proposals may have used up the limits while this body arrived.
+    const take = (body: Buffer) => {
+      const refusal = node.admit(body.length)
+      if (refusal === null) resolve(body)
+      else reject(refusal)
+    }
+    if (announcedBytes > limitBytes) throw tooLarge()
+    // If there is room in this turn, reading begins synchronously. Node would otherwise buffer the body first, which is
+    // slower.
+    const isTaken = pace.take(announcedBytes, () => {
+      const refusal = node.admit(announcedBytes)
+      if (refusal === null) readBody(raw, limitBytes, tooLarge, bodies, take, reject)
+      else reject(refusal)
+    })
+    if (!isTaken) throw new Refusal('too-many-proposals', 'Too many commands arrive at once: try again later.')
+  })
+}
+
+const maxSmallBodyBytes = 4_096
+
+/**
+ * Resolves with the parameters in a small body. A missing body is an empty object. `form` is an example for the error
+ * message.
+ */
+export async function readParameters<Schema extends TObject>(
+  { raw }: FastifyRequest,
+  { bodies }: ApiContext,
+  schema: Schema,
+  form: string,
+  limitBytes = maxSmallBodyBytes,
+): Promise<Static<Schema>> {
+  const type = bodyTypeOf(raw.headers)
+  const body = await new Promise<Buffer>((resolve, reject) =>
+    readBody(raw, limitBytes, () => notSmall(limitBytes), bodies, resolve, reject),
+  )
+  if (body.length > 0 && type !== 'json' && type !== 'form')
+    throw unsupported(raw.headers, 'the parameters as application/json')
+  const problem = body.length === 0 ? null : jsonProblem(body)
+  if (problem !== null) throw new Refusal('invalid-parameter', `The body ${problem}.`)
+  const parameters: unknown = body.length === 0 ? {} : JSON.parse(body.toString())
+  if (validatorOf(schema).Check(parameters)) return parameters as Static<Schema>
+  throw new Refusal('invalid-parameter', `The body does not have the form ${form}.`)
+}
+
+/** Throws Refusal when the request has a body, because its client expects an effect of that body. */
+export function refuseBody(headers: IncomingHttpHeaders): void {
+  const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
+  if (hasBody) throw new Refusal('invalid-parameter', 'This request takes no body: send it without one.')
+}
+
+/**
+ * Calls `resolve` with the body, or `reject` with a Refusal. A refused body is read to its end and dropped, because the
+ * client reads the answer only after it has sent everything. When the request breaks off, neither is called, because no
+ * client is left to answer.
+ */
+function readBody(
+  request: IncomingMessage,
+  limitBytes: number,
+  tooLarge: () => Refusal,
+  bodies: BodyBudget,
+  resolve: (body: Buffer) => void,
+  reject: (error: unknown) => void,
+): void {
+  const announcedBytes = Number(request.headers['content-length'])
+  const chunks: Buffer[] = []
+  let sizeBytes = 0
+  let lease: BodyLease | null = null
+  const take = (chunk: Buffer) => {
+    sizeBytes += chunk.length
+    try {
+      if (sizeBytes > limitBytes) throw tooLarge()
+      // Most bodies are complete in their first chunk, and are used at once.
+      if (sizeBytes !== announcedBytes) {
+        lease ??= openLease(request, bodies)
+        lease.add(chunk.length)
+      }
+      chunks.push(chunk)
+    } catch (error) {
+      lease?.close()
+      chunks.length = 0
+      request.off('data', take).resume()
+      reject(error)
+    }
+  }
+  request.on('data', take)
+  request.on('end', () => {
+    lease?.close()
+    // Node's parser gives each chunk its own memory, so a command that lives long keeps no read buffer alive.
+    resolve(chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks))
+  })
+}
+
+/** Lasts until the request has ended or broken off. */
+function openLease(request: IncomingMessage, bodies: BodyBudget): BodyLease {
+  const lease = bodies.open()
+  request.once('close', () => lease.close())
+  return lease
+}
+
+/** Throws Refusal when the body is compressed. */
+export function bodyTypeOf({
+  'content-type': contentType,
+  'content-encoding': encoding = 'identity',
+}: IncomingHttpHeaders): BodyType {
+  if (encoding !== 'identity') {
+    throw new Refusal(
+      'unsupported-media-type',
+      `The body has the content-encoding ${JSON.stringify(encoding)}: send it without encoding.`,
+    )
+  }
+  if (contentType === undefined) return 'none'
+  if (contentType === 'application/json') return 'json'
+  const [essence = '', ...parameters] = contentType.toLowerCase().split(';')
+  const type = bodyTypes[essence.trim()] ?? 'other'
+  return type === 'bytes' || parameters.every(saysUtf8) ? type : 'other'
+}
+
+const bodyTypes: Readonly<Record<string, BodyType>> = {
+  'application/json': 'json',
+  'application/octet-stream': 'bytes',
+  'application/x-ndjson': 'lines',
+  'application/ndjson': 'lines',
+  'application/jsonl': 'lines',
+  'application/jsonlines': 'lines',
+  'application/x-jsonlines': 'lines',
+  'application/x-www-form-urlencoded': 'form',
+  'text/plain': 'text',
+}
+
+function saysUtf8(parameter: string): boolean {
+  const [name = '', value = ''] = parameter.split('=')
+  return name.trim() !== 'charset' || /^\s*"?utf-?8"?\s*$/.test(value)
+}
+
+function notSmall(limitBytes: number): Refusal {
+  const detail = `The body is larger than ${limitBytes} bytes, which this path never needs.`
+  return new Refusal('invalid-parameter', detail)
+}
+
+/** `what` is the subject of the message. */
+export function commandTooLarge(what: string, maxCommandBytes: number): Refusal {
+  const limit = `MAX_COMMAND_BYTES, which is ${maxCommandBytes}`
+  return new Refusal('command-too-large', `${what} is larger than ${limit}: send it in parts, or a reference to it.`)
+}
+
+/** `wanted` follows "send". */
+export function unsupported({ 'content-type': contentType }: IncomingHttpHeaders, wanted: string): Refusal {
+  const what = contentType === undefined ? 'no content-type' : `the content-type ${JSON.stringify(contentType)}`
+  return new Refusal('unsupported-media-type', `The body has ${what}: send ${wanted}.`)
+}

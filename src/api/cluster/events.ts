@@ -1,0 +1,177 @@
+// GET /v1/events: leader, membership, snapshot and health of this node, as server-sent events. The clients share one
+// subscription and one timer for the health checks. Both exist only while there are clients. A client that does not
+// read is disconnected. When it reconnects, it gets the current state first.
+
+import { Readable } from 'node:stream'
+import { type Static, Type } from 'typebox'
+import type { NodeChange } from '../../node/contract.ts'
+import { beginCall } from '../commands/barrier.ts'
+import { eventText, heartbeat, heartbeatMs, opening, sendEvents } from '../http/event-stream.ts'
+import { type AddRoute, eventStream } from '../http/route.ts'
+import {
+  Checks,
+  ConfiguredMembers,
+  LeaderOrNone,
+  orNull,
+  Sentence,
+  SnapshotOrNone,
+  WaitQuery,
+} from '../http/schemas.ts'
+import type { ApiContext, ApiOptions } from '../options.ts'
+import { checksOf } from './health.ts'
+
+const healthIntervalMs = 250
+/** Room for two lists of 300 members with the longest names and addresses. */
+const maxQueuedBytes = 256 * 1024
+
+export const Events = Type.Object({
+  leader: Type.Object({ leader: LeaderOrNone, term: Type.Integer() }, { $id: 'LeaderEvent' }),
+  membership: Type.Object(
+    {
+      index: orNull(Type.Integer(), 'Index of the entry that changed the membership; null in the first event'),
+      members: ConfiguredMembers,
+    },
+    { $id: 'MembershipEvent' },
+  ),
+  snapshot: Type.Object(
+    {
+      snapshot: SnapshotOrNone,
+      /** The leader that sent it; null: it was taken on this node. */
+      installedFrom: Sentence,
+    },
+    { $id: 'SnapshotEvent' },
+  ),
+  health: Type.Object({ ready: Type.Boolean(), checks: Checks }, { $id: 'HealthEvent' }),
+})
+export type Events = Static<typeof Events>
+
+export function addEvents(route: AddRoute, context: ApiContext): void {
+  const { node } = context
+  const events = new NodeEvents(context)
+  route(
+    'GET /v1/events',
+    {
+      id: 'events',
+      tag: 'cluster',
+      summary: 'Stream the changes of leader, membership, snapshot and health',
+      description:
+        'The current state of each comes first, then every change. A client that does not read is disconnected.',
+      query: WaitQuery,
+      headers: ['raft-min-index'],
+      answers: { 200: { description: 'A stream without end', content: eventStream(Events.properties) } },
+      problems: ['too-many-streams'],
+      hasHead: false,
+    },
+    async (request, reply) => {
+      await beginCall(node, request)
+      return sendEvents(reply, events.open(), context)
+    },
+  )
+}
+
+type Parts = Pick<ApiOptions, 'node' | 'problems'>
+
+export class NodeEvents {
+  readonly #parts: Parts
+  readonly #listeners = new Set<Readable>()
+  #stop: (() => void) | null = null
+  #health = ''
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /**
+   * A stream that begins with the current state. It misses no change, because it subscribes in the same turn in which
+   * it reads the state.
+   */
+  open(): Readable {
+    const stream = new Readable({
+      highWaterMark: maxQueuedBytes,
+      read() {},
+      destroy: (error, done) => {
+        this.#leave(stream)
+        done(error)
+      },
+    })
+    this.#listeners.add(stream)
+    this.#stop ??= this.#start()
+    const status = this.#parts.node.status()
+    tell(stream, opening)
+    tell(stream, textOf('leader', { leader: status.leader, term: status.term }))
+    tell(stream, textOf('membership', { index: null, members: [...status.configuration.members] }))
+    tell(stream, textOf('snapshot', { snapshot: status.snapshot, installedFrom: null }))
+    tell(stream, this.#health)
+    return stream
+  }
+
+  #start(): () => void {
+    this.#health = this.#healthText()
+    const unsubscribe = this.#parts.node.subscribe((change) => {
+      const text = changeText(change)
+      if (text !== null) this.#tellAll(text)
+    })
+    let silentMs = 0
+    const timer = setInterval(() => {
+      this.#checkHealth()
+      silentMs += healthIntervalMs
+      if (silentMs < heartbeatMs) return
+      silentMs = 0
+      this.#tellAll(heartbeat)
+    }, healthIntervalMs)
+    timer.unref()
+    return () => {
+      clearInterval(timer)
+      unsubscribe()
+    }
+  }
+
+  #checkHealth(): void {
+    const text = this.#healthText()
+    if (text === this.#health) return
+    this.#health = text
+    this.#tellAll(text)
+  }
+
+  #healthText(): string {
+    const checks = checksOf(this.#parts.problems())
+    return textOf('health', { ready: checks.every(({ ok }) => ok), checks })
+  }
+
+  #tellAll(text: string): void {
+    for (const stream of this.#listeners) tell(stream, text)
+  }
+
+  #leave(stream: Readable): void {
+    this.#listeners.delete(stream)
+    if (this.#listeners.size > 0) return
+    this.#stop?.()
+    this.#stop = null
+  }
+}
+
+function tell(stream: Readable, text: string): void {
+  if (stream.readableLength + text.length > maxQueuedBytes) stream.destroy()
+  else if (!stream.destroyed) stream.push(text)
+}
+
+function textOf<Name extends keyof Events>(name: Name, data: Events[Name]): string {
+  return eventText(name, JSON.stringify(data))
+}
+
+/** Null: not an event of the API. */
+function changeText(change: NodeChange): string | null {
+  switch (change.type) {
+    case 'leader':
+      return textOf('leader', { leader: change.leader, term: change.term })
+    case 'membership':
+      return textOf('membership', { index: change.index, members: [...change.configuration.members] })
+    case 'snapshot':
+      return textOf('snapshot', { snapshot: change.snapshot, installedFrom: change.installedFrom })
+    // The application gets this change through its hook.
+    case 'leadership':
+      return null
+    default:
+      return change satisfies never
+  }
+}

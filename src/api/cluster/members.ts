@@ -1,0 +1,287 @@
+// The members of the cluster, and changes to them. Every node accepts a change and passes it to the leader.
+
+import type { FastifyRequest } from 'fastify'
+import { type Static, Type } from 'typebox'
+import { parseAddress } from '../../config/address.ts'
+import type { MemberStatus, MembershipChange, UnreachedMember } from '../../node/contract.ts'
+import type { voterLimits } from '../../raft/configuration.ts'
+import { readParameters, refuseBody } from '../bodies/body.ts'
+import { beginCall } from '../commands/barrier.ts'
+import { type Code, Refusal } from '../http/problem.ts'
+import { type AddRoute, json } from '../http/route.ts'
+import {
+  ApplicationOrNone,
+  ConfiguredMembers,
+  closed,
+  DiskResponse,
+  FoundCluster,
+  flag,
+  MaxVoters,
+  MemberRole,
+  orNull,
+  Sentence,
+  Timeout,
+  WaitQuery,
+} from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+
+export const MemberResponse = Type.Object({
+  id: Type.String(),
+  peerAddress: Type.String(),
+  role: MemberRole,
+  self: Type.Boolean(),
+  leader: Type.Boolean(),
+  zone: Type.Optional(orNull(Type.String(), 'Its ZONE; null when it has none, and until it has reported')),
+  lostSince: Type.Optional(
+    orNull(
+      Type.String({ format: 'date-time' }),
+      'When the leader declared it lost, after a minute without contact. It leaves the list a day later. Null for a voter, and for a member that is present',
+    ),
+  ),
+  reachable: Type.Boolean({
+    description:
+      'Whether it has answered this node within about the last second. If the two need no connection, whether it answers the leader',
+  }),
+  reachesBack: Type.Boolean({ description: 'Whether its own connection to this node works' }),
+  since: orNull(
+    Type.String({ format: 'date-time' }),
+    'When `reachable` changed last; null for this node, and when it is unknown',
+  ),
+  appUrl: orNull(
+    Type.String(),
+    'URL at which clients reach its application; null when it has none, or while it is unknown',
+  ),
+  clockAheadMs: orNull(Type.Number(), "How far its wall clock is ahead of the quorum's; null while it is unknown"),
+  refusal: orNull(Type.String(), "Why this node and the member refuse each other's connections"),
+  matchIndex: orNull(Type.Integer(), 'Index through which its log matches that of the leader; null without a leader'),
+  lag: orNull(Type.Integer(), 'Number of entries that its log lacks'),
+  lagMs: orNull(Type.Number(), 'Age of its log'),
+  snapshotPercent: orNull(Type.Integer(), 'How much of a snapshot it has received; null while it receives none'),
+  report: Type.Union(
+    [
+      Type.Object({
+        version: Type.String({ description: 'Its release' }),
+        settings: Type.Record(Type.String(), Type.String(), {
+          description: 'Its values of the settings that every member should share',
+        }),
+        roleMs: Type.Number({ description: 'How long it has led, or has not led' }),
+        disk: DiskResponse,
+        application: ApplicationOrNone,
+        leader: Type.Optional(orNull(Type.String(), 'The leader that it follows; missing in version 0.4')),
+        leaderAddress: Type.Optional(orNull(Type.String(), 'Where it reaches that leader')),
+        unreached: Type.Optional(
+          Type.Unsafe<readonly UnreachedMember[]>(
+            Type.Array(Type.Object({ id: Type.String(), refusal: Sentence }), {
+              description: 'The members that it needs and does not reach; missing in version 0.4',
+            }),
+          ),
+        ),
+        otherCluster: Type.Optional(orNull(Type.Object(FoundCluster), 'A node of another cluster that it has found')),
+        zone: Type.Optional(Type.String({ description: 'Missing when it has no ZONE' })),
+        source: Type.Optional(
+          orNull(
+            Type.String(),
+            'The member from which it fetches the log; null while it has none, and missing when the leader sends it the log',
+          ),
+        ),
+        isStopping: Type.Optional(
+          Type.Literal(true, { description: 'Present while it was told to stop, but still serves workers' }),
+        ),
+        isLeaving: Type.Optional(
+          Type.Literal(true, { description: 'It stops, and leaves the cluster (LEAVE_ON_STOP)' }),
+        ),
+      }),
+      Type.Null(),
+    ],
+    { description: 'What it says about itself; null while it is not reachable, and until it has reported' },
+  ),
+})
+export type MemberResponse = Static<typeof MemberResponse>
+
+export function memberOf({ sinceMs, lostAtMs, ...member }: MemberStatus): MemberResponse {
+  const timeOf = (unixMs: number | null) => (unixMs === null ? null : new Date(unixMs).toISOString())
+  return { ...member, since: timeOf(sinceMs), lostSince: timeOf(lostAtMs) }
+}
+
+export const MembersResponse = Type.Object(
+  { members: Type.Array(MemberResponse), maxVoters: MaxVoters },
+  { $id: 'Members' },
+)
+export type MembersResponse = Static<typeof MembersResponse>
+
+const dryRun = flag('true: make all checks and change nothing')
+const force = flag('true: replace the member of the same name even if it still answers')
+const ChangeQuery = Type.Object({ timeout: Timeout, dryRun }, closed)
+const AddQuery = Type.Object({ timeout: Timeout, dryRun, force }, closed)
+
+const AddRequest = Type.Object(
+  {
+    peerAddress: Type.String({
+      description: 'Address at which the new node waits, as host:port',
+      examples: ['10.0.0.4:4000'],
+    }),
+  },
+  closed,
+)
+
+const limits: typeof voterLimits = [3, 5, 7, 9]
+
+const VotersRequest = Type.Object({ maxVoters: Type.Integer({ description: '3, 5, 7 or 9', examples: [7] }) }, closed)
+
+const failures = (description: string) => Type.Integer({ minimum: 0, description })
+
+export const MembershipResponse = Type.Object(
+  {
+    index: Type.Integer({ description: 'Index of the entry that holds these members. A dry run writes none' }),
+    members: ConfiguredMembers,
+    maxVoters: MaxVoters,
+    tolerance: Type.Object(
+      {
+        before: failures('Before the change'),
+        during: failures(
+          'The lowest number until an added node has caught up, and the leader has chosen the voters again',
+        ),
+        after: failures('After the change'),
+      },
+      { description: 'How many more voters can fail without an interruption' },
+    ),
+  },
+  { $id: 'Membership' },
+)
+export type MembershipResponse = Static<typeof MembershipResponse>
+
+/** Errors of every change. */
+const problems: readonly Code[] = ['change-in-progress', 'no-quorum', 'storage-full', 'no-leader', 'commit-timeout']
+
+const ofMember = {
+  tag: 'cluster',
+  query: ChangeQuery,
+  params: { id: 'Id of the member' },
+  headers: ['raft-min-index'],
+} as const
+
+export function addMembers(route: AddRoute, context: ApiContext): void {
+  const { node } = context
+
+  async function answer({ query }: FastifyRequest, leftMs: number, change: MembershipChange) {
+    const changed = await node.changeMembers(change, leftMs, (query as Static<typeof ChangeQuery>).dryRun === 'true')
+    return { ...changed, maxVoters: change.kind === 'voters' ? change.maxVoters : node.status().maxVoters }
+  }
+
+  function changer(kind: 'remove' | 'promote' | 'demote') {
+    return async (request: FastifyRequest<{ Params: { readonly id: string } }>) => {
+      refuseBody(request.headers)
+      return await answer(request, await beginCall(node, request), { kind, name: request.params.id })
+    }
+  }
+
+  route(
+    'GET /v1/members',
+    {
+      id: 'members',
+      tag: 'cluster',
+      summary: 'List the members as this node sees them, with the progress of their logs',
+      query: WaitQuery,
+      headers: ['raft-min-index'],
+      answers: { 200: json('The members', MembersResponse) },
+    },
+    async (request) => {
+      await beginCall(node, request)
+      const { members, maxVoters } = node.status()
+      return { members: members.map(memberOf), maxVoters } satisfies MembersResponse
+    },
+  )
+  route(
+    'POST /v1/members',
+    {
+      id: 'addMember',
+      tag: 'cluster',
+      summary: 'Add a node that waits to join',
+      description:
+        'The node gets the log as `joining`, and becomes a voter or stands by when it has caught up. It replaces a member of the same name. A node that knows the address of a member joins without this request.',
+      query: AddQuery,
+      headers: ['raft-min-index'],
+      body: { 'application/json': AddRequest },
+      answers: { 200: json('The node is a member', MembershipResponse) },
+      problems: [...problems, 'cannot-join', 'still-reachable', 'unsupported-media-type', 'too-many-proposals'],
+    },
+    async (request) => {
+      const leftMs = await beginCall(node, request)
+      const form = '{"peerAddress":"10.0.0.4:4000"}'
+      const { peerAddress } = await readParameters(request, context, AddRequest, form)
+      if (parseAddress(peerAddress, 1) === null)
+        throw new Refusal('invalid-parameter', `The peerAddress does not have the form of ${form}.`)
+      return await answer(request, leftMs, { kind: 'add', peerAddress, isForced: request.query.force === 'true' })
+    },
+  )
+  route(
+    'DELETE /v1/members/:id',
+    {
+      id: 'removeMember',
+      summary: 'Remove a member',
+      description:
+        'The node stops permanently. With an empty data directory, it can join again. The request also succeeds when the cluster has no such member. The leader may then choose the voters again.',
+      ...ofMember,
+      answers: { 200: json('The cluster has no such member', MembershipResponse) },
+      problems: [...problems, 'last-voter'],
+    },
+    changer('remove'),
+  )
+  route(
+    'POST /v1/members/:id/promote',
+    {
+      id: 'promoteMember',
+      summary: 'Make a member a voter',
+      description:
+        'The leader keeps the number of voters odd and within the limit. So another voter may stand by afterwards, or another member may get a vote.',
+      ...ofMember,
+      answers: { 200: json('The member is a voter', MembershipResponse) },
+      problems: [...problems, 'unknown-member', 'not-caught-up'],
+    },
+    changer('promote'),
+  )
+  route(
+    'POST /v1/members/:id/demote',
+    {
+      id: 'demoteMember',
+      summary: 'Make a member a learner',
+      description:
+        'A learner gets the log, but gets no vote until it is promoted. The leader may then choose the voters again.',
+      ...ofMember,
+      answers: { 200: json('The member is a learner', MembershipResponse) },
+      problems: [...problems, 'unknown-member', 'last-voter'],
+    },
+    changer('demote'),
+  )
+  route(
+    'PUT /v1/voters',
+    {
+      id: 'setMaxVoters',
+      tag: 'cluster',
+      summary: 'Set how many members vote at most',
+      description:
+        'The limit is 5 until it is set. The leader then changes the voters one at a time, so the answer still lists the earlier ones.',
+      query: ChangeQuery,
+      headers: ['raft-min-index'],
+      body: { 'application/json': VotersRequest },
+      answers: { 200: json('The limit is in the log', MembershipResponse) },
+      problems: [...problems, 'upgrade-pending', 'unsupported-media-type', 'too-many-proposals'],
+    },
+    async (request) => {
+      const leftMs = await beginCall(node, request)
+      const { maxVoters } = await readParameters(request, context, VotersRequest, '{"maxVoters":7}')
+      if (!limits.some((limit) => limit === maxVoters))
+        throw new Refusal(
+          'invalid-parameter',
+          `Cannot keep ${maxVoters} voters: ${whyNot(maxVoters)}. Give 3, 5, 7 or 9.`,
+        )
+      return await answer(request, leftMs, { kind: 'voters', maxVoters })
+    },
+  )
+}
+
+function whyNot(voters: number): string {
+  if (voters < Math.min(...limits)) return 'fewer than three survive no failure'
+  if (voters > Math.max(...limits)) return 'each write would wait for too many of them'
+  return `they survive no more failures than ${voters - 1}`
+}

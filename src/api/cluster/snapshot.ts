@@ -1,0 +1,104 @@
+// POST /v1/snapshot takes a snapshot on this node, GET /v1/snapshot streams one as a backup. The file is open only
+// during the download, and is read only as fast as the client takes it.
+
+import { Readable } from 'node:stream'
+import { type Static, Type } from 'typebox'
+import type { Backup } from '../../node/contract.ts'
+import { refuseBody } from '../bodies/body.ts'
+import { beginCall } from '../commands/barrier.ts'
+import { type AddRoute, json } from '../http/route.ts'
+import { orNull, SnapshotResponse, WaitQuery } from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+
+const chunkBytes = 256 * 1024
+
+const TakenSnapshotResponse = Type.Object(
+  {
+    ...SnapshotResponse.properties,
+    warning: orNull(Type.String(), 'What the snapshot lacks; null when it lacks nothing'),
+  },
+  { $id: 'TakenSnapshot' },
+)
+type TakenSnapshotResponse = Static<typeof TakenSnapshotResponse>
+
+export function addSnapshot(route: AddRoute, context: ApiContext): void {
+  const { node, cluster, logger, streamIdleTimeoutMs } = context
+  const common = {
+    tag: 'cluster',
+    query: WaitQuery,
+    headers: ['raft-min-index'],
+    problems: ['snapshot-failed', 'storage-full'],
+  } as const
+
+  route(
+    'POST /v1/snapshot',
+    {
+      ...common,
+      id: 'takeSnapshot',
+      summary: 'Take a snapshot on this node',
+      answers: { 200: json('The newest snapshot, which is durable', TakenSnapshotResponse) },
+    },
+    async (request) => {
+      await beginCall(node, request)
+      refuseBody(request.headers)
+      const { warning = null, ...snapshot } = await node.takeSnapshot()
+      return { ...snapshot, warning } satisfies TakenSnapshotResponse
+    },
+  )
+
+  const content = { 'application/octet-stream': Type.Unknown() }
+  route(
+    'GET /v1/snapshot',
+    {
+      ...common,
+      id: 'downloadSnapshot',
+      summary: 'Download a consistent backup',
+      answers: { 200: { description: 'The file of a snapshot that is taken for this request', content } },
+      answerHeaders: ['raft-snapshot-index', 'raft-snapshot-term', 'raft-snapshot-warning'],
+      hasHead: false,
+    },
+    async (request, reply) => {
+      await beginCall(node, request)
+      const backup = await node.openBackup()
+      const { index, term, sizeBytes, warning = null } = backup.snapshot
+      // Reads only what the connection accepts.
+      const parts = Readable.from(partsOf(backup), { objectMode: false, highWaterMark: chunkBytes })
+      const interrupted = (error: unknown) => logger.error({ error, index }, 'The download of a backup was interrupted')
+      parts.on('error', interrupted).once('close', () => backup.close().catch(interrupted))
+      const response = reply.raw
+      // The client may have left while the snapshot was taken.
+      if (response.destroyed) {
+        parts.destroy()
+        return reply.hijack()
+      }
+      response.setTimeout(streamIdleTimeoutMs, () => {
+        const fields = { index, streamIdleTimeoutMs }
+        logger.warn(fields, 'The client of a backup reads nothing: its connection is closed')
+        response.destroy()
+      })
+      return reply
+        .headers({
+          'content-type': 'application/octet-stream',
+          'content-length': sizeBytes,
+          'content-disposition': `attachment; filename="${cluster}-${index}.snapshot"`,
+          'cache-control': 'no-store',
+          'raft-snapshot-index': index,
+          'raft-snapshot-term': term,
+          ...(warning === null ? {} : { 'raft-snapshot-warning': warning }),
+        })
+        .send(parts)
+    },
+  )
+}
+
+async function* partsOf(backup: Backup): AsyncGenerator<Buffer> {
+  const { sizeBytes } = backup.snapshot
+  for (let position = 0; position < sizeBytes; ) {
+    const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, sizeBytes - position))
+    const count = await backup.read(chunk, position)
+    position += count
+    if (count < chunk.length)
+      throw new Error(`The snapshot file is truncated: ${sizeBytes - position} of its ${sizeBytes} bytes are missing`)
+    yield chunk
+  }
+}

@@ -1,0 +1,99 @@
+// The store as GET /v1/status shows it.
+
+import { Type } from 'typebox'
+import { waitReasons } from '../../node/status/diagnosis.ts'
+import { orNull } from '../http/schemas.ts'
+
+export const KeptIdCount = Type.Integer({ description: 'Chosen ids that stay in use after their jobs are gone' })
+
+export const QueueBytes = Type.Object(
+  {
+    waiting: Type.Integer(),
+    delayed: Type.Integer(),
+    running: Type.Integer(),
+    failed: Type.Integer(),
+    done: Type.Integer(),
+    cancelled: Type.Integer(),
+    keptIds: Type.Integer(),
+  },
+  { description: 'Approximate memory of the jobs in each state, and of the kept ids' },
+)
+
+const QueueStatus = Type.Object({
+  name: Type.String(),
+  waiting: Type.Integer(),
+  delayed: Type.Integer({ description: 'Not due yet, or pausing after a failed attempt' }),
+  running: Type.Integer(),
+  failed: Type.Integer({ description: 'Without any attempt left' }),
+  keptIds: Type.Optional(KeptIdCount),
+  bytes: Type.Optional(QueueBytes),
+  oldestWaitingMs: orNull(Type.Integer(), 'For how long the oldest waiting job has waited'),
+  workers: Type.Integer(),
+  slots: Type.Integer(),
+  paused: Type.Boolean(),
+  waitReason: orNull(Type.Enum(waitReasons), 'Why the oldest waiting job does not start'),
+  isStuck: Type.Boolean({
+    description: 'A job has waited for a minute, or waits while the queue is paused or has no worker that answers',
+  }),
+  hasBlockedGroup: Type.Optional(
+    Type.Boolean({ description: 'A job waits for an earlier job of its group that has failed an attempt' }),
+  ),
+  isFailing: Type.Boolean({ description: 'The next delayed job, or the oldest running one, has failed three times' }),
+  totals: Type.Object(
+    { added: Type.Integer(), done: Type.Integer(), failed: Type.Integer(), retried: Type.Integer() },
+    { description: 'Jobs since the queue exists. `retried` counts failed attempts after which another one follows' },
+  ),
+})
+
+export const StoreResponse = Type.Object(
+  {
+    keys: Type.Integer(),
+    sizeBytes: Type.Integer({ description: 'Approximate memory of keys, jobs and schedules' }),
+    maxBytes: orNull(Type.Integer(), 'MAX_STORE_BYTES of the leader; null before cluster version 6'),
+    bytes: Type.Optional(
+      Type.Object(
+        { keys: Type.Integer(), schedules: Type.Integer() },
+        { description: 'The parts of `sizeBytes` that belong to no queue' },
+      ),
+    ),
+    isBeyondReserve: Type.Optional(
+      Type.Boolean({ description: 'The store refuses outcomes of jobs that need room, so the workers keep them' }),
+    ),
+    shortKeyWindowMs: Type.Optional(
+      orNull(
+        Type.Integer(),
+        'For how long idempotency keys are kept, while MAX_IDEMPOTENCY_KEYS makes that less than a day',
+      ),
+    ),
+    timeAheadMs: Type.Integer({
+      description: "How far the newest timestamp of the log is ahead of the quorum's clock",
+    }),
+    sessions: Type.Integer(),
+    locks: Type.Object({ held: Type.Integer(), awaited: Type.Integer({ description: 'Claims that wait in line' }) }),
+    schedules: Type.Object({
+      count: Type.Integer(),
+      overdue: orNull(
+        Type.Object({ count: Type.Integer(), name: Type.String(), lateMs: Type.Integer() }),
+        'Schedules that are more than a minute late, and the one that is most overdue',
+      ),
+      unreadable: orNull(
+        Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
+        'Schedules whose timing this machine cannot read, and the first of them',
+      ),
+      skipped: Type.Optional(
+        orNull(
+          Type.Object({ count: Type.Integer(), name: Type.String(), agoMs: Type.Integer() }),
+          'Schedules that skipped due times within the last hour, and the one that did so last',
+        ),
+      ),
+      ambiguous: Type.Optional(
+        orNull(
+          Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
+          'Schedules whose timing would be refused as ambiguous if it were new, and the first of them',
+        ),
+      ),
+    }),
+    queues: Type.Array(QueueStatus, { description: 'Those that need attention come first' }),
+  },
+  { description: 'The store on this node. Release 0.4 does not report it' },
+)

@@ -1,0 +1,237 @@
+// GET /v1/commands: committed commands in order, as pages, by long poll or as a stream.
+
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { type Static, Type } from 'typebox'
+import { CompactedError, ReadError } from '../../errors.ts'
+import type { LoggedCommand as Command, CommittedRead, Node } from '../../node/contract.ts'
+import { answerJson, isoTime } from '../http/answer.ts'
+import {
+  endOf,
+  heartbeatMs,
+  type NextEvents,
+  portionBytes,
+  sendEvents,
+  streamOf,
+  wantsEvents,
+  whenConfirmed,
+} from '../http/event-stream.ts'
+import { indexOf, lastEventIdOf, limitOf, waitMsOf } from '../http/parameters.ts'
+import { ProblemResponse, Refusal } from '../http/problem.ts'
+import { type AddRoute, eventStream } from '../http/route.ts'
+import { closed, LastEventId, Place, Timeout } from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+import { beginCall } from './barrier.ts'
+
+/** Bound on a page. A larger command gets its own page. */
+const pageBytes = 1024 * 1024
+const portionCommands = 100
+
+const ReadQuery = Type.Object(
+  {
+    after: Type.Optional(Type.String({ description: 'Index of the last command that the client has; 0 by default' })),
+    limit: Type.Optional(Type.String({ description: 'Number of commands, 1 to 1000; 100 by default' })),
+    wait: Type.Optional(
+      Type.String({ description: '0ms to 60s: how long to wait for a command when there is none yet' }),
+    ),
+    timeout: Timeout,
+    lastEventId: LastEventId,
+  },
+  closed,
+)
+type ReadQuery = Static<typeof ReadQuery>
+
+export const LoggedCommand = Type.Object(
+  {
+    ...Place,
+    key: Type.Optional(Type.String({ description: 'Idempotency-Key of the command' })),
+    traceparent: Type.Optional(Type.String()),
+    schedule: Type.Optional(
+      Type.Object(
+        { name: Type.String(), due: Type.String({ format: 'date-time' }) },
+        { description: 'The schedule that has proposed the command' },
+      ),
+    ),
+    command: Type.Optional(Type.Unknown({ description: 'A command that was proposed as JSON' })),
+    bytes: Type.Optional(Type.String({ description: 'A command that was proposed as bytes, in base64' })),
+    skipped: Type.Optional(
+      Type.Literal(true, { description: 'The cluster skips this command, so no application gets it' }),
+    ),
+  },
+  { $id: 'LoggedCommand' },
+)
+export type LoggedCommand = Static<typeof LoggedCommand>
+
+export const ReadResponse = Type.Object(
+  {
+    commands: Type.Array(LoggedCommand),
+    through: Type.Integer({
+      description: 'The answer covers every entry through this index. Use it as `after` in the next request',
+    }),
+  },
+  { $id: 'Read' },
+)
+export type ReadResponse = Static<typeof ReadResponse>
+
+export function addCommandLog(route: AddRoute, context: ApiContext): void {
+  const { node, logger, streams } = context
+
+  async function stream({ headers, query }: Request, reply: FastifyReply): Promise<FastifyReply> {
+    if (query.limit !== undefined || query.wait !== undefined)
+      throw new Refusal('invalid-parameter', 'A stream takes neither `limit` nor `wait`: leave them out.')
+    const after = lastEventIdOf(headers, query) ?? afterOf(query)
+    const open = () => {
+      refuseUnknown(node, after)
+      return commandsAfter(node, after, null)
+    }
+    const next = isAhead(node, after) ? whenConfirmed(node, open) : commandsAfter(node, after, await read(node, after))
+    return sendEvents(reply, streamOf(next, logger), context)
+  }
+
+  async function page({ query }: Request, reply: FastifyReply, timeoutMs: number): Promise<FastifyReply> {
+    const after = afterOf(query)
+    const limit = limitOf(query.limit)
+    const waitMs = waitMsOf(query.wait)
+    const release = waitMs === 0 ? () => {} : streams.take()
+    try {
+      if (isAhead(node, after)) await catchUp(node, after, timeoutMs)
+      return answerJson(reply, 200, pageOf(await poll(context, reply, after, limit, waitMs)))
+    } finally {
+      release()
+    }
+  }
+
+  route(
+    'GET /v1/commands',
+    {
+      id: 'readCommands',
+      tag: 'commands',
+      summary: 'Read committed commands in order, or stream them',
+      description:
+        'A page holds at most 1 MiB or one command. With `accept: text/event-stream`, the answer is a stream without end. The `id` of an event is the index of its command. Comments, and ids without data, are heartbeats. When the log no longer holds the next command, the stream ends with the event `error`.',
+      query: ReadQuery,
+      headers: ['raft-min-index', 'Last-Event-ID'],
+      answers: {
+        200: {
+          description: 'Commands after `after`',
+          content: {
+            'application/json': ReadResponse,
+            ...eventStream({ command: LoggedCommand, error: ProblemResponse }),
+          },
+        },
+      },
+      problems: ['compacted', 'too-many-streams'],
+      reader: 'application',
+      hasHead: false,
+    },
+    async (request, reply) => {
+      const timeoutMs = await beginCall(node, request)
+      return wantsEvents(request.headers) ? await stream(request, reply) : await page(request, reply, timeoutMs)
+    },
+  )
+}
+
+type Request = FastifyRequest<{ Querystring: ReadQuery }>
+
+function afterOf({ after }: ReadQuery): number {
+  return after === undefined ? 0 : indexOf('after', after)
+}
+
+/**
+ * Whether this node does not have the last command of the client. Either this node lags, or that command is from
+ * another cluster.
+ */
+function isAhead(node: Node, after: number): boolean {
+  return after > node.appliedIndex('store')
+}
+
+/**
+ * Throws CompactedError when the position is from another cluster. Call it when the store has everything that is
+ * committed.
+ */
+function refuseUnknown(node: Node, after: number): void {
+  if (!isAhead(node, after)) return
+  const sentence =
+    `Cannot read the log after ${after}: it ends at ${node.appliedIndex('store')}, so this position is from another cluster. ` +
+    'Discard what you have from there, and read from 0 or from a snapshot'
+  throw new CompactedError(node.status().firstIndex, sentence)
+}
+
+/** Without a quorum, the position remains possible, and the client waits for the next command as usual. */
+async function catchUp(node: Node, after: number, timeoutMs: number): Promise<void> {
+  try {
+    await node.readBarrier('store', timeoutMs)
+  } catch (error) {
+    if (error instanceof ReadError && error.code !== 'shutting-down') return
+    throw error
+  }
+  refuseUnknown(node, after)
+}
+
+/** Resolves as soon as there is a command, or when the time is over. */
+async function poll(
+  context: ApiContext,
+  { raw: response }: FastifyReply,
+  after: number,
+  limit: number,
+  waitMs: number,
+): Promise<CommittedRead> {
+  const { node } = context
+  const end = endOf(context, response)
+  const deadlineMs = performance.now() + waitMs
+  for (let at = after; ; ) {
+    const { commands, through } = await node.readCommitted(at, limit, pageBytes)
+    at = Math.max(at, through)
+    const leftMs = Math.ceil(deadlineMs - performance.now())
+    if (commands.length > 0 || leftMs <= 0 || end.aborted) return { commands, through: at }
+    await node.waitCommitted(at, leftMs, end)
+  }
+}
+
+function pageOf({ commands, through }: CommittedRead): Buffer {
+  const parts = commands.flatMap((command, at) => [Buffer.from(at === 0 ? '' : ','), jsonOf(command)])
+  return Buffer.concat([Buffer.from('{"commands":['), ...parts, Buffer.from(`],"through":${through}}`)])
+}
+
+/** Rejects with CompactedError. */
+function read(node: Node, after: number): Promise<CommittedRead> {
+  return node.readCommitted(after, portionCommands, portionBytes)
+}
+
+/** `first` is what was read after `start` already. */
+function commandsAfter(node: Node, start: number, first: CommittedRead | null): NextEvents {
+  let after = start
+  let next = first
+  return async (signal) => {
+    if (next === null || next.commands.length === 0) {
+      await node.waitCommitted(after, heartbeatMs, signal)
+      next = await read(node, after)
+    }
+    const { commands, through } = next
+    next = null
+    after = Math.max(after, through)
+    // An id without data is not an event, but the client resumes after it. Otherwise it would resume from an older
+    // index, which may be compacted by then.
+    return commands.length === 0 ? Buffer.from(`:\nid: ${after}\n\n`) : Buffer.concat(commands.flatMap(eventOf))
+  }
+}
+
+function eventOf(command: Command): readonly Uint8Array[] {
+  const json = jsonOf(command)
+  // JSON has line breaks only between tokens, where a space means the same.
+  for (const lineBreak of ['\n', '\r']) {
+    for (let at = json.indexOf(lineBreak); at !== -1; at = json.indexOf(lineBreak, at + 1)) json.write(' ', at)
+  }
+  return [Buffer.from(`id: ${command.index}\nevent: command\ndata: `), json, Buffer.from('\n\n')]
+}
+
+/** Copies the stored bytes, because parsing them would round numbers of twenty digits. */
+function jsonOf({ index, term, timestampMs, kind, payload, key, traceparent, schedule, skipped }: Command): Buffer {
+  const head = [`{"index":${index},"term":${term},"timestamp":"${isoTime(timestampMs)}"`]
+  if (key !== null) head.push(`"key":${JSON.stringify(key)}`)
+  if (traceparent !== null) head.push(`"traceparent":${JSON.stringify(traceparent)}`)
+  if (schedule !== undefined)
+    head.push(`"schedule":${JSON.stringify({ name: schedule.name, due: new Date(schedule.dueMs) })}`)
+  head.push(kind === 'json' ? '"command":' : `"bytes":"${Buffer.from(payload).toString('base64')}"`)
+  const tail = Buffer.from(skipped ? ',"skipped":true}' : '}')
+  return Buffer.concat([Buffer.from(head.join(',')), ...(kind === 'json' ? [payload] : []), tail])
+}

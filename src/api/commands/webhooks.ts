@@ -1,0 +1,168 @@
+// The hooks of the application in the OpenAPI document: what the sidecar sends to APP_URL, and what each answer means.
+
+import { type TSchema, Type } from 'typebox'
+import { orNull } from '../http/schemas.ts'
+import { LoggedCommand } from './command-log.ts'
+
+const { skipped: _, ...delivered } = LoggedCommand.properties
+const Position = Type.Object({ position: Type.Integer({ description: 'Index of the last command that is applied' }) })
+const State = Type.Unknown({ description: 'The whole state of the application, in a format of its own' })
+const positionHeader = { description: 'Index of the last command in the state', schema: Type.String() }
+
+const ApplyRequest = Type.Object({
+  cluster: Type.String({ description: 'Name of the cluster' }),
+  node: Type.String({ description: 'Name of the node that sends the request' }),
+  after: Type.Integer({ description: 'Position that the application must have before it applies the commands' }),
+  commands: Type.Array(Type.Object(delivered), {
+    minItems: 1,
+    description: 'In the order of the log. Indexes rise, and some may be missing: the log also holds other entries.',
+  }),
+})
+const ApplyAnswer = Type.Object({
+  results: Type.Array(Type.Unknown(), {
+    description:
+      'One for each command, in the same order. It goes to the client that proposed the command, character for character.',
+  }),
+})
+const Rejection = Type.Object({
+  index: Type.Integer({ description: 'Index of the command that the application rejects' }),
+  reason: Type.Optional(Type.String({ description: '`raft-sidecar status` shows it to operators' })),
+})
+const LeadershipRequest = Type.Object({
+  event: Type.Enum(['acquired', 'lost', 'changed'], {
+    description:
+      'acquired: this node leads, and its application has applied everything that was committed before the election. lost: this node led, and no longer does. changed: another node leads, or none.',
+  }),
+  leader: orNull(Type.String(), 'Name of the leader. Null: none is known.'),
+  term: Type.Integer({ description: 'Raft term, which rises with each election' }),
+  fencingToken: Type.Integer({
+    description: 'Send it with writes to other systems, so that they can refuse writes with a lower token',
+  }),
+})
+
+const signatureHeaders = {
+  'webhook-id': 'Name of the message. It stays the same when the message is sent again.',
+  'webhook-timestamp': 'Time of the signature in Unix seconds. Refuse a message that is more than five minutes off.',
+  'webhook-signature':
+    'One or more signatures, separated by spaces. Each is `v1,` and the base64 of an HMAC-SHA256 over `webhook-id.webhook-timestamp.body`. Its key is the base64 in APP_SECRET after `whsec_`. Accept the message if one signature is valid.',
+}
+const retried = {
+  429: { description: 'The sidecar sends the request again, after Retry-After if that is set.' },
+  '5XX': { description: 'The same as 429. No answer within APP_TIMEOUT_MS also means this.' },
+  default: { description: 'An error, which `raft-sidecar status` shows. The sidecar tries again later.' },
+}
+const notOffered = { 404: { description: 'The application does not offer this hook. 405 and 501 mean the same.' } }
+
+export const webhooks = {
+  apply: {
+    post: hook('onApply', 'Apply commands in order', {
+      target: '{APP_URL}/apply',
+      description:
+        'Compare `after` with the position of the application, and save the new position together with the changes. Then each command takes effect exactly once.',
+      body: json(ApplyRequest),
+      headers: { traceparent: 'W3C trace context, if all commands have the same' },
+      answers: {
+        200: { description: 'All commands are applied.', content: json(ApplyAnswer) },
+        204: { description: 'All commands are applied, and their results are null.' },
+        409: {
+          description: 'The application has another position than `after`. Delivery continues after that position.',
+          content: json(Position),
+        },
+        422: {
+          description:
+            'The application can never apply this command. Delivery stops before it until the application accepts it, or until an operator skips it on every node.',
+          content: json(Rejection),
+        },
+        ...retried,
+      },
+    }),
+  },
+  position: {
+    get: hook('onPosition', 'Report the position of the application', {
+      target: '{APP_URL}/position',
+      description:
+        'Sent at the start, after failures, and about every second while there are no commands. An application that keeps its state in memory needs this hook.',
+      answers: {
+        200: { description: 'Delivery continues after this position.', content: json(Position) },
+        ...notOffered,
+        ...retried,
+      },
+    }),
+  },
+  snapshot: {
+    post: hook('onSnapshot', 'Return the state of the application', {
+      target: '{APP_URL}/snapshot',
+      description:
+        'Without this hook, the log is never shortened, because it is the only copy of the state, and backups lack the state.',
+      answers: {
+        200: {
+          description: 'The state at one position, with a Content-Length or in chunks.',
+          headers: { 'raft-position': positionHeader },
+          content: { 'application/octet-stream': { schema: State } },
+        },
+        ...notOffered,
+        ...retried,
+      },
+    }),
+    put: hook('onRestore', 'Replace the state of the application', {
+      target: '{APP_URL}/snapshot',
+      description:
+        'Replace the state and the position together, after the last byte has arrived. The signature covers the value of raft-position and not the body.',
+      body: { 'application/octet-stream': { schema: State } },
+      headers: { 'raft-position': positionHeader.description },
+      answers: { 204: { description: 'The state is replaced. 200 means the same.' }, ...notOffered, ...retried },
+    }),
+  },
+  leadership: {
+    post: hook('onLeadership', 'Learn which node leads', {
+      target: '{APP_URL}/leadership',
+      description:
+        'Repeated until the application acknowledges it, or until there is a newer change. An application that may have received `acquired` receives `lost`, also after its sidecar was killed and has started again.',
+      body: json(LeadershipRequest),
+      answers: {
+        204: { description: 'The application has received the change. Every 2xx means the same.' },
+        ...notOffered,
+        ...retried,
+      },
+    }),
+  },
+  health: {
+    get: hook('onHealth', 'Report whether the application is healthy', {
+      target: '{APP_HEALTH}, on the host of APP_URL, if that is set',
+      description: 'Delivery pauses while the answer is not 2xx.',
+      answers: { 200: { description: 'The application can get commands.' } },
+    }),
+  },
+}
+
+interface Hook {
+  /** URL, with settings of the sidecar in braces. */
+  readonly target: string
+  readonly description: string
+  /** By content type. */
+  readonly body?: object
+  /** Descriptions of the headers in addition to the signature. */
+  readonly headers?: Readonly<Record<string, string>>
+  readonly answers: object
+}
+
+function json(schema: TSchema): object {
+  return { 'application/json': { schema } }
+}
+
+function hook(operationId: string, summary: string, { target, description, body, headers, answers }: Hook): object {
+  const parameters = Object.entries({ ...headers, ...signatureHeaders }).map(([name, about]) => {
+    const required = name === 'raft-position'
+    return { in: 'header', name, description: about, required, schema: Type.String() }
+  })
+  return {
+    operationId,
+    tags: ['hooks'],
+    summary,
+    description: `Sent to ${target}. ${description} When APP_SECRET is set, the request is signed (Standard Webhooks).`,
+    security: [],
+    parameters,
+    ...(body === undefined ? {} : { requestBody: { required: true, content: body } }),
+    responses: answers,
+  }
+}

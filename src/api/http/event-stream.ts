@@ -1,0 +1,136 @@
+// Server-sent events: the text of one event, and an answer that is a stream of events. The stream ends when the API
+// closes, or when the client reads nothing for too long.
+
+import type { IncomingHttpHeaders, ServerResponse } from 'node:http'
+import { Readable } from 'node:stream'
+import { setTimeout } from 'node:timers/promises'
+import type { FastifyReply } from 'fastify'
+import type { Logger } from 'pino'
+import { CompactedError, ReadError } from '../../errors.ts'
+import type { Node } from '../../node/contract.ts'
+import type { ApiContext } from '../options.ts'
+import { compactedProblem, internalProblem, problemText } from './problem.ts'
+
+/** Proxies close connections that stay silent for longer. */
+export const heartbeatMs = 15_000
+export const heartbeat = ':\n\n'
+/**
+ * Begins each stream. It makes the headers leave immediately, and tells the client how long to wait before it
+ * reconnects.
+ */
+export const opening = 'retry: 1000\n\n'
+/** Bound on what a stream reads ahead of its client, unless one event is larger. */
+export const portionBytes = 64 * 1024
+
+export const eventHeaders = {
+  'content-type': 'text/event-stream; charset=utf-8',
+  'cache-control': 'no-store',
+  // Otherwise the connection would stay open after the stream, and delay the shutdown of the API.
+  connection: 'close',
+  // nginx would buffer the events.
+  'x-accel-buffering': 'no',
+}
+
+/** `data` is JSON without line breaks. */
+export function eventText(event: string, data: string, id: number | null = null): string {
+  return `${id === null ? '' : `id: ${id}\n`}event: ${event}\ndata: ${data}\n\n`
+}
+
+/** Whether the client asks for a stream of events instead of JSON. */
+export function wantsEvents({ accept }: IncomingHttpHeaders): boolean {
+  return accept?.toLowerCase().includes('text/event-stream') ?? false
+}
+
+/**
+ * Resolves with the next portion of events, which is never empty. `signal` is aborted when the client leaves: then
+ * nothing should wait any more.
+ */
+export type NextEvents = (signal: AbortSignal) => Promise<Buffer | string>
+
+/**
+ * Asks for the next portion only when the connection accepts more. So a slow client costs only the memory of one
+ * portion.
+ */
+export function streamOf(next: NextEvents, logger: Logger): Readable {
+  const left = new AbortController()
+  const stream = new Readable({
+    highWaterMark: portionBytes,
+    read() {
+      next(left.signal).then((events) => stream.push(events), end)
+    },
+    // Unlike a generator, which would first finish its wait, this gives the place to another client at once.
+    destroy(error, done) {
+      left.abort()
+      done(error)
+    },
+  })
+  const end = (error: unknown) => {
+    if (stream.destroyed) return
+    if (!(error instanceof ReadError && error.code === 'shutting-down')) {
+      const isCompacted = error instanceof CompactedError
+      if (!isCompacted) logger.error({ error }, 'A stream of events failed')
+      stream.push(eventText('error', problemText(isCompacted ? compactedProblem(error) : internalProblem('GET'))))
+    }
+    stream.push(null)
+  }
+  stream.push(opening)
+  return stream
+}
+
+/** Pause between two questions to a quorum that does not answer. */
+const askAgainMs = 1_000
+
+/**
+ * Calls `open` after a quorum has confirmed that this node has all earlier writes. The stream is open and silent until
+ * then, because an EventSource gives up permanently when it gets an error instead of a stream.
+ */
+export function whenConfirmed(node: Node, open: () => NextEvents): NextEvents {
+  let next: NextEvents | null = null
+  return async (signal) => {
+    try {
+      if (next === null) await node.readBarrier('store', heartbeatMs)
+    } catch (error) {
+      if (!(error instanceof ReadError) || error.code === 'shutting-down') throw error
+      await setTimeout(askAgainMs, null, { signal })
+      return heartbeat
+    }
+    next ??= open()
+    return await next(signal)
+  }
+}
+
+/** Aborted when the client leaves, or when the API closes. */
+export function endOf({ closing }: Pick<ApiContext, 'closing'>, response: ServerResponse): AbortSignal {
+  const end = new AbortController()
+  const abort = () => end.abort()
+  closing.addEventListener('abort', abort)
+  response.once('close', () => {
+    closing.removeEventListener('abort', abort)
+    abort()
+  })
+  if (closing.aborted || response.destroyed) abort()
+  return end.signal
+}
+
+/** Throws Refusal when too many streams are open. */
+export function sendEvents(
+  reply: FastifyReply,
+  events: Readable,
+  { closing, streams, streamIdleTimeoutMs }: ApiContext,
+): FastifyReply {
+  const response = reply.raw
+  const finish = () => {
+    events.unpipe(response)
+    response.end()
+  }
+  streams.hold(events)
+  closing.addEventListener('abort', finish)
+  events.once('close', () => closing.removeEventListener('abort', finish))
+  // The client may have left during the wait for raft-min-index.
+  if (response.destroyed) {
+    events.destroy()
+    return reply.hijack()
+  }
+  response.setTimeout(streamIdleTimeoutMs, () => response.destroy())
+  return reply.headers(eventHeaders).send(events)
+}

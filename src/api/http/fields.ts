@@ -1,0 +1,89 @@
+// Durations, times and names, as queries and bodies give them. Each function throws a Refusal that says what is
+// expected.
+
+import { Type } from 'typebox'
+import { isWellFormed } from '../../json.ts'
+import { isPlainName, limits } from '../../store/coordination-command.ts'
+import { quoted } from '../bodies/exact-body.ts'
+import { Refusal } from './problem.ts'
+
+const unitsMs: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 }
+const durationPart = /(\d+(?:\.\d+)?) ?(ms|s|m|h|d)/g
+
+export function Duration(description: string) {
+  return Type.String({ description: `${description}. A number with ms, s, m, h or d`, examples: ['30s'] })
+}
+
+export function Time(description: string) {
+  return Type.String({ description: `${description}. ISO 8601, with a time zone`, examples: ['2027-01-31T03:00:00Z'] })
+}
+
+/** Takes `90s`, `1.5m` and `1m30s`. NaN when the text is not a duration. */
+export function parseDurationMs(text: string): number {
+  let sumMs = 0
+  const rest = text.slice(0, 50).replace(durationPart, (_, number, unit) => {
+    sumMs += Number(number) * (unitsMs[unit] ?? 0)
+    return ''
+  })
+  return text === '0' || (text.length <= 50 && rest !== text && rest.trim() === '') ? sumMs : Number.NaN
+}
+
+export function durationOf(name: string, text: string, minimumMs = 0): number {
+  const sumMs = parseDurationMs(text)
+  if (Number.isNaN(sumMs)) throw wrong(name, text, 'give a number with ms, s, m, h or d, such as 30s')
+  if (sumMs >= minimumMs && sumMs <= limits.durationMs) return Math.round(sumMs)
+  throw wrong(name, text, `give ${durationText(minimumMs)} to ${durationText(limits.durationMs)}`)
+}
+
+export function durationText(durationMs: number): string {
+  const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => durationMs > 0 && durationMs % each === 0) ?? [
+    's',
+    1,
+  ]
+  return `${durationMs / unitMs}${unit}`
+}
+
+/**
+ * A time without a zone is refused, because the nodes may be in different ones. In a query, an unescaped plus arrives
+ * as a space.
+ */
+export function timeOf(name: string, text: string): number {
+  const form = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(?:Z|([-+ ])(\d\d):?(\d\d)?)$/i
+  const [, date = '', time = '', sign, hours = '00', minutes = '00'] = form.exec(text.trim()) ?? []
+  const unixMs = Date.parse(`${date}T${time.replace(',', '.')}${sign === '-' ? '-' : '+'}${hours}:${minutes}`)
+  // Date.parse reads 30 February as a day in March.
+  if (unixMs > 0 && unixMs <= limits.unixMs && new Date(date).toJSON()?.startsWith(date)) return unixMs
+  throw wrong(name, text, 'give a time after 1970 with its zone, such as 2027-01-31T03:00:00Z')
+}
+
+export function timeText(unixMs: number): string {
+  return new Date(Math.min(unixMs, limits.unixMs)).toISOString()
+}
+
+export function integerOf(name: string, text: string, least: number, most: number): number {
+  const number = /^[-+]?\d{1,16}$/.test(text.trim()) ? Number(text) : Number.NaN
+  if (number >= least && number <= most) return number
+  throw wrong(name, text, `give a whole number from ${least} to ${most}`)
+}
+
+/** The name of a lock or a group, or an id. */
+export function nameOf(name: string, text: string): string {
+  // A script with Windows line ends would otherwise take another lock than the same script without them.
+  if (/^\uFEFF|\r\n?$/.test(text)) throw wrong(name, text, 'remove the line end or the byte order mark from it')
+  if (text.length > 0 && text.length <= limits.nameLength && isWellFormed(text)) return text
+  throw wrong(name, text, `give 1 to ${limits.nameLength} complete characters`)
+}
+
+export function plainNameOf(name: string, text: string): string {
+  if (isPlainName(text)) return text
+  throw wrong(name, text, 'give 1 to 100 ASCII letters, digits and _ . : -, and begin with a letter or a digit')
+}
+
+export function queueNameOf(text: string): string {
+  if (text === 'finish') throw wrong('queue', text, 'choose another name, because POST /v1/jobs/finish finishes jobs')
+  return plainNameOf('queue', text)
+}
+
+function wrong(name: string, text: string, wanted: string): Refusal {
+  return new Refusal('invalid-parameter', `\`${name}\` is ${quoted(text)}: ${wanted}.`)
+}

@@ -1,0 +1,236 @@
+// Errors as a client sees them (RFC 9457): the table of all codes, and the mapping from each error to its code and
+// outcome. The message and the stack of an unexpected error never leave the process.
+
+import { STATUS_CODES } from 'node:http'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { type Static, Type } from 'typebox'
+import {
+  CodedError,
+  CompactedError,
+  MembershipError,
+  type Outcome,
+  ProposalError,
+  ReadError,
+  SkipError,
+  SnapshotError,
+  TransferError,
+} from '../../errors.ts'
+import type { CommittedCommand } from '../../node/contract.ts'
+
+type Row = readonly [status: number, meaning: string, retryAfterS?: number]
+
+export const codes = {
+  'already-applied': [409, 'An application has applied the command, so skipping it would make the applications differ'],
+  'apply-pending': [504, 'The command is committed, but the application of this node has not applied it in time'],
+  'batch-too-large': [413, 'The batch has too many lines or bytes. Nothing was proposed'],
+  'cannot-join': [422, 'The node to add does not answer, or does not fit the cluster'],
+  'change-in-progress': [503, 'Another change of the members is not committed yet', 1],
+  'command-skipped': [422, 'The application rejected the command, and the cluster has skipped it'],
+  'command-too-large': [413, 'The command is larger than MAX_COMMAND_BYTES'],
+  'commit-timeout': [504, 'The command was not committed in time. It may still be committed'],
+  compacted: [410, 'The log no longer holds these commands. Continue from `firstIndex`, or from a snapshot'],
+  'condition-failed': [412, 'The key was modified at `modifiedIndex`, so the condition does not hold. Nothing changed'],
+  'forbidden-host': [403, 'The header Host or Origin names another machine'],
+  'headers-too-large': [431, 'The headers are too large'],
+  'idempotency-key-reused': [422, 'Another command was proposed with this key'],
+  'index-not-reached': [412, 'This node has not applied the index of raft-min-index in time'],
+  'internal-error': [500, 'The node met an unexpected condition'],
+  'invalid-command': [400, 'The body is not a valid command'],
+  'invalid-parameter': [400, 'A parameter, header or path is not valid or not offered here'],
+  'invalid-request': [400, 'The request is not valid HTTP'],
+  'job-ambiguous': [409, 'Jobs of several queues have this id and token'],
+  'job-finished': [409, 'This attempt of the job is finished already, so the transaction changed nothing'],
+  'job-not-failed': [409, 'Only a failed job can be tried again'],
+  'job-not-found': [404, 'The queue has no job with this id'],
+  'job-passed-on': [409, 'The token is not that of the running attempt of the job'],
+  'key-not-found': [404, 'The key does not exist'],
+  'last-voter': [409, 'The cluster needs at least one voter'],
+  'leadership-lost': [503, 'The leader stepped down while it handled the command, which may still be committed'],
+  'lock-held': [409, 'Another claim holds the lock; `holder` describes it'],
+  'member-unreachable': [409, 'A member did not report whether its application has applied the command'],
+  'method-not-allowed': [405, 'The path does not take this method'],
+  'no-leader': [503, 'No leader is known, or no quorum confirms it', 1],
+  'no-quorum': [409, 'No majority of the voters that would remain is reachable'],
+  'not-a-member': [503, 'This node is not a member of the cluster', 5],
+  'not-caught-up': [503, 'The member lacks too much of the log to become a voter', 5],
+  'not-found': [404, 'The path, check or command does not exist'],
+  'not-founded': [503, 'This node waits for its cluster', 1],
+  'not-leader': [409, 'Another node leads. Send the request to the leader'],
+  'not-skippable': [409, 'The entry is not a command of the application, or it is skipped already'],
+  'read-timeout': [504, 'No quorum confirmed the read in time'],
+  'request-timeout': [408, 'The request did not arrive in time'],
+  'result-unknown': [504, 'The command was applied, but no node keeps its result'],
+  'session-ended': [410, 'The session has ended, or never existed'],
+  'shutting-down': [503, 'The node is shutting down', 5],
+  'snapshot-failed': [503, 'No snapshot could be taken now', 5],
+  'still-reachable': [409, 'The leader still hears the member that the new node would replace'],
+  'storage-full': [507, 'The disk is full'],
+  'store-full': [507, 'The store would be larger than MAX_STORE_BYTES. Nothing changed'],
+  'too-many-keys': [429, 'Too many idempotency keys are in use', 1],
+  'too-many-locks': [429, 'Too many locks are held or awaited'],
+  'too-many-matches': [409, 'More than 10,000 keys begin with the prefix. Nothing changed'],
+  'too-many-proposals': [429, 'More commands are pending than MAX_PENDING_PROPOSALS or MAX_PENDING_BYTES allow', 1],
+  'too-many-queues': [429, 'The cluster has too many queues'],
+  'too-many-schedules': [429, 'The cluster has too many schedules'],
+  'too-many-sessions': [429, 'This node or the cluster has too many sessions', 1],
+  'too-many-streams': [429, 'Too many streams and waiting reads are open', 1],
+  'transfer-failed': [503, 'The other node did not take over leadership in time', 5],
+  unauthorized: [401, 'The request lacks the API_TOKEN'],
+  'unknown-member': [422, 'The cluster has no member with this id, or the member is not a voter'],
+  'unsupported-media-type': [415, 'The content type or encoding of the body is not supported'],
+  'upgrade-pending': [503, 'Not every member runs a release that offers this', 1],
+} as const satisfies Readonly<Record<string, Row>>
+
+export type Code = keyof typeof codes
+
+export function rowOf(code: Code): Row {
+  return codes[code]
+}
+
+export const ProblemResponse = Type.Object(
+  {
+    type: Type.String(),
+    title: Type.String(),
+    status: Type.Integer(),
+    detail: Type.String({ description: 'What was attempted, what is wrong, and what to do' }),
+    code: Type.String({ description: 'Stable name of the condition' }),
+    outcome: Type.Optional(
+      Type.Enum(['not_applied', 'unknown', 'committed'], {
+        description:
+          'Only for writes. not_applied: the write never entered the log, so it is safe to retry. unknown: the write may still be committed, so retry only with the same Idempotency-Key. committed: the write is in the log.',
+      }),
+    ),
+    index: Type.Optional(Type.Integer({ description: 'Index of the committed command' })),
+    term: Type.Optional(Type.Integer()),
+    firstIndex: Type.Optional(Type.Integer({ description: 'With compacted: the first entry that the log holds' })),
+    modifiedIndex: Type.Optional(
+      Type.Integer({ description: 'With condition-failed: version of the key; 0 when the key does not exist' }),
+    ),
+    holder: Type.Optional(
+      Type.Object(
+        {
+          session: Type.Integer(),
+          member: Type.String(),
+          label: Type.Union([Type.String(), Type.Null()]),
+          since: Type.String(),
+        },
+        { description: 'With lock-held: the session that holds the lock' },
+      ),
+    ),
+    succeeded: Type.Optional(Type.Literal(false, { description: 'The command is in the log, but nothing changed' })),
+    duplicate: Type.Optional(Type.Literal(true, { description: 'The answer to an earlier request with the same key' })),
+  },
+  { $id: 'Problem' },
+)
+export type ProblemResponse = Static<typeof ProblemResponse>
+
+/**
+ * What an answer says about a problem, in addition to what follows from its code. `outcome` is missing for a request
+ * that proposes nothing.
+ */
+export interface Problem extends Omit<ProblemResponse, 'type' | 'title' | 'status'> {
+  readonly code: Code
+}
+
+/** Thrown by a route that refuses a request. Its outcome is `not_applied`, unless `more` has another one. */
+export class Refusal extends CodedError<Code> {
+  override readonly name = 'Refusal'
+  readonly more: Partial<Omit<Problem, 'code'>>
+
+  constructor(code: Code, message: string, more: Refusal['more'] = {}) {
+    super(code, message)
+    this.more = more
+  }
+}
+
+/** For a write that changed nothing, although its command is in the log. */
+export function nothingChanged(
+  code: Code,
+  detail: string,
+  { index, term, duplicate }: CommittedCommand,
+  more: Refusal['more'] = {},
+): Refusal {
+  const repeated = duplicate ? { duplicate } : {}
+  return new Refusal(code, detail, { outcome: 'committed', index, term, ...more, succeeded: false, ...repeated })
+}
+
+/** Every method of this API that does more than read can propose something. */
+export function outcomeOf(method: string, outcome: Outcome): { readonly outcome?: Outcome } {
+  return method === 'GET' || method === 'HEAD' || method === 'OPTIONS' ? {} : { outcome }
+}
+
+/** Returns null for an unknown error, which is a bug. */
+export function problemOf(error: unknown, request: FastifyRequest): Problem | null {
+  if (error instanceof ProposalError) {
+    const { code, message: detail, outcome, committed } = error
+    return { detail, code, outcome, ...(committed === null ? {} : { index: committed.index, term: committed.term }) }
+  }
+  if (error instanceof MembershipError) return { detail: error.message, code: error.code, outcome: error.outcome }
+  if (error instanceof SnapshotError || error instanceof TransferError)
+    return { detail: error.message, code: error.code }
+  if (error instanceof CompactedError) return compactedProblem(error)
+  const isKnown = error instanceof SkipError || error instanceof ReadError || error instanceof Refusal
+  const refusal = isKnown ? error : refusalOfFastify(error, request)
+  if (refusal === null) return null
+  const more = refusal instanceof Refusal ? refusal.more : {}
+  return { detail: refusal.message, code: refusal.code, ...outcomeOf(request.method, 'not_applied'), ...more }
+}
+
+export function compactedProblem({ code, message, firstIndex }: CompactedError): Problem {
+  return { detail: message, code, firstIndex }
+}
+
+/** The outcome is unknown, because the error may have occurred after the proposal. */
+export function internalProblem(method: string): Problem {
+  const detail = 'The node met an unexpected condition. Its log says more.'
+  return { detail, code: 'internal-error', ...outcomeOf(method, 'unknown') }
+}
+
+export function problemText({ detail, code, ...more }: Problem): string {
+  const [status] = codes[code]
+  const title = STATUS_CODES[status] ?? 'Error'
+  return JSON.stringify({ type: 'about:blank', title, status, detail, code, ...more } satisfies ProblemResponse)
+}
+
+export function sendProblem(reply: FastifyReply, problem: Problem): void {
+  const [status, , retryAfterS] = rowOf(problem.code)
+  if (retryAfterS !== undefined) reply.header('retry-after', retryAfterS)
+  if (status === 401) reply.header('www-authenticate', 'Bearer')
+  reply.code(status).header('content-type', 'application/problem+json').send(problemText(problem))
+}
+
+interface FrameworkError {
+  readonly code: string
+  readonly statusCode: number
+  readonly validation?: readonly { readonly instancePath: string; readonly params: Readonly<Record<string, unknown>> }[]
+}
+
+function refusalOfFastify(error: unknown, request: FastifyRequest): Refusal | null {
+  if (!isFrameworkError(error)) return null
+  switch (error.code) {
+    case 'FST_ERR_VALIDATION':
+      return new Refusal('invalid-parameter', invalidQuery(error, request))
+    case 'FST_ERR_BAD_URL':
+    case 'FST_ERR_MAX_PARAM_LENGTH':
+      return new Refusal('invalid-parameter', 'The path of the URL is too long, or its percent-encoding is invalid.')
+  }
+  const isClientError = error.statusCode >= 400 && error.statusCode < 500
+  return isClientError ? new Refusal('invalid-request', 'This is not a valid HTTP request.') : null
+}
+
+function isFrameworkError(error: unknown): error is FrameworkError {
+  return error instanceof Error && 'code' in error && 'statusCode' in error && typeof error.statusCode === 'number'
+}
+
+function invalidQuery(error: FrameworkError, request: FastifyRequest): string {
+  const errors = error.validation ?? []
+  const { additionalProperties, requiredProperties } = Object.assign({}, ...errors.map(({ params }) => params))
+  if (additionalProperties !== undefined)
+    return `This version does not offer the query parameter \`${additionalProperties[0]}\` here.`
+  if (requiredProperties !== undefined) return `The query parameter \`${requiredProperties[0]}\` is missing.`
+  const { instancePath = '', params: { allowedValues } = {} } = errors[0] ?? {}
+  const name = instancePath.slice(1)
+  const value = (request.query as Readonly<Record<string, unknown>>)[name]
+  const instead = Array.isArray(allowedValues) ? allowedValues.join(' or ') : 'one value'
+  return `This version does not offer ${JSON.stringify(value)} for the query parameter \`${name}\`: it takes ${instead}.`
+}

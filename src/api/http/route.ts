@@ -1,0 +1,125 @@
+// Adds a route together with its schema and its description. The types of its handler, the validation of its query and
+// the OpenAPI document all come from there.
+
+import type { FastifyInstance, FastifyReply, FastifyRequest, RouteHandlerMethod } from 'fastify'
+import { type Static, type TObject, type TSchema, Type } from 'typebox'
+import type { Reader } from '../../node/contract.ts'
+import type { Code } from './problem.ts'
+
+declare module 'fastify' {
+  interface FastifyContextConfig {
+    /** The reader whose applied index is the `raft-index` of the answer. `raft-min-index` waits for the same reader. */
+    reader?: Reader
+  }
+}
+
+export const tags = {
+  commands: 'Proposing commands of the application, and reading them in order',
+  kv: 'Keys and transactions in the built-in store',
+  sessions: 'Sessions and their locks',
+  jobs: 'Queues and their jobs',
+  schedules: 'Commands and jobs at given times',
+  cluster: 'This node, the others, leadership and snapshots',
+  health: 'For load balancers, supervisors and people; answered without a token',
+  hooks: 'Requests that the sidecar sends to the application',
+} as const
+
+export const requestHeaders = {
+  'Idempotency-Key':
+    'The command takes effect exactly once, and a repeated request with the same key gets the first answer. 1 to 255 visible ASCII characters, with or without double quotes.',
+  traceparent: 'W3C trace context, which is stored with the command. An invalid header is ignored.',
+  'raft-min-index': 'Wait until this node has applied this index, which is the raft-index of an earlier answer.',
+  'If-Match': 'The ETag of the version that the key must have.',
+  'If-None-Match': 'In a write, *: the key must not exist. In a read: the ETag of the version that the client has.',
+  'Last-Event-ID': 'Continue a stream after the event with this id.',
+} as const
+
+export const answerHeaders = {
+  'raft-index': 'Index of the command, or the last index that this node has applied',
+  'raft-term': 'Term of the command, or of this node',
+  'raft-leader': 'Id of the leader, when it is known',
+  'Retry-After': 'Seconds to wait before the next attempt; with some codes of 429 and 503',
+  ETag: 'Version of the key: the index of its last modification, in quotes',
+  'raft-snapshot-index': 'Index of the last entry in the snapshot',
+  'raft-snapshot-term': 'Term of the last entry in the snapshot',
+  'raft-snapshot-warning': 'What the snapshot lacks, as a sentence. Missing when it lacks nothing',
+} as const
+
+export interface Operation<Query extends TObject = TObject, Param extends string = string> {
+  /** Name of the operation in generated clients. */
+  readonly id: string
+  readonly tag: keyof typeof tags
+  readonly summary: string
+  readonly description?: string
+  /** Other parameters than these are refused. Null: every query is accepted and ignored. */
+  readonly query: Query | null
+  /** Descriptions of the parameters in the path. */
+  readonly params?: Readonly<Record<Param, string>>
+  readonly headers?: readonly (keyof typeof requestHeaders)[]
+  /** By content type. */
+  readonly body?: Readonly<Record<string, TSchema>>
+  readonly answers: Readonly<Record<number, Answer>>
+  /** Headers in addition to those that every answer has. */
+  readonly answerHeaders?: readonly (keyof typeof answerHeaders)[]
+  /** Errors in addition to those that every route has. */
+  readonly problems?: readonly Code[]
+  /** The store by default. */
+  readonly reader?: Reader
+  /** False where a HEAD would do all the work of a GET, or never end. */
+  readonly hasHead?: false
+}
+
+export interface Answer {
+  readonly description: string
+  /** By content type. Missing: the answer has no body. */
+  readonly content?: Readonly<Record<string, TSchema>>
+}
+
+export function json(description: string, schema: TSchema): Answer {
+  return { description, content: { 'application/json': schema } }
+}
+
+export function text(description: string, contentType = 'text/plain'): Answer {
+  return { description, content: { [contentType]: Type.String() } }
+}
+
+/** `data`: schema of the data of each event, by the event's name. */
+export function eventStream(data: Readonly<Record<string, TSchema>>): NonNullable<Answer['content']> {
+  const contentSchema = Type.Object(data, { description: 'Data of each event, by its name' })
+  return { 'text/event-stream': Type.String({ contentMediaType: 'text/event-stream', contentSchema }) }
+}
+
+export interface AddedRoute {
+  readonly method: string
+  readonly url: string
+  /** It requires the API_TOKEN, when there is one. */
+  readonly isGuarded: boolean
+  readonly operation: Operation
+}
+
+/** What a file with routes gets instead of Fastify, so that no route can be added without its description. */
+export type AddRoute = <Query extends TObject, Param extends string = never>(
+  name: `${'GET' | 'POST' | 'PUT' | 'DELETE' | 'OPTIONS'} /${string}`,
+  operation: Operation<Query, Param>,
+  handler: (
+    request: FastifyRequest<{ Querystring: Static<Query>; Params: Readonly<Record<Param, string>> }>,
+    reply: FastifyReply,
+  ) => unknown,
+) => void
+
+/** `added` collects the routes for the OpenAPI document. */
+export function routesOf(app: FastifyInstance, isGuarded: boolean, added: AddedRoute[]): AddRoute {
+  return (name, operation, handler) => {
+    const [method = '', url = ''] = name.split(' ')
+    added.push({ method, url, isGuarded, operation })
+    const { query, reader = 'store', hasHead = true } = operation
+    app.route({
+      method,
+      url,
+      schema: query === null ? {} : { querystring: query },
+      config: { reader },
+      exposeHeadRoute: hasHead,
+      handler: handler as RouteHandlerMethod,
+    })
+  }
+}

@@ -1,0 +1,175 @@
+// One stream for any number of jobs whose ends a client waits for. A wait stays until its job ends, so no end can fall
+// between two requests, as it can with polling.
+
+import { type Static, Type } from 'typebox'
+import type { Job } from '../../store/jobs/job.ts'
+import { readParameters, refuseBody } from '../bodies/body.ts'
+import { eventText, heartbeat, heartbeatMs, portionBytes, sendEvents, streamOf } from '../http/event-stream.ts'
+import { Refusal } from '../http/problem.ts'
+import { type AddRoute, eventStream, json } from '../http/route.ts'
+import { closed } from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+import { randomId } from '../sessions/sessions.ts'
+import { ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
+import { JobResponse, jobJson } from './job-lists.ts'
+
+const maxPerRequest = 1000
+const maxBodyBytes = 2 * 1024 * 1024
+/** Over all streams of a node. Each wait takes some hundred bytes that the store does not count. */
+const maxWaits = 200_000
+
+const WaitNumber = Type.Integer({
+  minimum: 0,
+  maximum: Number.MAX_SAFE_INTEGER,
+  description: 'Chosen by the client. It is the id of the event that ends the wait',
+})
+const Name = Type.String({ maxLength: 1000 })
+const Wait = Type.Object({ number: WaitNumber, queue: Name, id: Name }, closed)
+
+export const WaitsRequest = Type.Object(
+  {
+    add: Type.Optional(Type.Array(Wait, { maxItems: maxPerRequest })),
+    remove: Type.Optional(Type.Array(WaitNumber, { maxItems: maxPerRequest })),
+  },
+  { ...closed, $id: 'JobWaits' },
+)
+export type WaitsRequest = Static<typeof WaitsRequest>
+
+const events = {
+  opened: Type.Object({ id: Type.String({ description: 'Names the stream in requests' }) }),
+  ended: JobResponse,
+  missing: Type.Object({}, { description: 'The queue has no such job' }),
+  waiting: Type.Object({ numbers: Type.Array(WaitNumber) }, { description: 'These jobs exist, and have not ended' }),
+}
+
+export function addJobWaits(route: AddRoute, context: ApiContext): void {
+  const streams = new Map<string, WaitStream>()
+
+  route(
+    'POST /v1/job-waits',
+    {
+      id: 'openJobWaits',
+      tag: 'jobs',
+      summary: 'Open a stream that brings the ends of many jobs',
+      description: 'It has no waits at first, and its waits end with it.',
+      query: Type.Object({}, closed),
+      answers: { 200: { description: 'The stream', content: eventStream(events) } },
+      problems: ['too-many-streams'],
+    },
+    (request, reply) => {
+      refuseBody(request.headers)
+      const id = randomId()
+      const waits = new WaitStream(context, id)
+      const stream = streamOf(() => waits.next(), context.logger)
+      streams.set(id, waits)
+      stream.once('close', () => {
+        streams.delete(id)
+        waits.close()
+      })
+      return sendEvents(reply, stream, context)
+    },
+  )
+
+  route(
+    'POST /v1/job-waits/:id',
+    {
+      id: 'changeJobWaits',
+      tag: 'jobs',
+      summary: 'Add waits to a stream, or remove them',
+      description: 'Each wait gets `ended` or `missing`. A wait with a number that is in use replaces the earlier one.',
+      query: ReadQuery,
+      params: { id: 'From the event `opened`' },
+      headers: ['raft-min-index'],
+      body: { 'application/json': WaitsRequest },
+      answers: { 200: json('The stream has the changes', Type.Object({})) },
+      problems: [...readProblems, 'not-found'],
+    },
+    async (request) => {
+      const form = `{"add":[{"number":1,"queue":"mails","id":"a"}],"remove":[2]}, with at most ${maxPerRequest} of each`
+      const { add = [], remove = [] } = await readParameters(request, context, WaitsRequest, form, maxBodyBytes)
+      if (add.length > 0) await readStore(context, request)
+      const waits = streams.get(request.params.id)
+      if (waits === undefined) throw new Refusal('not-found', 'This node has no such stream of waits: open a new one.')
+      for (const number of remove) waits.remove(number)
+      if ([...streams.values()].reduce((sum, { size }) => sum + size, add.length) > maxWaits)
+        throw new Refusal('invalid-parameter', `A node holds at most ${maxWaits} waits: wait for fewer jobs at a time.`)
+      waits.add(add)
+      return {}
+    },
+  )
+}
+
+class WaitStream {
+  readonly #context: ApiContext
+  readonly #stops = new Map<number, () => void>()
+  /** An event becomes text only when the client can take it, so that a slow client causes no copies of results. */
+  #unsent: (() => string)[]
+  #wake = () => {}
+
+  constructor(context: ApiContext, id: string) {
+    this.#context = context
+    this.#unsent = [() => eventText('opened', JSON.stringify({ id }))]
+  }
+
+  get size(): number {
+    return this.#stops.size + this.#unsent.length
+  }
+
+  add(waits: readonly Static<typeof Wait>[]): void {
+    const numbers: number[] = []
+    for (const { number, queue, id } of waits) {
+      this.remove(number)
+      let hasEnded = false
+      const stop = this.#context.jobEnds.watch(queue, id, (job) => {
+        hasEnded = true
+        this.#stops.delete(number)
+        this.#send(() => this.#endText(number, queue, job))
+      })
+      if (hasEnded) continue
+      this.#stops.set(number, stop)
+      numbers.push(number)
+    }
+    if (numbers.length > 0) this.#send(() => eventText('waiting', JSON.stringify({ numbers })))
+  }
+
+  remove(number: number): void {
+    this.#stops.get(number)?.()
+    this.#stops.delete(number)
+  }
+
+  close(): void {
+    for (const number of this.#stops.keys()) this.remove(number)
+    this.#unsent = []
+    this.#wake()
+  }
+
+  async next(): Promise<string> {
+    if (this.#unsent.length === 0) {
+      let timer: NodeJS.Timeout | undefined
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+        timer = setTimeout(resolve, heartbeatMs)
+      })
+      clearTimeout(timer)
+    }
+    let text = ''
+    let count = 0
+    for (const textOf of this.#unsent) {
+      if (text.length >= portionBytes) break
+      text += textOf()
+      count++
+    }
+    this.#unsent.splice(0, count)
+    return text || heartbeat
+  }
+
+  #send(textOf: () => string): void {
+    this.#unsent.push(textOf)
+    this.#wake()
+  }
+
+  #endText(number: number, queue: string, job: Job | undefined): string {
+    if (job === undefined) return eventText('missing', '{}', number)
+    return eventText('ended', jobJson(this.#context.node.store, queue, job), number)
+  }
+}

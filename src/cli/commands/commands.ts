@@ -1,0 +1,279 @@
+// The commands that call the sidecar: the request that each one sends, and the text that it prints.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Client, KeyEvent, Leader, LoggedCommand, Transaction, WriteOptions } from '../../client/client.ts'
+import { messageOf } from '../../errors.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { CliFailure, serviceAdvice, usageError } from '../failure.ts'
+import { given, parseDocument, parseValue } from '../input.ts'
+import { jsonOf } from '../number-text.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { columns, oneLine } from '../terminal.ts'
+import { memberTable } from './member-table.ts'
+import { isCritical, statusScreen, whyScreen } from './status-screen.ts'
+
+export interface TimeoutOption {
+  /** In milliseconds. */
+  readonly timeout: number
+}
+
+export interface ProposeOptions extends TimeoutOption {
+  readonly key?: string
+  readonly wait: 'applied' | 'committed'
+}
+
+export interface ConditionOptions extends TimeoutOption {
+  readonly ifMatch?: number
+  readonly ifNoneMatch?: boolean
+}
+
+export interface SetOptions extends ConditionOptions {
+  readonly ttl?: string
+}
+
+export interface DeleteOptions extends ConditionOptions {
+  readonly prefix?: string
+}
+
+export interface SkipOptions extends TimeoutOption {
+  readonly force?: boolean
+}
+
+export interface ReadOptions extends TimeoutOption {
+  readonly local?: boolean
+}
+
+export interface StatusOptions {
+  readonly watch?: boolean
+  /** How long to wait until the node is ready. True for the default. */
+  readonly wait?: number | true
+  readonly instance?: string
+}
+
+/** Interval between two requests of `status --watch` and `status --wait`. */
+const statusEveryMs = 500
+const defaultWaitMs = 60_000
+/** Most waits are shorter, and need no explanation. */
+const quietMs = 3_000
+/** The node gives this advice while it catches up. A user of `status --wait` has already followed it. */
+const waitAdvice = 'To wait for it, run `raft-sidecar status --wait`.'
+
+/** Yields once, or repeatedly with `watch`. */
+export async function* showStatus(
+  client: Client,
+  { watch = false, wait, instance }: StatusOptions,
+  waiting: Waiting,
+): AsyncGenerator<Printed> {
+  const timeoutMs = wait === true ? defaultWaitMs : wait
+  const unreachable = instance === undefined ? '' : `; ${serviceAdvice(instance)}`
+  const isReady = timeoutMs === undefined || (await waitUntilReady(client, timeoutMs, unreachable, waiting))
+  for (;;) {
+    const status = await client.status()
+    // A rolling restart uses `--wait`, and is how a full store gets a higher limit.
+    const isWell = wait === undefined ? !isCritical(status) : status.acceptsWrites && isReady
+    const exitCode = isWell ? cliExitCodes.ok : cliExitCodes.refused
+    const problems = status.problems.map((each) => (each.next === waitAdvice ? { ...each, next: null } : each))
+    const text = statusScreen(wait === undefined ? status : { ...status, problems }, Date.now())
+    yield { json: status, text, exitCode, replaces: watch }
+    if (!watch) return
+    await delay(statusEveryMs)
+  }
+}
+
+/** What a user needs to know while `status --wait` waits. */
+export interface Waiting {
+  /** Says why the node is not ready. Called again when the reason changes. */
+  tell(reason: string): void
+  /** Whether waiting is useless, because systemd has given up the service. */
+  hasFailed(): boolean
+}
+
+/**
+ * False when the node is not ready in time. The status then says what is wrong. `advice` follows the reason while the
+ * sidecar cannot be reached.
+ */
+async function waitUntilReady(
+  client: Client,
+  timeoutMs: number,
+  advice: string,
+  { tell, hasFailed }: Waiting,
+): Promise<boolean> {
+  const startMs = performance.now()
+  for (let told = ''; ; ) {
+    const reason = await client.ready().then(
+      ({ ready, detail }) => (ready ? null : (/^\[-\](.*)/m.exec(detail)?.[1] ?? 'the node is not ready')),
+      // The sidecar may still be starting.
+      (error: unknown) => messageOf(error) + advice,
+    )
+    const waitedMs = performance.now() - startMs
+    if (reason === null || waitedMs >= timeoutMs || hasFailed()) return reason === null
+    if (waitedMs >= quietMs && reason !== told) {
+      told = reason
+      tell(reason.replace(` ${waitAdvice}`, ''))
+    }
+    await delay(statusEveryMs)
+  }
+}
+
+export async function showWhy(client: Client): Promise<Printed> {
+  const status = await client.status()
+  const exitCode = isCritical(status) ? cliExitCodes.refused : cliExitCodes.ok
+  return { json: status, text: whyScreen(status, Date.now()), exitCode }
+}
+
+export async function showLeader(client: Client): Promise<Printed> {
+  const leader = await client.leader()
+  if (leader === null) {
+    throw new CliFailure(cliExitCodes.refused, 'no-leader', 'No leader is known: `raft-sidecar status` says why')
+  }
+  return { json: leader, text: leaderLine(leader) }
+}
+
+export async function transfer(client: Client, to: string | undefined, { timeout }: TimeoutOption): Promise<Printed> {
+  const leader = await client.transfer(to, { timeoutMs: timeout })
+  return { json: leader, text: leaderLine(leader) }
+}
+
+export async function showMembers(client: Client, { all = false }: { readonly all?: boolean }): Promise<Printed> {
+  const members = await client.members()
+  return { json: members, text: memberTable(members, all).join('\n') }
+}
+
+export async function skip(client: Client, index: number, options: SkipOptions): Promise<Printed> {
+  const { timeout: timeoutMs, force = false } = options
+  const skipped = await client.skip(index, { timeoutMs, force })
+  const states = Object.entries(skipped.applications).map(([id, state]) => [id, state])
+  const repair = skipped.repair === null ? [] : ['', skipped.repair]
+  return { json: skipped, text: [`Every node skips command ${index}`, ...columns(states), ...repair].join('\n') }
+}
+
+/** Yields commands until the user interrupts it. */
+export async function* watchCommands(client: Client, { after }: { readonly after?: number }): AsyncGenerator<Printed> {
+  const from = after ?? (await client.status()).commitIndex
+  for await (const command of client.watch({ after: from })) yield loggedCommand(command)
+}
+
+/** Yields changes until the user interrupts it. */
+export async function* watchKeys(client: Client, prefix: string): AsyncGenerator<Printed> {
+  for await (const event of client.kv.watch(prefix)) yield { json: event, text: keyEvent(event) }
+}
+
+function keyEvent({ type, data }: KeyEvent): string {
+  switch (type) {
+    case 'set':
+      return `set      ${data.key}  ${jsonOf(data.value)}`
+    case 'deleted':
+    case 'expired':
+      return `${type}  ${data.key}`
+    case 'synced':
+      return `synced   at index ${data.index}: changes follow`
+    case 'reset':
+      return `reset    at index ${data.index}: all current items follow`
+    default:
+      return type satisfies never
+  }
+}
+
+export async function* listKeys(
+  client: Client,
+  prefix: string | undefined,
+  options: ReadOptions,
+): AsyncGenerator<Printed> {
+  for await (const item of client.kv.list({ ...readOptions(options), ...(prefix === undefined ? {} : { prefix }) })) {
+    yield { json: item, text: `${item.key}  ${jsonOf(item.value)}` }
+  }
+}
+
+export async function propose(client: Client, command: unknown, options: ProposeOptions): Promise<Printed> {
+  const asked = { timeoutMs: options.timeout, ...(options.key === undefined ? {} : { key: options.key }) }
+  if (options.wait === 'committed') {
+    const committed = await client.propose(command, { ...asked, wait: 'committed' })
+    return { json: committed, text: `Committed ${place(committed)}${repeated(committed)}` }
+  }
+  const applied = await client.propose(command, asked)
+  return { json: applied, text: `Applied ${place(applied)}${repeated(applied)}: ${jsonOf(applied.result)}` }
+}
+
+function repeated({ duplicate = false }: { readonly duplicate?: boolean }): string {
+  return duplicate ? ' earlier, under the same key' : ''
+}
+
+export async function getKey(client: Client, key: string, options: ReadOptions): Promise<Printed> {
+  const item = await client.kv.get(key, readOptions(options))
+  if (item === null) throw noKey(key)
+  return { json: item, text: jsonOf(item.value) }
+}
+
+export async function setKey(client: Client, key: string, value: string, options: SetOptions): Promise<Printed> {
+  const { ttl } = options
+  const response = await client.kv.set(key, parseValue(value), { ...writeOptions(options), ...given({ ttl }) })
+  const expiry = ttl === undefined ? '' : `; it expires in ${ttl}`
+  const isMistyped = /^\s*[[{]/.test(value) && typeof parseValue(value) === 'string'
+  const note = isMistyped ? '; the value is not valid JSON, so it is stored as a string' : ''
+  return { json: response, text: `Set ${key} at index ${response.modifiedIndex}${expiry}${note}` }
+}
+
+export async function transact(client: Client, text: string, { timeout }: TimeoutOption): Promise<Printed> {
+  // The sidecar checks all else.
+  const transaction: Transaction = Object(parseDocument(text, 'The transaction'))
+  if (!Array.isArray(transaction.then) || transaction.then.some((change) => change !== Object(change)))
+    throw usageError(
+      'The transaction needs a list of objects in "then": `raft-sidecar transaction --help` has examples',
+    )
+  const answer = await client.transaction(transaction, { timeoutMs: timeout })
+  const { index, results, failed } = answer
+  if (failed === undefined) return { json: answer, text: `Applied at index ${index}: ${jsonOf(results)}` }
+  const condition = oneLine(jsonOf(transaction.if?.[failed.condition]))
+  const found = failed.modifiedIndex === undefined ? '' : `: the key has the modifiedIndex ${failed.modifiedIndex}`
+  const message = `Nothing was changed, because the condition ${condition} does not hold${found}`
+  return { json: answer, failure: new CliFailure(cliExitCodes.conditionFailed, 'condition-failed', message) }
+}
+
+export async function deleteKeys(client: Client, key: string | undefined, options: DeleteOptions): Promise<Printed> {
+  const { prefix, ifMatch } = options
+  if ((key === undefined) === (prefix === undefined)) throw usageError('Give either a key or --prefix')
+  if (key !== undefined) return await deleteKey(client, key, options)
+  if (ifMatch !== undefined) throw usageError('--if-match needs a key: leave out --prefix')
+  const response = await client.kv.deletePrefix(prefix ?? '', { timeoutMs: options.timeout })
+  return { json: response, text: `Deleted ${response.deleted} ${response.deleted === 1 ? 'key' : 'keys'}` }
+}
+
+async function deleteKey(client: Client, key: string, options: ConditionOptions): Promise<Printed> {
+  const response = await client.kv.delete(key, writeOptions(options))
+  if (response.existed) return { json: response, text: `Deleted ${key}` }
+  return { json: response, text: `The key ${key} does not exist`, failure: noKey(key) }
+}
+
+function noKey(key: string): CliFailure {
+  return new CliFailure(cliExitCodes.notFound, 'key-not-found', `The key ${JSON.stringify(key)} does not exist`)
+}
+
+function place({ index, term }: { readonly index: number; readonly term: number }): string {
+  return `at index ${index}, term ${term}`
+}
+
+function leaderLine({ id, term, self, appUrl }: Leader): string {
+  const application = appUrl === null ? '' : `, its application is at ${appUrl}`
+  return `${id}${self ? ' (this node)' : ''} leads in term ${term}${application}`
+}
+
+function loggedCommand({ command, ...about }: LoggedCommand): Printed {
+  const { index, term, timestamp, skipped } = about
+  const isBytes = command instanceof Uint8Array
+  const bytes = isBytes ? Buffer.from(command).toString('base64') : ''
+  const text = `${index}  ${term}  ${timestamp}  ${skipped ? '(skipped) ' : ''}${isBytes ? `bytes ${bytes}` : jsonOf(command)}`
+  return { json: { ...about, ...(isBytes ? { bytes } : { command }) }, text }
+}
+
+function readOptions({ timeout, local = false }: ReadOptions) {
+  return { timeoutMs: timeout, consistency: local ? 'local' : 'linearizable' } as const
+}
+
+function writeOptions({ timeout, ifMatch, ifNoneMatch = false }: ConditionOptions): WriteOptions {
+  if (ifMatch !== undefined && ifNoneMatch) throw usageError('Give either --if-match or --if-none-match')
+  return {
+    timeoutMs: timeout,
+    ...(ifMatch === undefined ? {} : { ifMatch }),
+    ...(ifNoneMatch ? { ifNoneMatch: '*' } : {}),
+  }
+}

@@ -1,0 +1,184 @@
+// The commands that show queues and jobs, and repair them.
+
+import type { JobResponse } from '../../api/jobs/job-lists.ts'
+import type { QueueResponse, QueueSettingsRequest } from '../../api/jobs/queues.ts'
+import type { Client } from '../../client/client.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { CliFailure, usageError } from '../failure.ts'
+import { given } from '../input.ts'
+import { jsonOf } from '../number-text.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { oneLine } from '../terminal.ts'
+import type { TimeoutOption } from './commands.ts'
+import { size } from './status-screen.ts'
+import { fieldLines, table } from './table.ts'
+
+type JobState = JobResponse['state']
+
+export const jobStates: readonly JobState[] = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled']
+const endedStates: readonly JobState[] = ['failed', 'done', 'cancelled']
+const emptyHint = 'It has neither jobs nor workers, so check its name with `raft-sidecar queues`'
+
+interface StateOptions extends TimeoutOption {
+  readonly state?: JobState
+}
+
+interface QueueOptions extends TimeoutOption, Omit<QueueSettingsRequest, 'concurrency' | 'paused'> {
+  readonly concurrency?: number | 'none'
+  readonly pause?: true
+  readonly resume?: true
+}
+
+export async function* listQueues(client: Client, { timeout }: TimeoutOption): AsyncGenerator<Printed> {
+  yield* table(await client.queues({ timeoutMs: timeout }), 'No queue has jobs, workers or settings', {
+    QUEUE: (queue) => queue.name,
+    WAITING: (queue) => queue.waiting,
+    DELAYED: (queue) => queue.delayed,
+    RUNNING: (queue) => queue.running,
+    FAILED: (queue) => queue.failed,
+    DONE: (queue) => queue.done,
+    OLDEST: oldestOf,
+    WORKERS: (queue) => queue.workers,
+    STATE: stateOf,
+  })
+}
+
+/** Changes the settings that the options name, and shows the queue. */
+export async function showQueue(client: Client, name: string, options: QueueOptions): Promise<Printed> {
+  const { attempts, minBackoff, maxBackoff, maxRun, keepResults, maxResults, maxFailed, concurrency, rate } = options
+  const changes = given({
+    ...{ attempts, minBackoff, maxBackoff, maxRun, keepResults, maxResults, maxFailed },
+    concurrency: concurrency === 'none' ? null : concurrency,
+    rate: rate === 'none' ? null : rate,
+    paused: options.resume ? false : options.pause,
+  })
+  const call = { timeoutMs: options.timeout }
+  const queue = client.queue(name)
+  const info = Object.keys(changes).length === 0 ? await queue.info(call) : await queue.configure(changes, call)
+  const { paused: _, ...settings } = info.settings
+  const flags = Object.entries(settings).map(([setting, value]) => [
+    `--${setting.replace(/[A-Z]/g, '-$&').toLowerCase()}`,
+    value ?? 'none',
+  ])
+  const summary = fieldLines({
+    Queue: `${name}, ${stateOf(info)}`,
+    Jobs: jobStates.map((state) => `${info[state]} ${state}`).join(', '),
+    'Kept ids': info.keptIds || null,
+    Memory: memoryOf(info),
+    Oldest: oldestOf(info),
+    Workers: `${info.workers}, with ${counted(info.slots, 'slot')}`,
+    Note: isEmpty(info) ? emptyHint : null,
+  })
+  return { json: info, text: [...summary, '', ...fieldLines(Object.fromEntries(flags))].join('\n') }
+}
+
+export async function* listJobs(
+  client: Client,
+  name: string,
+  { state, timeout }: StateOptions,
+): AsyncGenerator<Printed> {
+  const queue = client.queue(name)
+  const hint = isEmpty(await queue.info({ timeoutMs: timeout })) ? `. ${emptyHint}` : ''
+  const none = `The queue ${name} has no ${state === undefined ? '' : `${state} `}jobs${hint}`
+  yield* table(queue.list({ timeoutMs: timeout, ...given({ state }) }), none, {
+    ID: (job) => job.id,
+    STATE: (job) => job.state,
+    AT: (job) => job.at,
+    ATTEMPTS: (job) => job.attempts,
+    GROUP: (job) => job.group,
+    DATA: (job) => (job.data === undefined ? null : oneLine(jsonOf(job.data), 40)),
+    ERROR: (job) => job.error && oneLine(job.error, 120),
+  })
+}
+
+export async function showJob(client: Client, queue: string, id: string, { timeout }: TimeoutOption): Promise<Printed> {
+  const job = await client.queue(queue).get(id, { timeoutMs: timeout })
+  if (job === null) throw noJob(queue, id)
+  const { state, worker, waitsFor } = job
+  const summary = fieldLines({
+    Job: `${id} of ${queue}`,
+    State: `${state} ${state === 'delayed' ? 'until' : 'since'} ${job.at}`,
+    Group: waitsFor === null ? job.group : `${job.group}, after the job ${waitsFor}`,
+    Priority: job.priority || null,
+    Worker: worker && `${worker.label ?? `session ${worker.session}`} on ${worker.member}`,
+    Attempts: job.attempts,
+    Data: job.data === undefined ? null : jsonOf(job.data),
+    Result: job.result === undefined ? null : jsonOf(job.result),
+  })
+  const history = job.history.flatMap(({ endedAt, outcome, error }) => [
+    `${endedAt}  ${outcome}`,
+    ...(error?.split(/\r?\n/) ?? []).map((line) => `    ${oneLine(line.replaceAll('\t', '  '))}`),
+  ])
+  return { json: job, text: [...summary, '', ...history].join('\n') }
+}
+
+export async function retry(
+  client: Client,
+  name: string,
+  id: string | undefined,
+  { all = false, timeout }: TimeoutOption & { readonly all?: boolean },
+): Promise<Printed> {
+  if (all === (id !== undefined)) throw usageError('Give either the id of a job or --all')
+  const queue = client.queue(name)
+  const call = { timeoutMs: timeout }
+  const answer = id === undefined ? await queue.retryAll(call) : await queue.retry(id, call)
+  const hint = answer.count === 0 ? '. `raft-sidecar queues` shows which queues have failed or delayed jobs' : ''
+  return { json: answer, text: `${counted(answer.count, 'job')} of ${name} will be tried again${hint}` }
+}
+
+export async function cancel(
+  client: Client,
+  name: string,
+  id: string | undefined,
+  { state, timeout }: StateOptions,
+): Promise<Printed> {
+  const queue = client.queue(name)
+  const call = { timeoutMs: timeout }
+  const verbFor = (was: JobState) => (endedStates.includes(was) ? 'Deleted' : 'Cancelled')
+  if (id === undefined && state !== undefined) {
+    const keptIds = state === 'done' ? ((await queue.info(call)).keptIds ?? 0) : 0
+    const answer = await queue.removeAll(state, call)
+    const jobs = counted(answer.count, `${state} job`)
+    // The count includes the ids that have outlasted their jobs.
+    const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
+    const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
+    return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}` }
+  }
+  if (id === undefined || state !== undefined) throw usageError('Give either the id of a job or --state')
+  const job = await queue.get(id, call)
+  if (job === null) throw noJob(name, id)
+  const answer = await queue.remove(id, call)
+  return { json: answer, text: `${verbFor(job.state)} the ${job.state} job ${oneLine(id)} of ${name}` }
+}
+
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
+function noJob(queue: string, id: string): CliFailure {
+  const message = `The queue ${queue} has no job ${JSON.stringify(id)}. Ended jobs are kept only for a while`
+  return new CliFailure(cliExitCodes.notFound, 'job-not-found', message)
+}
+
+/** Every name is a valid queue, so a misspelt one looks like this. */
+function isEmpty(queue: QueueResponse): boolean {
+  return queue.workers === 0 && !queue.keptIds && jobStates.every((state) => queue[state] === 0)
+}
+
+function memoryOf({ bytes }: QueueResponse): string | null {
+  const parts = Object.entries(bytes ?? {}).filter(([, taken]) => taken > 0)
+  return parts.map(([kind, taken]) => `${size(taken)} ${kind === 'keptIds' ? 'kept ids' : kind}`).join(', ') || null
+}
+
+function stateOf({ settings, slots }: QueueResponse): string {
+  if (settings.paused) return 'paused'
+  return slots === 0 ? 'no worker' : 'active'
+}
+
+/** Age of the oldest waiting job. */
+function oldestOf({ oldestWaitingMs }: QueueResponse): string | null {
+  if (oldestWaitingMs === null) return null
+  const seconds = Math.floor(oldestWaitingMs / 1000)
+  if (seconds < 120) return `${seconds}s`
+  return seconds < 7200 ? `${Math.floor(seconds / 60)}m` : `${Math.floor(seconds / 3600)}h`
+}

@@ -1,0 +1,63 @@
+// The commands that set, list and delete schedules.
+
+import type { ScheduleRequest, ScheduleResponse } from '../../api/jobs/schedules.ts'
+import type { Client } from '../../client/client.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { CliFailure, usageError } from '../failure.ts'
+import { given, parseData, parseDocument } from '../input.ts'
+import { jsonOf } from '../number-text.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { oneLine } from '../terminal.ts'
+import type { TimeoutOption } from './commands.ts'
+import { table } from './table.ts'
+
+interface ScheduleOptions extends TimeoutOption, Omit<ScheduleRequest, 'command' | 'job'> {
+  readonly propose?: string
+  readonly queue?: string
+  readonly data?: string
+  readonly group?: string
+  readonly priority?: number
+}
+
+export async function setSchedule(client: Client, name: string, options: ScheduleOptions): Promise<Printed> {
+  const schedule = { ...timingOf(options), ...targetOf(options), ...given({ missed: options.missed }) }
+  const answer = await client.schedule(name, schedule, { timeoutMs: options.timeout })
+  const next = answer.next === null ? 'it has no further due time' : `it is next due at ${answer.next}`
+  return { json: answer, text: `${answer.existed ? 'Replaced' : 'Added'} the schedule ${name}: ${next}` }
+}
+
+export function listSchedules(client: Client, { timeout }: TimeoutOption) {
+  return table(client.schedules({ timeoutMs: timeout }), 'No schedule is set', {
+    SCHEDULE: (schedule) => schedule.name,
+    WHEN: timingText,
+    NEXT: (schedule) => schedule.next,
+    LAST: (schedule) => schedule.last,
+    ACTION: ({ job, command }) =>
+      `${job ? `enqueue ${job.queue}` : 'propose'} ${oneLine(jsonOf(job ? job.data : command), 60)}`,
+  })
+}
+
+export async function unschedule(client: Client, name: string, { timeout }: TimeoutOption): Promise<Printed> {
+  const answer = await client.unschedule(name, { timeoutMs: timeout })
+  if (answer.existed) return { json: answer, text: `Deleted the schedule ${name}` }
+  throw new CliFailure(cliExitCodes.notFound, 'schedule-not-found', `The schedule ${name} does not exist`)
+}
+
+/** Commander has refused the options that exclude each other. */
+function timingOf({ cron, timezone, every, at }: ScheduleOptions) {
+  if (cron !== undefined) return { cron, ...given({ timezone }) }
+  if (every !== undefined) return { every }
+  if (at !== undefined) return { at }
+  throw usageError('Say when the schedule is due: give --cron, --every or --at')
+}
+
+function targetOf({ propose, queue, data = 'null', group, priority }: ScheduleOptions) {
+  if (propose !== undefined) return { command: parseDocument(propose, 'The command') }
+  if (queue !== undefined) return { job: { queue, data: parseData(data, 'The data'), ...given({ group, priority }) } }
+  throw usageError('Say what the schedule does: give --queue or --propose')
+}
+
+function timingText({ cron, timezone, every, at }: ScheduleResponse): string {
+  if (cron !== undefined) return `${cron} ${timezone}`
+  return every === undefined ? `at ${at}` : `every ${every}`
+}

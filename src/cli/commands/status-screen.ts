@@ -1,0 +1,282 @@
+// The answer of `status` and `why` as text: whether writes succeed, what is wrong, the queues, the members, and this
+// node.
+
+import type { Member, Status } from '../../client/client.ts'
+import { columns, printable } from '../terminal.ts'
+import { age, byZone, fewMembers, inOrder, isLost } from './member-table.ts'
+
+/** The size of the smallest usual terminal. */
+const screen = { columns: 80, lines: 24 }
+/** Width of the severity in front of each problem. */
+const margin = 10
+const maxQueues = { status: 5, why: 30 }
+const maxParts = 10
+/** Lines for members. Voters and this node always get one. */
+const maxMembers = { status: 8, why: 60 }
+
+type Queue = NonNullable<Status['store']>['queues'][number]
+
+/** Fits the screen with up to seven voters. Problems, queues and members that have no room are only counted. */
+export function statusScreen(status: Status, nowMs: number): string {
+  const queues = status.store?.queues ?? []
+  // Queues and many members take the room of the indexes, which `why` still shows.
+  const isCrowded = queues.length > 0 || status.members.length > fewMembers
+  const facts = [...nodeFacts(status), ...(isCrowded ? [] : logFacts(status)), ...storeFacts(status)]
+  const below = ['', ...memberReports(status, maxMembers.status, nowMs), '', ...columns(facts)]
+  // Two lines above the problems, one that counts the rest, and the prompt of the shell.
+  let room = screen.lines - below.length - 4
+  const [worst] = status.problems
+  const roomForQueues = room - (worst === undefined ? 0 : problemLines(worst, nowMs).length)
+  // The table has an empty line, a heading, and a line that counts the rest.
+  const rows = queues.length <= roomForQueues - 2 ? queues.length : Math.max(roomForQueues - 3, 0)
+  const table = queueLines(queues, Math.min(rows, maxQueues.status))
+  room -= table.length
+  const shown: string[] = []
+  let hidden = 0
+  for (const [at, problem] of status.problems.entries()) {
+    const lines = problemLines(problem, nowMs)
+    room -= lines.length
+    if (room >= 0 || at === 0) shown.push(...lines)
+    else hidden++
+  }
+  if (hidden > 0) shown.push(`${' '.repeat(margin)}and ${hidden} more: run \`raft-sidecar why\``)
+  return text([
+    headline(status),
+    '',
+    ...(shown.length > 0 ? shown : wrapped(status.diagnosis, screen.columns)),
+    ...table,
+    ...below,
+  ])
+}
+
+/** Every problem in full, and what this node knows about itself. */
+export function whyScreen(status: Status, nowMs: number): string {
+  const problems = status.problems.flatMap((problem) => ['', ...problemLines(problem, nowMs)])
+  const facts = [
+    ...nodeFacts(status),
+    ...logFacts(status),
+    ...storeFacts(status),
+    ...roomFacts(status),
+    ['Durable', `through entry ${status.durableIndex} of ${status.lastIndex}`],
+    ['Store', `has applied ${status.storeIndex} of ${status.commitIndex} committed entries`],
+    ['Waiting', counted(status.pendingProposals, 'proposal')],
+  ]
+  const found = problems.length > 0 ? problems : ['', status.diagnosis]
+  const table = queueLines(status.store?.queues ?? [], maxQueues.why)
+  return text([
+    headline(status),
+    ...found,
+    ...table,
+    '',
+    ...memberReports(status, maxMembers.why, nowMs),
+    '',
+    ...columns(facts),
+  ])
+}
+
+function text(lines: readonly string[]): string {
+  return printable(`${lines.join('\n')}\n`)
+}
+
+export function isCritical({ acceptsWrites, problems }: Status): boolean {
+  return !acceptsWrites || problems.some(({ severity }) => severity === 'critical')
+}
+
+function headline({ cluster, id, acceptsWrites, problems, store }: Status): string {
+  if (!acceptsWrites) return `Writes to cluster ${cluster} through ${id} fail.`
+  if (store?.isBeyondReserve) return `Cluster ${cluster} accepts no new keys or jobs, and no outcomes that need room.`
+  const isFull = problems.some(({ name }) => name === 'store-full')
+  return isFull ? `Cluster ${cluster} accepts no new keys or jobs.` : `Cluster ${cluster} accepts writes.`
+}
+
+function problemLines({ severity, since, what, next }: Status['problems'][number], nowMs: number): readonly string[] {
+  const sentences = [what, ...(next === null ? [] : [next]), `(For ${durationSince(since, nowMs)}.)`]
+  const [first = '', ...rest] = wrapped(sentences.join(' '), screen.columns - margin)
+  return [severity.toUpperCase().padEnd(margin) + first, ...rest.map((line) => ' '.repeat(margin) + line)]
+}
+
+/**
+ * Breaks lines between words, but not within a command, which has backticks around it. What is longer than a line gets
+ * its own line.
+ */
+function wrapped(sentence: string, width: number): readonly string[] {
+  const lines: string[] = []
+  let line = ''
+  for (const word of sentence.match(/(?:`[^`]*`|\S)+/g) ?? []) {
+    if (line !== '' && line.length + 1 + word.length > width) {
+      lines.push(line)
+      line = word
+    } else line = line === '' ? word : `${line} ${word}`
+  }
+  return [...lines, line]
+}
+
+/** The first queues, which are those that need attention. */
+function queueLines(queues: readonly Queue[], maxRows: number): readonly string[] {
+  const rows = queues.slice(0, maxRows).map((queue) => {
+    const { name, waiting, oldestWaitingMs, delayed, running, failed, workers } = queue
+    const oldest = oldestWaitingMs === null ? '-' : duration(Math.floor(oldestWaitingMs / 1000))
+    return [name, queueState(queue), waiting, oldest, delayed, running, failed, workers].map(String)
+  })
+  const heading = ['QUEUE', 'STATE', 'WAITING', 'OLDEST', 'DELAYED', 'RUNNING', 'FAILED', 'WORKERS']
+  const table = rows.length === 0 ? [] : ['', ...columns([heading, ...rows])]
+  if (rows.length === queues.length) return table
+  return [...table, `${counted(queues.length - rows.length, 'queue')} not shown: run \`raft-sidecar queues\``]
+}
+
+function queueState({ isStuck, waitReason, hasBlockedGroup, isFailing, failed, paused }: Queue): string {
+  const reason = paused ? 'paused' : (waitReason?.replace('-', ' ') ?? 'ok')
+  if (isStuck) return reason.toUpperCase()
+  if (hasBlockedGroup) return 'GROUP FAILING'
+  if (isFailing) return 'JOBS FAIL'
+  return failed > 0 ? 'FAILED JOBS' : reason
+}
+
+/** The members side by side, with what each says about itself. Of many, the healthy and the lost ones are counted. */
+function memberReports({ members, problems, commitIndex }: Status, maxRows: number, nowMs: number): readonly string[] {
+  const named = new Set(problems.flatMap(({ member, others = [] }) => [member, ...others]))
+  const isFixed = ({ role, self }: Member) => role === 'voter' || self || members.length <= fewMembers
+  const fixed = inOrder(members).filter(isFixed)
+  const rest = members.filter((member) => !isFixed(member))
+  const lost = rest.filter(isLost)
+  const joining = rest.filter((member) => member.role === 'joining' && !named.has(member.id))
+  const well = rest.filter((member) => member.role !== 'joining' && !named.has(member.id))
+  const ill = rest.filter((member) => named.has(member.id) && !isLost(member))
+  const room = Math.max(maxRows - fixed.length, 0)
+  const shown = [...fixed, ...ill.slice(0, room)]
+  const rows = shown.map((member) => [member.id, ...reportOf(member, commitIndex, nowMs)])
+  const table = columns([['MEMBER', 'ROLE', 'FOR', 'LOG LACKS', 'FREE DISK', 'APPLICATION', 'RELEASE'], ...rows])
+  if (rest.length === 0) return table
+  const counts = [
+    [ill.length - room, 'more with a problem'],
+    [lost.length, 'lost'],
+    [joining.length, 'joining'],
+  ] as const
+  const others = counts.filter(([count]) => count > 0).map(([count, what]) => `${count} ${what}`)
+  return [
+    ...table,
+    ...(well.length === 0
+      ? []
+      : [`${well.length} without a vote ${well.length === 1 ? 'is' : 'are'} well${byZone(well)}`]),
+    `${others.length === 0 ? '' : `${others.join(', ')}. `}To see all: \`raft-sidecar members --all\``,
+  ]
+}
+
+function reportOf(member: Member, commitIndex: number, nowMs: number): readonly string[] {
+  const { leader, role, since, refusal, reachable, lag, lagMs, snapshotPercent, report } = member
+  const unknown = ['-', '-', '-', '-']
+  if (refusal !== null) return ['REFUSED', '-', ...unknown]
+  if (!reachable)
+    return [isLost(member) ? 'LOST' : 'UNREACHABLE', since === null ? '-' : durationSince(since, nowMs), ...unknown]
+  const name = report?.isLeaving ? 'leaving' : leader ? 'leader' : role === 'voter' ? 'follower' : role
+  if (report === null) return [name, '-', ...unknown]
+  const missing = lag === null ? '-' : lagMs === null || lagMs < 1000 ? 'nothing' : `${lag} entries`
+  return [
+    name,
+    duration(Math.floor(report.roleMs / 1000)),
+    snapshotPercent === null ? missing : `${100 - snapshotPercent} % of snapshot`,
+    freeDisk(report.disk),
+    applicationState(report.application, commitIndex),
+    report.version,
+  ]
+}
+
+function freeDisk({ isFull, isStalled, room }: Status['disk']): string {
+  if (isFull) return 'FULL'
+  if (isStalled) return 'NO ANSWER'
+  return room === null ? '-' : size(room.freeBytes)
+}
+
+function applicationState(application: Status['application'], commitIndex: number): string {
+  if (application === null) return 'none'
+  const { appliedIndex, rejected, blocked, unanswered, lagMs } = application
+  if (rejected !== null) return 'REJECTS'
+  if (blocked !== null) return 'BLOCKED'
+  if (unanswered !== null && unanswered.forMs >= 2_000) return 'NO ANSWER'
+  if (lagMs === null) return 'catches up'
+  return lagMs < 1000 || appliedIndex >= commitIndex ? 'ok' : `${duration(Math.round(lagMs / 1000))} behind`
+}
+
+export function size(bytes: number): string {
+  const units = ['KiB', 'MiB', 'GiB', 'TiB']
+  let left = bytes / 1024
+  while (left >= 1024 && units.length > 1) {
+    left /= 1024
+    units.shift()
+  }
+  return `${left < 10 ? left.toFixed(1) : Math.round(left)} ${units[0]}`
+}
+
+type Facts = readonly (readonly string[])[]
+
+function nodeFacts(status: Status): Facts {
+  const { leader, cluster, clusterVersion, id, role, uptimeMs, version } = status
+  // The role of a node is `learner` whenever it has no vote.
+  const own = role === 'learner' ? status.members.find(({ self }) => self)?.role : undefined
+  const led = leader === null ? 'none' : `${leader.id}${leader.appUrl === null ? '' : `, ${leader.appUrl}`}`
+  return [
+    ['Cluster', `${cluster}, version ${clusterVersion}`],
+    ['Node', `${id}, ${own ?? role}, up ${duration(Math.floor(uptimeMs / 1000))}, release ${version}`],
+    ['Leader', `${led} (term ${status.term})`],
+  ]
+}
+
+function logFacts(status: Status): Facts {
+  return [
+    ['Log', `${status.firstIndex} to ${status.lastIndex}, committed through ${status.commitIndex}`],
+    ['Application', applicationOf(status)],
+    ['Snapshot', snapshotOf(status)],
+  ]
+}
+
+function storeFacts({ store }: Status): Facts {
+  // A node of release 0.4 does not report its store.
+  if (store === undefined) return []
+  const { keys, sizeBytes, maxBytes, schedules, sessions, locks } = store
+  const used = size(sizeBytes) + (maxBytes === null ? '' : ` of ${size(maxBytes)}`)
+  const data = ['Data', `${used}, ${counted(keys, 'key')}, ${counted(schedules.count, 'schedule')}`]
+  if (sessions === 0) return [data]
+  return [data, ['Sessions', `${sessions}, with ${counted(locks.held, 'lock')} held and ${locks.awaited} awaited`]]
+}
+
+/** The largest parts of the store. A node of an earlier release does not report them. */
+function roomFacts({ store }: Status): Facts {
+  const ofQueues = (store?.queues ?? []).flatMap(({ name, keptIds, bytes }) =>
+    Object.entries(bytes ?? {}).map(
+      ([kind, taken]) =>
+        [`${kind === 'keptIds' ? counted(keptIds ?? 0, 'kept id') : `${kind} jobs`} of ${name}`, taken] as const,
+    ),
+  )
+  return [...Object.entries(store?.bytes ?? {}), ...ofQueues]
+    .filter(([, taken]) => taken > 0)
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, maxParts)
+    .map(([what, taken], at) => [at === 0 ? 'Room' : '', `${size(taken)} for ${what}`])
+}
+
+function counted(count: number, thing: string): string {
+  return `${count} ${thing}${count === 1 ? '' : 's'}`
+}
+
+function applicationOf({ application, commitIndex }: Status): string {
+  if (application === null) return 'none'
+  const { appliedIndex, lagMs } = application
+  return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : age(lagMs)}`
+}
+
+function snapshotOf({ snapshot }: Status): string {
+  return snapshot === null ? 'none' : `through entry ${snapshot.index}, ${snapshot.sizeBytes} bytes`
+}
+
+function durationSince(time: string, nowMs: number): string {
+  return duration(Math.max(0, Math.round((nowMs - Date.parse(time)) / 1000)))
+}
+
+function duration(seconds: number): string {
+  const days = Math.floor(seconds / 86_400)
+  const hours = Math.floor(seconds / 3600) % 24
+  const minutes = Math.floor(seconds / 60) % 60
+  if (days > 0) return `${days}d ${hours}h`
+  if (hours > 0) return `${hours}h ${minutes}m`
+  return minutes > 0 ? `${minutes}m ${seconds % 60}s` : `${seconds}s`
+}

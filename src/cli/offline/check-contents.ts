@@ -1,0 +1,41 @@
+// Reads the store of a backup as the restored node will read it, so that `restore` refuses a backup that would stop the
+// node later.
+
+import { InvalidSnapshotError } from '../../errors.ts'
+import type { CheckedBackup } from '../../storage/directory/restore-directory.ts'
+import type { ReadOnlyDisk } from '../../storage/disk/disk.ts'
+import { chunkHeadBytes } from '../../storage/snapshots/snapshot-file.ts'
+import { OpenSnapshot } from '../../storage/snapshots/stored-snapshot.ts'
+import { decodeStore } from '../../store/snapshot.ts'
+
+/**
+ * Rejects with InvalidSnapshotError. Does not check the application's part, because only the application knows its
+ * format.
+ */
+export async function checkContents(disk: ReadOnlyDisk, { path, verified }: CheckedBackup): Promise<void> {
+  const source = await OpenSnapshot.open(disk, path, verified)
+  /** End offset of each chunk's content within the store. */
+  const ends: number[] = []
+  async function* noted() {
+    for await (const chunk of source.store()) {
+      ends.push((ends.at(-1) ?? 0) + chunk.length)
+      yield chunk
+    }
+  }
+  try {
+    await decodeStore(noted(), verified.metadata, nextTurn)
+  } catch (error) {
+    if (!(error instanceof InvalidSnapshotError)) throw error
+    const offset = error.offset ?? 0
+    const chunkHeads = 1 + ends.filter((end) => end <= offset).length
+    const place = `damaged at offset ${verified.storeOffset + chunkHeads * chunkHeadBytes + offset}`
+    const message = `Cannot restore ${path}: ${place}. ${error.message} Nothing was changed; restore another backup.`
+    throw new InvalidSnapshotError(message, { cause: error })
+  } finally {
+    await source.close()
+  }
+}
+
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve))
+}

@@ -1,0 +1,55 @@
+// `log verify` and `log dump`: show what a data directory holds, and whether the next start accepts it. They need no
+// sidecar and change nothing.
+
+import { resolve } from 'node:path'
+import { exitCodes, FatalError, messageOf } from '../../errors.ts'
+import { holderOf } from '../../storage/directory/directory-lock.ts'
+import { inspectDirectory } from '../../storage/directory/inspect-directory.ts'
+import { nodeDisk } from '../../storage/disk/node-disk.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { usageError } from '../failure.ts'
+import type { OutputOptions, Printed } from '../sidecar-call.ts'
+import { entryJson, entryLine } from './log-entry.ts'
+import type { Looked } from './log-report.ts'
+import { logReport, logScreen } from './log-report.ts'
+
+export interface DumpOptions extends OutputOptions {
+  readonly from?: number
+  readonly through?: number
+}
+
+export async function verifyLog(directory: string): Promise<Printed> {
+  const looked = await look(directory)
+  return { json: logReport(looked), text: logScreen(looked), exitCode: exitCodeOf(looked) }
+}
+
+/** Yields the report, then all entries that can be read. */
+export async function* dumpLog(directory: string, options: DumpOptions): AsyncGenerator<Printed> {
+  const { json: isJson = false, from = 1, through = Number.MAX_SAFE_INTEGER } = options
+  if (from > through) throw usageError(`--from ${from} is past --through ${through}`)
+  const looked = await look(directory)
+  const exitCode = exitCodeOf(looked)
+  yield { json: { type: 'report', ...logReport(looked) }, text: `${logScreen(looked)}\n`, exitCode }
+  for await (const entry of looked.inspection.entries(from, through))
+    yield isJson ? { json: entryJson(entry), text: '', exitCode } : { json: null, text: entryLine(entry), exitCode }
+}
+
+async function look(directory: string): Promise<Looked> {
+  const path = resolve(directory)
+  try {
+    const heldBy = await holderOf(path)
+    return {
+      path,
+      heldBy,
+      inspection: await inspectDirectory({ disk: nodeDisk, directory: path, isHeld: heldBy !== null }),
+    }
+  } catch (error) {
+    if (error instanceof FatalError) throw error
+    const reason = messageOf(error)
+    throw new FatalError(exitCodes.ioError, `Cannot read the data directory ${path}: ${reason}`, { cause: error })
+  }
+}
+
+function exitCodeOf({ inspection }: Looked): number {
+  return inspection.verdict.kind === 'damaged' ? exitCodes.dataError : cliExitCodes.ok
+}

@@ -1,0 +1,98 @@
+// `recover`: one member of a cluster whose majority is lost becomes the only member of a new cluster. Reads its data
+// directory, and writes another one.
+
+import { resolve } from 'node:path'
+import { type DirectoryConfig, formatAddress } from '../../config/config.ts'
+import { exitCodes, FatalError } from '../../errors.ts'
+import { beginningAfter, spread } from '../../founding/beginning.ts'
+import { considerOthers } from '../../founding/others.ts'
+import { recoveryOf } from '../../founding/recovery.ts'
+import { nodeName } from '../../raft/configuration.ts'
+import { commandDigest } from '../../storage/command-digest.ts'
+import { holderOf } from '../../storage/directory/directory-lock.ts'
+import { refuseUsed } from '../../storage/directory/restore-directory.ts'
+import { openSurvivor, type Survivor } from '../../storage/directory/survivor.ts'
+import { nodeDisk } from '../../storage/disk/node-disk.ts'
+import type { AskNodes } from '../environment.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { nextTurn } from './check-contents.ts'
+import { beginCluster, nextSteps, refusedFor } from './new-cluster.ts'
+
+export interface RecoverOptions {
+  readonly acceptLoss?: boolean
+  /** Whether a new cluster begins even if other members have one. */
+  readonly force?: boolean
+  readonly askNodes: AskNodes
+  /**
+   * Settings of `run`, with the credentials for questions to the other members. May throw, because this command needs
+   * no settings.
+   */
+  readonly settings: () => DirectoryConfig
+}
+
+/** The default of SEGMENT_BYTES. Segments of different sizes may follow each other. */
+const segmentBytes = 16 * 1024 * 1024
+
+export async function recover(from: string, to: string, options: RecoverOptions): Promise<Printed> {
+  const [source, target] = [resolve(from), resolve(to)]
+  const holder = await holderOf(source).catch(() => null)
+  if (holder !== null) {
+    const message = `Cannot recover ${source}: process ${holder} uses it. Stop that process first.`
+    throw new FatalError(exitCodes.temporaryFailure, message)
+  }
+  const survivor = await openSurvivor(nodeDisk, source)
+  try {
+    await refuseUsed(nodeDisk, target)
+    const { identity, recovered } = survivor
+    const last = { index: recovered.lastIndex, term: recovered.termRuns.at(-1)?.term ?? recovered.base.term }
+    const writtenAt = new Date(recovered.lastTimes.timestampMs).toISOString()
+    const name = nodeName(identity.nodeId)
+    const found = { node: name, cluster: identity.cluster, last: { ...last, timestamp: writtenAt } }
+    const others = considerOthers(last, await askMembers(survivor, options))
+    if (others.objections.length > 0 && !options.force)
+      return refusedFor(others.objections, { ...found, recovered: false })
+    if (!options.acceptLoss) {
+      const text = `The log of ${name} in cluster ${identity.cluster} ends with entry ${last.index} of term ${last.term}, written at ${writtenAt}.
+Nothing was changed. With --accept-loss, ${name} becomes the only member of a new cluster:
+- What the other members committed after that entry is lost. If several members are left, recover the one whose log ends with the highest term, and among those with the highest index.
+- Every entry in this log takes effect, even if its client got an error or no answer.
+- The other members of the old cluster are refused. They join again with empty data directories.`
+      return { json: { ...found, recovered: false }, text, exitCode: cliExitCodes.refused }
+    }
+    const { currentTerm } = recovered.hardState
+    const known = { index: others.last.index, term: Math.max(others.last.term, currentTerm) }
+    const after = spread(beginningAfter(known, Date.now()), Math.random())
+    const recovery = recoveryOf(survivor, after, nextTurn, commandDigest)
+    await beginCluster({ directory: target, ...recovery, after, segmentBytes })
+    const text = `Created ${target}: ${name} is the only member of a new cluster ${identity.cluster}, with everything through entry ${last.index} of the old one.
+${nextSteps(name, after)}`
+    return { json: { ...found, recovered: true, dataDir: target, after }, text }
+  } finally {
+    await survivor.snapshot?.close()
+  }
+}
+
+/** Asks every address that the old data or the settings name. */
+function askMembers({ identity, recovered }: Survivor, { askNodes, settings }: RecoverOptions) {
+  const { cluster, nodeId } = identity
+  const members = recovered.configurations.at(-1)?.configuration.members ?? []
+  const own = members.find(({ id }) => id === nodeId)?.peerAddress ?? ''
+  const config = settingsOf(settings, cluster)
+  const places = [...members, ...(config?.members ?? [])].map(({ peerAddress }) => peerAddress)
+  const others = new Set([...places, ...(config?.join ?? []).map(formatAddress)])
+  others.delete(own)
+  others.delete(config?.peerAddress ?? own)
+  const { peerCredentials = null, peerInsecure = false } = config ?? {}
+  return askNodes({ cluster, name: nodeName(nodeId), peerAddress: own, peerCredentials, peerInsecure }, [...others])
+}
+
+/** Null when there are no settings for this cluster. Without credentials, the command still learns which nodes run. */
+function settingsOf(settings: () => DirectoryConfig, cluster: string): DirectoryConfig | null {
+  try {
+    const config = settings()
+    return config.cluster === cluster ? config : null
+  } catch {
+    return null
+  }
+}

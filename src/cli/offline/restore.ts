@@ -1,0 +1,80 @@
+// `restore`: creates this node's data directory from a backup, with the settings of `run`.
+
+import { resolve } from 'node:path'
+import { crc32 } from 'node:zlib'
+import { type DirectoryConfig, formatAddress } from '../../config/config.ts'
+import { exitCodes, FatalError } from '../../errors.ts'
+import { beginningAfter, spread } from '../../founding/beginning.ts'
+import { considerOthers } from '../../founding/others.ts'
+import { checkBackup, refuseUsed } from '../../storage/directory/restore-directory.ts'
+import { nodeDisk } from '../../storage/disk/node-disk.ts'
+import { hasApplicationState } from '../../storage/snapshots/snapshot-file.ts'
+import { OpenSnapshot } from '../../storage/snapshots/stored-snapshot.ts'
+import type { AskNodes } from '../environment.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { checkContents } from './check-contents.ts'
+import { beginCluster, nextSteps, nothing, refusedFor } from './new-cluster.ts'
+
+export interface RestoreSettings {
+  /** Whether a new cluster begins even if other nodes have one. */
+  readonly force?: boolean
+  readonly askNodes: AskNodes
+  /** Prints a sentence before anything is changed. */
+  readonly warn: (sentence: string) => void
+}
+
+export async function restore(
+  config: DirectoryConfig,
+  path: string,
+  { force = false, askNodes, warn }: RestoreSettings,
+): Promise<Printed> {
+  const { nodeId: name, cluster, peerAddress, dataDir, segmentBytes } = config
+  if (peerAddress === null) {
+    const advice = 'set MEMBERS, or set PEER_LISTEN to the address where other nodes can dial this one'
+    throw new FatalError(exitCodes.configuration, `Cannot restore ${name}: its own address is unknown; ${advice}`)
+  }
+  // All checks come before the first change on disk.
+  const backup = await checkBackup(nodeDisk, resolve(path))
+  await checkContents(nodeDisk, backup)
+  const isOfThisName = backup.verified.cluster === crc32(cluster)
+  await refuseUsed(nodeDisk, dataDir)
+  const { lastIncluded } = backup.verified.metadata
+  const { index, term } = lastIncluded
+  const places = config.members?.map((member) => member.peerAddress) ?? config.join?.map(formatAddress) ?? []
+  const asked = await askNodes(
+    { ...config, name, peerAddress },
+    places.filter((place) => place !== peerAddress),
+  )
+  const { objections, last } = considerOthers(lastIncluded, asked)
+  if (objections.length > 0 && !force) return refusedFor(objections, { cluster, node: name, index, term })
+
+  const lacksState = config.appUrl !== null && !hasApplicationState(backup.verified)
+  if (lacksState) warn('This backup does not hold the state of the application, only the keys.')
+  const after = spread(beginningAfter(last, Date.now()), Math.random())
+  const state = await OpenSnapshot.open(nodeDisk, backup.path, backup.verified)
+  try {
+    await beginCluster({
+      directory: dataDir,
+      identity: { cluster, name, peerAddress },
+      state,
+      after,
+      entries: nothing(),
+      position: 0,
+      segmentBytes,
+    })
+  } finally {
+    await state.close()
+  }
+  const text = [
+    `Restored ${dataDir}: ${name} is the only member of a new cluster ${cluster}, with the state at entry ${index} of term ${term}.`,
+    ...(isOfThisName ? [] : [`The backup is from a cluster with another name. Its state now belongs to ${cluster}.`]),
+    ...(lacksState
+      ? [
+          `The application must bring its own state, and report ${after.index} as its position. Otherwise it gets no commands.`,
+        ]
+      : []),
+    nextSteps(name, after),
+  ]
+  const json = { dataDir, cluster, node: name, index, term, after, renamed: !isOfThisName, lacksState }
+  return { json, text: text.join('\n') }
+}

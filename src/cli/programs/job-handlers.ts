@@ -1,0 +1,136 @@
+// The two ways in which `work` does a job: it runs a program, or it calls a URL. Both keep a bounded part of the
+// output.
+
+import { request as httpRequest, type IncomingMessage } from 'node:http'
+import { request as httpsRequest } from 'node:https'
+import { finished } from 'node:stream/promises'
+import { StringDecoder } from 'node:string_decoder'
+import { type Job, JobError } from '../../client/client.ts'
+import { messageOf } from '../../errors.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { parseValue } from '../input.ts'
+import { jsonOf } from '../number-text.ts'
+import { programFailure } from './find-program.ts'
+import type { Guard } from './guard.ts'
+import { GuardedProgram } from './guarded-program.ts'
+
+/** Resolves with the result. Rejects with CliFailure when no job can succeed on this worker. */
+export type Handler = (job: Job, signal: AbortSignal) => Promise<unknown>
+
+/** Fits the default of MAX_COMMAND_BYTES even if each byte needs an escape. */
+const maxResultBytes = 128 * 1024
+/** The sidecar keeps the first 2,000 characters of an error. */
+const maxErrorLength = 1900
+const killAfterMs = 1000
+/** A daemon that the program has started may keep the pipes open indefinitely. */
+const drainMs = 1000
+/** A wrong header must not hide a job for years. */
+const maxRetryAfterMs = 7 * 24 * 60 * 60 * 1000
+
+/** `log` gets the standard error of the programs. With `isRaw`, a string reaches the program without its quotes. */
+export function programHandler(
+  guard: Guard,
+  command: readonly string[],
+  isRaw: boolean,
+  log: (text: string) => void,
+): Handler {
+  return async (job, signal) => {
+    const variables = Object.fromEntries(
+      factsOf(job).map(([name, value]) => [`RAFT_JOB_${name.toUpperCase()}`, value.replaceAll('\0', '\uFFFD')]),
+    )
+    const { child, ended } = new GuardedProgram(guard, command, { streams: 'pipe', variables, signal, killAfterMs })
+    const output = new Output()
+    let errors = ''
+    // The program need not read its input.
+    child.stdin?.on('error', () => {}).end(`${isRaw && typeof job.data === 'string' ? job.data : jsonOf(job.data)}\n`)
+    child.stdout?.on('data', (chunk: Buffer) => output.add(chunk))
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      errors = (errors + text).slice(-maxErrorLength)
+      log(text)
+    })
+    const ending = await ended
+    const drain = { signal: AbortSignal.timeout(drainMs) }
+    await Promise.allSettled([child.stdout, child.stderr].map((pipe) => pipe && finished(pipe, drain)))
+    for (const pipe of child.stdio) pipe?.destroy()
+    // A program may answer SIGTERM with exit code 0, although its work is not done.
+    signal.throwIfAborted()
+    if (ending.exitCode === 0) return output.result
+    const cause = ending.signal === null ? `Exit code ${ending.exitCode}` : `Ended by ${ending.signal}`
+    const mayBeMissing = ending.exitCode === cliExitCodes.cannotRun || ending.exitCode === cliExitCodes.programNotFound
+    throw (mayBeMissing && programFailure(command[0] ?? '')) || failure(withText(cause, errors))
+  }
+}
+
+/** Does not use `fetch`, which gives up after five minutes without an answer. */
+export function postHandler(url: URL): Handler {
+  const request = url.protocol === 'https:' ? httpsRequest : httpRequest
+  return async (job, signal) => {
+    const facts = factsOf(job).map(([name, value]) => [
+      `raft-job-${name}`,
+      value.replace(/[^!-~]|%/gu, encodeURIComponent),
+    ])
+    const headers = { 'content-type': 'application/json', ...Object.fromEntries(facts) }
+    const output = new Output()
+    let response: IncomingMessage
+    try {
+      response = await new Promise((resolve, reject) => {
+        // A reused connection that the server has just closed would cost the job an attempt.
+        request(url, { method: 'POST', headers, signal, agent: false }, resolve)
+          .on('error', reject)
+          .end(jsonOf(job.data))
+      })
+      for await (const chunk of response) output.add(chunk)
+    } catch (error) {
+      signal.throwIfAborted()
+      // The rest of the URL may hold a secret.
+      throw failure(`No complete answer from ${url.origin}: ${messageOf(error) || Object(error).code}`)
+    }
+    const { statusCode = 0 } = response
+    if (statusCode >= 200 && statusCode < 300) return output.result
+    const retryIn = retryAfterMs(response.headers['retry-after'] ?? '')
+    const message = withText(`HTTP ${statusCode}`, output.text.slice(0, maxErrorLength))
+    throw failure(message, retryIn === null ? {} : { retryIn })
+  }
+}
+
+/** The stack would show only this file, and nothing of the user's program. */
+function failure(message: string, options?: { readonly retryIn?: number }): JobError {
+  return Object.assign(new JobError(message, options), { stack: '' })
+}
+
+function factsOf({ queue, id, attempt, group, token }: Job): readonly (readonly [string, string])[] {
+  return Object.entries({ queue, id, attempt: String(attempt), group: group ?? '', token: String(token) })
+}
+
+function withText(cause: string, text: string): string {
+  return text.trim() === '' ? cause : `${cause}: ${text.trim()}`
+}
+
+/** The header holds seconds or a date. */
+function retryAfterMs(header: string): number | null {
+  const dateMs = header.endsWith('GMT') ? Date.parse(header) : Number.NaN
+  const waitMs = /^\d+(\.\d+)?$/.test(header) ? Math.ceil(Number(header) * 1000) : dateMs - Date.now()
+  return Number.isNaN(waitMs) ? null : Math.min(Math.max(waitMs, 0), maxRetryAfterMs)
+}
+
+/** The beginning of what a program or a server writes. */
+class Output {
+  readonly #chunks: Buffer[] = []
+  #sizeBytes = 0
+
+  add(chunk: Buffer): void {
+    if (this.#sizeBytes < maxResultBytes) this.#chunks.push(chunk.subarray(0, maxResultBytes - this.#sizeBytes))
+    this.#sizeBytes += chunk.length
+  }
+
+  get text(): string {
+    const bytes = Buffer.concat(this.#chunks)
+    if (bytes.length === this.#sizeBytes) return bytes.toString().replace(/^\uFEFF|\r?\n$/g, '')
+    return `${new StringDecoder().write(bytes)}\n[truncated: the output had ${this.#sizeBytes} bytes]`
+  }
+
+  get result(): unknown {
+    const { text } = this
+    return text === '' ? null : parseValue(text)
+  }
+}

@@ -1,0 +1,359 @@
+// The common part of all calls: the token, one deadline for all attempts, and the outcome that the final error reports.
+// A call is repeated only when that is safe: it proposes nothing, or it carries its idempotency key.
+
+import { setMaxListeners } from 'node:events'
+import type { ProblemResponse } from '../../api/http/problem.ts'
+import type { Outcome } from '../../errors.ts'
+import { nowMs } from '../clock.ts'
+import { afterEarlier, errorOf, isFromProxy, parse, SidecarError } from '../error.ts'
+import { exactJson, type Json } from '../exact-json.ts'
+import { type Fetch, type Send, sendOver, type Use } from './http.ts'
+import { LimitedSignal } from './limited-signal.ts'
+import { NumberedKeys } from './numbered-keys.ts'
+import { type OnError, reporterOf } from './reports.ts'
+import { type ApiRequest, type Body, idempotencyKey, once, type Places, requestOf } from './request.ts'
+import { isTransient, Retries } from './retries.ts'
+
+export interface ClientOptions {
+  /** `http://host:port` or `unix:/path`; http://127.0.0.1:4001 by default. */
+  readonly url?: string
+  /** The sidecar's API_TOKEN. */
+  readonly token?: string
+  /**
+   * Replaces the client's own connections. It cannot reach unix sockets. Node's own fetch waits at most 300 s for the
+   * beginning of an answer. A large snapshot may take longer: then give the requests a `dispatcher` of the package
+   * undici, with `headersTimeout: 0`.
+   */
+  readonly fetch?: Fetch
+  /**
+   * Whether to wait for a sidecar that cannot be reached at the first attempt. Default: true, because it may be
+   * restarting.
+   */
+  readonly retryUnreachable?: boolean
+  /**
+   * Reads and writes the JSON of commands, results and values. By default, an integer beyond 2^53 is a bigint, because
+   * a number would round it. Give `JSON` to get rounded numbers instead.
+   */
+  readonly json?: Json
+  /** Describes this process in listings of sessions, locks and jobs. Default: its host and its pid. */
+  readonly label?: string
+  /**
+   * Whether the session sends pings even on the sidecar's machine. The client asks for them when it notices a proxy.
+   * Give true for a proxy that it cannot notice: one between two unix sockets, or a TCP proxy with the option `fetch`.
+   * Without pings, the end of such a proxy frees the locks before their signals abort.
+   */
+  readonly pings?: boolean
+  /**
+   * Gets the errors that no call can reject with, such as a failed attempt of a job, or a lost session. By default,
+   * they are printed on standard error.
+   */
+  readonly onError?: OnError
+}
+
+export interface CallOptions {
+  /**
+   * Limits the call with all its attempts, plus two seconds for a sidecar that does not answer in time. Default:
+   * 30,000.
+   */
+  readonly timeoutMs?: number
+  /** Ends the call with the signal's reason. The outcome of a command that was already sent is then unknown. */
+  readonly signal?: AbortSignal
+  /**
+   * An index from an earlier answer of any node. This node waits until it has reached the index before it serves the
+   * call.
+   */
+  readonly minIndex?: number
+}
+
+/** Options of a call that is sent only once. */
+export interface OnceOptions {
+  readonly timeoutMs?: number
+  readonly signal?: AbortSignal
+}
+
+type Response = Awaited<ReturnType<Send>>
+
+interface TextAnswer {
+  readonly status: number
+  readonly retryAfter: string | null
+  readonly text: string
+}
+
+export const defaultTimeoutMs = 30_000
+export const nowTimeoutMs = 5_000
+
+/** The sidecar needs less time to report a time-out, so its own answer arrives first. */
+const graceMs = 2_000
+/** The sidecar sends comments more often than this, so a stream without any data for this time is dead. */
+const idleTimeoutMs = 60_000
+/** An ordinary restart of the sidecar takes less time, and is not worth a message. */
+export const quietOutageMs = 3000
+
+export class Caller {
+  readonly json: Json
+  readonly report: OnError
+  readonly keys = new NumberedKeys()
+  readonly #send: Send
+  /** The URL without a password, for messages. */
+  readonly #address: string
+  readonly #authorization: Readonly<Record<string, string>>
+  readonly #retryUnreachable: boolean
+  readonly #closing = new AbortController()
+  #isOutageReported = false
+  #hasMetProxy = false
+
+  constructor(options: ClientOptions) {
+    const { url = 'http://127.0.0.1:4001', token, fetch, retryUnreachable = true, json = exactJson } = options
+    if (fetch !== undefined && url.startsWith('unix:'))
+      throw new TypeError('Cannot reach a unix socket with `fetch`: leave out one of them')
+    const base = url.replace(/\/+$/, '')
+    this.#send =
+      fetch === undefined
+        ? sendOver(url, this.#closing.signal)
+        : (path, init, { signal }) => fetch(base + path, { ...init, signal })
+    this.#address = base.replace(/\/\/[^/]*@/, '//')
+    this.#authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
+    this.#retryUnreachable = retryUnreachable
+    this.json = json
+    this.report = reporterOf(options.onError)
+    // Each call in progress adds a listener.
+    setMaxListeners(0, this.#closing.signal)
+  }
+
+  /** Whether a request has got the error page of a proxy. */
+  get hasMetProxy(): boolean {
+    return this.#hasMetProxy
+  }
+
+  close(): void {
+    this.#closing.abort()
+  }
+
+  /** Makes attempts until the answer is final or the time is up. The parameters are those of `requestOf`. */
+  async call<Answer, Options extends CallOptions>(
+    name: string,
+    target: string,
+    options: Options | undefined,
+    places: Places<Options>,
+    ...body: Body
+  ): Promise<Answer> {
+    const request = requestOf(name, target, options, places, ...body)
+    return (await this.repeat(options, (attemptMs) => this.attempt(request, attemptMs, options?.signal))) as Answer
+  }
+
+  /** Like `call`, with the same idempotency key in all attempts: the one among the options, or a numbered one. */
+  async write<Answer, Options extends CallOptions>(
+    name: string,
+    target: string,
+    options: Options | undefined,
+    places: Places<Options>,
+    ...body: Body
+  ): Promise<Answer> {
+    return await this.writeRequest(requestOf(name, target, options, places, ...body), options)
+  }
+
+  async writeRequest<Answer>(request: ApiRequest, options: CallOptions | undefined): Promise<Answer> {
+    const send = (key: string) => {
+      const keyed = { ...request, headers: { ...request.headers, 'idempotency-key': key } }
+      return this.repeat(options, (attemptMs) => this.attempt(keyed, attemptMs, options?.signal))
+    }
+    const chosen = request.headers['idempotency-key']
+    return (await (chosen === undefined ? this.keys.use(1, send) : send(idempotencyKey(chosen)))) as Answer
+  }
+
+  /** Repeats an attempt while its error is transient. Rejects with the last error and the outcome of all attempts. */
+  async repeat<T>(options: CallOptions | undefined, attempt: (attemptMs: number) => Promise<T>): Promise<T> {
+    const retries = new Retries(options?.timeoutMs ?? defaultTimeoutMs, options?.signal)
+    const startedMs = nowMs()
+    let failure: SidecarError | null = null
+    for (;;) {
+      try {
+        return await attempt(retries.attemptMs)
+      } catch (error) {
+        if (!(error instanceof SidecarError)) throw error
+        const mayRepeat = this.mayRepeat(error, failure === null)
+        failure = afterEarlier(failure, error)
+        if (!mayRepeat || !(await retries.again(error.retryAfterMs))) throw failure
+        if (isAway(error) && nowMs() - startedMs >= quietOutageMs) this.reportOutage(error)
+      }
+    }
+  }
+
+  /** Reports only once until the sidecar answers again, however many calls wait. */
+  reportOutage(error: unknown): void {
+    if (!this.#isOutageReported) this.report(error)
+    this.#isOutageReported = true
+  }
+
+  mayRepeat(error: SidecarError, isFirst: boolean): boolean {
+    return isTransient(error) && (!isAway(error) || !isFirst || this.#retryUnreachable)
+  }
+
+  /**
+   * Makes one attempt of a call that may be repeated, and asks the sidecar to answer within `attemptMs`. Every method
+   * but GET may propose something.
+   */
+  attempt(request: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
+    const { method, path, query, headers, body, isDirect } = request
+    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body, isDirect }
+    return this.#ask(this.json, timed, attemptMs, signal, method !== 'GET')
+  }
+
+  /** Makes the only attempt of a call that proposes nothing. */
+  async callOnce<Answer>(
+    name: string,
+    target: string,
+    options?: OnceOptions,
+    timeoutMs = nowTimeoutMs,
+    ...body: Body
+  ): Promise<Answer> {
+    const request = requestOf(name, target, options, once, ...body)
+    // The answer has numbers of the sidecar only, which are always of the type `number`, even the size of a huge file
+    // system.
+    return (await this.#ask(JSON, request, options?.timeoutMs ?? timeoutMs, options?.signal, false)) as Answer
+  }
+
+  async #ask(
+    json: Pick<Json, 'parse'>,
+    request: ApiRequest,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    proposes: boolean,
+  ) {
+    const answer = await this.exchange(request, timeoutMs, signal, proposes)
+    if (answer.status >= 300) throw this.#problemOf(answer, proposes)
+    return parse(json, answer.text, answer.status, proposes)
+  }
+
+  /** Resolves with an answer of any status. Rejects with SidecarError when there is none. */
+  async exchange(request: ApiRequest, timeoutMs: number, signal?: AbortSignal, proposes = false): Promise<TextAnswer> {
+    const limited = new LimitedSignal(this.#closing.signal, signal)
+    try {
+      limited.limit(timeoutMs + graceMs)
+      const response = await this.#open(request, limited, request.isDirect ? 'direct' : 'call')
+      if (response.status < 300) this.#isOutageReported = false
+      return await textOf(response)
+    } catch (cause) {
+      throw this.#failure(cause, signal, proposes)
+    } finally {
+      limited.release()
+    }
+  }
+
+  /**
+   * Yields the body of an answer in parts. The first part is empty. It comes after `opened`, which may refuse the
+   * answer. To close the connection, leave the loop. Rejects with SidecarError.
+   */
+  async *stream(
+    request: ApiRequest,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    opened: (response: Response) => void,
+    idleMs = idleTimeoutMs,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    const limited = new LimitedSignal(this.#closing.signal, signal)
+    try {
+      limited.limit(timeoutMs)
+      const response = await this.#open(request, limited, 'stream')
+      if (response.status >= 300) throw this.#problemOf(await textOf(response), false)
+      this.#isOutageReported = false
+      opened(response)
+      // The time that the reader needs for a part does not count as idle.
+      limited.unlimit()
+      yield new Uint8Array()
+      limited.limit(idleMs)
+      for await (const part of partsOf(response)) {
+        limited.unlimit()
+        yield part
+        limited.limit(idleMs)
+      }
+    } catch (cause) {
+      throw this.#failure(cause, signal, false)
+    } finally {
+      limited.abort()
+    }
+  }
+
+  #open({ method, path, query, headers, body }: ApiRequest, limited: LimitedSignal, use: Use) {
+    const search = new URLSearchParams(query).toString()
+    const all = { ...this.#authorization, ...headers }
+    const init = body === undefined ? { method, headers: all } : { method, headers: all, body }
+    return this.#send(search === '' ? path : `${path}?${search}`, init, limited, use)
+  }
+
+  #problemOf(answer: TextAnswer, proposes: boolean): SidecarError {
+    const error = problemOf(answer, proposes)
+    if (isFromProxy(error)) this.#hasMetProxy = true
+    else this.#isOutageReported = false
+    return error
+  }
+
+  /** The SidecarError for a failed exchange. Rethrows errors of the caller. */
+  #failure(cause: unknown, signal: AbortSignal | undefined, proposes: boolean): SidecarError {
+    if (cause instanceof SidecarError) return cause
+    const failed = (code: string, message: string, outcome: Outcome = 'unknown') =>
+      new SidecarError(message, { code, outcome: proposes ? outcome : null, status: 0, cause })
+    if (this.#closing.signal.aborted) return failed('client-closed', 'The client is closed')
+    signal?.throwIfAborted()
+    const code = codeOf(cause)
+    // The request is invalid, such as a header with a control character. The global fetch gives its other errors a
+    // cause.
+    if (code === 'UND_ERR_INVALID_ARG' || (cause instanceof TypeError && cause.cause === undefined)) throw cause
+    if (neverConnected.has(code))
+      return failed('unreachable', `Cannot connect to the sidecar at ${this.#address}`, 'not_applied')
+    return failed('no-answer', 'The connection ended before an answer arrived')
+  }
+}
+
+/** Errors of a connection that was never established, so nothing was sent on it. */
+const neverConnected: ReadonlySet<unknown> = new Set([
+  'ECONNREFUSED',
+  'ENOENT',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'UND_ERR_CONNECT_TIMEOUT',
+])
+
+function isAway(error: SidecarError): boolean {
+  return error.code === 'unreachable' || isFromProxy(error)
+}
+
+/** The global fetch wraps the error of the socket. Under jest, the errors of Node are not instances of `Error`. */
+function codeOf(error: unknown): unknown {
+  if (typeof error !== 'object' || error === null) return undefined
+  return 'code' in error ? error.code : codeOf((error as Error).cause)
+}
+
+function partsOf({ body }: Response): AsyncIterable<Uint8Array> {
+  const stream = body as Partial<ReadableStream<Uint8Array>> | null | undefined
+  if (stream?.[Symbol.asyncIterator]) return stream as ReadableStream<Uint8Array>
+  // Some implementations of web streams are not iterable, but their readers return what an iterator returns.
+  const reader = stream?.getReader?.()
+  if (!reader) throw new TypeError('The `fetch` returned no body that can be read in parts')
+  return { [Symbol.asyncIterator]: () => ({ next: () => reader.read() as Promise<IteratorResult<Uint8Array>> }) }
+}
+
+async function textOf(response: Response): Promise<TextAnswer> {
+  return { status: response.status, retryAfter: response.headers.get('retry-after'), text: await response.text() }
+}
+
+export function problemOf({ status, retryAfter, text }: TextAnswer, proposes = false): SidecarError {
+  const seconds = Number(retryAfter ?? Number.NaN)
+  const retryAfterMs = Number.isFinite(seconds) ? seconds * 1_000 : null
+  const problem = problemIn(text)
+  if (problem !== null) return errorOf(problem, status, proposes, retryAfterMs)
+  const message = `The answer ${status} is not from a sidecar: check \`url\`, and that a proxy in between reaches the sidecar`
+  // The proxy may have passed the request on before it failed.
+  const outcome = proposes ? 'unknown' : null
+  return new SidecarError(message, { code: 'malformed-answer', outcome, status, retryAfterMs })
+}
+
+/** Null for the error page of a proxy, which may also be JSON with a `code` of its own. */
+function problemIn(text: string): ProblemResponse | null {
+  try {
+    const problem = JSON.parse(text)
+    return typeof problem.code === 'string' && typeof problem.detail === 'string' ? problem : null
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,65 @@
+// The request for a call of the client. Each call declares where the API takes each of its options, and refuses all
+// others.
+
+import type { Json } from '../exact-json.ts'
+import type { Bytes } from './http.ts'
+import { refuseUnknown } from './refuse-unknown.ts'
+
+/** A header, or `?` and a query parameter. Empty for an option that only the client uses. */
+export type Places<Options> = { readonly [Name in keyof Options]-?: string }
+
+export interface ApiRequest {
+  readonly method: string
+  readonly path: string
+  readonly query: Readonly<Record<string, string>>
+  readonly headers: Readonly<Record<string, string>>
+  readonly body?: string | Bytes | undefined
+  /** Whether it is a POST that may go through direct-connections.ts. */
+  readonly isDirect?: boolean | undefined
+}
+
+/** The content, and its type if it is not JSON. */
+export type Body = readonly [content?: string | Bytes, type?: string]
+
+/** Options of calls that are sent only once. */
+export const once = { timeoutMs: '', signal: '' } as const
+/** Options of calls that are repeated. */
+export const call = { ...once, minIndex: 'raft-min-index' } as const
+
+/** `name` is the function that was called. `target` is a method and a path. */
+export function requestOf<Options extends object>(
+  name: string,
+  target: string,
+  options: Options | undefined,
+  places: Places<Options>,
+  ...[body, contentType = 'application/json']: Body
+): ApiRequest {
+  const [method = '', path = ''] = target.split(' ')
+  const query: Record<string, string> = {}
+  const headers: Record<string, string> = body === undefined ? {} : { 'content-type': contentType }
+  for (const [option, value] of Object.entries(refuseUnknown(name, options, places))) {
+    const place = places[option as keyof Options]
+    if (value === undefined || place === '') continue
+    if (place.startsWith('?')) query[place.slice(1)] = String(value)
+    // An ETag is a quoted string.
+    else headers[place] = place === 'if-match' ? `"${value}"` : String(value)
+  }
+  return { method, path, query, headers, body }
+}
+
+export function jsonOf(json: Json, value: unknown): string {
+  if (value instanceof Uint8Array) throw new TypeError('Cannot send bytes here: only `propose` takes them')
+  const text = json.stringify(value)
+  if (text === undefined) throw new TypeError(`Cannot send a value of the type ${typeof value}: it has no JSON form`)
+  return text
+}
+
+/** The header for a key that the application has chosen. */
+export function idempotencyKey(key: string, maxLength = 255): string {
+  if (!/^[!-~]+$/.test(key) || key.length > maxLength) {
+    const wanted = `it has 1 to ${maxLength} visible ASCII characters`
+    throw new TypeError(`Cannot use ${JSON.stringify(key)} as an idempotency key: ${wanted}`)
+  }
+  // A key that begins like a quoted string would be parsed as one, so it is quoted.
+  return key.startsWith('"') ? `"${key.replace(/["\\]/g, '\\$&')}"` : key
+}

@@ -1,0 +1,77 @@
+// Decides how long a call is repeated, and how long it waits between attempts. The wait grows exponentially, with full
+// jitter, so that clients that failed together do not retry together.
+
+import { nowMs } from '../clock.ts'
+import { isFromProxy, type SidecarError } from '../error.ts'
+import { within } from './waiting.ts'
+
+const baseMs = 50
+const capMs = 2_000
+/**
+ * The sidecar itself waits until most transient failures have passed. For the others, a new attempt after this time is
+ * needed.
+ */
+const longestAttemptMs = 10_000
+/** Shortest time-out that the sidecar accepts. */
+const shortestAttemptMs = 100
+
+export class Retries {
+  readonly #signal: AbortSignal | undefined
+  readonly #deadlineMs: number
+  #failures = 0
+
+  constructor(timeoutMs: number, signal: AbortSignal | undefined) {
+    this.#signal = signal
+    this.#deadlineMs = nowMs() + timeoutMs
+  }
+
+  /** Time for the next attempt. */
+  get attemptMs(): number {
+    const leftMs = Math.round(this.#deadlineMs - nowMs())
+    return Math.min(Math.max(leftMs, shortestAttemptMs), longestAttemptMs)
+  }
+
+  /**
+   * Waits after a failure. True when it is time for another attempt, false when there will be none. Rejects with the
+   * signal's reason.
+   */
+  async again(retryAfterMs: number | null): Promise<boolean> {
+    const waitMs = backoffMs(this.#failures++, retryAfterMs, Math.random())
+    if (nowMs() + waitMs >= this.#deadlineMs) return false
+    await within(new Promise(() => {}), waitMs, this.#signal)
+    return true
+  }
+
+  /** Call it after a success. */
+  reset(): void {
+    this.#failures = 0
+  }
+}
+
+/**
+ * Waits as long as Retry-After says, plus the jitter. `failures` does not include the current one. `random` is uniform
+ * in [0, 1).
+ */
+export function backoffMs(failures: number, retryAfterMs: number | null, random: number): number {
+  return (retryAfterMs ?? 0) + random * Math.min(capMs, baseMs * 2 ** failures)
+}
+
+const passing: ReadonlySet<string> = new Set([
+  'unreachable',
+  'no-answer',
+  'no-leader',
+  'shutting-down',
+  'too-many-proposals',
+  'commit-timeout',
+  'leadership-lost',
+  'apply-pending',
+  'read-timeout',
+  'index-not-reached',
+])
+
+/** Whether the same request may succeed later. A request that proposes something must carry its key. */
+export function isTransient({ code, status, retryAfterMs }: SidecarError): boolean {
+  return (
+    passing.has(code) || isFromProxy({ code, status }) || ((status === 429 || status === 503) && retryAfterMs !== null)
+  )
+}

@@ -1,0 +1,35 @@
+// Tells requests of each change of a job. They could miss a state by reading the store, because the entries of one turn
+// may end a job and delete it. Without watchers, the store records nothing.
+
+import type { Job } from '../../store/jobs/job.ts'
+import type { JobChange, Queues } from '../../store/jobs/queues.ts'
+
+/** `job` is the new state, or the last one of a deleted job. */
+export type JobWatcher = (job: Job, change: JobChange) => void
+
+export class JobWatchers {
+  /** No set is empty. */
+  readonly #byQueue = new Map<string, Set<JobWatcher>>()
+
+  /** Returns a function that removes the watcher. */
+  add(queue: string, watcher: JobWatcher): () => void {
+    const watchers = this.#byQueue.get(queue) ?? new Set()
+    this.#byQueue.set(queue, watchers.add(watcher))
+    return () => {
+      if (watchers.delete(watcher) && watchers.size === 0) this.#byQueue.delete(queue)
+    }
+  }
+
+  /** Calls the watchers for the changes that `apply` makes. */
+  during<Result>(queues: Pick<Queues, 'jobChanges'>, apply: () => Result): Result {
+    if (this.#byQueue.size === 0) return apply()
+    const changes: JobChange[] = []
+    queues.jobChanges = changes
+    const result = apply()
+    queues.jobChanges = null
+    for (const change of changes) {
+      for (const watcher of this.#byQueue.get(change.queue) ?? []) watcher((change.next ?? change.old) as Job, change)
+    }
+    return result
+  }
+}

@@ -1,0 +1,240 @@
+// Brings committed entries to the two readers of the log, the store and the application, and tells waiting requests how
+// far each reader is.
+
+import { assert } from '../../raft/assert.ts'
+import { type Entry, isCommand, type NodeId } from '../../raft/entry.ts'
+import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import type { StoreResult } from '../../store/store.ts'
+import type { Core } from '../core.ts'
+import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
+import type { DeliveryEvents, DeliveryOutcome } from '../ports.ts'
+import type { Reads } from '../reads/reads.ts'
+import type { Sessions } from '../sessions/sessions.ts'
+import type { Events } from '../status/events.ts'
+import type { Proposals } from '../writes/proposals.ts'
+import type { Routing } from '../writes/routing.ts'
+import type { Lags } from './lag.ts'
+
+export class Readers implements DeliveryEvents {
+  readonly #core: Core
+  readonly #proposals: Proposals
+  readonly #routing: Routing
+  readonly #reads: Reads
+  readonly #events: Events
+  readonly #snapshotTaker: SnapshotTaker
+  readonly #lags: Lags
+  readonly #sessions: Sessions
+  #commitIndex: number
+  /** The last index that was passed to delivery. */
+  #deliverableIndex = 0
+  #catchUp: 'due' | 'asking' | 'done' = 'due'
+  /** A barrier that began before the last interruption proves nothing. */
+  #interruptions = 0
+  #leader: NodeId | null = null
+  #term = 0
+
+  constructor(
+    core: Core,
+    proposals: Proposals,
+    routing: Routing,
+    reads: Reads,
+    events: Events,
+    snapshotTaker: SnapshotTaker,
+    lags: Lags,
+    sessions: Sessions,
+  ) {
+    this.#core = core
+    this.#proposals = proposals
+    this.#routing = routing
+    this.#reads = reads
+    this.#events = events
+    this.#snapshotTaker = snapshotTaker
+    this.#lags = lags
+    this.#sessions = sessions
+    this.#commitIndex = core.raft.commitIndex
+  }
+
+  /**
+   * Everything through this index is committed. Returns the new entries that are in memory, or null when nothing is
+   * new.
+   */
+  takeCommitted(commitIndex: number, nowMs: number): readonly Entry[] | null {
+    if (commitIndex <= this.#commitIndex) return null
+    const { raft, options } = this.#core
+    const from = this.#commitIndex + 1
+    this.#commitIndex = commitIndex
+    if (this.#core.configurations.committedIndex >= from) this.#followCommittedMembers()
+    // Entries that arrived since the start are handled here before they can leave memory, so no pending proposal misses
+    // its commit.
+    const entries =
+      raft.cachedEntries(from, commitIndex, Number.POSITIVE_INFINITY) ?? this.#cachedTail(from, commitIndex)
+    const { count, oldestArrivalMs } = this.#proposals.markCommitted(entries, nowMs)
+    if (count > 0) {
+      options.observer.event({ type: 'committed', proposals: count, latencyMs: nowMs - oldestArrivalMs })
+    }
+    return entries
+  }
+
+  /**
+   * The leader's snapshot replaces everything through its last entry, so this node does not see which of those entries
+   * were committed.
+   */
+  jumpTo({ lastIncluded: { index, term } }: SnapshotMetadata, nowMs: number): void {
+    this.#proposals.installed(term, nowMs)
+    this.#commitIndex = index
+  }
+
+  // The store
+
+  storeApplied(entries: readonly Entry[], results: readonly (StoreResult | null)[]): void {
+    const { store, options } = this.#core
+    const nowMs = options.clock.monotonicMs()
+    this.#routing.endBatch(entries)
+    this.#snapshotTaker.countBytes(entries)
+    this.#sessions.passNotices()
+    // Without an application, a command is done when the store has applied its entry.
+    const answers = options.delivery === null ? results : results.map((result) => result ?? undefined)
+    this.#proposals.giveResults(entries, answers, nowMs)
+    for (const result of results) {
+      if (result !== null && 'skippedIndex' in result) this.#proposals.skipped(result.skippedIndex)
+    }
+    // Until this node has caught up, delivery waits, because the cluster may have skipped a command. Entries without
+    // commands need not wait. Otherwise a member without a majority could take no snapshot after an election, because a
+    // snapshot waits until delivery reaches its index.
+    if (entries[0]?.index === this.#deliverableIndex + 1 && !entries.some(isCommand))
+      this.#deliverThrough(store.appliedIndex)
+    this.#followStore()
+  }
+
+  /** The store of the leader's snapshot has replaced this node's. */
+  storeInstalled(): void {
+    const { store, options } = this.#core
+    const nowMs = options.clock.monotonicMs()
+    this.#proposals.answersLost('store', store.appliedIndex, 'a snapshot has replaced its entry', nowMs)
+    options.delivery?.installed()
+    this.#sessions.compareAll()
+    this.#followStore()
+  }
+
+  /** The store has applied more entries, or it is known now that it has applied enough for delivery. */
+  #followStore(): void {
+    const { store, options } = this.#core
+    const { delivery } = options
+    if (this.isCaughtUp) this.#deliverThrough(store.appliedIndex)
+    this.#reads.release('store')
+    if (delivery === null) {
+      this.#reads.release('application')
+      this.#events.updateLeadership()
+    }
+    if (this.#routing.isWaiting) this.#core.schedule()
+  }
+
+  #deliverThrough(index: number): void {
+    this.#deliverableIndex = index
+    this.#core.options.delivery?.commit(index)
+  }
+
+  // Catching up. After a start, a lost connection or a change of leader, delivery waits until the store has applied
+  // everything that was committed by then. The cluster may have skipped a command in the meantime, and this node's
+  // application must not receive it.
+
+  get isCaughtUp(): boolean {
+    return this.#catchUp === 'done'
+  }
+
+  /** From now on, entries may be committed without this node's knowledge. */
+  interrupt(): void {
+    this.#interruptions++
+    this.#catchUp = 'due'
+  }
+
+  /** Called in each turn, before commands are delivered. */
+  catchUp(): void {
+    const { leader, currentTerm: term } = this.#core.raft
+    if (leader !== this.#leader || term !== this.#term) this.interrupt()
+    this.#leader = leader
+    this.#term = term
+    // Ask only when a leader is known. Otherwise each new term of a long outage would add another waiting read.
+    if (this.#catchUp !== 'due' || leader === null) return
+    this.#catchUp = 'asking'
+    const interruptions = this.#interruptions
+    const become = (state: 'due' | 'done') => {
+      if (interruptions === this.#interruptions) this.#catchUp = state
+    }
+    this.#reads.barrier('store', Number.POSITIVE_INFINITY, 'read-index').then(
+      () => {
+        become('done')
+        if (this.isCaughtUp) this.#core.guard(() => this.#followStore())
+      },
+      // The next turn tries again.
+      () => become('due'),
+    )
+  }
+
+  // The application: see DeliveryEvents.
+
+  applied(appliedIndex: number, entries: readonly Entry[], results: readonly string[] | null): void {
+    const { options } = this.#core
+    this.#core.guard(() => {
+      const nowMs = options.clock.monotonicMs()
+      // Update leadership before the clients get their answers, so that the application learns first that it leads.
+      this.#events.updateLeadership()
+      if (results !== null) this.#proposals.giveResults(entries, results, nowMs)
+      else
+        this.#proposals.answersLost('application', appliedIndex, 'no usable answer of the application arrived', nowMs)
+      this.#reads.release('application')
+      if (entries.length > 0) options.observer.event({ type: 'applied', commands: entries.length })
+    })
+  }
+
+  rewound(): void {
+    const { options } = this.#core
+    this.#core.guard(() => {
+      this.#lags.rewound(options.clock.monotonicMs())
+      this.#events.updateLeadership()
+    })
+  }
+
+  restored(appliedIndex: number): void {
+    const { options } = this.#core
+    this.#core.guard(() => {
+      const nowMs = options.clock.monotonicMs()
+      this.#proposals.answersLost('application', appliedIndex, 'the application was restored from a snapshot', nowMs)
+      this.#reads.release('application')
+      this.#events.updateLeadership()
+    })
+  }
+
+  resultsLearned(): void {
+    const { options } = this.#core
+    this.#core.guard(() => this.#proposals.lookUp(options.clock.monotonicMs()))
+  }
+
+  answered(outcome: DeliveryOutcome, durationMs: number): void {
+    this.#core.options.observer.event({ type: 'answered', outcome, durationMs })
+  }
+
+  /**
+   * The part of these entries that is in memory. Only entries from before the start can be missing, and no pending
+   * proposal waits for those.
+   */
+  #cachedTail(from: number, commitIndex: number): readonly Entry[] {
+    const { raft, options } = this.#core
+    assert(
+      from <= options.storage.recovered.lastIndex,
+      () => `Entry ${from} left memory before it was known to be committed`,
+    )
+    return raft.cachedEntries(raft.log.cachedFrom, commitIndex, Number.POSITIVE_INFINITY) ?? []
+  }
+
+  /** Another configuration is committed. */
+  #followCommittedMembers(): void {
+    const { raft, options } = this.#core
+    // After a start, the commit index passes old configurations. A member of one must not be told that it was removed.
+    if (raft.log.configuration.index > raft.commitIndex) options.transport.setMembers(this.#core.connectedMembers)
+    // A removed member stays connected for a moment, so that it gets the answer to its request.
+    options.clock.after(options.raft.heartbeatIntervalMs, () => {
+      if (this.#core.state !== 'stopped') options.transport.setMembers(this.#core.connectedMembers)
+    })
+  }
+}

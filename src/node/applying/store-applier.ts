@@ -1,0 +1,181 @@
+// Applies committed entries to the store, at commit and after a start. A snapshot provides the state from before the
+// log. Reads, delivery and the leader's appends wait for the store. Votes and acknowledgements do not.
+
+import { exitCodes, FatalError, InvalidSnapshotError } from '../../errors.ts'
+import { assert } from '../../raft/assert.ts'
+import type { Entry } from '../../raft/entry.ts'
+import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import { decodeStore } from '../../store/snapshot.ts'
+import { Store } from '../../store/store.ts'
+import type { Core } from '../core.ts'
+import type { ScheduleWatch } from '../status/schedule-watch.ts'
+import type { Readers } from './readers.ts'
+
+/** Applying more entries in one turn would block the event loop for longer than 5 ms. */
+const maxEntriesInTurn = 1000
+const maxReadBytes = 256 * 1024
+
+export class StoreApplier {
+  readonly #core: Core
+  readonly #readers: Readers
+  readonly #scheduleWatch: ScheduleWatch
+  #commitIndex = 0
+  /** Counts the snapshots that replaced the log. Work from before the latest one is discarded. */
+  #generation = 0
+  #loading: Promise<void> | null = null
+  #isReading = false
+  /** Committed entries that were too many for one turn. The log may drop them from memory before their turn comes. */
+  #backlog: readonly Entry[] = []
+  /** What is committed, and waits for `applyPostponed`. */
+  #postponed: { readonly commitIndex: number; readonly entries: readonly Entry[] } | null = null
+  /** The node has stopped: releases everything that waits for a snapshot. */
+  stop: () => void = () => {}
+  readonly #stopped = new Promise<void>((resolve) => {
+    this.stop = resolve
+  })
+
+  constructor(core: Core, readers: Readers, scheduleWatch: ScheduleWatch) {
+    this.#core = core
+    this.#readers = readers
+    this.#scheduleWatch = scheduleWatch
+  }
+
+  /** Resolves when no snapshot is being installed or loaded. */
+  async loaded(): Promise<void> {
+    while (this.#loading !== null && !this.#isStopped)
+      await Promise.race([this.#loading, this.#stopped]).catch(() => {})
+  }
+
+  /** Loads the store from the newest snapshot. The log must contain all entries after it. */
+  async load(): Promise<void> {
+    const { storage, digest } = this.#core.options
+    const generation = this.#generation
+    const stored = await storage.openSnapshot()
+    if (stored === null) return
+    const { metadata } = stored
+    try {
+      const contents = await decodeStore(stored.store(), metadata, this.#core.nextTurn)
+      if (this.#generation !== generation) return
+      this.#core.store = new Store(digest, contents)
+      this.#checkVersion()
+    } catch (error) {
+      throw error instanceof InvalidSnapshotError ? unusable(metadata, error) : error
+    } finally {
+      await stored.close()
+    }
+  }
+
+  /** Whether further entries should not be postponed, because they would be too many for one turn. */
+  get hasManyPostponed(): boolean {
+    return (this.#postponed?.entries.length ?? 0) >= maxEntriesInTurn / 4
+  }
+
+  /**
+   * Everything through this index is committed. `entries` are the last of these entries, in order. They wait for
+   * `applyPostponed`.
+   */
+  postpone(commitIndex: number, entries: readonly Entry[]): void {
+    const before = this.#postponed
+    const follows = before !== null && entries[0]?.index === before.commitIndex + 1
+    this.#postponed = { commitIndex, entries: follows ? [...before.entries, ...entries] : entries }
+  }
+
+  applyPostponed(): void {
+    if (this.#postponed === null) return
+    const { commitIndex, entries } = this.#postponed
+    this.#postponed = null
+    this.#commitIndex = commitIndex
+    const isNext = this.#loading === null && !this.#isReading && entries[0]?.index === this.#core.store.appliedIndex + 1
+    if (isNext && entries.length <= maxEntriesInTurn) this.#apply(entries)
+    else {
+      if (isNext) this.#backlog = entries
+      this.#follow()
+    }
+  }
+
+  /** A snapshot through `index` replaces the log. It is on disk when `durable` resolves. */
+  install(index: number, durable: Promise<void>): void {
+    this.#commitIndex = index
+    this.#generation++
+    this.#backlog = []
+    this.#postponed = null
+    const generation = this.#generation
+    const isCurrent = () => this.#generation === generation && !this.#isStopped
+    this.#loading = durable.then(async () => {
+      if (!isCurrent()) return
+      await this.load()
+      if (!isCurrent()) return
+      this.#loading = null
+      this.#core.guard(() => this.#readers.storeInstalled())
+      this.#follow()
+    })
+    this.#loading.catch((error: unknown) => {
+      this.#core.fail(error)
+    })
+  }
+
+  get #isStopped(): boolean {
+    return this.#core.state === 'stopped'
+  }
+
+  #follow(): void {
+    if (this.#isStopped || this.#isReading || this.#loading !== null) return
+    if (this.#core.store.appliedIndex >= this.#commitIndex) return
+    this.#isReading = true
+    this.#read().then(
+      () => {
+        this.#isReading = false
+        this.#follow()
+      },
+      (error: unknown) => {
+        this.#core.fail(error)
+      },
+    )
+  }
+
+  async #read(): Promise<void> {
+    const generation = this.#generation
+    while (this.#core.store.appliedIndex < this.#commitIndex) {
+      const from = this.#core.store.appliedIndex + 1
+      const through = Math.min(this.#commitIndex, from + maxEntriesInTurn - 1)
+      const entries = await (this.#takeBacklog() ?? this.#core.readLog(from, through, maxReadBytes))
+      if (this.#isStopped || this.#generation !== generation) return
+      // The log is compacted only up to a snapshot, and a snapshot never includes more than the store has applied.
+      assert(entries[0]?.index === from, () => `The committed entry ${from} is not in the log`)
+      this.#apply(entries)
+      await this.#core.nextTurn()
+      if (this.#isStopped || this.#generation !== generation) return
+    }
+  }
+
+  #takeBacklog(): readonly Entry[] | null {
+    const backlog = this.#backlog
+    this.#backlog = backlog.slice(maxEntriesInTurn)
+    return backlog.length === 0 ? null : backlog.slice(0, maxEntriesInTurn)
+  }
+
+  /** A release that is too old may not understand what follows, and its store would differ from the others. */
+  #checkVersion(): void {
+    const { version } = this.#core.options
+    if (this.#core.store.version > version) throw tooOld(this.#core.store.version, version)
+  }
+
+  #apply(entries: readonly Entry[]): void {
+    const { store, jobWatchers } = this.#core
+    const results = jobWatchers.during(store.queues, () => entries.map((entry) => store.apply(entry)))
+    this.#checkVersion()
+    this.#scheduleWatch.applied(entries, this.#core.store.schedules)
+    this.#core.guard(() => this.#readers.storeApplied(entries, results))
+  }
+}
+
+function tooOld(needed: number, supported: number): FatalError {
+  const problem = `the cluster uses version ${needed}, and this release supports versions up to ${supported}`
+  return new FatalError(exitCodes.dataError, `Cannot run: ${problem}. Install the release of the other members.`)
+}
+
+function unusable({ lastIncluded }: SnapshotMetadata, cause: InvalidSnapshotError): FatalError {
+  const remedy = 'Move the data directory away, and restore a backup or let the node join again.'
+  const message = `Cannot use the snapshot at ${lastIncluded.index}: ${cause.message} ${remedy}`
+  return new FatalError(exitCodes.dataError, message, { cause })
+}

@@ -1,0 +1,66 @@
+// Notices when the disk is stalled or full, and measures its speed and free space.
+
+import type { DiskStatus } from '../contract.ts'
+import type { Core } from '../core.ts'
+import type { DiskRoom } from '../ports.ts'
+import type { SnapshotTaker } from './snapshot-taker.ts'
+
+const measureEveryMs = 10_000
+/** A single slow write says little about the disk. */
+const minWrites = 5
+
+export class DiskWatch {
+  readonly #core: Core
+  readonly #snapshotTaker: SnapshotTaker
+  #isStalled = false
+  #isFull = false
+  #room: DiskRoom | null = null
+  #isAsking = false
+  #syncMs: number | null = null
+  /** Writes since `#measuredMs`. */
+  #writes = { count: 0, totalMs: 0 }
+  #measuredMs = Number.NEGATIVE_INFINITY
+
+  constructor(core: Core, snapshotTaker: SnapshotTaker) {
+    this.#core = core
+    this.#snapshotTaker = snapshotTaker
+  }
+
+  get status(): DiskStatus {
+    return { isStalled: this.#isStalled, isFull: this.#isFull, syncMs: this.#syncMs, room: this.#room }
+  }
+
+  saved(durationMs: number): void {
+    this.#writes.count++
+    this.#writes.totalMs += durationMs
+  }
+
+  tick(nowMs: number): void {
+    const { raft, options } = this.#core
+    if (nowMs - this.#measuredMs >= measureEveryMs) this.#measure(nowMs)
+    // A write that takes less time is slow, but the disk works.
+    const isStalled = raft.storageWaitMs(nowMs) >= options.raft.electionTimeoutMaxMs
+    const { isFull } = options.storage
+    if (this.#isStalled === isStalled && this.#isFull === isFull) return
+    const wasFull = this.#isFull
+    this.#isStalled = isStalled
+    this.#isFull = isFull
+    options.observer.event({ type: 'storage', isStalled, isFull })
+    if (isFull && !wasFull) this.#snapshotTaker.hurry()
+  }
+
+  #measure(nowMs: number): void {
+    const { count, totalMs } = this.#writes
+    this.#syncMs = count < minWrites ? null : totalMs / count
+    this.#writes = { count: 0, totalMs: 0 }
+    this.#measuredMs = nowMs
+    // While the disk hangs, another question would also get no answer.
+    if (this.#isAsking) return
+    this.#isAsking = true
+    const answered = (room: DiskRoom | null) => {
+      this.#room = room
+      this.#isAsking = false
+    }
+    this.#core.options.storage.room().then(answered, () => answered(null))
+  }
+}

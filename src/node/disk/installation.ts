@@ -1,0 +1,189 @@
+// A snapshot from the leader or from the source of the log, from its first bytes until it is installed. After a lost
+// connection, the transfer continues where it stopped. When the snapshot is complete and verified, the algorithm
+// decides whether to install it. The next snapshot can begin only after that.
+
+import { isDeepStrictEqual } from 'node:util'
+import { InvalidSnapshotError, StorageFullError } from '../../errors.ts'
+import { assert } from '../../raft/assert.ts'
+import { nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import { decodeStore } from '../../store/snapshot.ts'
+import type { Core } from '../core.ts'
+import type { SnapshotChunk, SnapshotOffer } from '../peer-messages.ts'
+import type { IncomingSnapshot, SnapshotFile } from '../ports.ts'
+import type { Events } from '../status/events.ts'
+import { windowBytes } from './snapshot-sender.ts'
+import { viewOf } from './snapshots.ts'
+
+interface Transfer {
+  readonly from: NodeId
+  readonly term: number
+  readonly file: SnapshotFile
+  readonly isRelayed: boolean
+  /** `complete`: the snapshot is verified, and the algorithm decides about it in the next turn. */
+  state: 'receiving' | 'verifying' | 'complete' | 'installing'
+  /** Null while storage opens the incomplete file. */
+  incoming: IncomingSnapshot | null
+  /** Number of accepted bytes, written or not. */
+  receivedBytes: number
+  /** Number of accepted bytes that are not written yet. */
+  unwrittenBytes: number
+}
+
+/**
+ * More than a sender sends without an acknowledgement. Further bytes are dropped, so that a slow disk does not fill the
+ * memory.
+ */
+const maxUnwrittenBytes = 2 * windowBytes
+
+export class Installation {
+  readonly #core: Core
+  readonly #events: Events
+  #transfer: Transfer | null = null
+  /** Disk operations, one after another. */
+  #work: Promise<void> = Promise.resolve()
+
+  constructor(core: Core, events: Events) {
+    this.#core = core
+    this.#events = events
+  }
+
+  /** How much of a snapshot this node has received. Null while it receives none. */
+  get percent(): number | null {
+    return this.#transfer && Math.floor((100 * this.#transfer.receivedBytes) / this.#transfer.file.sizeBytes)
+  }
+
+  /** `source`: the node from which this one fetches the log. */
+  received(message: SnapshotOffer | SnapshotChunk, source: NodeId | null): void {
+    const { raft } = this.#core
+    // Two senders would replace each other's file again and again, so the leader goes first.
+    const sender = source === null || raft.hearsLeader ? raft.leader : source
+    if (message.term !== raft.currentTerm || message.from !== sender) return
+    if (message.type === 'SnapshotOffer') this.#offered(message, sender === source && !raft.hearsLeader)
+    else this.#chunk(message)
+  }
+
+  /** The algorithm installs the complete snapshot. */
+  begin(): void {
+    assert(this.#transfer?.state === 'complete', 'Cannot install a snapshot that has not arrived')
+    this.#transfer.state = 'installing'
+  }
+
+  /** Called in each turn, after the algorithm has decided. Drops a snapshot that the algorithm did not install. */
+  dropDeclined(): void {
+    if (this.#transfer?.state === 'complete') this.#transfer = null
+  }
+
+  /** The save that installs the snapshot is durable. */
+  end(): void {
+    const { options } = this.#core
+    assert(this.#transfer?.state === 'installing', 'A snapshot became durable before its installation began')
+    const { from, file } = this.#transfer
+    this.#transfer = null
+    options.observer.event({ type: 'snapshotInstalled', from, file })
+    this.#events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: nodeName(from) })
+  }
+
+  #offered(offer: SnapshotOffer, isRelayed: boolean): void {
+    const { raft, options } = this.#core
+    const { file, from, term } = offer
+    if (file.lastIncluded.index <= raft.commitIndex) {
+      // The log is already committed through the snapshot. Acknowledge the whole file. The leader learns from the next
+      // heartbeat how far the log reaches.
+      this.#acknowledge(offer, file.sizeBytes)
+      return
+    }
+    const current = this.#transfer
+    if (current !== null && current.state !== 'receiving') return
+    if (current?.from === from && current.term === term) {
+      if (isDeepStrictEqual(current.file, file)) {
+        // While storage opens or writes the file, do not answer the offer. The acknowledgement after that answers it.
+        // An immediate answer would make the leader send a second window of chunks.
+        if (current.incoming !== null && current.unwrittenBytes === 0) this.#acknowledge(offer, current.receivedBytes)
+        return
+      }
+      // A leader never returns to an older snapshot, so this offer has arrived late.
+      if (file.lastIncluded.index < current.file.lastIncluded.index) return
+    }
+    const transfer: Transfer = {
+      from,
+      term,
+      file,
+      isRelayed,
+      state: 'receiving',
+      incoming: null,
+      receivedBytes: 0,
+      unwrittenBytes: 0,
+    }
+    this.#transfer = transfer
+    this.#do(transfer, async () => {
+      const incoming = await options.storage.receiveSnapshot(file)
+      transfer.incoming = incoming
+      transfer.receivedBytes = incoming.sizeBytes
+      return incoming
+    })
+  }
+
+  /**
+   * Drops a chunk that does not continue the received bytes. The sender learns the right position from the answer to
+   * its next offer.
+   */
+  #chunk({ from, term, lastIncluded, offset, bytes }: SnapshotChunk): void {
+    const transfer = this.#transfer
+    if (transfer === null || transfer.incoming === null || transfer.term !== term || transfer.from !== from) return
+    const { incoming, file } = transfer
+    if (file.lastIncluded.index !== lastIncluded.index || file.lastIncluded.term !== lastIncluded.term) return
+    const { length } = bytes
+    if (length === 0 || offset !== transfer.receivedBytes || offset + length > file.sizeBytes) return
+    if (transfer.unwrittenBytes + length > maxUnwrittenBytes) return
+    transfer.receivedBytes += length
+    transfer.unwrittenBytes += length
+    this.#do(transfer, async () => {
+      await incoming.append(bytes)
+      transfer.unwrittenBytes -= length
+      return incoming
+    })
+  }
+
+  #do(transfer: Transfer, work: () => Promise<IncomingSnapshot>): void {
+    // Another snapshot may replace this one at any time. Then this one must not be finished, because storage is about
+    // to discard it.
+    const isCurrent = () => this.#transfer === transfer && this.#core.state !== 'stopped'
+    this.#work = this.#work
+      .then(async () => {
+        if (!isCurrent()) return
+        const incoming = await work()
+        if (!isCurrent()) return
+        if (incoming.sizeBytes === transfer.file.sizeBytes) {
+          transfer.state = 'verifying'
+          await this.#verify(transfer, incoming, isCurrent)
+        } else this.#acknowledge(transfer, incoming.sizeBytes)
+      })
+      .catch((error: unknown) => {
+        const { options } = this.#core
+        if (this.#transfer === transfer) this.#transfer = null
+        // The disk is full, or the snapshot is damaged. The next offer continues with the bytes that storage has kept.
+        const isSetback = error instanceof StorageFullError || error instanceof InvalidSnapshotError
+        if (isSetback) options.observer.event({ type: 'snapshotSkipped', reason: error.message })
+        else this.#core.fail(error)
+      })
+  }
+
+  async #verify(transfer: Transfer, incoming: IncomingSnapshot, isCurrent: () => boolean): Promise<void> {
+    const { options } = this.#core
+    const snapshot = await incoming.finish(async (chunks, metadata) => {
+      await decodeStore(chunks, metadata, this.#core.nextTurn)
+    })
+    if (!isCurrent()) return
+    const { from, term, file, isRelayed } = transfer
+    transfer.state = 'complete'
+    this.#acknowledge(transfer, file.sizeBytes)
+    const message = { type: 'InstallSnapshot', from, to: options.id, term, snapshot, isRelayed } as const
+    this.#core.enqueue({ type: 'receive', message })
+  }
+
+  #acknowledge({ from: to, term, file }: Pick<Transfer, 'from' | 'term' | 'file'>, offset: number): void {
+    const { id, transport } = this.#core.options
+    transport.send({ type: 'SnapshotAck', from: id, to, term, lastIncluded: file.lastIncluded, offset })
+  }
+}

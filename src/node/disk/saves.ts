@@ -1,0 +1,92 @@
+// Saves in progress, and the promises that depend on them: votes and acknowledgements leave only when what they promise
+// is durable.
+
+import { exitCodes, FatalError } from '../../errors.ts'
+import type { Message } from '../../raft/messages.ts'
+import type { Save } from '../../raft/work.ts'
+import type { Core } from '../core.ts'
+import type { DiskWatch } from './disk-watch.ts'
+import type { Installation } from './installation.ts'
+
+export class Saves {
+  readonly #core: Core
+  readonly #diskWatch: DiskWatch
+  readonly #installation: Installation
+  /** The newest save that is durable. */
+  #savedId = 0
+  #hasChanged = false
+  #durableTerm = 0
+  #durableIndex = 0
+  /** Messages that depend on a save in progress, oldest first. */
+  #promises: { readonly after: number; readonly messages: readonly Message[] }[] = []
+
+  constructor(core: Core, diskWatch: DiskWatch, installation: Installation) {
+    this.#core = core
+    this.#diskWatch = diskWatch
+    this.#installation = installation
+  }
+
+  /**
+   * The term and the end of the log that saves of this process have made durable, or 0. Promises leave as soon as their
+   * save ends, but the algorithm learns of that only in the next turn. So its values may be less than was promised.
+   */
+  get durable(): { readonly term: number; readonly lastIndex: number } {
+    return { term: this.#durableTerm, lastIndex: this.#durableIndex }
+  }
+
+  /** Resolves when the save is durable. */
+  begin(save: Save, nowMs: number): Promise<void> {
+    const { options } = this.#core
+    // Save in a microtask, after the messages of this turn were sent. So the peers write to their disks at the same
+    // time as this node.
+    const durable = Promise.resolve().then(() => options.storage.save(save))
+    durable.then(
+      () => {
+        if (this.#core.state !== 'stopped') this.#saved(save, nowMs)
+      },
+      (error) => this.#core.fail(error),
+    )
+    return durable
+  }
+
+  /** Sends the messages when the save `after` is durable, which may be now. */
+  promise(after: number, messages: readonly Message[]): void {
+    if (after > this.#savedId) this.#promises.push({ after, messages })
+    else for (const message of messages) this.#core.options.transport.send(message)
+  }
+
+  /** Id of the newest durable save. Null when it is the same as at the last call. */
+  takeSaved(): number | null {
+    if (!this.#hasChanged) return null
+    this.#hasChanged = false
+    return this.#savedId
+  }
+
+  #saved(save: Save, begunMs: number): void {
+    const { options } = this.#core
+    const { clock, observer, transport } = options
+    this.#core.guard(() => {
+      if (save.id !== this.#savedId + 1) {
+        throw new FatalError(
+          exitCodes.software,
+          `Save ${save.id} became durable after save ${this.#savedId}, out of order`,
+        )
+      }
+      const durationMs = clock.monotonicMs() - begunMs
+      observer.event({ type: 'saved', durationMs, entries: save.entries.length })
+      this.#savedId = save.id
+      this.#hasChanged = true
+      this.#durableTerm = save.hardState?.currentTerm ?? this.#durableTerm
+      this.#durableIndex = save.entries.at(-1)?.index ?? save.snapshot?.lastIncluded.index ?? this.#durableIndex
+      let oldest = this.#promises[0]
+      while (oldest !== undefined && oldest.after <= save.id) {
+        for (const message of oldest.messages) transport.send(message)
+        this.#promises.shift()
+        oldest = this.#promises[0]
+      }
+      this.#diskWatch.saved(durationMs)
+      if (save.snapshot !== null) this.#installation.end()
+      this.#core.schedule()
+    })
+  }
+}

@@ -1,0 +1,316 @@
+// Decides when this node takes snapshots: after a number of entries, on request, and immediately when the disk is full.
+// It takes one snapshot at a time, and pauses between snapshots, so that the disk has time for other work. It also
+// decides which entries the log must keep.
+
+import { FatalError, messageOf, SnapshotError, StorageFullError } from '../../errors.ts'
+import type { Entry } from '../../raft/entry.ts'
+import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import { encodeStore } from '../../store/snapshot.ts'
+import type { Core, NodeOptions } from '../core.ts'
+import type { SnapshotFile } from '../ports.ts'
+import type { Events } from '../status/events.ts'
+import { viewOf } from './snapshots.ts'
+
+/**
+ * A snapshot above this size waits until the log has grown by its size. Otherwise a large store would be written again
+ * for a few entries.
+ */
+const smallBytes = 64 * 1024
+/**
+ * The pause after a snapshot is this many times as long as the snapshot took. So snapshots take at most a fifth of the
+ * time.
+ */
+const restFactor = 4
+/**
+ * A fast log would cause several snapshots in each second, and lose a quarter of its speed to them. So the pause after
+ * a quick snapshot has a larger factor. It ends after `maxMs`, and never delays a log that is slower than this rate.
+ */
+const longRest = { factor: 40, maxMs: 2000, entriesPerMs: 2.5 }
+/**
+ * Limit for the pause, because a snapshot may take long only while the machine is suspended or the application does not
+ * answer.
+ */
+const maxRestMs = 60 * 60 * 1000
+/**
+ * After a failed snapshot, the next attempt waits for this share of the threshold in new entries. On a full disk, there
+ * may be no new entries, so it waits only for `retryMs`.
+ */
+const retryShare = 0.1
+const retryMs = 1000
+/**
+ * On a full disk, a snapshot waits only this long for the application's state, because the part that is already written
+ * takes up space.
+ */
+const patienceOnFullDiskMs = 1000
+
+interface Wait {
+  readonly sinceMs: number
+  readonly giveUp: (error: SnapshotError) => void
+}
+
+export class SnapshotTaker {
+  readonly #core: Core
+  readonly #events: Events
+  #taking: Promise<SnapshotFile> | null = null
+  /** After a failed attempt, the next one waits until the store has applied this index. */
+  #notBefore = 0
+  #restUntilMs = Number.NEGATIVE_INFINITY
+  #startedMs = 0
+  /** Size of the entries that were applied since the newest snapshot of this node began. */
+  #logBytes = 0
+  /** Set while the snapshot waits for the application's state. */
+  #wait: Wait | null = null
+  #problem: string | null = null
+
+  constructor(core: Core, events: Events) {
+    this.#core = core
+    this.#events = events
+  }
+
+  /**
+   * Why no snapshot is taken although one is due, as a sentence. Null when none is due, or when the last attempt did
+   * not fail.
+   */
+  get problem(): string | null {
+    const { store, options } = this.#core
+    return store.appliedIndex < this.#newestIndex + options.snapshots.threshold ? null : this.#problem
+  }
+
+  /** Counts entries that the store has applied. */
+  countBytes(entries: readonly Entry[]): void {
+    for (const { record } of entries) this.#logBytes += record.length
+  }
+
+  /** Takes a snapshot when one is due. */
+  tick(): void {
+    const { store, options } = this.#core
+    const { storage, clock, snapshots } = options
+    if (storage.isFull) this.#endLongWait(clock.monotonicMs())
+    const isLogSmall = this.#logBytes + smallBytes < (storage.newestSnapshot?.sizeBytes ?? 0)
+    if (isLogSmall && !storage.isFull) return
+    const dueIndex = storage.isFull
+      ? this.#newestIndex + 1
+      : Math.max(this.#newestIndex + snapshots.threshold, this.#notBefore)
+    if (this.#taking !== null || store.appliedIndex < dueIndex || clock.monotonicMs() < this.#restUntilMs) return
+    this.#begin().catch((error: unknown) => {
+      const reason = messageOf(error)
+      this.#problem = reason
+      options.observer.event({ type: 'snapshotSkipped', reason })
+    })
+  }
+
+  /**
+   * The disk has just become full. The next tick takes a snapshot without a pause, so that the log can be compacted.
+   */
+  hurry(): void {
+    this.#restUntilMs = Number.NEGATIVE_INFINITY
+  }
+
+  /** Takes a snapshot of everything that the store has applied now. Rejects with SnapshotError. */
+  async take(): Promise<SnapshotFile> {
+    const wanted = this.#core.store.appliedIndex
+    for (;;) {
+      this.#mustGoOn()
+      const { newestSnapshot } = this.#core.options.storage
+      if (newestSnapshot !== null && newestSnapshot.lastIncluded.index >= wanted) return newestSnapshot
+      // The snapshot in progress may have begun before the wanted index, so check again after it.
+      if (this.#taking === null) return await this.#begin()
+      await this.#taking.catch(() => {})
+    }
+  }
+
+  /** Resolves when the snapshot in progress has ended. */
+  async finished(): Promise<void> {
+    await this.#taking?.catch(() => {})
+  }
+
+  /**
+   * First entry that must stay in the log. Until a snapshot holds the application's state, the log is the only copy of
+   * it.
+   */
+  get neededFrom(): number {
+    const { delivery, storage } = this.#core.options
+    return delivery === null || storage.hasApplicationState ? Number.POSITIVE_INFINITY : 1
+  }
+
+  /** Metadata for a snapshot through this entry. Throws SnapshotError when no snapshot can be taken there. */
+  #describe(index: number): SnapshotMetadata {
+    const { log, durableTerm, currentTerm } = this.#core.raft
+    const term = log.termAt(index)
+    const refused = (why: string) =>
+      new SnapshotError('snapshot-failed', `Cannot take a snapshot through ${index}: ${why}`)
+    const difference = this.#applicationDifference()
+    if (difference !== null) throw refused(difference)
+    if (term === null) throw refused('a snapshot from the leader has replaced this entry')
+    // The leader of the current term may have replaced entries that this node had acknowledged. After a crash, this
+    // node would report only the snapshot's index, with an older term. Other nodes would then take the missing entries
+    // for lost data.
+    if (durableTerm < currentTerm) throw refused(`term ${currentTerm} is not on disk yet. Try again`)
+    // A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the
+    // application's state.
+    if (log.durableIndex < index && this.neededFrom <= index) throw refused('this entry is not on disk yet. Try again')
+    return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index) }
+  }
+
+  /** Why the log is not compacted, as a sentence. Null when it is compacted, or need not be. */
+  get compactionBlocked(): string | null {
+    const { raft, options } = this.#core
+    const difference = this.#applicationDifference()
+    if (difference !== null) return `No snapshot is taken, because ${difference}`
+    if (this.problem !== null) return this.problem
+    const { base, lastIndex } = raft.log
+    const snapshotIndex = options.storage.newestSnapshot?.lastIncluded.index ?? 0
+    if (snapshotIndex - base.index <= options.raft.maxLogEntries || this.neededFrom > snapshotIndex) return null
+    return `The application offers no snapshots. So the log keeps all ${lastIndex - base.index} entries, as the only copy of its state`
+  }
+
+  /**
+   * Describes members with and without an application. No snapshot may be taken then, because the snapshot of a member
+   * without an application lacks the application's state.
+   */
+  #applicationDifference(): string | null {
+    const { id, delivery, transport } = this.#core.options
+    const other = transport.peers().find(({ hasApplication }) => hasApplication === (delivery === null))
+    if (other === undefined) return null
+    const [having, lacking] = delivery === null ? [other.id, id] : [id, other.id]
+    return `${having} has an application and ${lacking} has none: set APP_URL on every member, or on none`
+  }
+
+  get #newestIndex(): number {
+    return this.#core.options.storage.newestSnapshot?.lastIncluded.index ?? 0
+  }
+
+  #endLongWait(nowMs: number): void {
+    if (this.#wait === null || nowMs - this.#wait.sinceMs < patienceOnFullDiskMs) return
+    // Restart the measurement. The wait may have lasted for hours, and the next pause depends on the measured time.
+    this.#startedMs = nowMs
+    const sentence = 'Cannot take a snapshot: the disk is full, and the application has not caught up'
+    this.#wait.giveUp(new SnapshotError('storage-full', sentence))
+  }
+
+  #begin(): Promise<SnapshotFile> {
+    this.#taking = this.#take().finally(() => {
+      this.#taking = null
+    })
+    return this.#taking
+  }
+
+  async #take(): Promise<SnapshotFile> {
+    const { store, options } = this.#core
+    const { clock, observer, snapshots } = options
+    this.#startedMs = clock.monotonicMs()
+    const { appliedIndex } = store
+    const logBytes = this.#logBytes
+    this.#notBefore = appliedIndex + Math.max(1, Math.ceil(snapshots.threshold * retryShare))
+    try {
+      if (appliedIndex === 0)
+        throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${this.#whyNothing()}`)
+      const metadata = this.#describe(appliedIndex)
+      const file = await this.#write(metadata)
+      const durationMs = clock.monotonicMs() - this.#startedMs
+      this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
+      this.#problem = null
+      this.#logBytes -= logBytes
+      if (this.#core.state !== 'stopped') {
+        this.#events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: null })
+        this.#core.enqueue({ type: 'snapshotTaken', snapshot: metadata })
+      }
+      observer.event({ type: 'snapshotTaken', file, durationMs })
+      return file
+    } catch (error) {
+      const nowMs = clock.monotonicMs()
+      this.#restUntilMs = nowMs + Math.min(Math.max((nowMs - this.#startedMs) * restFactor, retryMs), maxRestMs)
+      if (error instanceof FatalError) this.#core.fail(error)
+      throw asSnapshotError(error)
+    }
+  }
+
+  /** The pause after a snapshot that took this long. */
+  #restMs(durationMs: number): number {
+    const { snapshots, storage } = this.#core.options
+    const longMs = Math.min(durationMs * longRest.factor, longRest.maxMs, snapshots.threshold / longRest.entriesPerMs)
+    return Math.min(Math.max(durationMs * restFactor, storage.isFull ? 0 : longMs), maxRestMs)
+  }
+
+  /** Why the store has applied no entry. */
+  #whyNothing(): string {
+    if (this.#core.raft.log.lastIndex === 0) return 'the log is empty'
+    const reason = 'this node has reached no majority since it started, so it does not know which entries are committed'
+    return `${reason}. \`raft-sidecar status\` says what is wrong`
+  }
+
+  /**
+   * The store's part is written immediately. The application's state follows when delivery has reached the same entry,
+   * which may take long.
+   */
+  async #write(metadata: SnapshotMetadata): Promise<SnapshotFile> {
+    const { store, options } = this.#core
+    const { storage, delivery } = options
+    const application = delivery?.snapshotAt(metadata.lastIncluded.index) ?? Promise.resolve(null)
+    // Prevents an unhandled rejection, because `application` may fail before it is awaited.
+    application.catch(() => {})
+    const copy = encodeStore(store.copy(), this.#core.nextTurn)
+    try {
+      return await storage.takeSnapshot(metadata, this.#untilStopped(copy), this.#applicationPart(application))
+    } catch (error) {
+      // Close the application's state, because storage may not have begun to read it.
+      application.then((parts) => parts?.[Symbol.asyncIterator]().return?.()).catch(() => {})
+      throw error
+    }
+  }
+
+  async *#applicationPart(
+    application: Promise<AsyncIterable<Uint8Array> | null>,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    const { storage, delivery, clock } = this.#core.options
+    const givenUp = new Promise<never>((_resolve, reject) => {
+      this.#wait = { sinceMs: clock.monotonicMs(), giveUp: reject }
+    })
+    const part = await Promise.race([application, givenUp]).finally(() => {
+      this.#wait = null
+    })
+    // Keep the newest snapshot, because the log no longer holds the commands that led to the application's state. The
+    // answer may have come from a proxy or from another release of the application.
+    if (part === null && delivery !== null && storage.hasApplicationState) {
+      const sentence = 'the application no longer offers its state, and the newest snapshot is the only copy of it'
+      throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${sentence}`)
+    }
+    yield* this.#untilStopped(part ?? [])
+  }
+
+  async *#untilStopped(
+    source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    for await (const part of source) {
+      this.#mustGoOn()
+      yield part
+    }
+  }
+
+  /** A node that stops cancels the snapshot in progress. */
+  #mustGoOn(): void {
+    if (this.#core.state === 'stopped')
+      throw new SnapshotError('shutting-down', 'Cannot take a snapshot: this node is shutting down')
+  }
+}
+
+function asSnapshotError(error: unknown): SnapshotError {
+  if (error instanceof SnapshotError) return error
+  if (error instanceof StorageFullError) return new SnapshotError('storage-full', error.message, { cause: error })
+  return new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${messageOf(error)}`, { cause: error })
+}
+
+/**
+ * What the snapshots of this node lack, as a sentence. Null when the newest snapshot holds everything, and before the
+ * first one.
+ */
+export function lackOfSnapshots({
+  delivery,
+  storage,
+  beginning,
+}: Pick<NodeOptions, 'delivery' | 'storage' | 'beginning'>): string | null {
+  const newestIndex = storage.newestSnapshot?.lastIncluded.index ?? 0
+  // The log may begin with a snapshot that holds nothing.
+  if (delivery === null || newestIndex <= (beginning?.index ?? 0) || storage.hasApplicationState) return null
+  return 'Snapshots and backups do not hold the state of the application, because it has no snapshot hook: add the hook, or back up the application separately'
+}

@@ -1,0 +1,161 @@
+// The snapshots that this node sends to followers and to members that fetch the log from it, and backups.
+
+import { FatalError, messageOf, SnapshotError } from '../../errors.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { SnapshotToSend } from '../../raft/work.ts'
+import type { Backup, SnapshotView } from '../contract.ts'
+import type { Core } from '../core.ts'
+import type { SnapshotAck } from '../peer-messages.ts'
+import type { SnapshotFile, StoredSnapshot } from '../ports.ts'
+import { SnapshotSender } from './snapshot-sender.ts'
+
+export class Snapshots {
+  readonly #core: Core
+  readonly #senders = new Map<NodeId, SnapshotSender>()
+  /**
+   * `repeatMs` of the last sender for each follower. The next one begins with it. Otherwise, on a slow link, it would
+   * send the same chunks again and again while those of the last snapshot are still on their way.
+   */
+  readonly #repeatMs = new Map<NodeId, number>()
+  /** Followers whose snapshot is being opened. */
+  readonly #opening = new Set<NodeId>()
+  /** Members that fetch the log from this node, and need a snapshot. */
+  readonly #relayed = new Set<NodeId>()
+
+  constructor(core: Core) {
+    this.#core = core
+  }
+
+  /** Sends a snapshot that the algorithm has requested. */
+  send(wanted: SnapshotToSend): void {
+    if (this.#opening.has(wanted.to)) return
+    this.#opening.add(wanted.to)
+    this.#open(wanted).catch((error: unknown) => this.#core.fail(error))
+  }
+
+  /** Sends the newest snapshot to a member that fetches the log, unless it is receiving one that still helps. */
+  relay(to: NodeId): void {
+    const { base } = this.#core.raft.log
+    this.#relayed.add(to)
+    if ((this.#senders.get(to)?.file.lastIncluded.index ?? -1) < base.index) this.send({ to, lastIncluded: base })
+  }
+
+  endRelay(to: NodeId): void {
+    this.#relayed.delete(to)
+  }
+
+  /** Index of the oldest snapshot that is being relayed. Its receiver needs the log after it. */
+  get firstRelayedIndex(): number {
+    let first = Number.POSITIVE_INFINITY
+    for (const id of this.#relayed) first = Math.min(first, this.#senders.get(id)?.file.lastIncluded.index ?? first)
+    return first
+  }
+
+  async #open({ to, lastIncluded }: SnapshotToSend): Promise<void> {
+    const { options } = this.#core
+    const snapshot = await options.storage.openSnapshot()
+    this.#opening.delete(to)
+    if (this.#core.state === 'stopped' || !this.#isWanted(to)) {
+      await snapshot?.close()
+    } else if (snapshot === null || snapshot.file.lastIncluded.index < lastIncluded.index) {
+      // The requested snapshot is not durable yet, and an older one would end before the log begins.
+      this.#core.enqueue({ type: 'snapshotFailed', to })
+      await snapshot?.close()
+    } else {
+      this.#begin(to, snapshot)
+    }
+  }
+
+  #begin(to: NodeId, snapshot: StoredSnapshot): void {
+    this.#end(to)
+    const { raft, options } = this.#core
+    const repeatAfterMs = options.raft.electionTimeoutMinMs
+    const { file } = snapshot
+    const sender = new SnapshotSender({
+      ...options,
+      ...options.snapshots,
+      to,
+      term: raft.currentTerm,
+      snapshot,
+      repeatAfterMs,
+      firstRepeatMs: this.#repeatMs.get(to) ?? repeatAfterMs,
+      patienceMs: 10 * options.raft.electionTimeoutMaxMs,
+      onStuck: () => {
+        this.#relayed.delete(to)
+        this.#core.enqueue({ type: 'snapshotFailed', to })
+      },
+      onSent: (durationMs) => options.observer.event({ type: 'snapshotSent', to, file, durationMs }),
+      onFailure: (error) => this.#core.fail(error),
+    })
+    this.#senders.set(to, sender)
+  }
+
+  /** Called after each turn. Stops the senders that the algorithm no longer needs. */
+  reconcile(): void {
+    if (this.#senders.size === 0) return
+    for (const [to, sender] of this.#senders) {
+      if (this.#isWanted(to) && sender.term === this.#core.raft.currentTerm) continue
+      this.#end(to)
+    }
+  }
+
+  acknowledged(message: SnapshotAck): void {
+    this.#senders.get(message.from)?.acknowledged(message)
+  }
+
+  /** How much of a snapshot the follower has received. Null while this node sends it none. */
+  percentOf(id: NodeId): number | null {
+    return this.#senders.get(id)?.percent ?? null
+  }
+
+  peerUp(id: NodeId): void {
+    this.#senders.get(id)?.offer()
+  }
+
+  /** Opens the newest snapshot as a backup. Rejects with SnapshotError. */
+  async openBackup(): Promise<Backup> {
+    // A failed disk also stops the node.
+    const report = (error: unknown) => {
+      if (error instanceof FatalError) this.#core.fail(error)
+      return error
+    }
+    const stored = await this.#core.options.storage.openSnapshot().catch((error: unknown) => {
+      report(error)
+      throw new SnapshotError('snapshot-failed', `Cannot open the snapshot: ${messageOf(error)}`, { cause: error })
+    })
+    if (stored === null)
+      throw new SnapshotError('snapshot-failed', 'Cannot open the snapshot: it was removed meanwhile. Try again')
+    return {
+      snapshot: viewOf(stored.file),
+      read: (into, position) =>
+        stored.read(into, position).catch((error: unknown) => {
+          throw report(error)
+        }),
+      close: () => stored.close(),
+    }
+  }
+
+  stop(): void {
+    for (const sender of this.#senders.values()) sender.stop()
+    this.#senders.clear()
+  }
+
+  #end(to: NodeId): void {
+    const sender = this.#senders.get(to)
+    if (sender === undefined) return
+    sender.stop()
+    this.#senders.delete(to)
+    this.#repeatMs.set(to, sender.repeatMs)
+    const { members } = this.#core
+    for (const id of this.#repeatMs.keys()) if (!members.some((member) => member.id === id)) this.#repeatMs.delete(id)
+  }
+
+  #isWanted(to: NodeId): boolean {
+    const { role } = this.#core.raft
+    return this.#relayed.has(to) || (role.name === 'leader' && role.progress.get(to)?.state === 'snapshot')
+  }
+}
+
+export function viewOf({ lastIncluded, sizeBytes }: SnapshotFile): SnapshotView {
+  return { index: lastIncluded.index, term: lastIncluded.term, sizeBytes }
+}

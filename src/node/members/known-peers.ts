@@ -1,0 +1,267 @@
+// Detects members that return with an empty or outdated data directory, before their messages count. Such a member has
+// lost votes and acknowledgements that other nodes rely on.
+//
+// This node remembers only facts that a healthy member can never lose:
+// - The incarnation of its data directory.
+// - Its newest run. A run is durable on both sides before it counts, so every later run of the same directory lists it
+//   as a former run.
+// - Terms that were durable before the member reported them.
+// - Entries that it acknowledged and that are committed. Other acknowledged entries count only in the term in which
+//   they were acknowledged, because only the leader of a later term truncates them.
+//
+// The last index that a member reports is not remembered, because uncommitted entries may be truncated. Remembered
+// values only increase. So a node with an outdated directory remembers less, but never refuses a healthy member.
+//
+// Not detected:
+// - A member that this node has never met. The first node with an id is trusted.
+// - Runs that a member reported only to other nodes.
+// - A copy of the directory that was made during or after the newest run that this node met. Only terms and
+//   acknowledged entries can reveal it, and this node may have lost the last seconds of those in a crash.
+// - An older copy that was restarted more often than the number of former run ids that are kept.
+// - A process that was reset together with its memory, such as a virtual machine.
+// - Any lost data, if every member that remembered it has lost its own data too. A majority that was emptied at the
+//   same time is a new cluster.
+
+import { StorageFullError } from '../../errors.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import { Sleeper } from '../../sleeper.ts'
+import type { Clock, KnownPeerStore, Run, Standing } from '../ports.ts'
+
+export interface KnownPeersOptions {
+  readonly id: NodeId
+  readonly store: KnownPeerStore
+  readonly after: Clock['after']
+  /** Whether the node votes. Default: none does. */
+  readonly isVoter?: (id: NodeId) => boolean
+  /** The disk failed, so the process must stop. Called once. */
+  readonly onFailure: (error: unknown) => void
+}
+
+/**
+ * Beyond this number, the node that has not reported for the longest time is forgotten, unless it votes. The cluster
+ * relies only on what voters have promised.
+ */
+export const maxKnownPeers = 64
+
+/**
+ * Terms and indexes change often, so they are saved at most this often. Incarnations and runs are saved immediately.
+ */
+const lazySaveMs = 5000
+/** Pause before the next attempt when the disk is full. */
+const retryMs = 500
+
+interface Known {
+  readonly incarnation: string
+  /** The newest run that the member has reported. */
+  run: Run
+  /**
+   * Whether this process has accepted the current run. Later reports of that run are not checked, because they may be
+   * older than its acknowledgements, and a running process does not lose data.
+   */
+  isWhole: boolean
+  /** The highest durable term that the member has reported. */
+  currentTerm: number
+  /** The highest committed entry that the member has acknowledged. */
+  committedIndex: number
+  /**
+   * The last acknowledgement to this process, committed or not. It counts only while the member is in the same term.
+   */
+  acknowledged: { term: number; index: number }
+  /** Resolves when the incarnation and the run are durable on this node. They count only then. */
+  durable: Promise<void>
+}
+
+export class KnownPeers {
+  readonly #options: KnownPeersOptions
+  /** In the order of the last report, newest last. */
+  readonly #known = new Map<NodeId, Known>()
+  /** The newest save. After a save has failed, all later saves fail. */
+  #saved: Promise<void> = Promise.resolve()
+  /**
+   * The newest save while it waits for the previous one. It will include everything that is learned until it begins.
+   */
+  #waiting: Promise<void> | null = null
+  #cancelTimer: (() => void) | null = null
+  readonly #sleeper: Sleeper
+  #hasUnsaved = false
+  #closed = false
+
+  constructor(options: KnownPeersOptions) {
+    this.#options = options
+    this.#sleeper = new Sleeper(options)
+    for (const [id, { incarnation, run, currentTerm, lastIndex: committedIndex }] of options.store.load()) {
+      const durable = Promise.resolve()
+      const acknowledged = { term: 0, index: 0 }
+      this.#known.set(id, { incarnation, run, isWhole: false, currentTerm, committedIndex, acknowledged, durable })
+    }
+  }
+
+  /** See TransportEvents. Rejects when a new incarnation or run cannot be saved. */
+  async greeted(id: NodeId, standing: Standing): Promise<string | null> {
+    const lostData = this.judge(id, standing)
+    if (lostData !== null) return lostData
+    await this.#remember(id, standing).durable
+    return null
+  }
+
+  /**
+   * Returns a sentence when the member has lost data, or null when nothing indicates that. Does not remember the
+   * report.
+   */
+  judge(id: NodeId, shown: Standing): string | null {
+    const known = this.#known.get(id)
+    if (known === undefined) return null
+    const what = this.#otherDirectory(known, shown) ?? this.#lessThanBefore(known, shown)
+    return what === null ? null : sentence(id, what)
+  }
+
+  /**
+   * Remembers what a message proves to be durable on its sender: the term, and the log through `index`. `index` must be
+   * 0 unless the message acknowledges entries to this node as the leader of that term. Otherwise the sender may hold a
+   * different entry there than the committed one. Call this when the message arrives, before any later handshake is
+   * checked.
+   */
+  acknowledged(id: NodeId, term: number, index: number, commitIndex: number): void {
+    const known = this.#known.get(id)
+    if (known === undefined) return
+    this.#raiseTerm(known, term)
+    const committed = Math.min(index, commitIndex)
+    if (committed > known.committedIndex) {
+      known.committedIndex = committed
+      this.#noteUnsaved()
+    }
+    const { acknowledged } = known
+    if (term > acknowledged.term) {
+      acknowledged.term = term
+      acknowledged.index = index
+    } else if (term === acknowledged.term && index > acknowledged.index) acknowledged.index = index
+  }
+
+  /** Saves what is not saved yet. Nothing is saved after that. */
+  async close(): Promise<void> {
+    this.#closed = true
+    this.#cancelTimer?.()
+    this.#cancelTimer = null
+    this.#sleeper.wake()
+    if (this.#hasUnsaved) void this.#save()
+    await this.#saved.catch(() => {})
+  }
+
+  #otherDirectory({ incarnation, run }: Known, shown: Standing): string | null {
+    const { id: own } = this.#options
+    if (shown.incarnation !== incarnation)
+      return `reports data directory ${shown.incarnation}, but reported ${incarnation} to ${own} before`
+    const { number } = shown.run
+    if (number < run.number)
+      return `reports run ${number} of its data directory, but reported run ${run.number} to ${own} before`
+    const then = idOf(shown.run, run.number)
+    if (then === null || then === run.id) return null
+    return `reports run ${number} of a copied data directory: its run ${run.number} is ${then}, but it reported ${run.id} to ${own} before`
+  }
+
+  /** Compares the term and the log with what the member has reported and acknowledged before. */
+  #lessThanBefore(known: Known, shown: Standing): string | null {
+    const { id: own } = this.#options
+    if (known.isWhole && shown.run.number === known.run.number) return null
+    if (shown.currentTerm < known.currentTerm)
+      return `reports term ${shown.currentTerm}, but reported term ${known.currentTerm} to ${own} before`
+    const { acknowledged, committedIndex } = known
+    const index =
+      acknowledged.term === shown.currentTerm ? Math.max(acknowledged.index, committedIndex) : committedIndex
+    if (shown.lastIndex < index)
+      return `reports a log that ends at ${shown.lastIndex}, but acknowledged entry ${index} to ${own} before`
+    return null
+  }
+
+  #remember(id: NodeId, { incarnation, run, currentTerm }: Standing): Known {
+    const before = this.#known.get(id)
+    const acknowledged = { term: 0, index: 0 }
+    const durable = Promise.resolve()
+    const known = before ?? { incarnation, run, isWhole: true, currentTerm, committedIndex: 0, acknowledged, durable }
+    this.#known.delete(id)
+    this.#known.set(id, known)
+    const oldest = [...this.#known.keys()].find((each) => this.#options.isVoter?.(each) !== true) ?? id
+    if (this.#known.size > maxKnownPeers) this.#known.delete(oldest)
+    this.#raiseTerm(known, currentTerm)
+    known.isWhole = true
+    if (before === undefined || run.number > known.run.number) {
+      known.run = run
+      known.durable = this.#save()
+    }
+    return known
+  }
+
+  #raiseTerm(known: Known, term: number): void {
+    if (term <= known.currentTerm) return
+    known.currentTerm = term
+    this.#noteUnsaved()
+  }
+
+  #noteUnsaved(): void {
+    this.#hasUnsaved = true
+    if (this.#cancelTimer !== null || this.#closed) return
+    this.#cancelTimer = this.#options.after(lazySaveMs, () => {
+      this.#cancelTimer = null
+      if (this.#hasUnsaved) void this.#save()
+    })
+  }
+
+  /** Resolves when everything that is known now is durable. */
+  #save(): Promise<void> {
+    if (this.#waiting !== null) return this.#waiting
+    const saved = this.#saved.then(() => {
+      this.#waiting = null
+      this.#hasUnsaved = false
+      return this.#store()
+    })
+    this.#saved = saved
+    this.#waiting = saved
+    // `#store` reports the failure.
+    saved.catch(() => {})
+    return saved
+  }
+
+  /** Retries while the disk is full. New members and new runs wait for this. */
+  async #store(): Promise<void> {
+    while (true) {
+      try {
+        await this.#options.store.save(this.#standings())
+        return
+      } catch (error) {
+        const isFull = error instanceof StorageFullError
+        if (!isFull) this.#options.onFailure(error)
+        if (!isFull || this.#closed) throw error
+      }
+      await this.#sleeper.sleep(retryMs)
+    }
+  }
+
+  #standings(): ReadonlyMap<NodeId, Standing> {
+    const standings = new Map<NodeId, Standing>()
+    for (const [id, { incarnation, run, currentTerm, committedIndex }] of this.#known)
+      standings.set(id, { incarnation, run: { ...run, former: [] }, currentTerm, lastIndex: committedIndex })
+    return standings
+  }
+}
+
+/** Id of the run with this number, which is the given run or an earlier one. Null when the id is no longer kept. */
+function idOf({ number, id, former }: Run, wanted: number): string | null {
+  return wanted === number ? id : (former[number - wanted - 1] ?? null)
+}
+
+function sentence(id: NodeId, what: string): string {
+  const why = 'It has lost votes or acknowledgements that other nodes rely on, and could undo committed entries.'
+  return `${id} ${what}. ${why} ${remedyFor(id)}`
+}
+
+/**
+ * What to do with an old copy of a data directory. It may be one of the last copies of the data, so the advice destroys
+ * nothing.
+ */
+export function remedyFor(id: NodeId): string {
+  return [
+    `Restore the data directory that ${id} used last.`,
+    `Or, if another member accepts writes, move the DATA_DIR of ${id} away, and start it: it joins again.`,
+    'If no member accepts writes, keep all directories, and run `raft-sidecar recover` on the member with the newest data.',
+  ].join(' ')
+}

@@ -1,0 +1,34 @@
+// A node that leaves the cluster before it stops (LEAVE_ON_STOP). It only says so in its reports. The leader then finds
+// a successor for its vote, and takes it off the list (voter-plan.ts).
+
+import { hasDeparted, isVoter } from '../../raft/configuration.ts'
+import type { Core } from '../core.ts'
+import { minVoters } from './voter-plan.ts'
+
+/** Resolves with null when this node has left, and otherwise with the reason why it stays a member, as a clause. */
+export async function leave(core: Core, timeoutMs: number): Promise<string | null> {
+  const { raft, options } = core
+  const { clock } = options
+  const startedMs = clock.monotonicMs()
+  let leaderSeenMs = startedMs
+  core.leaving = 'asked'
+  core.schedule()
+  while (true) {
+    const nowMs = clock.monotonicMs()
+    if (hasLeft(core)) return null
+    const { configuration } = raft.log.configurationAt(raft.commitIndex)
+    if (raft.leader !== null) leaderSeenMs = nowMs
+    const possible = configuration.members.filter(({ role, lostAtMs }) => role !== 'learner' && lostAtMs === undefined)
+    if (isVoter(configuration, raft.id) && possible.length <= minVoters) return 'no other member can take over its vote'
+    if (nowMs - leaderSeenMs > 2 * options.raft.electionTimeoutMaxMs) return 'it knows no leader'
+    if (nowMs - startedMs >= timeoutMs || core.state !== 'running') return 'the leader has not confirmed it in time'
+    await new Promise<void>((resolve) => clock.after(options.raft.heartbeatIntervalMs / 10, resolve))
+  }
+}
+
+/**
+ * The source of the log may close its connections before it has passed the entry on. Its refusal then says the same.
+ */
+function hasLeft({ raft, leaving }: Core): boolean {
+  return leaving === 'confirmed' || hasDeparted(raft.log.configurationAt(raft.commitIndex).configuration, raft.id)
+}

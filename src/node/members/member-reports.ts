@@ -1,0 +1,119 @@
+// What the other members have said about themselves, and when: directly, or through a node that relays the log.
+// node/status/reporter.ts sends the reports of this node.
+
+import { hasDeparted, nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { MemberProgress, MemberReport } from '../contract.ts'
+import type { Core } from '../core.ts'
+import type { MemberReportMessage, RelayedReport, RelayedReports } from '../peer-messages.ts'
+
+/** Longer than a working connection ever delays a report. */
+const maxSilenceMs = 3000
+
+interface Known extends Pick<RelayedReport, 'report' | 'progress' | 'appUrl'> {
+  /** When the member sent the report. */
+  readonly atMs: number
+}
+
+export class MemberReports {
+  readonly #core: Core
+  /** The newest report of each other member. */
+  readonly #known = new Map<NodeId, Known>()
+  /** When each other member was connected or has reported to this node last. */
+  readonly #heardMs = new Map<NodeId, number>()
+
+  constructor(core: Core) {
+    this.#core = core
+  }
+
+  peerUp(id: NodeId, nowMs: number): void {
+    this.#heardMs.set(id, nowMs)
+  }
+
+  told({ from, unixMs, report, progress }: MemberReportMessage, nowMs: number): void {
+    // Its last words would make it leave again when it returns.
+    if (report.isLeaving && hasDeparted(this.#core.raft.log.configuration.configuration, from)) return
+    const appUrl = this.#core.peer(from)?.appUrl ?? null
+    this.#known.set(from, { report, progress, appUrl, atMs: nowMs })
+    this.#heardMs.set(from, nowMs)
+    this.#core.clocks.told(from, unixMs)
+  }
+
+  relayed({ reports }: RelayedReports, nowMs: number): void {
+    const { members, options } = this.#core
+    for (const { id, ageMs, unixMs, report, progress, appUrl } of reports) {
+      const atMs = nowMs - ageMs
+      if (id === options.id || atMs <= this.reportedMs(id) || !members.some((member) => member.id === id)) continue
+      this.#known.set(id, { report, progress, appUrl, atMs })
+      this.#core.clocks.told(id, unixMs)
+    }
+  }
+
+  /** The report of this member, for other nodes. Null until it has reported. */
+  toRelay(id: NodeId, nowMs: number): RelayedReport | null {
+    const known = this.#known.get(id)
+    const unixMs = this.#core.clocks.of(id)
+    if (known === undefined || unixMs === null) return null
+    const { atMs, ...said } = known
+    return { id, ageMs: nowMs - atMs, unixMs: Math.max(unixMs, 0), ...said }
+  }
+
+  /** Forgets former members, unless they are still connected. */
+  prune(): void {
+    const ids = new Set(this.#core.members.map(({ id }) => id))
+    for (const id of this.#heardMs.keys()) if (!ids.has(id) && this.#core.peer(id) === null) this.#heardMs.delete(id)
+    for (const [id, { report }] of this.#known) {
+      if (ids.has(id) || (this.#heardMs.has(id) && !report.isLeaving)) continue
+      this.#known.delete(id)
+      this.#core.clocks.forget(id)
+    }
+  }
+
+  /** Null until the member has reported. */
+  of(id: NodeId): MemberReport | null {
+    return this.#known.get(id)?.report ?? null
+  }
+
+  appUrlOf(id: NodeId): string | null {
+    return this.#known.get(id)?.appUrl ?? null
+  }
+
+  /** When the member sent its newest report. */
+  reportedMs(id: NodeId): number {
+    return this.#known.get(id)?.atMs ?? Number.NEGATIVE_INFINITY
+  }
+
+  /**
+   * Whether the member can send to this node. Reports come over the member's own connection, so they show the direction
+   * that `Peer.connected` does not show.
+   */
+  heard(id: NodeId, nowMs: number): boolean {
+    // A member that fetches the log reports less often.
+    const pauseMs = this.of(id)?.source === undefined ? 0 : this.#core.options.raft.electionTimeoutMaxMs
+    return nowMs - (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) < maxSilenceMs + pauseMs
+  }
+
+  /**
+   * Reports of the members that this node reaches now, and that reach it. Otherwise the last report may be outdated.
+   */
+  get current(): readonly MemberReport[] {
+    const { members, options } = this.#core
+    const nowMs = options.clock.monotonicMs()
+    const reports: MemberReport[] = []
+    for (const { id, connected } of options.transport.peers()) {
+      const isCurrent = connected && this.heard(id, nowMs) && members.some((member) => member.id === id)
+      const report = isCurrent ? this.of(id) : null
+      if (report !== null) reports.push(report)
+    }
+    return reports
+  }
+
+  /** How much of the log the member has, as it says itself if it fetches the log, and otherwise as the leader says. */
+  progressOf(id: NodeId): MemberProgress | null {
+    const { leader } = this.#core.raft
+    const own = this.#known.get(id)
+    const reporter = own?.report.source === undefined && leader !== null ? this.#known.get(leader) : own
+    if (leader === null) return null
+    return reporter?.progress.find((member) => member.id === nodeName(id)) ?? null
+  }
+}

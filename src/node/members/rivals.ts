@@ -1,0 +1,352 @@
+// Of two clusters that can see each other, one accepts writes. Two clusters with the same name arise when `recover` or
+// `restore` runs on several machines, or when a machine starts with an old image of its disk. This node visits the
+// addresses in MEMBERS at which it has no connected member, and the nodes that call it from elsewhere. When a stronger
+// cluster answers, this node does not lead. So its cluster has no leader, and refuses writes.
+//
+// The rule: of two clusters with a majority, the one with more voters continues. On a tie, it is the one that was
+// founded or recovered later. Both sides compare the same numbers, so exactly one of them continues. Both accept writes
+// only until the next visit, about a second after the network between them was repaired.
+//
+// Why this does not stop a healthy majority:
+// - A cluster must show a majority of its own, and have at least as many voters. So one wrong machine can stop only a
+//   cluster of one voter.
+// - Silence, a refusal, or a name that cannot be resolved stops nothing. An outdated MEMBERS costs only a visit per
+//   second to each of its addresses.
+// - A cluster asks before its first leader only if the machines that it misses could form an equally large cluster. A
+//   cluster of three that has lost one member never waits. The wait ends after `firstRoundMs`, unless most voters of a
+//   stronger cluster answer and are about to elect a leader, too.
+//
+// The same rule covers an old image of a disk: then the others answer with a newer committed configuration of the same
+// cluster, and every leader must have all committed entries (§5.4). If this node was the only voter at the time of the
+// image, it stops. Only it could have changed that configuration, so its disk was certainly reverted. It may have
+// acknowledged writes alone, and must not follow the others as if nothing was lost.
+//
+// Members that were moved are found in the same way: the transport also dials them where a visit has met them. A
+// member that has departed and runs again is added again.
+
+import { exitCodes, FatalError, MembershipError } from '../../errors.ts'
+import { hasDeparted, isOnlyVoter, isVoter, nodeName, quorum } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { FoundCluster, OtherCluster } from '../contract.ts'
+import type { Core } from '../core.ts'
+import type { ClusterState, Visited } from '../ports.ts'
+import type { Contacts } from './contacts.ts'
+import { remedyFor } from './known-peers.ts'
+import type { MemberReports } from './member-reports.ts'
+import type { Membership } from './membership.ts'
+
+/** What two clusters compare. */
+export type Strength = Pick<FoundCluster, 'digest' | 'after' | 'voters' | 'configurationIndex'>
+
+const visitEveryMs = 1000
+/** A caller that does not belong to another cluster is not visited again for this time. */
+const ignoreCallerMs = 10_000
+/** A member without a vote answers the visit of another member with its own at most this often. */
+const ignoreMemberMs = 60_000
+const maxCallers = 8
+/** How long the first leader waits for answers. */
+const firstRoundMs = 2000
+const decideEveryMs = 200
+/** A cluster that was seen with a majority may be electing its next leader. */
+const minHoldMs = 5000
+
+/** Whether the other cluster continues if both have a majority. */
+export function isStronger(other: Strength, own: Strength): boolean {
+  if (other.digest === own.digest)
+    // An old image that was used alone may have a high index, but never more voters.
+    return other.configurationIndex > own.configurationIndex && other.voters >= own.voters
+  if (other.voters !== own.voters) return other.voters > own.voters
+  if (other.after.index !== own.after.index) return other.after.index > own.after.index
+  if (other.after.term !== own.after.term) return other.after.term > own.after.term
+  return other.digest > own.digest
+}
+
+/**
+ * Whether machines that are not connected members of this cluster could have a majority in another one that is at least
+ * as large.
+ */
+export function couldBeWeaker(voters: number, missing: number): boolean {
+  return 2 * missing - 1 >= voters
+}
+
+/** An address at which another cluster may be. */
+interface Place {
+  readonly peerAddress: string
+  /** Whether MEMBERS or JOIN names it. Otherwise a node has called from there. */
+  readonly isNamed: boolean
+  isVisiting: boolean
+  dueMs: number
+  /** Whether the first visit has ended. */
+  isKnown: boolean
+  /** Whether a node has called from there since the last visit. */
+  hasCalled: boolean
+  /** Whether the last visit got no answer. */
+  isSilent: boolean
+  /** The node of this cluster that answered there last. */
+  member: NodeId | null
+  found: Found | null
+}
+
+interface Found {
+  readonly cluster: Omit<FoundCluster, 'hasQuorum'>
+  readonly heardMs: number
+  /** When it last had a majority. */
+  readonly quorumMs: number
+}
+
+export class Rivals {
+  readonly #core: Core
+  readonly #reports: MemberReports
+  readonly #contacts: Contacts
+  readonly #membership: Membership
+  readonly #places = new Map<string, Place>()
+  readonly #holdMs: number
+  #startedMs = 0
+  #nextMs = Number.POSITIVE_INFINITY
+  #isFirstRound = true
+  /** Why this node must not lead now. */
+  #reason: string | null = null
+  /** The cluster that continues instead of this one, or another one that a member has found. */
+  #other: FoundCluster | null = null
+
+  constructor(core: Core, reports: MemberReports, contacts: Contacts, membership: Membership) {
+    this.#core = core
+    this.#reports = reports
+    this.#contacts = contacts
+    this.#membership = membership
+    const { raft, surroundings } = core.options
+    this.#holdMs = Math.max(minHoldMs, 3 * raft.electionTimeoutMaxMs)
+    for (const peerAddress of surroundings.addresses) this.#add(peerAddress, true)
+  }
+
+  /** Call it when the transport has started, and before the first election. */
+  start(nowMs: number): void {
+    this.#startedMs = nowMs
+    this.#nextMs = nowMs
+    this.tick(nowMs)
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs < this.#nextMs) return
+    this.#nextMs = nowMs + decideEveryMs
+    for (const place of this.#places.values()) {
+      if (this.#isDue(place, nowMs) && !this.#isMet(place)) void this.#visit(place, nowMs)
+    }
+    this.#decide(nowMs)
+  }
+
+  /** Each visit is a call, too. Without limits for members, two of them would keep each other busy. */
+  #isDue({ isVisiting, dueMs, isNamed, hasCalled, member }: Place, nowMs: number): boolean {
+    const { raft, members, isManaged } = this.#core
+    if (isVisiting || nowMs < dueMs) return false
+    if (!isManaged || raft.leader === null) return true
+    // `dueMs` is 0 after the call of a machine that was silent or has departed. That one is visited immediately.
+    const isOfMember = dueMs > 0 && members.some(({ id }) => id === member)
+    if (isVoter(raft.log.configuration.configuration, raft.id)) return isNamed || hasCalled || !isOfMember
+    // Only voters lead, so the other members need not look for rivals.
+    return hasCalled && (!isOfMember || nowMs >= dueMs + ignoreMemberMs)
+  }
+
+  /**
+   * A node that is not a connected member has called from this address. Visits it soon, because MEMBERS may not name
+   * it.
+   */
+  called(peerAddress: string): void {
+    const known = this.#places.get(peerAddress)
+    if (known !== undefined) {
+      // A machine that did not answer has just started.
+      known.hasCalled = true
+      if (!known.isSilent && !this.#hasDeparted(known.member)) return
+      known.dueMs = this.#nextMs = 0
+      this.#core.schedule()
+      return
+    }
+    const callers = [...this.#places.values()].filter(({ isNamed }) => !isNamed)
+    const replaced = callers.find(({ found }) => found === null) ?? callers[0]
+    if (replaced !== undefined && callers.length >= maxCallers) this.#places.delete(replaced.peerAddress)
+    this.#add(peerAddress, false)
+  }
+
+  /** Whether a visit should begin at the next tick. */
+  get isHurried(): boolean {
+    return this.#nextMs === 0
+  }
+
+  /** What this node tells others about its cluster. */
+  get own(): ClusterState {
+    const { raft, voters } = this.#core
+    return {
+      voters: voters.length,
+      configurationIndex: this.#core.configurations.committedIndex,
+      hasQuorum: raft.role.name === 'leader' ? this.#core.holdsQuorum() : raft.leader !== null,
+      last: raft.log.lastEntry,
+    }
+  }
+
+  /** What this node has found itself, for its reports to the other members. */
+  found(nowMs: number): FoundCluster | null {
+    return this.#strongest(this.#foundHere(nowMs))
+  }
+
+  get status(): OtherCluster | null {
+    const other = this.#other
+    if (other === null) return null
+    const isNewerState = other.digest === this.#strength.digest
+    const continues = this.#isBeaten(other) ? 'there' : this.own.hasQuorum ? 'here' : 'neither'
+    // A follower that lacks the newest configuration soon gets it.
+    if (isNewerState && (continues !== 'there' || this.#core.raft.leader !== null)) return null
+    return { ...other, continues, isNewerState }
+  }
+
+  /** Why this cluster accepts no writes, as a clause. Null when no other cluster is the reason. */
+  get refusal(): string | null {
+    // Every proposal asks this.
+    const other = this.#reason === null ? null : this.status
+    return other?.continues === 'there' ? `${this.#describe(other)}. \`raft-sidecar status\` says what to do` : null
+  }
+
+  #add(peerAddress: string, isNamed: boolean): void {
+    const unvisited = { isVisiting: false, dueMs: 0, isKnown: false, isSilent: false, member: null, found: null }
+    this.#places.set(peerAddress, { peerAddress, isNamed, hasCalled: !isNamed, ...unvisited })
+  }
+
+  /** Whether this node is connected to the member at this place, or is there itself. */
+  #isMet({ peerAddress, member }: Place): boolean {
+    const { members, options } = this.#core
+    if (member === options.id) return true
+    return options.transport.peers().some(({ id, address, connected }) => {
+      return connected && (id === member || address === peerAddress) && members.some((one) => one.id === id)
+    })
+  }
+
+  async #visit(place: Place, nowMs: number): Promise<void> {
+    const { options } = this.#core
+    place.isVisiting = true
+    place.hasCalled = false
+    place.dueMs = nowMs + visitEveryMs
+    const visited = await options.transport.visit(place.peerAddress, true).catch(() => null)
+    place.isVisiting = false
+    if (this.#core.state === 'stopped') return
+    this.#core.guard(() => {
+      const heardMs = options.clock.monotonicMs()
+      this.#heard(place, visited, heardMs)
+      this.#decide(heardMs)
+    })
+  }
+
+  #heard(place: Place, visited: Visited | null, nowMs: number): void {
+    place.isKnown = true
+    place.isSilent = visited === null
+    // After a failed visit, the last answer still counts for a while.
+    if (visited !== null) this.#answered(place, visited, nowMs)
+    // Two members that need no connection would otherwise visit each other every second.
+    const isSettled = this.#core.isManaged && visited !== null && place.member !== null
+    if ((!place.isNamed || isSettled) && place.found === null) place.dueMs = nowMs + ignoreCallerMs
+  }
+
+  #answered(place: Place, visited: Visited, nowMs: number): void {
+    const { members, options } = this.#core
+    const { peerAddress, found: before } = place
+    place.member = null
+    place.found = null
+    if (visited.type === 'waiting') return
+    const { id, founding, cluster } = visited
+    const isSame = founding.digest === this.#strength.digest
+    if (isSame) place.member = id
+    if (isSame && id !== options.id && members.some((member) => member.id === id) && !this.#isMet(place)) {
+      // One of the two has lost the cluster, and may not know any of the present voters.
+      if (cluster?.hasQuorum === false || !this.own.hasQuorum) this.#contacts.reach([id], ignoreCallerMs)
+      options.transport.dialAt(id, peerAddress)
+    }
+    if (isSame && cluster !== null && this.#hasDeparted(id)) this.#readmit(peerAddress)
+    const { voters = 0, configurationIndex = 0, hasQuorum = false } = cluster ?? {}
+    const found = { id: nodeName(id), peerAddress, ...founding, voters, configurationIndex }
+    if (isSame && !isStronger(found, this.#strength)) return
+    const earlierMs = before?.cluster.digest === founding.digest ? before.quorumMs : Number.NEGATIVE_INFINITY
+    place.found = { cluster: found, heardMs: nowMs, quorumMs: hasQuorum ? nowMs : earlierMs }
+  }
+
+  #hasDeparted(id: NodeId | null): boolean {
+    return id !== null && hasDeparted(this.#core.raft.log.configuration.configuration, id)
+  }
+
+  #readmit(peerAddress: string): void {
+    this.#membership.change({ kind: 'add', peerAddress, isForced: false }, this.#holdMs, false).catch((error) => {
+      // The node calls again.
+      if (!(error instanceof MembershipError)) this.#core.fail(error)
+    })
+  }
+
+  #decide(nowMs: number): void {
+    const { options } = this.#core
+    const own = nodeName(options.id)
+    const reported = this.#reports.current
+      .map(({ otherCluster }) => otherCluster ?? null)
+      .filter((found) => found !== null)
+    this.#other = this.#strongest([...this.#foundHere(nowMs), ...reported])
+    if (this.#other !== null && this.#isReverted(this.#other)) {
+      const { id, peerAddress } = this.#other
+      const why = `The data of ${own} is from an earlier time: its cluster has continued with other members, such as ${id} at ${peerAddress}.`
+      this.#core.fail(new FatalError(exitCodes.dataError, `${why} ${remedyFor(own)}`))
+      return
+    }
+    const reason = this.#whyNotLead(nowMs)
+    if ((reason === null) === (this.#reason === null)) return
+    this.#reason = reason
+    this.#core.enqueue({ type: 'standBack', reason })
+  }
+
+  #isReverted(other: FoundCluster): boolean {
+    const { raft } = this.#core
+    const isAlone = isOnlyVoter(raft.log.configuration.configuration, raft.id)
+    return isAlone && other.digest === this.#strength.digest && this.#isBeaten(other)
+  }
+
+  #whyNotLead(nowMs: number): string | null {
+    if (this.#other !== null && this.#isBeaten(this.#other)) return this.#describe(this.#other)
+    return this.#isUnsure(nowMs) ? 'not every address in MEMBERS has answered yet' : null
+  }
+
+  #describe({ id, peerAddress, digest }: FoundCluster): string {
+    const why =
+      digest === this.#strength.digest
+        ? 'the data of this node is from an earlier time, and its cluster has continued'
+        : 'another cluster with the same name continues'
+    return `${why}, with ${id} at ${peerAddress}`
+  }
+
+  /** Whether a stronger cluster may be among the machines that this node has not asked yet. */
+  #isUnsure(nowMs: number): boolean {
+    if (!this.#isFirstRound) return false
+    const missing = [...this.#places.values()].filter((place) => place.isNamed && !this.#isMet(place))
+    this.#isFirstRound = missing.some(({ isKnown }) => !isKnown) && nowMs - this.#startedMs < firstRoundMs
+    return this.#isFirstRound && couldBeWeaker(this.#core.voters.length, missing.length)
+  }
+
+  #foundHere(nowMs: number): readonly FoundCluster[] {
+    const found = [...this.#places.values()].flatMap((place) =>
+      place.found !== null && nowMs - place.found.heardMs < this.#holdMs ? [place.found] : [],
+    )
+    return found.map(({ cluster, quorumMs }) => {
+      const ids = new Set(found.filter((one) => one.cluster.digest === cluster.digest).map((one) => one.cluster.id))
+      // When all machines start together, the other cluster soon has a majority, too.
+      const isStarting = nowMs - this.#startedMs < this.#holdMs && ids.size >= quorum(cluster.voters)
+      return { ...cluster, hasQuorum: nowMs - quorumMs < this.#holdMs || isStarting }
+    })
+  }
+
+  /** The cluster that continues instead of this one, if there is any. */
+  #strongest(found: readonly FoundCluster[]): FoundCluster | null {
+    return found.find((other) => this.#isBeaten(other)) ?? found[0] ?? null
+  }
+
+  #isBeaten(other: FoundCluster): boolean {
+    return other.hasQuorum && isStronger(other, this.#strength)
+  }
+
+  get #strength(): Strength {
+    const { raft, voters, options } = this.#core
+    const { digest, after } = options.surroundings.founding
+    return { digest, after, voters: voters.length, configurationIndex: raft.log.configuration.index }
+  }
+}

@@ -1,0 +1,137 @@
+// What a problem is. To add one: name it here, and find it in the file of what it is about. The status, the metrics and
+// the alerts then show it.
+
+import type { NodeId } from '../raft/entry.ts'
+
+/** The checks of /readyz. A problem may fail some of them. */
+export const readyChecks = ['leader', 'storage', 'caught-up', 'application'] as const
+export type ReadyCheck = (typeof readyChecks)[number]
+
+/** The worst ones first. */
+export const problemNames = [
+  'not-a-member',
+  'other-cluster',
+  'no-leader',
+  'no-quorum',
+  'disk-full',
+  'disk-stalled',
+  'command-rejected',
+  'application-blocked',
+  'application-hung',
+  'store-loading',
+  'catching-up',
+  'store-full',
+  'member-unreachable',
+  'member-refused',
+  'disk-nearly-full',
+  'memory-low',
+  'store-nearly-full',
+  'application-behind',
+  'member-behind',
+  'queue-without-workers',
+  'queue-paused',
+  'group-blocked',
+  'queue-behind',
+  'time-ahead',
+  'schedule-overdue',
+  'schedule-skipped',
+  'schedule-unreadable',
+  'schedule-ambiguous',
+  'limit-reached',
+  'heap-small',
+  'key-window-short',
+  'disk-slow',
+  'clock-wrong',
+  'log-grows',
+  'application-incomplete',
+  'jobs-failed',
+  'jobs-failing',
+  'versions-differ',
+  'upgrade-pending',
+  'settings-differ',
+  'insecure-peers',
+  'member-lost',
+] as const
+export type ProblemName = (typeof problemNames)[number]
+
+/**
+ * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
+ * is not due. `attempt-stopping`: an attempt that was cancelled or has timed out still keeps the place. `lost-twice`:
+ * the job was lost twice, and every session with a free slot runs another such job.
+ */
+export const waitReasons = [
+  'paused',
+  'no-workers',
+  'workers-silent',
+  'group-failing',
+  'group-order',
+  'attempt-stopping',
+  'concurrency',
+  'slots-busy',
+  'lost-twice',
+  'rate-limit',
+] as const
+export type WaitReason = (typeof waitReasons)[number]
+
+export interface Problem {
+  readonly name: ProblemName
+  /**
+   * `critical`: writes through this node fail or get no answer, or the store refuses the outcomes of jobs. `warning`:
+   * the node works, but something needs attention.
+   */
+  readonly severity: 'critical' | 'warning'
+  /** The other member that the problem is about. Null when it is about this node or the whole cluster. */
+  readonly member: NodeId | null
+  /** More members without a vote that have the same problem. Absent when there are none. */
+  readonly others?: readonly NodeId[]
+  /** One or two sentences. */
+  readonly what: string
+  /**
+   * What to do, as a sentence. Null when `what` says it already, or when waiting is enough. Following it never destroys
+   * data: recommend to move a directory away instead of emptying it, and only while a leader is known, because the
+   * directory may hold the last copy.
+   */
+  readonly next: string | null
+  /** Checks that fail because of the problem. */
+  readonly fails: readonly ReadyCheck[]
+}
+
+export interface FoundProblem extends Problem {
+  /** How long the problem has existed. 0 when this is unknown: then it begins now. */
+  readonly ageMs: number
+}
+
+export function critical(
+  name: ProblemName,
+  what: string,
+  next: string | null,
+  fails: readonly ReadyCheck[],
+): FoundProblem {
+  return { name, severity: 'critical', member: null, what, next, fails, ageMs: 0 }
+}
+
+export function warning(
+  name: ProblemName,
+  what: string,
+  next: string | null,
+  fails: readonly ReadyCheck[] = [],
+): FoundProblem {
+  return { name, severity: 'warning', member: null, what, next, fails, ageMs: 0 }
+}
+
+export function plural(count: number, one: string, many: string): string {
+  return `${count} ${count === 1 ? one : many}`
+}
+
+export function list(names: readonly string[]): string {
+  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
+}
+
+/** Like `list`, but counts the names after the first five, because a cluster may have 200 members. */
+export function some(names: readonly string[]): string {
+  return list(names.length <= 6 ? names : [...names.slice(0, 5), `${names.length - 5} more`])
+}
+
+export function sentence(text: string): string {
+  return /[.!?]$/.test(text) ? text : `${text}.`
+}

@@ -1,0 +1,105 @@
+// Everything that is wrong, as this node sees it. The status, the readiness check, the metrics, the command line and
+// the status page all show these problems, so they never contradict each other.
+
+import type { NodeStatus } from '../contract.ts'
+import { type FoundProblem, type Problem, problemNames, warning } from '../problem.ts'
+import { applicationProblems } from './problems/application.ts'
+import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
+import { memberProblems } from './problems/members.ts'
+import { diskProblems, logProblems } from './problems/own-node.ts'
+import { queueProblems } from './problems/queues.ts'
+import { storeProblems } from './problems/store.ts'
+
+export {
+  type Problem,
+  type ProblemName,
+  problemNames,
+  type ReadyCheck,
+  readyChecks,
+  waitReasons,
+} from '../problem.ts'
+
+export interface KnownProblem extends Problem {
+  /** When the problem began, or when this node first saw it. */
+  readonly sinceMs: number
+}
+
+/** Settings of this node that its status does not show. */
+export interface DiagnosisSettings {
+  /** Peers use TLS, but nodes without it are accepted too. */
+  readonly allowsInsecurePeers: boolean
+  /** URL at which this node reaches its application. Null without an application. */
+  readonly appUrl: string | null
+  /** The size to which the heap of this process may grow. */
+  readonly heapLimitBytes: number
+}
+
+/** Remembers since when each problem exists. */
+export class Diagnosis {
+  readonly #status: () => NodeStatus
+  readonly #settings: DiagnosisSettings
+  readonly #unixMs: () => number
+  #sinceMs: ReadonlyMap<string, number> = new Map()
+
+  constructor(status: () => NodeStatus, settings: DiagnosisSettings, unixMs: () => number) {
+    this.#status = status
+    this.#settings = settings
+    this.#unixMs = unixMs
+  }
+
+  /**
+   * The problems that exist now, the worst first. Call this regularly, because many problems begin when they are first
+   * seen.
+   */
+  problems(status = this.#status()): readonly KnownProblem[] {
+    const nowMs = this.#unixMs()
+    const found = findProblems(status, this.#settings).map(({ ageMs, ...problem }) => {
+      const sinceMs = this.#sinceMs.get(keyOf(problem)) ?? nowMs - ageMs
+      return { ...problem, sinceMs }
+    })
+    this.#sinceMs = new Map(found.map((problem) => [keyOf(problem), problem.sinceMs]))
+    return found
+  }
+}
+
+function keyOf({ name, member }: Problem): string {
+  return `${name} ${member}`
+}
+
+/** The worst problems come first. */
+export function findProblems(status: NodeStatus, settings: DiagnosisSettings): readonly FoundProblem[] {
+  const { id, leader, members, commitIndex, disk, application } = status
+  if (!members.some((member) => member.self)) return [notAMember(status)]
+  const problems = [
+    ...clusterProblems(status),
+    ...diskProblems(id, disk, leader === null || leader.self),
+    ...logProblems(status),
+    ...(application === null ? [] : applicationProblems('The application', application, commitIndex, settings.appUrl)),
+    ...memberProblems(status),
+    ...storeProblems(status, settings.heapLimitBytes),
+    ...queueProblems(status.store.queues),
+  ]
+  if (settings.allowsInsecurePeers) {
+    const next = 'Once every node uses TLS, remove PEER_INSECURE=true from each.'
+    problems.push(warning('insecure-peers', 'Nodes without TLS can still connect as peers.', next))
+  }
+  return problems.sort((a, b) => rankOf(a) - rankOf(b))
+}
+
+function rankOf({ name, severity }: Problem): number {
+  return problemNames.indexOf(name) + (severity === 'critical' ? 0 : problemNames.length)
+}
+
+/** Describes the worst problem in one or two sentences, or says that there is none. */
+export function summarize({ leader, members }: NodeStatus, problems: readonly Problem[]): string {
+  const worst = problems[0]
+  if (worst !== undefined) return sentencesOf(worst)
+  if (members.length === 1) return 'All is well: the only member leads.'
+  const { voters } = countVoters(members)
+  const votes = voters === members.length ? '' : ` ${voters} of them ${voters === 1 ? 'votes' : 'vote'}.`
+  return `All is well: ${leader?.id} leads, and all ${members.length} members are reachable.${votes}`
+}
+
+export function sentencesOf({ what, next }: Problem): string {
+  return next === null ? what : `${what} ${next}`
+}

@@ -1,0 +1,124 @@
+// Whether this node belongs to a cluster with a leader and a majority. Without them, all writes through it fail.
+
+import type { MemberStatus, NodeStatus, OtherCluster } from '../../contract.ts'
+import { critical, type FoundProblem, list, plural, sentence, some, warning } from '../../problem.ts'
+
+const effect = 'Writes fail. Reads with `consistency=local` still work.'
+const withoutLeader = ['leader', 'caught-up'] as const
+
+/** The leader adds a node that returns within a second, or after an election. */
+const returnWithinMs = 10_000
+
+export function notAMember({ id, leader, members, mayReturn, uptimeMs }: NodeStatus): FoundProblem {
+  if (mayReturn) {
+    const what = `${id} is not a member yet: it is joining, or returns after it has left the cluster.`
+    const next = `While it runs, the leader adds it. If this lasts, run \`raft-sidecar status\` on ${some(members.map((member) => member.id))}.`
+    return (uptimeMs < returnWithinMs ? warning : critical)('not-a-member', what, next, withoutLeader)
+  }
+  if (leader !== null) {
+    const what = `${id} is not a member of the cluster, which continues without it.`
+    const next = 'To join again as a new member, stop it, move its DATA_DIR away, and start it.'
+    return critical('not-a-member', what, next, withoutLeader)
+  }
+  const what = `${id} is not a member of its cluster any more, and knows no leader.`
+  const next = `Keep its data until the cluster accepts writes. To see whether it does, run \`raft-sidecar status\` on ${some(members.map((member) => member.id))}.`
+  return critical('not-a-member', what, next, withoutLeader)
+}
+
+export function clusterProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { otherCluster = null } = status
+  if (otherCluster === null) return leaderProblems(status)
+  // This cluster has no leader because it gives way to the other one.
+  if (otherCluster.continues === 'there') return [givesWay(status, otherCluster)]
+  return [...leaderProblems(status), besides(otherCluster)]
+}
+
+function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
+  const { id: found, peerAddress, voters, isNewerState } = other
+  if (isNewerState) {
+    const what = `The data of ${id} is from an earlier time: ${found} at ${peerAddress} belongs to the same cluster, which has continued with other members. So ${id} accepts no writes.`
+    const next = `Stop ${id}, move its DATA_DIR away, and start it again: it then joins the others.`
+    return critical('other-cluster', what, next, withoutLeader)
+  }
+  const what = `Another cluster with the same name continues, so this one accepts no writes. ${found} at ${peerAddress} belongs to it, and it has ${plural(voters, 'voter', 'voters')}.`
+  const next = `To bring ${id} into it, stop ${id}, move its DATA_DIR away, and start it again. Keep the old directory: only it has what was written here last.`
+  return critical('other-cluster', what, next, withoutLeader)
+}
+
+function besides({ id, peerAddress, continues }: OtherCluster): FoundProblem {
+  const what = `${id} at ${peerAddress} belongs to another cluster with the same name`
+  if (continues === 'here') {
+    const next = `To bring ${id} into this cluster, stop it, move its DATA_DIR away, and start it again.`
+    return warning('other-cluster', `${what}. This cluster continues.`, next)
+  }
+  const next =
+    'Start the missing nodes of the cluster that you need. If they are lost, run `raft-sidecar recover` on one node of it.'
+  return warning('other-cluster', `${what}, and neither has a majority.`, next)
+}
+
+function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { id, leader, holdsQuorum, members } = status
+  const { voters, missing, reachable, needed } = countVoters(members)
+  const own = members.find((member) => member.self)
+  const count = `${id} reaches ${reachable} of ${voters} voters${own?.role === 'voter' ? ', itself included' : ''}, and ${needed} are needed.`
+  const refusing = missing.find(({ refusal }) => refusal !== null)
+  const next =
+    refusing !== undefined
+      ? sentence(refusing.refusal ?? '')
+      : `On ${missing.length === 1 ? 'its machine' : 'their machines'}, run \`systemctl status 'raft-sidecar@*'\`.`
+  if (leader === null) {
+    const elsewhere = leaderElsewhere(status)
+    if (elsewhere !== null) return [elsewhere]
+    if (reachable < needed)
+      return [critical('no-leader', `No leader: ${whyMissing(id, missing)}. ${count} ${effect}`, next, withoutLeader)]
+    const patience = 'If this lasts, run `raft-sidecar why` on every voter.'
+    return [critical('no-leader', `No leader: an election is in progress. ${effect}`, patience, withoutLeader)]
+  }
+  // A member that does not vote learns of the leader from a follower, but writes and reads through the leader itself.
+  const cutOff = members.find((member) => member.leader && !member.reachable && own?.role !== 'voter')
+  if (cutOff !== undefined) {
+    const what = `${id} does not reach ${cutOff.id}, which leads. Writes through ${id} fail. Reads with \`consistency=local\` still work.`
+    const advice =
+      cutOff.refusal === null ? `Check the network between ${id} and ${cutOff.id}.` : sentence(cutOff.refusal)
+    return [critical('no-leader', what, advice, withoutLeader)]
+  }
+  if (!leader.self || holdsQuorum) return []
+  const what = `No majority confirms that ${id} still leads. ${count} ${effect}`
+  return [critical('no-quorum', what, missing.length === 0 ? null : next, ['leader'])]
+}
+
+/** The cluster has a leader, as another member says, but this node hears nothing from it. */
+function leaderElsewhere({ id, members }: NodeStatus): FoundProblem | null {
+  const witness = members.find(({ self, reachable, report }) => !self && reachable && isOther(id, report?.leader))
+  const leader = members.find((member) => member.id === witness?.report?.leader)
+  if (witness === undefined || leader === undefined) return null
+  const says = witness === leader ? 'as it says' : `as ${witness.id} says`
+  const what = `${id} hears nothing from ${leader.id}, which leads, ${says}. Writes through ${id} fail. Reads with \`consistency=local\` still work.`
+  const next = leader.refusal === null ? `Check the network between ${id} and ${leader.id}.` : sentence(leader.refusal)
+  return critical('no-leader', what, next, withoutLeader)
+}
+
+function isOther(id: string, leader: string | null | undefined): boolean {
+  return leader !== undefined && leader !== null && leader !== id
+}
+
+function whyMissing(id: string, missing: readonly MemberStatus[]): string {
+  const idsOf = (isRefused: boolean) => {
+    return missing.filter(({ refusal }) => (refusal !== null) === isRefused).map((member) => member.id)
+  }
+  const refused = idsOf(true)
+  const silent = idsOf(false)
+  return [
+    ...(refused.length > 0
+      ? [`${list(refused)} ${refused.length === 1 ? 'refuses' : 'refuse'} the connections of ${id}`]
+      : []),
+    ...(silent.length > 0 ? [`${list(silent)} cannot be reached`] : []),
+  ].join(', and ')
+}
+
+export function countVoters(members: readonly MemberStatus[]) {
+  const voters = members.filter((member) => member.role === 'voter')
+  const missing = voters.filter((member) => !member.reachable)
+  const needed = Math.floor(voters.length / 2) + 1
+  return { voters: voters.length, missing, reachable: voters.length - missing.length, needed }
+}

@@ -1,0 +1,241 @@
+// The other members: whether they can be reached, keep up, agree on settings, and what they report about themselves and
+// each other.
+
+import type { MemberReport, MemberStatus, NodeStatus } from '../../contract.ts'
+import { type FoundProblem, list, plural, sentence, some, warning } from '../../problem.ts'
+import { applicationProblems } from './application.ts'
+import { countVoters } from './cluster.ts'
+import { diskProblems } from './own-node.ts'
+
+/** Lag that a healthy member never has, however busy it is. */
+const maxLagMs = 10_000
+/** Difference that a synchronized clock never has. */
+const maxClockErrorMs = 5_000
+
+/** Each voter has its own problems. Members without a vote share them, because there may be 200. */
+export function memberProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { members, maxVoters } = status
+  const isAbsent = ({ role, reachable, refusal }: MemberStatus) =>
+    maxVoters !== null && role !== 'voter' && !reachable && refusal === null
+  const absent = members.filter(isAbsent)
+  const found = [
+    ...members.flatMap((member) => (isAbsent(member) ? [] : problemsOf(status, member))),
+    ...brokenLinks(status),
+  ]
+  const withoutVote = new Set(members.flatMap(({ id, role, self }) => (role === 'voter' || self ? [] : [id])))
+  const isShared = ({ member }: FoundProblem) => member !== null && withoutVote.has(member)
+  return [
+    ...found.filter((problem) => !isShared(problem)),
+    ...oneOfEachKind(found.filter(isShared)),
+    ...silent(absent.filter(({ lostAtMs }) => lostAtMs === null)),
+    ...lost(
+      members,
+      absent.filter(({ lostAtMs }) => lostAtMs !== null),
+    ),
+    ...differences(members),
+  ]
+}
+
+/** Describes the first member that has a problem, and names some of the others. */
+function oneOfEachKind(problems: readonly FoundProblem[]): readonly FoundProblem[] {
+  return [...new Set(problems.map(({ name }) => name))].flatMap((kind) => {
+    const [first, ...rest] = problems.filter(({ name }) => name === kind)
+    if (first === undefined) return []
+    const others = [
+      ...new Set(rest.flatMap(({ member }) => (member === null || member === first.member ? [] : [member]))),
+    ]
+    return [
+      others.length === 0 ? first : { ...first, others, what: `${first.what} This also affects ${some(others)}.` },
+    ]
+  })
+}
+
+function silent(absent: readonly MemberStatus[]): readonly FoundProblem[] {
+  const ids = absent.map(({ id }) => id)
+  const isOne = ids.length === 1
+  const what = `${some(ids)} ${isOne ? 'does not answer. It has' : 'do not answer. They have'} no vote.`
+  const next = `On ${isOne ? 'its machine' : 'their machines'}, run \`systemctl status 'raft-sidecar@*'\`.`
+  return ofAll(ids, warning('member-unreachable', what, next))
+}
+
+/** This is normal beside an autoscaler, so the problem has its own name, which raises no alert. */
+function lost(members: readonly MemberStatus[], absent: readonly MemberStatus[]): readonly FoundProblem[] {
+  const ids = absent.toSorted((a, b) => (a.lostAtMs ?? 0) - (b.lostAtMs ?? 0)).map(({ id }) => id)
+  const isOne = ids.length === 1
+  const what = `${some(ids)} ${isOne ? 'is lost, and has' : 'are lost, and have'} no vote. ${toleranceOf(members)}`
+  const next = `A lost member returns when it runs again, or leaves the list after a day. If ${isOne ? 'it is' : 'all are'} gone permanently, run \`raft-sidecar remove ${isOne ? ids[0] : '--lost'}\`.`
+  return ofAll(ids, warning('member-lost', what, next))
+}
+
+function ofAll([member, ...others]: readonly string[], problem: FoundProblem): readonly FoundProblem[] {
+  return member === undefined ? [] : [{ ...problem, member, ...(others.length > 0 && { others }) }]
+}
+
+function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundProblem[] {
+  const { id: own, commitIndex } = status
+  const { id, role, self, leader, refusal, reachable, reachesBack, lag, lagMs, report } = member
+  const problems: FoundProblem[] = []
+  if (refusal !== null) {
+    const what = `${id} and ${own} refuse each other's connections: ${sentence(refusal)}`
+    const next = `To see more, run \`journalctl -u 'raft-sidecar@*' -p warning\` on both.`
+    problems.push(warning('member-refused', what, next))
+  } else if (!reachable) {
+    problems.push(unreachable(status, member))
+  } else if (!self && !reachesBack) {
+    const what = `${own} reaches ${id}, but hears nothing from it.`
+    const next = `Check whether a firewall keeps ${id} from dialling ${own}.`
+    problems.push(warning('member-unreachable', what, next))
+  }
+  // A joining member is still catching up, which is not a problem. This node has its own problem for that.
+  if (reachable && !self && role !== 'joining' && lag !== null && lagMs !== null && lagMs > maxLagMs) {
+    const what = `${id} does not keep up: its log lacks ${plural(lag, 'entry', 'entries')}.`
+    const next = 'Check its disk and its network. On its machine, run `raft-sidecar why`.'
+    problems.push({ ...warning('member-behind', what, next), ageMs: lagMs })
+  }
+  const aheadMs = member.clockAheadMs ?? 0
+  if (Math.abs(aheadMs) > maxClockErrorMs) {
+    const side = aheadMs > 0 ? 'ahead of' : 'behind'
+    const what = `The clock of ${id} is ${Math.round(Math.abs(aheadMs) / 1000)} s ${side} the quorum's.`
+    problems.push(
+      warning('clock-wrong', what, 'Synchronize it, for example with NTP. On its machine, run `timedatectl`.'),
+    )
+  }
+  if (!self && report !== null) {
+    // The application of a member that joins or leaves is not expected to work.
+    const application = role === 'joining' || report.isLeaving ? null : report.application
+    problems.push(...reported(id, leader, { ...report, application }, commitIndex))
+  }
+  return problems.map((problem) => ({ ...problem, member: id }))
+}
+
+function unreachable({ id: own, role, members, maxVoters }: NodeStatus, member: MemberStatus): FoundProblem {
+  const { id } = member
+  const check = `On its machine, run \`systemctl status 'raft-sidecar@*'\`.`
+  // Such a node has no connection to most voters, and repeats what the leader says.
+  if (role === 'learner' && maxVoters !== null)
+    return warning('member-unreachable', `The voter ${id} does not answer. ${toleranceOf(members)}`, check)
+  const witness = members.find(
+    (other) => !other.self && other.id !== id && isLinked(other, member) && reaches(other, id),
+  )
+  const next =
+    witness === undefined ? check : `${witness.id} reaches it, so check the network between ${own} and ${id}.`
+  return warning('member-unreachable', `${own} does not reach ${id}. ${toleranceOf(members)}`, next)
+}
+
+/**
+ * What another member reports about itself. Writes through this node succeed nevertheless, unless the disk of the
+ * leader is full.
+ */
+function reported(
+  id: string,
+  leads: boolean,
+  { disk, application }: MemberReport,
+  commitIndex: number,
+): readonly FoundProblem[] {
+  const ofApplication =
+    application === null ? [] : applicationProblems(`The application of ${id}`, application, commitIndex, null)
+  // Each node shows what its own application lacks. An application that has just started soon catches up.
+  const shown = ofApplication.filter(({ name, ageMs }) => {
+    return name !== 'application-incomplete' && (name !== 'application-behind' || ageMs > 0)
+  })
+  const next = `On the machine of ${id}, run \`raft-sidecar why\`.`
+  return [
+    ...diskProblems(id, disk, leads).map((problem) => ({ ...problem, next, fails: [] })),
+    ...shown.map((problem) => ({ ...problem, severity: 'warning' as const, next, fails: [] })),
+  ]
+}
+
+/** Members that do not reach each other, although this node reaches both. */
+function brokenLinks({ id: own, role, members, maxVoters }: NodeStatus): readonly FoundProblem[] {
+  const reachable = members.filter((member) => !member.self && member.reachable)
+  const missed = reachable.flatMap(({ id, report }) => report?.unreached?.flatMap((other) => [id, other.id]) ?? [])
+  // Only these are compared in pairs, because most of 200 members have nothing to report.
+  const involved = reachable.filter(({ id }) => missed.includes(id))
+  return involved.flatMap((from, at) =>
+    involved.slice(at + 1).flatMap((to) => {
+      const away = linkBetween(from, to)
+      const back = linkBetween(to, from)
+      if (away === null && back === null) return []
+      const refusal = away?.refusal ?? back?.refusal ?? null
+      const [caller, called] = away === null ? [to, from] : [from, to]
+      const both = away !== null && back !== null
+      const link = both ? `${from.id} and ${to.id} do not reach each other` : `${caller.id} does not reach ${called.id}`
+      const cutOff = [from, to].filter(({ report }) => report?.leader === null).map(({ id }) => id)
+      const effect = cutOff.length === 0 ? '' : ` Writes through ${list(cutOff)} fail.`
+      const next = refusal === null ? `Check the network between ${from.id} and ${to.id}.` : sentence(refusal)
+      const isDirect = maxVoters === null || (role !== 'learner' && from.role === 'voter' && to.role === 'voter')
+      const problem = warning(
+        'member-unreachable',
+        `${link}, ${isDirect ? `but ${own} reaches both` : 'although both run'}.${effect}`,
+        next,
+      )
+      // A voter that misses a member without a vote still does its work.
+      return [{ ...problem, member: caller.role === 'voter' && called.role !== 'voter' ? called.id : caller.id }]
+    }),
+  )
+}
+
+/** What `from` reports about its connection to `to`. Null when that works, or when `from` does not report it. */
+function linkBetween({ report }: MemberStatus, { id }: MemberStatus): { readonly refusal: string | null } | null {
+  return report?.unreached?.find((other) => other.id === id) ?? null
+}
+
+/** Whether `from` needs a connection to `to`, so that its report says whether it has one. */
+function isLinked(from: MemberStatus, to: MemberStatus): boolean {
+  return from.leader || to.leader || from.report?.source === undefined
+}
+
+/** Whether the member says that it reaches the one with this id. */
+function reaches({ reachable, report }: MemberStatus, id: string): boolean {
+  return reachable && report?.unreached !== undefined && !report.unreached.some((other) => other.id === id)
+}
+
+/** Releases and settings that differ between the members, although they should be equal. */
+function differences(members: readonly MemberStatus[]): readonly FoundProblem[] {
+  const problems: FoundProblem[] = []
+  const versions = valuesOf(members, (report) => report.version)
+  if (versions.size > 1) {
+    const next = 'Upgrade the older ones, one at a time. `raft-sidecar --version` shows the release on a machine.'
+    problems.push(warning('versions-differ', `The members run different releases: ${byValue(versions)}.`, next))
+  }
+  const names = new Set(members.flatMap(({ report }) => Object.keys(report?.settings ?? {})))
+  const differing = [...names].flatMap((name) => {
+    const values = valuesOf(members, ({ settings }) => settings[name])
+    return values.size > 1 ? [`${name} is ${byValue(values)}`] : []
+  })
+  const withoutZone = members.flatMap(({ id, zone, report }) => (zone === null && report !== null ? [id] : []))
+  if (differing.length === 0 && withoutZone.length > 0 && members.some(({ zone }) => zone !== null)) {
+    const next = 'Set it on every member, so that the voters can be spread over the zones.'
+    problems.push(warning('settings-differ', `ZONE is not set on ${some(withoutZone)}.`, next))
+  }
+  if (differing.length > 0) {
+    const next = 'Give every member the same value in /etc/raft-sidecar, and restart one member at a time.'
+    problems.push(warning('settings-differ', `Settings differ between the members: ${differing.join('; ')}.`, next))
+  }
+  return problems
+}
+
+/** Groups the members by the value that they have reported. Members without a report are left out. */
+function valuesOf(
+  members: readonly MemberStatus[],
+  read: (report: MemberReport) => string | undefined,
+): ReadonlyMap<string, readonly string[]> {
+  const values = new Map<string, readonly string[]>()
+  for (const { id, report } of members) {
+    const value = report === null ? undefined : read(report)
+    if (value !== undefined) values.set(value, [...(values.get(value) ?? []), id])
+  }
+  return values
+}
+
+function byValue(values: ReadonlyMap<string, readonly string[]>): string {
+  return [...values].map(([value, ids]) => `${value} on ${some(ids)}`).join(', ')
+}
+
+/** Says what one more failure would do. */
+function toleranceOf(members: readonly MemberStatus[]): string {
+  const { reachable, needed } = countVoters(members)
+  if (reachable < needed) return 'No majority of the voters is reachable.'
+  if (reachable === needed) return 'The cluster continues, but one more failure stops all writes.'
+  return `The cluster continues, and survives ${plural(reachable - needed, 'more failure', 'more failures')}.`
+}

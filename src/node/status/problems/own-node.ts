@@ -1,0 +1,85 @@
+// The disk, the log and the store of a node.
+
+import type { DiskStatus, NodeStatus } from '../../contract.ts'
+import { critical, type FoundProblem, plural, sentence, warning } from '../../problem.ts'
+
+/** A healthy disk makes a write durable in a few milliseconds, and an old one in 20. */
+const maxSyncMs = 100
+/** A disk is nearly full when less than a tenth of it is free. On a large disk, this much free space is enough. */
+const enoughRoomBytes = 2 * 1024 ** 3
+/**
+ * A node that lacks more cannot replace a node that stops: the cluster would wait for it. A healthy node lacks some
+ * milliseconds.
+ */
+const maxStoreLagMs = 3_000
+
+/** The disk of this node, or of another member. `isNeeded`: no other node can lead, or this one does. */
+export function diskProblems(
+  id: string,
+  { isFull, isStalled, syncMs, room }: DiskStatus,
+  isNeeded: boolean,
+): readonly FoundProblem[] {
+  const serious = (name: 'disk-full' | 'disk-stalled', what: string, next: string): FoundProblem => {
+    if (isNeeded) return critical(name, what, next, ['storage'])
+    return warning(name, `${what} Writes succeed, because another node leads.`, next, ['storage'])
+  }
+  if (isFull) {
+    const next = 'Free some space, and the node continues automatically. `df -h` shows the disks.'
+    return [
+      serious(
+        'disk-full',
+        `The disk of ${id} is full${isNeeded ? ', so it accepts no new keys, jobs or commands' : ''}.`,
+        next,
+      ),
+    ]
+  }
+  const problems: FoundProblem[] = []
+  if (isStalled) {
+    const next = 'To see its errors, run `journalctl -k -n 20`.'
+    problems.push(serious('disk-stalled', `The disk of ${id} does not complete its writes.`, next))
+  } else if (syncMs !== null && syncMs > maxSyncMs) {
+    const what = `The disk of ${id} is slow: it takes more than ${maxSyncMs} ms to make a write durable.`
+    problems.push(warning('disk-slow', what, 'To see which programs use it, run `iotop -o`.'))
+  }
+  if (room !== null && room.freeBytes < Math.min(room.totalBytes / 10, enoughRoomBytes)) {
+    const what = `The disk of ${id} is nearly full. When it is full, ${id} accepts no new keys, jobs or commands.`
+    problems.push(warning('disk-nearly-full', what, 'Free some space. `df -h` shows the disks.'))
+  }
+  return problems
+}
+
+/** Whether the log and the store of this node have what the others have. */
+export function logProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { id, leader, members, storeIndex, commitIndex, storeLagMs, compactionBlocked } = status
+  const problems: FoundProblem[] = []
+  const wait = 'To wait for it, run `raft-sidecar status --wait`.'
+  const own = members.find((member) => member.self)
+  // Under load, the store of a follower is one turn behind the commit index most of the time.
+  const isBehind = storeLagMs === null || storeLagMs > maxStoreLagMs
+  if (isBehind && storeIndex < commitIndex) {
+    const what = `The store is loading: it has applied ${storeIndex} of ${commitIndex} entries.`
+    problems.push(warning('store-loading', what, wait, ['caught-up']))
+  } else if (isBehind && leader !== null) {
+    const what = `${id} is catching up with ${leader.self ? 'the cluster' : leader.id}${missingPart(own)}.`
+    problems.push(warning('catching-up', what, wait, ['caught-up']))
+  } else if (leader !== null && own?.role === 'joining')
+    problems.push(
+      warning('catching-up', `${id} has joined the cluster, but the leader has not given it a role yet.`, wait, [
+        'caught-up',
+      ]),
+    )
+  if (compactionBlocked !== null) {
+    // A reason of several sentences ends with its own advice.
+    const next = compactionBlocked.includes('. ') ? null : 'To try it now, run `raft-sidecar snapshot`.'
+    problems.push(warning('log-grows', `The log grows. ${sentence(compactionBlocked)}`, next))
+  }
+  return problems
+}
+
+function missingPart(own: NodeStatus['members'][number] | undefined): string {
+  const { snapshotPercent = null, lag = null, matchIndex = null } = own ?? {}
+  if (snapshotPercent !== null) return `: it has ${snapshotPercent} % of the snapshot that it needs`
+  // A new leader assumes that a member has nothing until the member has answered it.
+  if (matchIndex === 0) return ''
+  return lag === null || lag === 0 ? '' : `: its log lacks ${plural(lag, 'entry', 'entries')}`
+}

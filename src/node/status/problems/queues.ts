@@ -1,0 +1,133 @@
+// Queues whose jobs do not get done. Each kind of problem appears once, however many queues have it. None fails a check
+// of /readyz: every node has the same queues, so all nodes would be taken out of service together.
+
+import { stopWithinMs } from '../../../store/jobs/stopping.ts'
+import type { QueueStatus } from '../../contract.ts'
+import { type FoundProblem, list, type ProblemName, plural, type WaitReason, warning } from '../../problem.ts'
+import { failingAfterAttempts, stuckAfterMs } from '../queue-status.ts'
+
+type Describe = (queue: QueueStatus) => FoundProblem
+
+const maxOtherNames = 2
+
+/** A blocked group is a problem at once, whichever job is the oldest. */
+const whenStuck: Readonly<Record<Exclude<WaitReason, 'group-failing'>, Describe>> = {
+  'no-workers': ({ name }) =>
+    warning(
+      'queue-without-workers',
+      `Jobs wait in the queue ${name}, but no worker takes them.`,
+      `Start its workers, or run \`raft-sidecar work ${name} -- COMMAND\`.`,
+    ),
+  'workers-silent': ({ name }) =>
+    warning(
+      'queue-without-workers',
+      `Jobs wait in the queue ${name}, because none of its workers answers.`,
+      'Check their processes and machines: `raft-sidecar sessions` lists them. Or start other workers.',
+    ),
+  paused: ({ name }) =>
+    warning(
+      'queue-paused',
+      `Jobs wait in the queue ${name}, because it is paused.`,
+      `To continue, run \`raft-sidecar queue ${name} --resume\`.`,
+    ),
+  'attempt-stopping': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'an attempt that was cancelled or has timed out keeps their place until it has stopped',
+      `That takes at most ${stopWithinMs / 1000} s. To see the jobs, run \`raft-sidecar jobs ${name}\`.`,
+    ),
+  'lost-twice': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'they have lost their worker twice, and each worker runs only one such job at a time',
+      `Start more worker processes. To see the jobs, run \`raft-sidecar jobs ${name} --state waiting\`.`,
+    ),
+  'group-order': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'an earlier job of their group still runs or is not due yet',
+      `To see them, run \`raft-sidecar jobs ${name} --state waiting\`.`,
+    ),
+  'slots-busy': ({ name, slots }) =>
+    longWait(
+      'queue-behind',
+      name,
+      slots === 1 ? 'its only slot is busy' : `all ${slots} slots of its workers are busy`,
+      `Start more workers, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
+    ),
+  concurrency: ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'as many run as its concurrency allows',
+      `Raise that limit, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
+    ),
+  'rate-limit': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'its rate allows no more starts',
+      `To see the limit, run \`raft-sidecar queue ${name}\`.`,
+    ),
+}
+
+export function queueProblems(queues: readonly QueueStatus[]): readonly FoundProblem[] {
+  const stuck = Object.entries(whenStuck).flatMap(([reason, describe]) =>
+    oneProblem(queues, ({ isStuck, waitReason }) => isStuck && waitReason === reason, describe),
+  )
+  return [
+    ...stuck,
+    ...oneProblem(queues, ({ hasBlockedGroup }) => hasBlockedGroup, blockedGroup),
+    ...oneProblem(queues, ({ failed }) => failed > 0, failedJobs),
+    ...oneProblem(queues, (queue) => queue.isFailing && !queue.hasBlockedGroup, failingJobs),
+  ]
+}
+
+/** Describes the first queue that has the problem, and names some of the others. */
+function oneProblem(
+  queues: readonly QueueStatus[],
+  hasIt: (queue: QueueStatus) => boolean,
+  describe: Describe,
+): readonly FoundProblem[] {
+  const [first, ...others] = queues.filter(hasIt)
+  if (first === undefined) return []
+  const problem = describe(first)
+  if (others.length === 0) return [problem]
+  const names = others.slice(0, maxOtherNames).map(({ name }) => name)
+  if (others.length > maxOtherNames) names.push(plural(others.length - maxOtherNames, 'more queue', 'more queues'))
+  return [{ ...problem, what: `${problem.what} This also affects ${list(names)}.` }]
+}
+
+function longWait(name: ProblemName, queue: string, cause: string, next: string): FoundProblem {
+  const what = `Jobs in the queue ${queue} have waited for over a minute, because ${cause}.`
+  return { ...warning(name, what, next), ageMs: stuckAfterMs }
+}
+
+function blockedGroup({ name, isStuck, waitReason }: QueueStatus): FoundProblem {
+  const cause = 'a failing job blocks their group'
+  if (isStuck && waitReason === 'group-failing') return longWait('group-blocked', name, cause, failingAdvice(name))
+  return warning('group-blocked', `Jobs wait in the queue ${name}, because ${cause}.`, failingAdvice(name))
+}
+
+function failedJobs({ name, failed }: QueueStatus): FoundProblem {
+  return warning(
+    'jobs-failed',
+    `The queue ${name} has ${plural(failed, 'failed job', 'failed jobs')}.`,
+    `To see why, run \`raft-sidecar jobs ${name} --state failed\`. To try again, run \`raft-sidecar retry ${name} --all\`.`,
+  )
+}
+
+function failingJobs({ name }: QueueStatus): FoundProblem {
+  return warning(
+    'jobs-failing',
+    `A job of the queue ${name} has failed at least ${failingAfterAttempts} times, and is tried again.`,
+    failingAdvice(name),
+  )
+}
+
+function failingAdvice(queue: string): string {
+  return `To see its error, run \`raft-sidecar jobs ${queue} --state delayed\`. To try it now, run \`raft-sidecar retry ${queue} ID\`.`
+}

@@ -1,0 +1,98 @@
+// Whether the store has room, what takes it, and what frees it. Advice that deletes something says what is lost.
+
+import { since } from '../../../cluster-version.ts'
+import { jobStates } from '../../../store/coordination-command.ts'
+import { reserveShare } from '../../../store/tables.ts'
+import type { NodeStatus, QueueBytes, StoreStatus } from '../../contract.ts'
+import { critical, type FoundProblem, list, warning } from '../../problem.ts'
+
+const nearlyFull = 0.9
+/** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
+const leftoverBytes = { least: 512, most: 1024 * 1024 }
+const maxParts = 3
+
+interface Part {
+  readonly name: string
+  readonly bytes: number
+  readonly remedy: string
+}
+
+export function isFull({ sizeBytes, maxBytes }: StoreStatus): boolean {
+  if (maxBytes === null) return false
+  return maxBytes - sizeBytes < Math.min(Math.max(maxBytes / 100, leftoverBytes.least), leftoverBytes.most)
+}
+
+/** None fails a check of /readyz: the remedies need a node that serves, or a restart of one node after the other. */
+export function roomProblems({ store, clusterVersion }: NodeStatus): readonly FoundProblem[] {
+  const { sizeBytes, maxBytes, isBeyondReserve } = store
+  if (maxBytes === null || (sizeBytes < nearlyFull * maxBytes && !isFull(store))) return []
+  const parts = largestParts(store)
+  const shares = parts.map(({ name, bytes }) => `${name} (${Math.round((100 * bytes) / sizeBytes)} %)`)
+  const room = parts.length === 0 ? '' : ` Its largest ${parts.length === 1 ? 'part' : 'parts'}: ${list(shares)}.`
+  const remedy = parts.length === 0 ? '' : `${parts[0]?.remedy} `
+  const next = `${remedy}For more room, raise MAX_STORE_BYTES on every member.`
+  if (isBeyondReserve) {
+    const what =
+      `The store is full, and its reserve of ${100 * reserveShare} % is used up. ` +
+      'Workers keep each outcome that needs room, and send it again until it fits.'
+    const first = `Keep the workers running, and raise MAX_STORE_BYTES on every member, or make room. ${remedy}`
+    return [critical('store-full', what + room, first.trim(), [])]
+  }
+  if (isFull(store)) {
+    const records =
+      clusterVersion < since.fairBlame ? '' : ' Above the limit, a failed attempt leaves no record if another follows.'
+    const what = `The store is full: new keys, jobs and schedules are refused. Deletes and workers continue.${records}`
+    return [warning('store-full', what + room, next)]
+  }
+  const what = `The store is ${Math.floor((100 * sizeBytes) / maxBytes)} % full. When it is full, new keys and jobs are refused.`
+  return [warning('store-nearly-full', what + room, next)]
+}
+
+/** The largest one comes first. A part below a twentieth of the store is not worth its words. */
+function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[] {
+  const counts = (partBytes: number) => partBytes > 0 && 20 * partBytes >= sizeBytes
+  const ofQueues = [...jobStates, 'keptIds' as const].flatMap((kind): readonly Part[] => {
+    const holders = queues.filter((queue) => queue.bytes[kind] > 0).sort((a, b) => b.bytes[kind] - a.bytes[kind])
+    const [first, ...others] = holders
+    if (first === undefined) return []
+    // Many small queues may fill the store together.
+    const where = others.length === 0 ? first.name : `${holders.length} queues, most in ${first.name}`
+    const sum = holders.reduce((total, queue) => total + queue.bytes[kind], 0)
+    const what = kind === 'keptIds' ? 'the ids of ended jobs' : `${kind} jobs`
+    return [{ name: `${what} of ${where}`, bytes: sum, remedy: remedyFor(kind, first.name) }]
+  })
+  const parts = [
+    { name: 'keys', bytes: bytes.keys, remedy: 'Delete keys that you no longer need: `raft-sidecar list` shows them.' },
+    {
+      name: 'schedules',
+      bytes: bytes.schedules,
+      remedy: 'Delete schedules that you no longer need: `raft-sidecar schedules` shows them.',
+    },
+    ...ofQueues,
+  ]
+  return parts
+    .filter((part) => counts(part.bytes))
+    .sort((a, b) => b.bytes - a.bytes)
+    .slice(0, maxParts)
+}
+
+function remedyFor(kind: keyof QueueBytes, queue: string): string {
+  const deleteAll = (state: string) => `\`raft-sidecar cancel ${queue} --state ${state}\``
+  const reuse = 'a job with such an id can then be added and run again'
+  switch (kind) {
+    case 'waiting':
+      return `Jobs free their room when they are done, so start more workers for ${queue}.`
+    case 'delayed':
+    case 'running':
+      return `Jobs free their room when they are done. To see them, run \`raft-sidecar jobs ${queue} --state ${kind}\`.`
+    case 'failed':
+      return `To try the failed jobs again, run \`raft-sidecar retry ${queue} --all\`. ${deleteAll(kind)} deletes them, and their data is lost.`
+    case 'done':
+    case 'cancelled':
+      return `${deleteAll(kind)} deletes them with their results and ids, but ${reuse}.`
+    case 'keptIds':
+      return `Each id is free 24 hours after its job has ended. ${deleteAll('done')} frees all now and deletes the results, but ${reuse}.`
+    default:
+      return kind satisfies never
+  }
+}

@@ -1,0 +1,91 @@
+// The limits of the store, and the cluster version that it needs. These problems fail
+// no check of /readyz, because their remedy is often a restart of one node after the other.
+
+import { since } from '../../../cluster-version.ts'
+import { limits } from '../../../store/coordination-command.ts'
+import type { NodeStatus, StoreStatus } from '../../contract.ts'
+import { heapShortage } from '../../heap.ts'
+import { type FoundProblem, list, plural, some, warning } from '../../problem.ts'
+import { isFull, roomProblems } from './room.ts'
+import { scheduleProblems } from './schedules.ts'
+
+const maxTimeAheadMs = 60_000
+
+export function storeProblems(status: NodeStatus, heapLimitBytes: number): readonly FoundProblem[] {
+  return [
+    ...roomProblems(status),
+    ...memoryProblems(status, heapLimitBytes),
+    ...keyWindowProblems(status.store),
+    ...countProblems(status.store),
+    ...timeProblems(status),
+    ...scheduleProblems(status, isCurrent(status), isFull(status.store)),
+    ...versionProblems(status),
+  ]
+}
+
+/** A node that receives a snapshot holds two stores for a moment, so half of the heap is a danger under any limit. */
+function memoryProblems({ id, store }: NodeStatus, heapLimitBytes: number): readonly FoundProblem[] {
+  const shortage = store.maxBytes === null ? null : heapShortage(id, store.maxBytes, heapLimitBytes)
+  if (2 * store.sizeBytes <= heapLimitBytes)
+    return shortage === null ? [] : [warning('heap-small', shortage.what, shortage.next)]
+  const what = `The store takes more than half of the heap of ${id}, so the process may run out of memory.`
+  const next = 'Raise --max-old-space-size in NODE_OPTIONS, or make room in the store and lower MAX_STORE_BYTES.'
+  return [warning('memory-low', what, next)]
+}
+
+function keyWindowProblems({ shortKeyWindowMs: windowMs }: StoreStatus): readonly FoundProblem[] {
+  if (windowMs === null) return []
+  const minutes = Math.max(Math.floor(windowMs / 60_000), 1)
+  const window = minutes < 120 ? plural(minutes, 'minute', 'minutes') : `${Math.floor(minutes / 60)} hours`
+  const what = `Idempotency keys are kept for only ${window} instead of 24 hours, because of MAX_IDEMPOTENCY_KEYS. A later repeat takes effect again.`
+  const next = 'If clients repeat requests that late, raise MAX_IDEMPOTENCY_KEYS on every member.'
+  return [warning('key-window-short', what, next)]
+}
+
+function countProblems({ queues, schedules, sessions, locks }: StoreStatus): readonly FoundProblem[] {
+  const counts = [
+    [queues.length, limits.queues, 'queues'],
+    [schedules.count, limits.schedules, 'schedules'],
+    [sessions, limits.sessions, 'sessions'],
+    [locks.held + locks.awaited, limits.claims, 'held or awaited locks'],
+  ] as const
+  const reached = counts.filter(([count, limit]) => count >= limit).map(([, limit, what]) => `${limit} ${what}`)
+  if (reached.length === 0) return []
+  const what = `The cluster has ${list(reached)}, and refuses more.`
+  return [warning('limit-reached', what, 'Remove those that you do not need.')]
+}
+
+/** The time of the store never goes back, so it stands still after the clocks of a majority were set back. */
+function timeProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { timeAheadMs, queues, schedules } = status.store
+  if (timeAheadMs <= maxTimeAheadMs || queues.length + schedules.count === 0 || !isCurrent(status)) return []
+  const ahead = plural(Math.round(timeAheadMs / 60_000), 'minute', 'minutes')
+  const what = `The time of the log is ${ahead} ahead of the clocks. Delayed jobs, retries and schedules wait that much longer.`
+  return [warning('time-ahead', what, 'To check the clocks, run `timedatectl` on every member.')]
+}
+
+/** When no member holds the version back, the leader raises it within a moment. */
+function versionProblems(status: NodeStatus): readonly FoundProblem[] {
+  const { clusterVersion, upgradeWaitsFor } = status
+  if (clusterVersion >= since.managedVoters || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
+  const cause = (wanted: string, one: string, many: string) => {
+    const ids = upgradeWaitsFor.flatMap(({ id, reason }) => (reason === wanted ? [id] : []))
+    return ids.length === 0 ? [] : [`${some(ids)} ${ids.length === 1 ? one : many}`]
+  }
+  const causes = [
+    ...cause('older-release', 'runs an older release', 'run an older release'),
+    ...cause('unreachable', 'is not reachable', 'are not reachable'),
+  ]
+  const need =
+    clusterVersion < since.coordination
+      ? `Jobs, locks, schedules, transactions and expiring keys need cluster version ${since.coordination}.`
+      : `Until cluster version ${since.managedVoters}, every node that joins becomes a voter, and lost voters are not replaced.`
+  const what = `${need} The cluster stays at ${clusterVersion}, because ${list(causes)}.`
+  const next = `Start this release on ${some(upgradeWaitsFor.map(({ id }) => id))}.`
+  return [warning('upgrade-pending', what, next)]
+}
+
+/** Otherwise the store may be outdated, and another problem says so. */
+function isCurrent({ leader, storeLagMs }: NodeStatus): boolean {
+  return leader !== null && storeLagMs !== null
+}

@@ -1,0 +1,84 @@
+// Sends the reports of this node. Voters report to each other twice per second. The other members report less often, to
+// the leader and to their source of the log. A source passes their reports on to the other followers, and all reports
+// on to them. So every node can describe every member, and the leader sends nothing for it.
+
+import { isVoter } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { Core } from '../core.ts'
+import type { MemberReports } from '../members/member-reports.ts'
+import type { RelayedReport } from '../peer-messages.ts'
+import type { Relay } from '../standby/relay.ts'
+import type { Status } from './status.ts'
+
+const tellEveryMs = 500
+/** Each member gets the reports of all members, so the pause grows with their number: 7.5 s with 50 members. */
+const relayMsPerMember = 150
+
+export class Reporter {
+  readonly #core: Core
+  readonly #reports: MemberReports
+  readonly #relay: Relay
+  readonly #status: Status
+  #told = { atMs: Number.NEGATIVE_INFINITY, news: '' }
+  #relayed = { atMs: Number.NEGATIVE_INFINITY, news: '' }
+
+  constructor(core: Core, reports: MemberReports, relay: Relay, status: Status) {
+    this.#core = core
+    this.#reports = reports
+    this.#relay = relay
+    this.#status = status
+  }
+
+  /** Regular reports also reveal an unreachable member soon, because the transport waits for their answers. */
+  tick(nowMs: number): void {
+    this.#reportIfDue(nowMs)
+    if (this.#core.isManaged) this.#relayIfDue(nowMs)
+  }
+
+  tell(ids: readonly NodeId[]): void {
+    const { raft, options } = this.#core
+    const { id: from, clock, transport } = options
+    const said = { unixMs: Math.max(clock.unixMs(), 0), ...this.#status.ownReport(clock.monotonicMs()) }
+    for (const to of ids) transport.send({ type: 'MemberReport', from, to, term: raft.currentTerm, ...said })
+  }
+
+  #reportIfDue(nowMs: number): void {
+    const { raft, members, isManaged, isLeaving, isStopping, options } = this.#core
+    const role = members.find(({ id }) => id === raft.id)?.role
+    const isSettled = isManaged && (role === 'standby' || role === 'learner')
+    const everyMs = isSettled ? options.raft.electionTimeoutMaxMs : tellEveryMs
+    const news = `${raft.role.name === 'leader'} ${isLeaving} ${isStopping} ${isSettled && this.#status.fetchingNews}`
+    if (news === this.#told.news && nowMs - this.#told.atMs < everyMs) return
+    this.#told = { atMs: nowMs, news }
+    const { configuration } = raft.log.configuration
+    const isSilentTo = (id: NodeId) => isManaged && role === 'voter' && !isVoter(configuration, id)
+    this.tell(options.transport.peers().flatMap(({ id, connected }) => (connected && !isSilentTo(id) ? [id] : [])))
+  }
+
+  #relayIfDue(nowMs: number): void {
+    const { raft, members, voters, options } = this.#core
+    const served = this.#relay.ids
+    if (served.length === 0 || nowMs - this.#relayed.atMs < tellEveryMs) return
+    const unreached = raft.leader === null ? [] : (this.#reports.of(raft.leader)?.unreached ?? [])
+    const news = [raft.leader, raft.log.configuration.index, ...served, ...unreached.map(({ id }) => `-${id}`)].join()
+    const everyMs = Math.max(options.raft.electionTimeoutMaxMs, members.length * relayMsPerMember)
+    if (news === this.#relayed.news && nowMs - this.#relayed.atMs < everyMs) return
+    this.#relayed = { atMs: nowMs, news }
+    const { id, clock, appUrl } = options
+    const own = { id, ageMs: 0, unixMs: Math.max(clock.unixMs(), 0), appUrl, ...this.#status.ownReport(nowMs) }
+    const present = members.filter(({ lostAtMs }) => lostAtMs === undefined)
+    const others = present.flatMap((member) => this.#reports.toRelay(member.id, nowMs) ?? [])
+    this.#send(served, [own, ...others])
+    const followers = voters.filter((voter) => voter !== id && voter !== raft.leader)
+    this.#send(
+      followers,
+      others.filter((report) => served.includes(report.id)),
+    )
+  }
+
+  #send(ids: readonly NodeId[], reports: readonly RelayedReport[]): void {
+    const { id: from, transport } = this.#core.options
+    for (const to of ids)
+      transport.send({ type: 'RelayedReports', from, to, term: this.#core.raft.currentTerm, reports })
+  }
+}

@@ -1,0 +1,61 @@
+// Changes of the store that the leader proposes itself, one at a time.
+
+import { since } from '../../cluster-version.ts'
+import { encodeStoreCommand, type StoreCommand } from '../../store/command.ts'
+import type { Core } from '../core.ts'
+import type { Routing } from './routing.ts'
+
+type Duty = Extract<StoreCommand, { readonly op: 'limit' | 'limit-bytes' | 'disk-full' | 'release' | 'version' }>
+
+/** A hold is released after this time, because the node that should have decided about the command has failed. */
+const maxHoldMs = 30_000
+const timeoutMs = 10_000
+
+export class LeaderDuties {
+  readonly #core: Core
+  readonly #routing: Routing
+  #isProposing = false
+
+  constructor(core: Core, routing: Routing) {
+    this.#core = core
+    this.#routing = routing
+  }
+
+  /** Call this only on a leader that a quorum confirms, and whose store has applied the first entry of its term. */
+  tick(clusterTimeMs: number): void {
+    const duty = this.#isProposing ? null : this.#nextDuty(clusterTimeMs)
+    if (duty === null) return
+    this.#isProposing = true
+    this.#routing
+      .propose({ kind: 'store', payload: encodeStoreCommand(duty) }, 'applied', timeoutMs)
+      // The next tick tries again if it is still due.
+      .catch(() => {})
+      .finally(() => {
+        this.#isProposing = false
+      })
+  }
+
+  #nextDuty(clusterTimeMs: number): Duty | null {
+    const { store, options } = this.#core
+    const version = store.version < options.version ? this.#core.commonVersion() : null
+    if (version !== null && version > store.version) return { op: 'version', version }
+    // This node's limits apply to all nodes while this node leads.
+    const { maxIdempotencyKeys: maxKeys, maxStoreBytes: maxBytes } = options.limits
+    if (store.maxKeys !== maxKeys || this.#isTimeUnknown(clusterTimeMs)) return { op: 'limit', maxKeys }
+    if (store.version >= since.coordination && store.maxBytes !== maxBytes) return { op: 'limit-bytes', maxBytes }
+    const { isFull } = options.storage
+    if (store.version >= since.fairBlame && store.isDiskFull !== isFull) return { op: 'disk-full', isFull }
+    const abandoned = store.skips.held.find((hold) => clusterTimeMs - hold.clusterTimeMs >= maxHoldMs)
+    return abandoned === undefined ? null : { op: 'release', index: abandoned.index }
+  }
+
+  /**
+   * Whether keys could expire if the store knew the current time. The store learns the time only from entries, and a
+   * store that is full of keys may not receive any.
+   */
+  #isTimeUnknown(clusterTimeMs: number): boolean {
+    return [false, true].some(
+      (isNumbered) => clusterTimeMs >= (this.#core.store.fullOfKeysUntilMs(isNumbered) ?? Number.POSITIVE_INFINITY),
+    )
+  }
+}

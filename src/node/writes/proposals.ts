@@ -1,0 +1,381 @@
+// What happens to the proposals of this node's clients, from their arrival to their answer. An entry belongs to the
+// proposal with the same origin and sequence. A proposal with a repeated key gets the answer of the first entry with
+// that key.
+
+import type { ProposalError, ProposalErrorCode } from '../../errors.ts'
+import type { Entry, EntryId, Proposal } from '../../raft/entry.ts'
+import type { KeyedCommand } from '../../store/idempotency-table.ts'
+import type { CommandResult, CommittedCommand, NewCommand, ProposalCounters, Reader } from '../contract.ts'
+import type { Core } from '../core.ts'
+import type { ForwardedProposal, ForwardRefused } from '../peer-messages.ts'
+import { firstWithKey, knownResult } from './known-results.ts'
+import { Outcomes } from './outcomes.ts'
+import { type Answer, type Batch, type Pending, PendingProposals } from './pending.ts'
+
+const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
+const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
+
+export class Proposals {
+  readonly #core: Core
+  readonly #pending: PendingProposals
+  readonly #outcomes: Outcomes
+  /** Time at which a leader that accepts commands was last known. */
+  #leaderSeenMs = Number.NEGATIVE_INFINITY
+  /** Term of the last committed entry. Uncommitted proposals of an older leader can no longer be committed. */
+  #committedTerm = 0
+
+  constructor(core: Core) {
+    this.#core = core
+    this.#pending = new PendingProposals(core.origin)
+    this.#outcomes = new Outcomes(this.#pending)
+  }
+
+  get size(): number {
+    return this.#pending.size
+  }
+
+  get queuedCount(): number {
+    return this.#pending.queuedCount
+  }
+
+  counters(): ProposalCounters {
+    return this.#outcomes.counters()
+  }
+
+  // Arrival
+
+  /** Returns null when there is room for this many more proposals. Otherwise returns the reason as a sentence. */
+  fullness(count: number, newBytes: number): string | null {
+    const { maxPendingProposals, maxPendingBytes } = this.#core.options.limits
+    const { size, bytes } = this.#pending
+    if (size + count <= maxPendingProposals && bytes + newBytes <= maxPendingBytes) return null
+    const taken = `${size} proposals with ${bytes} bytes already wait for their answer. Try again later`
+    return `Cannot take ${count === 1 ? 'another proposal' : `${count} proposals`}: ${taken}`
+  }
+
+  /** Returns null when there is room for another proposal of this size. Otherwise counts and returns the refusal. */
+  admit(bytes: number): ProposalError | null {
+    const full = this.fullness(1, bytes)
+    return full === null ? null : this.#outcomes.refusal('too-many-proposals', full)
+  }
+
+  /** Counts a proposal that is refused before it is queued, and returns its error. */
+  refusal(code: ProposalErrorCode, message: string): ProposalError {
+    return this.#outcomes.refusal(code, message)
+  }
+
+  /** Calls `answer` exactly once, perhaps before it returns. */
+  add(
+    command: NewCommand,
+    wait: 'applied' | 'committed',
+    nowMs: number,
+    timeoutMs: number,
+    answer: Answer,
+    batch: Batch | null = null,
+  ): void {
+    const first = typeof command.key === 'string' ? this.#core.store.find(command.key) : null
+    const refusal = this.#refusalOf(command, first)
+    if (refusal !== null) {
+      answer(refusal)
+      return
+    }
+    const pending = this.#pending.add(command, wait, nowMs, timeoutMs, answer, batch)
+    if (first !== null) this.#commitAsRepeat(pending, first)
+  }
+
+  /** `first` is the committed command with the same key. */
+  #refusalOf(command: NewCommand, first: KeyedCommand | null): ProposalError | null {
+    const { payload, key = null } = command
+    const full = this.fullness(1, payload.length)
+    if (full !== null) return this.refusal('too-many-proposals', full)
+    const { store } = this.#core
+    if (first !== null && !store.isSame(command, first)) {
+      const sentence = `Cannot propose under the key ${key}: it belongs to another command, at index ${first.id.index}. Use a new key`
+      return this.refusal('idempotency-key-reused', sentence)
+    }
+    if (key !== null && first === null && store.fullOfKeysUntilMs(store.isNumbered(key)) !== null) {
+      const sentence = `Cannot take another idempotency key: the keys of the last minute, or their long results, fill MAX_IDEMPOTENCY_KEYS (${store.maxKeys}). Try again later`
+      return this.refusal('too-many-keys', sentence)
+    }
+    return null
+  }
+
+  // The leader
+
+  /** Takes the queued proposals that may be sent, oldest first. This node appends them as the leader of this term. */
+  takeQueued(term: number): readonly Proposal[] {
+    return this.#pending.takeQueued(term)
+  }
+
+  /** Takes the oldest queued proposals for one message to the leader of this term. See PendingProposals. */
+  takeForwarded(term: number, maxWindowBytes: number, nowMs: number): readonly ForwardedProposal[] {
+    this.#leaderSeenMs = nowMs
+    return this.#pending.takeForwarded(term, maxWindowBytes)
+  }
+
+  /**
+   * This node leads, but its log accepts no more entries at the moment. So queued proposals do not time out for lack of
+   * a leader.
+   */
+  leaderIsBusy(nowMs: number): void {
+    this.#leaderSeenMs = nowMs
+  }
+
+  /**
+   * The connection to the leader of this term was replaced, and forwarded proposals may be lost. Proposals with a key
+   * are proposed again, because the leader recognises the key if the log already has it. A proposal without a key could
+   * be executed twice, so it waits for its entry.
+   */
+  reconnected(term: number, nowMs: number): void {
+    for (const pending of this.#pending) {
+      const { stage } = pending
+      if (stage.state !== 'sent' || stage.windowBytes === 0 || stage.term !== term) continue
+      this.#pending.become(pending, { ...stage, windowBytes: 0 })
+      if (pending.key === null) continue
+      pending.doubt ??= connectionSentence
+      this.#queue(pending, nowMs)
+    }
+  }
+
+  /** The leader of this term did not append the proposal. */
+  refused(sequence: number, term: number, reason: ForwardRefused['reason'], nowMs: number): void {
+    const pending = this.#sentIn(sequence, term)
+    if (pending === null) return
+    if (reason === 'tail-full') {
+      const sentence = 'Cannot take another proposal: the leader has too many uncommitted entries. Try again later'
+      this.#outcomes.refuse(pending, 'too-many-proposals', sentence)
+    } else if (reason === 'storage-full') {
+      const sentence =
+        'Cannot take another proposal: the disk of the leader is full, and no voter with free space can take over. Free some space'
+      this.#outcomes.refuse(pending, 'storage-full', sentence)
+    } else this.#queue(pending, nowMs)
+  }
+
+  /**
+   * The leader of this term already has an entry with the same key. `first` is that entry, or null when it is a
+   * different command. `isCurrent`: no later term is known, so the leader's log contains everything that is committed
+   * here.
+   */
+  repeated(sequence: number, term: number, first: EntryId | null, isCurrent: boolean, nowMs: number): void {
+    const pending = this.#sentIn(sequence, term)
+    if (pending === null) return
+    const { key } = pending
+    const { store } = this.#core
+    if (first === null && key !== null && store.isNumbered(key)) {
+      const sentence = `Cannot propose under the key ${key}: its number is below the floor of a later request, or belongs to another command. An earlier copy may have taken effect`
+      this.#outcomes.fail(pending, 'idempotency-key-reused', 'unknown', sentence)
+    } else if (first === null) {
+      const sentence = `Cannot propose under the key ${key}: it belongs to another command. Use a new key`
+      this.#outcomes.refuse(pending, 'idempotency-key-reused', sentence)
+    } else if (isCurrent && first.index <= store.appliedIndex && firstWithKey(key, first, store) === null) {
+      // Do not propose the command again, because the leader would always give the same answer.
+      this.#outcomes.resultUnknown(pending, 'its key has expired', first)
+    } else {
+      this.#pending.become(pending, { state: 'repeating', term, first })
+      this.#lookUp(pending, nowMs)
+    }
+  }
+
+  // The log and its readers
+
+  /**
+   * The next entries of the log are committed. Returns how many of them were proposed on this node, and when the oldest
+   * of those proposals arrived.
+   */
+  markCommitted(
+    entries: readonly Entry[],
+    nowMs: number,
+  ): { readonly count: number; readonly oldestArrivalMs: number } {
+    let count = 0
+    let oldestArrivalMs = nowMs
+    for (const entry of entries) {
+      const { term } = entry
+      if (term > this.#committedTerm) {
+        this.#committedTerm = term
+        this.#queueOlderThan(term, nowMs)
+      }
+      const pending = this.#pending.find(entry.origin, entry.sequence)
+      // A proposal in doubt was proposed again. If its key had expired by then, the log contains it twice, and the
+      // first entry gives the answer.
+      if (pending === undefined || pending.stage.state === 'committed') continue
+      count += 1
+      oldestArrivalMs = Math.min(oldestArrivalMs, pending.arrivedMs)
+      this.#commit(pending, committedAs(entry), false)
+    }
+    return { count, oldestArrivalMs }
+  }
+
+  /** A reader has applied these entries. An undefined result means that the other reader will give it. */
+  giveResults(entries: readonly Entry[], results: readonly (CommandResult | undefined)[], nowMs: number): void {
+    if (this.#pending.size === 0) return
+    for (let i = 0; i < entries.length; i++) {
+      const entry = entries[i] as Entry
+      const result = results[i]
+      const pending = result === undefined ? undefined : this.#pending.find(entry.origin, entry.sequence)
+      if (result === undefined || pending === undefined) continue
+      const { stage } = pending
+      this.#outcomes.answerResult(pending, stage.state === 'committed' ? stage.command : committedAs(entry), result)
+    }
+    this.lookUp(nowMs)
+  }
+
+  /** The reader has applied everything through this index, but its results for the entries up to there are unknown. */
+  answersLost(reader: Reader, appliedIndex: number, why: string, nowMs: number): void {
+    for (const pending of this.#pending) {
+      const { kind, key, stage } = pending
+      if (stage.state !== 'committed' || stage.command.index > appliedIndex) continue
+      if ((kind === 'store' || this.#core.options.delivery === null ? 'store' : 'application') !== reader) continue
+      if (key === null) this.#outcomes.resultUnknown(pending, why)
+      else {
+        this.#pending.become(pending, { ...stage, isLookedUp: true })
+        this.#lookUp(pending, nowMs)
+      }
+    }
+  }
+
+  /** The cluster skips the command at this index. */
+  skipped(index: number): void {
+    const reason = this.#core.store.skips.skipOf(index)?.reason ?? ''
+    for (const pending of this.#pending) {
+      const { stage } = pending
+      if (stage.state === 'committed' && stage.command.index === index) this.#outcomes.skipped(pending, index, reason)
+    }
+  }
+
+  /**
+   * A snapshot has replaced the next entries of the log, and its last entry has this term. This node does not know
+   * which of its proposals were committed among them.
+   */
+  installed(term: number, nowMs: number): void {
+    this.#committedTerm = Math.max(this.#committedTerm, term)
+    for (const pending of this.#pending) {
+      const { stage } = pending
+      const isConcerned = (stage.state === 'sent' || stage.state === 'repeating') && stage.term <= term
+      if (!isConcerned) continue
+      if (pending.key === null) {
+        const sentence = `The command was sent to the leader of term ${stage.term}, and its outcome is unknown: ${snapshotSentence}`
+        this.#outcomes.fail(pending, 'leadership-lost', 'unknown', sentence)
+      } else {
+        // It is safe to propose the command again: if the log contains it, the leader recognises the key.
+        pending.doubt = snapshotSentence
+        this.#queue(pending, nowMs)
+      }
+    }
+  }
+
+  // Results that the reader does not report
+
+  /** Looks up results again, after a reader has applied more entries or more results are known. */
+  lookUp(nowMs: number): void {
+    for (const pending of this.#pending.lookups) this.#lookUp(pending, nowMs)
+  }
+
+  /** Indexes of the application's commands whose results only other nodes can know. */
+  get unanswered(): readonly number[] {
+    const appliedIndex = this.#core.options.delivery?.appliedIndex ?? 0
+    return [...this.#pending.lookups].flatMap(({ kind, stage }) =>
+      kind !== 'store' && stage.state === 'committed' && stage.command.index <= appliedIndex
+        ? [stage.command.index]
+        : [],
+    )
+  }
+
+  #lookUp(pending: Pending, nowMs: number): void {
+    const { stage } = pending
+    if (stage.state === 'repeating') {
+      const { store } = this.#core
+      if (stage.first.index > store.appliedIndex) return
+      const first = firstWithKey(pending.key, stage.first, store)
+      // Other entries have replaced the first entry with this key.
+      if (first === null) this.#queue(pending, nowMs)
+      else this.#commitAsRepeat(pending, first)
+    } else if (stage.state === 'committed') this.#answerAsKnown(pending, stage.command)
+  }
+
+  #commitAsRepeat(pending: Pending, { id, timestampMs }: { readonly id: EntryId; readonly timestampMs: number }): void {
+    const command = { ...id, timestampMs, duplicate: true }
+    this.#commit(pending, command, true)
+    if (pending.wait === 'applied') this.#answerAsKnown(pending, command)
+  }
+
+  #answerAsKnown(pending: Pending, command: CommittedCommand): void {
+    const { store, options } = this.#core
+    const known = knownResult(pending, command, store, options.delivery)
+    if (known.type === 'known') this.#outcomes.answerResult(pending, command, known.result)
+    else if (known.type === 'skipped') this.#outcomes.skipped(pending, command.index, known.reason)
+    else if (known.type === 'lost') this.#outcomes.resultUnknown(pending, known.why)
+  }
+
+  // The end of the client's time, or of the node
+
+  /** Answers proposals whose time is over with what is known about them, and lines that follow a failed line. */
+  expire(nowMs: number): void {
+    const { delivery, raft } = this.#core.options
+    const appliedIndex = delivery?.appliedIndex ?? 0
+    this.#pending.renewCollections()
+    for (const pending of this.#pending) {
+      const { stage, deadlineMs } = pending
+      const sinceMs = stage.state === 'queued' ? stage.sinceMs : Number.POSITIVE_INFINITY
+      const earlierError = stage.state === 'queued' ? (pending.batch?.failureBefore(pending) ?? null) : null
+      if (earlierError !== null) this.#outcomes.refuseAfter(pending, earlierError)
+      else if (nowMs >= deadlineMs || nowMs - Math.max(sinceMs, this.#leaderSeenMs) >= raft.electionTimeoutMaxMs) {
+        this.#outcomes.late(pending, appliedIndex)
+      } else if (this.#leaderSeenMs > sinceMs && nowMs - sinceMs >= (deadlineMs - sinceMs) / 2) {
+        // A proposal may wait in the queue for half of its time, so that the other half is left for the commit. A
+        // client that is refused now knows that its command was not applied.
+        const sentence = 'Cannot propose: the leader is still busy with earlier commands. Try again later'
+        this.#outcomes.refuse(pending, 'too-many-proposals', sentence)
+      }
+    }
+  }
+
+  /** The node is stopping: refuses all proposals that no leader has received. */
+  refuseQueued(): void {
+    for (const pending of this.#pending) {
+      if (pending.stage.state !== 'queued') continue
+      this.#outcomes.refuse(pending, 'shutting-down', 'Cannot propose: this node is shutting down')
+    }
+  }
+
+  /** The node has stopped: answers the remaining proposals with what is known about them. */
+  abandon(): void {
+    this.refuseQueued()
+    for (const pending of this.#pending) this.#outcomes.abandoned(pending)
+  }
+
+  // Changes of state
+
+  /**
+   * The proposal that was sent to the leader of this term. Null when its outcome is known, or when it was sent to
+   * another leader since.
+   */
+  #sentIn(sequence: number, term: number): Pending | null {
+    const pending = this.#pending.find(this.#core.origin, sequence)
+    return pending?.stage.state === 'sent' && pending.stage.term === term ? pending : null
+  }
+
+  /**
+   * An entry of this term is committed, so no more entries of an older term can be committed. Uncommitted proposals of
+   * an older leader can be proposed again without the risk of executing them twice.
+   */
+  #queueOlderThan(term: number, nowMs: number): void {
+    for (const pending of this.#pending) {
+      const { stage } = pending
+      const isLost = (stage.state === 'sent' || stage.state === 'repeating') && stage.term < term
+      if (isLost) this.#queue(pending, nowMs)
+    }
+  }
+
+  #queue(pending: Pending, nowMs: number): void {
+    this.#pending.become(pending, { state: 'queued', sinceMs: nowMs })
+  }
+
+  #commit(pending: Pending, command: CommittedCommand, isLookedUp: boolean): void {
+    this.#pending.become(pending, { state: 'committed', command, isLookedUp })
+    this.#outcomes.answerCommit(pending, command)
+  }
+}
+
+function committedAs({ index, term, timestampMs }: Entry): CommittedCommand {
+  return { index, term, timestampMs, duplicate: false }
+}

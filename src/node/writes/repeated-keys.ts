@@ -1,0 +1,101 @@
+// Prevents a second entry with the same idempotency key in the leader's log. The store knows the keys of all applied
+// entries, and this class knows the keys that the leader has appended since. Together they cover the whole log, because
+// a leader accepts proposals only after its store has applied the first entry of its term.
+
+import type { Entry, EntryId, Proposal } from '../../raft/entry.ts'
+import type { Core } from '../core.ts'
+
+interface Uncommitted {
+  readonly id: EntryId
+  readonly proposal: Proposal
+}
+
+export interface Separated {
+  /** Proposals to append. */
+  readonly fresh: readonly Proposal[]
+  /** Proposals whose key is also in `fresh`. Separate them again after `fresh` has been appended. */
+  readonly again: readonly Proposal[]
+  readonly repeats: readonly Repetition[]
+}
+
+export interface Repetition {
+  readonly proposal: Proposal
+  /** Null: the key belongs to another command, or is retired. */
+  readonly first: EntryId | null
+}
+
+const nothing: readonly never[] = []
+
+export class RepeatedKeys {
+  readonly #core: Core
+  #uncommitted = new Map<string, Uncommitted>()
+  #term = 0
+  /** No entry in `#uncommitted` has a higher index. */
+  #lastIndex = 0
+
+  constructor(core: Core) {
+    this.#core = core
+  }
+
+  /** Separates new keys from repeated ones. `term` is the term of this leader. */
+  separate(term: number, proposals: readonly Proposal[]): Separated {
+    if (term !== this.#term) {
+      this.#term = term
+      this.#uncommitted.clear()
+    }
+    if (proposals.every(({ key }) => key === null)) return { fresh: proposals, again: nothing, repeats: nothing }
+    const fresh: Proposal[] = []
+    const again: Proposal[] = []
+    const repeats: Repetition[] = []
+    const keys = new Set<string>()
+    for (const proposal of proposals) {
+      const { key } = proposal
+      const first = key === null ? undefined : this.#firstOf(key, proposal)
+      if (first !== undefined) repeats.push({ proposal, first })
+      else if (key !== null && keys.has(key)) again.push(proposal)
+      else {
+        if (key !== null) keys.add(key)
+        fresh.push(proposal)
+      }
+    }
+    return { fresh, again, repeats }
+  }
+
+  /** The proposals were appended in order, beginning at `first`. */
+  appended(proposals: readonly Proposal[], first: EntryId): void {
+    this.#lastIndex = first.index + proposals.length - 1
+    for (const [i, proposal] of proposals.entries()) {
+      if (proposal.key === null) continue
+      this.#uncommitted.set(proposal.key, { id: { term: first.term, index: first.index + i }, proposal })
+    }
+  }
+
+  /** The store has applied these entries, so it knows their keys. */
+  forget(entries: readonly Entry[]): void {
+    if (this.#uncommitted.size === 0) return
+    if ((entries.at(-1)?.index ?? 0) >= this.#lastIndex) {
+      this.#uncommitted = new Map()
+      return
+    }
+    for (const { key, origin } of entries) if (key !== null && origin !== 0) this.#uncommitted.delete(key)
+  }
+
+  /** See PendingProposals.renewCollections. */
+  renewCollection(): void {
+    this.#uncommitted = new Map(this.#uncommitted)
+  }
+
+  /** The first entry with this key. Undefined when the key is free, null when the key belongs to another command. */
+  #firstOf(key: string, proposal: Proposal): EntryId | null | undefined {
+    const { store } = this.#core
+    const committed = store.find(key)
+    if (committed !== null) return store.isSame(proposal, committed) ? committed.id : null
+    if (store.isRetired(key)) return null
+    const uncommitted = this.#uncommitted.get(key)
+    if (uncommitted === undefined) return undefined
+    const { kind, payload } = uncommitted.proposal
+    // Like the store, this does not compare numbered commands. After an upgrade, a repeat may have another form.
+    const isSame = store.isNumbered(key) || Buffer.compare(payload, proposal.payload) === 0
+    return kind === proposal.kind && isSame ? uncommitted.id : null
+  }
+}

@@ -1,0 +1,411 @@
+// Brings commands to the leader. A follower forwards the commands of its clients. The leader appends its own and the
+// forwarded commands. The number of uncommitted batches is limited, and commands that arrive meanwhile share the next
+// batch.
+
+import { ProposalError } from '../../errors.ts'
+import { isMember } from '../../raft/configuration.ts'
+import type { Entry, NodeId, Proposal } from '../../raft/entry.ts'
+import type { ProposalRefusal } from '../../raft/work.ts'
+import { addsData, encodeStoreCommand, storeCommandProblem } from '../../store/command.ts'
+import type { AppliedCommand, NewCommand } from '../contract.ts'
+import type { Core } from '../core.ts'
+import type { Rivals } from '../members/rivals.ts'
+import {
+  type ForwardedProposal,
+  type ForwardedProposals,
+  type ForwardRefused,
+  type ForwardRepeated,
+  maxForwardedProposals,
+} from '../peer-messages.ts'
+import { type Answer, Batch } from './pending.ts'
+import type { Proposals } from './proposals.ts'
+import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
+
+export class Routing {
+  readonly #core: Core
+  readonly #proposals: Proposals
+  readonly #rivals: Rivals
+  readonly #forwarding: Forwarding
+  readonly #keys: RepeatedKeys
+  readonly #gathering = new Gathering()
+  /**
+   * Term of a leader that refused commands. No commands are forwarded to it until the next tick, because immediate
+   * retries would loop at network speed.
+   */
+  #refusedTerm = 0
+  /** The leader that commands were last forwarded to, and its term. */
+  #forwardedTo: { readonly id: NodeId; readonly term: number } | null = null
+
+  constructor(core: Core, proposals: Proposals, rivals: Rivals) {
+    this.#core = core
+    this.#proposals = proposals
+    this.#rivals = rivals
+    this.#forwarding = new Forwarding(core)
+    this.#keys = new RepeatedKeys(core)
+  }
+
+  /** Whether commands wait to be appended or forwarded. */
+  get isWaiting(): boolean {
+    return this.#proposals.queuedCount > 0 || this.#forwarding.hasReceived
+  }
+
+  /** Takes a command of this node's client. Rejects with ProposalError. */
+  propose(command: NewCommand, wait: 'applied' | 'committed', timeoutMs: number): Promise<AppliedCommand> {
+    return new Promise((resolve, reject) => {
+      const nowMs = this.#core.options.clock.monotonicMs()
+      this.#take(command, wait, nowMs, timeoutMs, null, (answer) =>
+        answer instanceof ProposalError ? reject(answer) : resolve(answer),
+      )
+    })
+  }
+
+  /**
+   * Resolves with the answer or the error of each command. Rejects with ProposalError unless all of them have room. The
+   * commands that take effect do so in order: see Batch.
+   */
+  proposeBatch(
+    commands: readonly NewCommand[],
+    wait: 'applied' | 'committed',
+    timeoutMs: number,
+  ): Promise<readonly (AppliedCommand | ProposalError)[]> {
+    return new Promise((resolve) => {
+      const bytes = commands.reduce((sum, { payload }) => sum + payload.length, 0)
+      const full = this.#proposals.fullness(commands.length, bytes)
+      if (full !== null) throw this.#proposals.refusal('too-many-proposals', full)
+      const nowMs = this.#core.options.clock.monotonicMs()
+      const answers = new Array<AppliedCommand | ProposalError>(commands.length)
+      let left = commands.length
+      if (left === 0) resolve(answers)
+      const batch = commands.length > 1 ? new Batch() : null
+      commands.forEach((command, at) => {
+        this.#take(command, wait, nowMs, timeoutMs, batch, (answer) => {
+          answers[at] = answer
+          if (--left === 0) resolve(answers)
+        })
+      })
+    })
+  }
+
+  #take(
+    command: NewCommand,
+    wait: 'applied' | 'committed',
+    nowMs: number,
+    timeoutMs: number,
+    batch: Batch | null,
+    answer: Answer,
+  ): void {
+    const refusal = this.#refusalOf(command)
+    if (refusal !== null) {
+      answer(refusal)
+      return
+    }
+    this.#proposals.add(command, wait, nowMs, timeoutMs, answer, batch)
+    this.#core.schedule()
+  }
+
+  #refusalOf(command: NewCommand): ProposalError | null {
+    const { raft, store, options } = this.#core
+    if (this.#core.state !== 'running') {
+      const doing = this.#core.state === 'new' ? 'starting' : 'shutting down'
+      return this.#proposals.refusal('shutting-down', `Cannot propose: this node is ${doing}`)
+    }
+    if (!isMember(raft.log.configuration.configuration, options.id)) {
+      return this.#proposals.refusal('not-a-member', `Cannot propose: ${options.id} is not a member of the cluster`)
+    }
+    const { refusal } = this.#rivals
+    // A repeated command that the store knows still gets its answer.
+    const isKnown = refusal !== null && typeof command.key === 'string' && store.find(command.key) !== null
+    return refusal === null || isKnown ? null : this.#proposals.refusal('no-leader', `Cannot propose: ${refusal}`)
+  }
+
+  /**
+   * Appends the leader's own entries now, or never. Returns the index of the last one, or null. They are never proposed
+   * again, because they hold a decision of this moment.
+   */
+  appendOwn(proposals: readonly Proposal[], nowMs: number): number | null {
+    const { raft } = this.#core
+    if (raft.proposalRefusal !== null && raft.proposalRefusal !== 'storage-full') return null
+    raft.step(nowMs, { type: 'propose', proposals, unixMs: this.#core.unixMs() })
+    return raft.log.lastIndex
+  }
+
+  received(message: ForwardedProposals | ForwardRefused | ForwardRepeated, nowMs: number): void {
+    const { origin: own, raft } = this.#core
+    const { type, origin, term } = message
+    if (type === 'ForwardedProposals') this.#forwarding.received(message)
+    else if (origin !== own) return
+    else if (type === 'ForwardRefused') {
+      const { sequences, reason } = message
+      if (reason !== 'tail-full' && reason !== 'storage-full') this.#refusedTerm = term
+      for (const sequence of sequences) this.#proposals.refused(sequence, term, reason, nowMs)
+    } else {
+      const isCurrent = raft.currentTerm === term
+      for (const { sequence, first } of message.repeats)
+        this.#proposals.repeated(sequence, term, first, isCurrent, nowMs)
+    }
+  }
+
+  /** The connections to this peer were established, perhaps again. */
+  peerUp(id: NodeId, nowMs: number): void {
+    if (this.#forwardedTo?.id === id) this.#proposals.reconnected(this.#forwardedTo.term, nowMs)
+  }
+
+  /** The store has applied the next entries of the log. */
+  endBatch(entries: readonly Entry[]): void {
+    this.#keys.forget(entries)
+    this.#gathering.restart(entries.length)
+  }
+
+  tick(): void {
+    this.#refusedTerm = 0
+    this.#keys.renewCollection()
+  }
+
+  /** Called in each turn. Appends or forwards the waiting commands, if the leader can accept them now. */
+  proposeWaiting(nowMs: number): void {
+    const { raft, store, options } = this.#core
+    const { role } = raft
+    if (role.name === 'leader') {
+      // Before that, the store does not know every key in the log.
+      if (store.appliedIndex < role.noopIndex) return
+      // Wait for more commands, because a few large batches cost less than many small ones.
+      if (role.uncommitted.length >= options.raft.maxInFlightMessages) {
+        this.#proposals.leaderIsBusy(nowMs)
+        return
+      }
+      if (this.#gathering.shouldWait(this.#proposals.queuedCount, nowMs)) {
+        this.#core.schedule()
+        return
+      }
+    }
+    for (const message of this.#forwarding.takeReceived()) {
+      // Only the leader of this term may append the command. Otherwise the forwarding node could not tell when it can
+      // no longer be committed.
+      if (role.name !== 'leader' || message.term !== raft.currentTerm)
+        this.#forwarding.refuse(message, message.proposals, 'not-leader')
+      else this.#propose(withOrigin(message), nowMs, message)
+    }
+    if (this.#proposals.queuedCount === 0) return
+    if (role.name !== 'leader') this.#forwardQueued(nowMs)
+    else if (role.transfer === null) this.#propose(this.#proposals.takeQueued(raft.currentTerm), nowMs, null)
+  }
+
+  #forwardQueued(nowMs: number): void {
+    const { origin, raft, options } = this.#core
+    const { currentTerm, leader } = raft
+    if (this.#refusedTerm === currentTerm) return
+    if (leader === null || !options.transport.peers().some((peer) => peer.id === leader && peer.connected)) return
+    this.#forwardedTo = { id: leader, term: currentTerm }
+    // Limit for forwarded bytes that the leader has neither appended nor refused yet.
+    const windowBytes = options.raft.maxMessageBytes / 4
+    const proposals = this.#proposals.takeForwarded(currentTerm, windowBytes, nowMs)
+    this.#forwarding.forward(proposals, origin, leader, currentTerm)
+    if (proposals.length === maxForwardedProposals) this.#core.schedule()
+  }
+
+  /**
+   * The leader appends these proposals, or reports why not. `message` forwarded them, or is null for those of this
+   * node's own clients.
+   */
+  #propose(proposals: readonly Proposal[], nowMs: number, message: ForwardedProposals | null): void {
+    const { raft } = this.#core
+    const { currentTerm: term, proposalRefusal } = raft
+    const { fresh, again, repeats } = this.#keys.separate(term, proposals)
+    this.#answerRepeats(repeats, nowMs, message)
+    if (proposalRefusal === null) {
+      this.#append(fresh, again, nowMs, message)
+      return
+    }
+    const isAllowed = (proposal: Proposal) => proposalRefusal === 'storage-full' && freesSpace(proposal)
+    const repeated = new Set(repeats.map(({ proposal }) => proposal))
+    const unknown = proposals.filter((proposal) => !repeated.has(proposal))
+    const firstRefused = unknown.findIndex((proposal) => !isAllowed(proposal))
+    const rest = firstRefused === -1 ? [] : unknown.splice(firstRefused)
+    const allowed = this.#keys.separate(term, unknown)
+    this.#append(allowed.fresh, allowed.again, nowMs, message)
+    this.#refuse(
+      rest.filter((proposal) => !isAllowed(proposal)),
+      proposalRefusal,
+      nowMs,
+      message,
+    )
+    // An allowed proposal may belong to the same batch as a refused one, and only its proposer knows that. With this
+    // reason, the proposer sends it again unless its batch has failed.
+    const returned = rest.filter(isAllowed)
+    this.#refuse(returned, 'transferring', nowMs, message)
+    if (returned.length > 0) this.#core.schedule()
+  }
+
+  #refuse(
+    proposals: readonly Proposal[],
+    reason: ProposalRefusal,
+    nowMs: number,
+    message: ForwardedProposals | null,
+  ): void {
+    if (proposals.length === 0) return
+    if (message !== null) this.#forwarding.refuse(message, proposals, reason)
+    else
+      for (const { sequence } of proposals)
+        this.#proposals.refused(sequence, this.#core.raft.currentTerm, reason, nowMs)
+  }
+
+  /** The keys of `again` are also in `fresh`. */
+  #append(
+    fresh: readonly Proposal[],
+    again: readonly Proposal[],
+    nowMs: number,
+    message: ForwardedProposals | null,
+  ): void {
+    if (fresh.length === 0) return
+    const { raft } = this.#core
+    const { currentTerm: term } = raft
+    const first = { term, index: raft.log.lastIndex + 1 }
+    const forwardedBy = message === null ? {} : { forwardedBy: message.from }
+    raft.step(nowMs, { type: 'propose', proposals: fresh, unixMs: this.#core.unixMs(), ...forwardedBy })
+    this.#keys.appended(fresh, first)
+    this.#answerRepeats(this.#keys.separate(term, again).repeats, nowMs, message)
+  }
+
+  #answerRepeats(repeats: readonly Repetition[], nowMs: number, message: ForwardedProposals | null): void {
+    if (repeats.length === 0) return
+    const { raft } = this.#core
+    if (message !== null) this.#forwarding.reportRepeated(message, repeats)
+    else
+      for (const { proposal, first } of repeats)
+        this.#proposals.repeated(proposal.sequence, raft.currentTerm, first, true, nowMs)
+  }
+}
+
+/** Deletes are possible on a full disk. Otherwise only a person could free space. */
+function freesSpace({ kind, payload }: Proposal): boolean {
+  return kind === 'store' && !addsData(payload)
+}
+
+/** A change of the store for `appendOwn`. */
+export function ownChange(command: Parameters<typeof encodeStoreCommand>[0]): Proposal {
+  return { kind: 'store', origin: 0, sequence: 0, key: null, traceparent: null, payload: encodeStoreCommand(command) }
+}
+
+function withOrigin({ origin, proposals }: ForwardedProposals): readonly Proposal[] {
+  // Spreading would give the copies many different layouts, which slows down all that reads them.
+  return proposals.map(({ sequence, kind, key, traceparent, payload }) => {
+    return { origin, sequence, kind, key, traceparent, payload }
+  })
+}
+
+/** Approximate memory of a command without its payload. Without it, many tiny commands could exceed the limit. */
+const overheadBytes = 64
+
+type Sequenced = Pick<ForwardedProposal, 'sequence'>
+
+/**
+ * A follower forwards its clients' commands to the leader, and the leader reports the commands that it did not append.
+ * An appended command needs no answer, because the follower recognises its entry in the log by the origin.
+ */
+class Forwarding {
+  readonly #core: Core
+  #received: ForwardedProposals[] = []
+  #receivedBytes = 0
+
+  constructor(core: Core) {
+    this.#core = core
+  }
+
+  /** Follower: forwards commands to the leader of this term. */
+  forward(proposals: readonly ForwardedProposal[], origin: number, leader: NodeId, term: number): void {
+    if (proposals.length === 0) return
+    const { id, transport } = this.#core.options
+    transport.send({
+      type: 'ForwardedProposals',
+      from: id,
+      to: leader,
+      term,
+      origin,
+      // Copies only the fields of the message, because pending proposals have more.
+      proposals: proposals.map(({ sequence, kind, key, traceparent, payload }) => {
+        return { sequence, kind, key, traceparent, payload }
+      }),
+    })
+  }
+
+  /** Leader: keeps forwarded commands until they can be appended. */
+  received(message: ForwardedProposals): void {
+    const { from, proposals } = message
+    const { version, transport, raft } = this.#core.options
+    for (const { kind, payload } of proposals) {
+      const problem = kind === 'store' ? storeCommandProblem(payload, version) : null
+      if (problem === null) continue
+      transport.reject(from, `it forwarded an invalid change of the store: ${problem}`)
+      return
+    }
+    // Too much is waiting already. To the clients, this is the same as too many uncommitted entries.
+    if (this.#receivedBytes >= raft.maxUncommittedBytes) {
+      this.refuse(message, proposals, 'tail-full')
+      return
+    }
+    for (const { payload } of proposals) this.#receivedBytes += overheadBytes + payload.length
+    this.#received.push(message)
+  }
+
+  get hasReceived(): boolean {
+    return this.#received.length > 0
+  }
+
+  /** Leader: takes everything that was received, oldest first. */
+  takeReceived(): readonly ForwardedProposals[] {
+    const received = this.#received
+    this.#received = []
+    this.#receivedBytes = 0
+    return received
+  }
+
+  /** Leader: tells the forwarding node which of its proposals have a repeated key. */
+  reportRepeated({ from: to, term, origin }: ForwardedProposals, repeats: readonly Repetition[]): void {
+    const { id, transport } = this.#core.options
+    const firsts = repeats.map(({ proposal, first }) => ({ sequence: proposal.sequence, first }))
+    transport.send({ type: 'ForwardRepeated', from: id, to, term, origin, repeats: firsts })
+  }
+
+  /** Leader: tells the forwarding node that none of these proposals was appended. */
+  refuse({ from: to, term, origin }: ForwardedProposals, refused: readonly Sequenced[], reason: ProposalRefusal): void {
+    const { id, transport } = this.#core.options
+    const sequences = refused.map(({ sequence }) => sequence)
+    transport.send({ type: 'ForwardRefused', from: id, to, term, origin, sequences, reason })
+  }
+}
+
+/** After fewer answers than this, waiting costs more than it saves. */
+const minAnswers = 4
+/** The wait ends after this many turns of the event loop without a new proposal. */
+const maxQuietTurns = 2
+const maxWaitMs = 3
+
+/**
+ * Lets the leader wait for a moment before it appends the next batch. Clients that were just answered usually propose
+ * again immediately. The wait puts their commands into one batch instead of two, which halves the cost for every node.
+ */
+export class Gathering {
+  /** Whether enough commands were answered since the last batch to wait for new ones. */
+  #isDue = false
+  #sinceMs: number | null = null
+  #quietTurns = 0
+  #count = 0
+
+  /** `answers`: number of commands that were answered just now. */
+  restart(answers: number): void {
+    this.#isDue = answers >= minAnswers
+    this.#sinceMs = null
+    this.#quietTurns = 0
+    this.#count = 0
+  }
+
+  /** Whether the next batch should wait. `count`: number of proposals that are queued now. */
+  shouldWait(count: number, nowMs: number): boolean {
+    if (!this.#isDue || count === 0) return false
+    this.#sinceMs ??= nowMs
+    this.#quietTurns = count > this.#count ? 0 : this.#quietTurns + 1
+    this.#count = count
+    this.#isDue = this.#quietTurns < maxQuietTurns && nowMs - this.#sinceMs < maxWaitMs
+    return this.#isDue
+  }
+}

@@ -1,0 +1,211 @@
+// TLS for the links between nodes, with the cluster's shared secret or with certificates. Both prove that the other end
+// is a member before any byte of a frame is interpreted. New credentials apply to new connections.
+
+import { constants, type X509Certificate } from 'node:crypto'
+import { connect as connectPlain, type Socket, type TcpNetConnectOpts } from 'node:net'
+import {
+  type ConnectionOptions,
+  connect,
+  createSecureContext,
+  createServer,
+  type Server,
+  TLSSocket,
+  type TlsOptions,
+} from 'node:tls'
+import { nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import { SharedSecrets } from './shared-secret.ts'
+
+/** Proof that a node is a member. */
+export type Credentials =
+  /** One secret, or two while the first one replaces the second. */
+  | { readonly kind: 'secret'; readonly secrets: readonly string[] }
+  /** PEM texts. The name in the certificate is the node's id. */
+  | { readonly kind: 'certificate'; readonly certificate: string; readonly key: string; readonly authority: string }
+
+export interface SecurityOptions {
+  /** Null when the links are not protected. */
+  readonly credentials: Credentials | null
+  /** Whether nodes without TLS may connect. They are also dialled without TLS after they did not answer in TLS. */
+  readonly allowsPlain: boolean
+}
+
+/** First byte of a TLS handshake. The frame of a greeting begins with a zero. */
+const tlsHandshake = 0x16
+
+/** Resumed sessions would outlive credentials. Renegotiation would let one connection request many handshakes. */
+const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
+
+type OnSecure = (result: TLSSocket | Error) => void
+
+export class Security {
+  readonly #cluster: string
+  readonly #allowsPlain: boolean
+  #server: Server | null = null
+  #client: ConnectionOptions | null = null
+  /** Callers whose handshake is in progress, by address and port. */
+  readonly #handshakes = new Map<string, OnSecure>()
+
+  constructor(cluster: string, { credentials, allowsPlain }: SecurityOptions) {
+    this.#cluster = cluster
+    this.#allowsPlain = allowsPlain
+    if (credentials !== null) this.use(credentials)
+  }
+
+  /** Throws when a certificate cannot be used, and keeps the current credentials. */
+  use(credentials: Credentials): void {
+    const { server, client } = optionsFor(credentials, this.#cluster)
+    const next = createServer(server)
+    this.#client = client
+    next.on('secureConnection', (socket) => this.#handshakes.get(remoteOf(socket))?.(socket))
+    next.on('tlsClientError', (error, socket) => this.#handshakes.get(remoteOf(socket))?.(error))
+    this.#server = next
+  }
+
+  /** When false, every process that connects may send frames. */
+  get isOn(): boolean {
+    return this.#server !== null
+  }
+
+  /** Whether a connection that begins with this byte may continue without TLS. */
+  allows(firstByte: number): boolean {
+    return this.#server === null || (this.#allowsPlain && firstByte !== tlsHandshake)
+  }
+
+  /**
+   * Calls `onSecure` once, with the secured connection or an error. A connection that closes earlier reports nothing.
+   */
+  secure(socket: Socket, onSecure: OnSecure): void {
+    const remote = remoteOf(socket)
+    this.#handshakes.set(remote, onSecure)
+    socket.once('close', () => {
+      if (this.#handshakes.get(remote) === onSecure) this.#handshakes.delete(remote)
+    })
+    this.#server?.emit('connection', socket)
+  }
+
+  /**
+   * Opens the connections of one dialler. With null, the node at the other end is not known yet, and the caller must
+   * check its name.
+   */
+  opener(peer: NodeId | null): Opener {
+    return new Opener(peer, () => this.#client, this.#allowsPlain)
+  }
+}
+
+export class Opener {
+  readonly #peer: NodeId | null
+  readonly #options: () => ConnectionOptions | null
+  readonly #allowsPlain: boolean
+  /** Whether the next attempt is made without TLS, because the last one was not answered in TLS. */
+  #isPlainNext = false
+
+  constructor(peer: NodeId | null, options: () => ConnectionOptions | null, allowsPlain: boolean) {
+    this.#peer = peer
+    this.#options = options
+    this.#allowsPlain = allowsPlain
+  }
+
+  get isPlainNext(): boolean {
+    return this.#isPlainNext
+  }
+
+  /** Calls `onOpen` when frames may be sent. The socket reports its errors and its end like any other socket. */
+  open(target: TcpNetConnectOpts, onOpen: () => void): Socket {
+    const options = this.#options()
+    if (options === null || this.#isPlainNext) {
+      this.#isPlainNext = false
+      return connectPlain(target, onOpen)
+    }
+    const socket = connect({ ...target, ...options })
+    socket.setNoDelay(true)
+    let isConnected = false
+    let isSecure = false
+    socket.once('connect', () => {
+      isConnected = true
+    })
+    socket.once('secureConnect', () => {
+      isSecure = true
+      if (this.#peer === null || isNamed(socket, this.#peer)) onOpen()
+      else {
+        const error = new Error(`its certificate is not for the node ${this.#peer}`)
+        socket.destroy(Object.assign(error, { code: 'ERR_TLS_CERT_ALTNAME_INVALID' }))
+      }
+    })
+    socket.once('close', () => {
+      if (this.#allowsPlain && isConnected && !isSecure) this.#isPlainNext = true
+    })
+    return socket
+  }
+}
+
+/**
+ * Whether the other end may use this id. A certificate proves it. A shared secret cannot, so then every id is accepted.
+ */
+export function isNamed(socket: Socket, id: NodeId): boolean {
+  const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined
+  return certificate === undefined || isCertificateOf(certificate, id)
+}
+
+export function isCertificateOf(certificate: X509Certificate, id: NodeId): boolean {
+  const name = nodeName(id)
+  // checkHost throws when the name contains a NUL character.
+  return !name.includes('\0') && certificate.checkHost(name, { wildcards: false }) === name
+}
+
+/** Whether the other end has proved that it is a member. */
+export function isProven(socket: Socket): boolean {
+  return socket instanceof TLSSocket
+}
+
+/**
+ * Whether a connection failed because the two ends have different credentials. These errors name OpenSSL or a
+ * certificate, and others the system.
+ */
+export function isCredentialError(code: string | null): boolean {
+  return code !== null && /SSL|TLS|CERT|SIGNATURE/.test(code)
+}
+
+/** Describes an error of OpenSSL and how to fix it. */
+export function describeError(error: NodeJS.ErrnoException & { readonly reason?: string }): string {
+  switch (error.code) {
+    case 'ERR_SSL_PSK_IDENTITY_NOT_FOUND':
+    case 'ERR_SSL_SSLV3_ALERT_BAD_RECORD_MAC':
+    case 'ERR_SSL_DECRYPTION_FAILED_OR_BAD_RECORD_MAC':
+      return 'it has another secret: give every node the same PEER_SECRET_FILE and CLUSTER'
+    case 'ERR_SSL_WRONG_VERSION_NUMBER':
+      return 'it does not use TLS: give every node the same PEER_SECRET_FILE'
+    default:
+      return error.reason ?? (error.message || String(error.code))
+  }
+}
+
+function optionsFor(credentials: Credentials, cluster: string): { server: TlsOptions; client: ConnectionOptions } {
+  if (credentials.kind === 'certificate') {
+    const { certificate: cert, key, authority: ca } = credentials
+    const context = { cert, key, ca, minVersion: 'TLSv1.3', secureOptions } as const
+    return {
+      server: { ...context, requestCert: true, rejectUnauthorized: true },
+      // `Opener` checks the name after the handshake.
+      client: { secureContext: createSecureContext(context), checkServerIdentity: () => undefined },
+    }
+  }
+  const secrets = new SharedSecrets(credentials.secrets, cluster)
+  // Node supports pre-shared keys only in TLS 1.2. No other suite has forward secrecy and authenticated encryption
+  // without Diffie-Hellman parameters.
+  const version = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const
+  // The default curve is secp384r1, with which a handshake takes much longer.
+  const context = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', ecdhCurve: 'X25519', ...version, secureOptions }
+  return {
+    server: { ...context, pskIdentityHint: secrets.hint, pskCallback: (_socket, name) => secrets.keyNamed(name) },
+    client: {
+      secureContext: createSecureContext(context),
+      pskCallback: (hint) => secrets.keyFor(hint),
+      checkServerIdentity: () => undefined,
+    },
+  }
+}
+
+function remoteOf({ remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress} ${remotePort}`
+}

@@ -1,0 +1,123 @@
+// Sends introductions to other nodes, and answers theirs (introduction.ts).
+
+import { type Address, formatAddress } from '../../config/address.ts'
+import { messageOf } from '../../errors.ts'
+import type { Greeting } from '../handshake/greeting.ts'
+import { type Hello, judgeCluster, type Refusal, refuseName, refuseVersion } from '../handshake/handshake.ts'
+import { isNamed, type Opener } from '../handshake/security.ts'
+import { Link } from '../links/link.ts'
+import { ownAddress, type Settings } from '../settings.ts'
+import { frameBytes, ProtocolError } from '../wire/frames.ts'
+import { type Answer, encodeAnswer, encodeIntroduction, type Introduction } from './introduction.ts'
+
+/** The kernel repeats a lost SYN only after a second. A new attempt starts sooner. */
+const connectTimeoutMs = 500
+/** A node that asks to join is answered after the change is committed, or refused. */
+export const answerTimeoutMs = 15_000
+
+/** Takes the greeting of a caller. Returns that of a member, and answers or refuses every other one. */
+export function receiveGreeting(
+  settings: Settings,
+  link: Link,
+  greeting: Greeting,
+  refuse: (caller: string | null, refusal: Refusal) => void,
+): Hello | null {
+  switch (greeting.type) {
+    case 'hello':
+      return greeting.hello
+    case 'otherVersion':
+      refuse(null, refuseVersion(greeting.versions))
+      return null
+    case 'introduction': {
+      const { introduction } = greeting
+      const { name } = introduction
+      const refusal = isNamed(link.socket, name) ? judgeCluster(settings.identity, introduction) : refuseName(name)
+      if (refusal === null) void answerIntroduction(settings, link, introduction)
+      else refuse(name, refusal)
+      return null
+    }
+    default:
+      throw new ProtocolError('an answer came before any question')
+  }
+}
+
+/** Sends the answer over the link, and closes it. */
+async function answerIntroduction(settings: Settings, link: Link, introduction: Introduction): Promise<void> {
+  link.expectWithin(answerTimeoutMs, 'this node could not answer')
+  try {
+    link.answer(encodeAnswer(await settings.answer(introduction)))
+  } catch (error) {
+    link.end({ cause: 'error', code: null, sentence: messageOf(error) })
+  }
+}
+
+/**
+ * Asks the node at this address what it is. Rejects with an Error that says why there is no answer. `ownPort` is where
+ * this node listens.
+ */
+export async function introduce(
+  settings: Settings,
+  address: Address,
+  introduction: Omit<Introduction, 'peerAddress'>,
+  ownPort: number,
+): Promise<Answer> {
+  const opener = settings.security.opener(null)
+  const attempt = () => askOnce(settings, opener, address, introduction, ownPort)
+  return await attempt().catch((error: unknown) => {
+    if (!opener.isPlainNext) throw error
+    return attempt()
+  })
+}
+
+function askOnce(
+  settings: Settings,
+  opener: Opener,
+  address: Address,
+  introduction: Omit<Introduction, 'peerAddress'>,
+  ownPort: number,
+): Promise<Answer> {
+  const { lookup } = settings
+  return new Promise((resolve, reject) => {
+    const say = () => {
+      const peerAddress = ownAddress(settings, socket, ownPort)
+      socket.write(frameBytes(encodeIntroduction({ ...introduction, peerAddress })))
+    }
+    const socket = opener.open({ ...address, noDelay: true, lookup }, say)
+    const link: Link = new Link(socket, settings, answerTimeoutMs, {
+      greeted: (greeting) => {
+        const refusal = judgeAnswer(link, greeting)
+        if (refusal !== null) {
+          link.refuse(refusal)
+          return
+        }
+        if (greeting.type === 'answer') resolve(greeting.answer)
+        link.closeGracefully()
+      },
+      frame: () => {},
+      tick: () => {},
+      closed: ({ sentence }) => reject(new Error(`${formatAddress(address)}: ${sentence}`)),
+    })
+    link.expectWithin(connectTimeoutMs, 'it did not accept the connection')
+    socket.once('connect', () => link.expectWithin(answerTimeoutMs, 'it accepted the connection but did not answer'))
+  })
+}
+
+/**
+ * Why a node that answered must be refused, or null. Throws an Error with the reason when the other node has refused
+ * this one.
+ */
+function judgeAnswer({ socket }: Link, greeting: Greeting): Refusal | null {
+  switch (greeting.type) {
+    case 'answer': {
+      const { answer } = greeting
+      const id = answer.type === 'waiting' ? answer.name : answer.id
+      return isNamed(socket, id) ? null : refuseName(id)
+    }
+    case 'otherVersion':
+      return refuseVersion(greeting.versions)
+    case 'refused':
+      throw new ProtocolError(`it refuses this node (${greeting.refusal.code}): ${greeting.refusal.sentence}`)
+    default:
+      throw new ProtocolError('it did not answer the introduction')
+  }
+}

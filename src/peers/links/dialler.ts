@@ -1,0 +1,348 @@
+// Keeps one connection of one channel to one member. This node sends messages over it and receives only pongs. While no
+// connection works, new attempts start all the time. TCP alone would wait longer after each lost packet, and reconnect
+// seconds after the network has recovered.
+
+import type { Socket } from 'node:net'
+import { formatAddress, parseAddress } from '../../config/address.ts'
+import type { PeerMessage } from '../../node/peer-messages.ts'
+import type { Standing } from '../../node/ports.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { Greeting } from '../handshake/greeting.ts'
+import {
+  departedCode,
+  encodeHello,
+  type Hello,
+  judgeAnswer,
+  type Refusal,
+  refuseLostData,
+  refuseVersion,
+  waiting,
+} from '../handshake/handshake.ts'
+import { isCredentialError, type Opener } from '../handshake/security.ts'
+import type { Settings } from '../settings.ts'
+import { encodeMessage, splitMessage } from '../wire/codec.ts'
+import { frame, frameBytes, maxHeaderBytes, ProtocolError, prefixBytes } from '../wire/frames.ts'
+import { controlTypes, packHeader } from '../wire/header.ts'
+import { backoffMs, refusedBackoffMs } from './backoff.ts'
+import type { Channel, ChannelLimits } from './channel.ts'
+import { DiallerJournal } from './dialler-journal.ts'
+import { Link, type LinkEnd, ticksIn } from './link.ts'
+import { SocketWriter } from './socket-writer.ts'
+
+export interface DiallerEvents {
+  /** The greeting that this node sends now over this socket. */
+  hello(socket: Socket): Hello
+  /** Resolves to a sentence when the peer has lost data, otherwise to null. */
+  judge(hello: Hello): Promise<string | null>
+  /** Asked before each retry. When false, only `dial` starts another attempt. */
+  isWanted(): boolean
+  /** Whether this node dials only because the peer wants it. */
+  isCallingBack(): boolean
+  /**
+   * A connection is established. It may replace a stalled one, whose last messages may be lost. Both nodes support
+   * `version`.
+   */
+  up(hello: Hello, address: string, version: number): void
+  /** An established connection ended, or the peer's machine refused an attempt. */
+  down(): void
+  /** This node refused the peer, or the peer refused this node. `isWaiting`: the peer has no cluster yet. */
+  refused(sentence: string, isWaiting?: boolean): void
+  /** The peer says that this node has lost data. `standing` is that of the peer. */
+  accusedOfLostData(standing: Standing, sentence: string): void
+  /** The newest committed configuration of the peer has this index, and does not hold this node. */
+  notAMember(committedIndex: number, mayReturn: boolean): void
+}
+
+const connectTimeoutMs = 1000
+/** The kernel repeats a lost SYN only after a second, so a parallel attempt starts sooner. */
+const parallelAttemptMs = 400
+/** Limits the parallel attempts to a peer that is only slow to answer. */
+const maxAttempts = 4
+/**
+ * A connection that ends sooner counts as a failed attempt. Otherwise a peer that accepts and drops connections would
+ * be dialled without pause.
+ */
+const provenMs = 1000
+/** A peer answers at its next tick when anything has arrived, so two ticks and a round trip are enough. */
+const stalledTicks = 3
+
+const ping = frame(packHeader([controlTypes.ping]))
+/** Earlier releases ignore the field. */
+const pingOfCallBack = frame(packHeader([controlTypes.ping, false]))
+
+export class Dialler {
+  readonly #id: NodeId
+  readonly #channel: Channel
+  readonly #settings: Settings
+  readonly #limits: ChannelLimits
+  readonly #events: DiallerEvents
+  readonly #journal: DiallerJournal
+  readonly #opener: Opener
+  #address: string
+  /** Another address, at which the peer says it can be dialled. Attempts alternate between the two. */
+  #announced: string | null = null
+  #isAnnouncedNext = false
+  /** The established connection. */
+  #link: Link | null = null
+  #linkAddress = ''
+  #writer: SocketWriter | null = null
+  #upSinceMs = 0
+  /** Whether this node has sent anything since the peer last answered. */
+  #awaitsAnswer = false
+  /** Number of ticks since this node began to wait for an answer. */
+  #unansweredTicks = 0
+  /** Connections that are not established yet. The first one to be established ends the others. */
+  readonly #attempts = new Set<Link>()
+  /**
+   * Stalled connections that were replaced. They stay open, because a command without a key is sent only once and may
+   * still arrive.
+   */
+  readonly #replaced = new Set<Link>()
+  #next: NodeJS.Timeout | null = null
+  #failures = 0
+  #closed = false
+
+  constructor(id: NodeId, address: string, channel: Channel, settings: Settings, events: DiallerEvents) {
+    this.#id = id
+    this.#address = address
+    this.#channel = channel
+    this.#settings = settings
+    this.#limits = settings.limits[channel]
+    this.#events = events
+    this.#journal = new DiallerJournal(id, channel, settings)
+    this.#opener = settings.security.opener(id)
+  }
+
+  /** Whether a connection is established. It may be stalled. */
+  get isConnected(): boolean {
+    return this.#link !== null
+  }
+
+  /** Whether the established connection answers. */
+  get isWorking(): boolean {
+    return this.#link !== null && this.#unansweredTicks < stalledTicks
+  }
+
+  /** Connects without further delay, unless a connection works. Call it when the peer seems to be reachable. */
+  dial(): void {
+    if (this.#closed || this.isWorking) return
+    // Both ends often dial at the same moment, so an attempt that has just started gets some time.
+    if (this.#attempts.size === 0) this.#attempt()
+    else this.#attemptAfter(parallelAttemptMs / 4)
+  }
+
+  /**
+   * The peer has told its address. A working connection stays, because the known address may work better in this
+   * network.
+   */
+  announced(address: string): void {
+    this.#announced = address === this.#address ? null : address
+  }
+
+  /** The peer has answered at this address. Dials it there now, unless a connection works. */
+  dialAt(address: string): void {
+    this.announced(address)
+    this.#isAnnouncedNext = true
+    if (this.#events.isWanted()) this.dial()
+  }
+
+  moveTo(address: string): void {
+    if (address === this.#address) return
+    this.#address = address
+    this.#announced = null
+    if (this.#link !== null && this.#linkAddress === address) return
+    this.#failures = 0
+    const isDialling = this.#link !== null || this.#next !== null
+    this.#cancelAttempts()
+    this.#closeLinks()
+    if (isDialling && this.#events.isWanted()) this.dial()
+  }
+
+  send(message: PeerMessage): void {
+    const { maxFrameBytes } = this.#limits
+    if (this.#writer === null) return
+    for (const part of splitMessage(message, maxFrameBytes - maxHeaderBytes - prefixBytes)) {
+      const encoded = encodeMessage(part)
+      if (encoded.sizeBytes > maxFrameBytes)
+        throw new Error(
+          `Cannot send ${message.type} of ${encoded.sizeBytes} bytes: a frame has at most ${maxFrameBytes} bytes`,
+        )
+      this.#writer.push(encoded)
+    }
+    this.#awaitsAnswer = true
+  }
+
+  /** Messages sent before this call still leave if the peer reads them promptly. */
+  close(): void {
+    this.#closed = true
+    this.#cancelAttempts()
+    this.#closeLinks()
+  }
+
+  #attempt(): void {
+    this.#attemptAfter(parallelAttemptMs)
+    if (this.#attempts.size >= maxAttempts) return
+    const text = this.#isAnnouncedNext ? (this.#announced ?? this.#address) : this.#address
+    this.#isAnnouncedNext = !this.#isAnnouncedNext
+    const address = parseAddress(text, 1)
+    if (address === null) {
+      this.#journal.invalidAddress(text)
+      return
+    }
+    const { lookup, rpcTimeoutMs } = this.#settings
+    const target = { ...address, noDelay: true, lookup }
+    const socket = this.#opener.open(target, () => socket.write(frameBytes(encodeHello(this.#events.hello(socket)))))
+    const link: Link = new Link(socket, this.#settings, rpcTimeoutMs, {
+      greeted: (greeting) => this.#greeted(link, text, greeting),
+      frame: (fields) => {
+        if (fields.type !== controlTypes.pong)
+          throw new ProtocolError(`a header of type ${fields.type} came, but only answers to pings may come`)
+        this.#answered(link)
+      },
+      tick: (silentTicks) => this.#tick(link, silentTicks),
+      closed: (end) => this.#ended(link, text, end),
+    })
+    this.#attempts.add(link)
+    link.expectWithin(
+      Math.min(connectTimeoutMs, rpcTimeoutMs),
+      `${formatAddress(address)} did not accept the connection`,
+    )
+    socket.once('connect', () => {
+      link.expectWithin(rpcTimeoutMs, 'it accepted the connection but did not answer the greeting')
+    })
+  }
+
+  #attemptAfter(delayMs: number): void {
+    if (this.#next !== null) clearTimeout(this.#next)
+    this.#next = setTimeout(() => {
+      this.#next = null
+      if (!this.isWorking && this.#events.isWanted()) this.#attempt()
+    }, delayMs).unref()
+  }
+
+  #cancelAttempts(): void {
+    if (this.#next !== null) clearTimeout(this.#next)
+    this.#next = null
+    const attempts = [...this.#attempts]
+    this.#attempts.clear()
+    for (const link of attempts) link.closeGracefully()
+  }
+
+  #closeLinks(): void {
+    this.#writer?.flush()
+    this.#writer?.stop()
+    this.#writer = null
+    const links = [...this.#replaced, ...(this.#link === null ? [] : [this.#link])]
+    this.#replaced.clear()
+    this.#link = null
+    for (const link of links) link.closeGracefully()
+  }
+
+  #greeted(link: Link, address: string, greeting: Greeting): void {
+    const refusal = this.#judge(greeting)
+    if (refusal !== null) link.refuse(refusal)
+    else if (greeting.type === 'hello') void this.#checkLostData(link, address, greeting.hello)
+    else if (greeting.type === 'refused') link.end({ cause: 'refusedByPeer', ...greeting.refusal })
+    else throw new ProtocolError('it did not answer the greeting')
+  }
+
+  #judge(greeting: Greeting): Refusal | null {
+    if (greeting.type === 'otherVersion') return refuseVersion(greeting.versions)
+    if (greeting.type === 'hello') return judgeAnswer(this.#settings.identity, greeting.hello, this.#id, this.#channel)
+    return null
+  }
+
+  async #checkLostData(link: Link, address: string, hello: Hello): Promise<void> {
+    const lostData = await link.awaitCheck(this.#events.judge(hello))
+    if (link.ended) return
+    if (lostData !== null) link.refuse(refuseLostData(lostData, this.#events.hello(link.socket).standing))
+    else this.#established(link, address, hello)
+  }
+
+  #established(link: Link, address: string, hello: Hello): void {
+    this.#attempts.delete(link)
+    this.#cancelAttempts()
+    if (this.#link !== null) this.#replaced.add(this.#link)
+    this.#writer?.end()
+    link.establish(this.#limits.maxFrameBytes)
+    this.#link = link
+    this.#linkAddress = address
+    this.#isAnnouncedNext = address === this.#announced
+    this.#upSinceMs = performance.now()
+    this.#writer = new SocketWriter(link.socket, this.#limits, {
+      progress: () => {
+        link.signOfLife()
+        if (link === this.#link) this.#unansweredTicks = 0
+      },
+      dropped: () => this.#journal.queueFull(this.#address),
+    })
+    this.#answered(link)
+    // The ping tells the peer which connection this node uses.
+    this.ping()
+    this.#journal.connected(address)
+    this.#events.up(hello, address, link.version)
+  }
+
+  #answered(link: Link): void {
+    if (link !== this.#link) return
+    this.#awaitsAnswer = false
+    this.#unansweredTicks = 0
+    // The connection was not stalled, or has recovered.
+    this.#cancelAttempts()
+  }
+
+  #tick(link: Link, silentTicks: number): void {
+    if (link !== this.#link) return
+    if (this.#awaitsAnswer) this.#unansweredTicks++
+    else if (silentTicks >= ticksIn(this.#settings.rpcTimeoutMs / 3, this.#settings)) this.ping()
+    if (!this.isWorking && this.#next === null && this.#events.isWanted()) this.#attempt()
+  }
+
+  /** Also tells the peer whether this node wants it. */
+  ping(): void {
+    this.#writer?.pushUrgent(this.#events.isCallingBack() ? pingOfCallBack : ping)
+    this.#awaitsAnswer = true
+  }
+
+  #ended(link: Link, address: string, end: LinkEnd): void {
+    if (link === this.#link) {
+      this.#link = null
+      this.#writer?.stop()
+      this.#writer = null
+      this.#failures = performance.now() - this.#upSinceMs < provenMs ? this.#failures + 1 : 0
+    } else if (this.#attempts.delete(link)) this.#failures++
+    else {
+      this.#replaced.delete(link)
+      return
+    }
+    if (end.cause === 'refusedByPeer' && end.code === waiting) this.#founds(end)
+    else if (end.cause === 'refusedByPeer' || end.cause === 'refusedByUs' || end.cause === 'garbage')
+      this.#refused(address, end)
+    else this.#lost(link, address, end)
+    if (link.wasEstablished || end.code === 'ECONNREFUSED') this.#events.down()
+    if (end.cause !== 'refusedByPeer') return
+    if (end.standing !== undefined) this.#events.accusedOfLostData(end.standing, end.sentence)
+    if (end.committedIndex !== undefined) this.#events.notAMember(end.committedIndex, end.code === departedCode)
+  }
+
+  /** The peer is about to found or join the cluster. It logs what it waits for, so this node only tries again soon. */
+  #founds({ sentence }: LinkEnd): void {
+    this.#events.refused(sentence, true)
+    if (!this.#closed) this.#attemptAfter(backoffMs(this.#failures, this.#settings.random))
+  }
+
+  #refused(address: string, end: LinkEnd): void {
+    const sentence = this.#journal.refused(address, end)
+    if (end.cause !== 'garbage') this.#events.refused(sentence)
+    if (!this.#closed) this.#attemptAfter(refusedBackoffMs(this.#settings.random))
+  }
+
+  #lost(link: Link, address: string, end: LinkEnd): void {
+    // While a stalled connection exists, failed attempts are not logged, only its end. The consensus link logs a peer
+    // that is gone.
+    const isNews = link.wasEstablished || address === this.#address
+    if (isNews && this.#link === null && this.#events.isWanted()) this.#journal.lost(address, link.wasEstablished, end)
+    if (isCredentialError(end.code)) this.#events.refused(`${this.#id} at ${address} is not trusted: ${end.sentence}`)
+    if (!this.#closed && this.#attempts.size === 0) this.#attemptAfter(backoffMs(this.#failures, this.#settings.random))
+  }
+}

@@ -1,0 +1,223 @@
+// One connection, dialled or accepted. A greeting comes first, then the check of the peer, then frames. A link without
+// traffic is closed. A link ends exactly once, for one reason. It reports nothing after its end, even if a chunk has
+// more frames.
+
+import type { Socket } from 'node:net'
+import { messageOf } from '../../errors.ts'
+import type { Standing } from '../../node/ports.ts'
+import { decodeGreeting, type Greeting } from '../handshake/greeting.ts'
+import { encodeRefusal, maxHandshakeBytes, type Refusal } from '../handshake/handshake.ts'
+import { describeError } from '../handshake/security.ts'
+import type { Settings } from '../settings.ts'
+import { type Frame, FrameParser, frameBytes, ProtocolError } from '../wire/frames.ts'
+import { type Fields, unpackHeader } from '../wire/header.ts'
+
+export interface LinkEnd {
+  readonly cause: 'closed' | 'error' | 'late' | 'silent' | 'garbage' | 'refusedByPeer' | 'refusedByUs' | 'own'
+  /** Code of the system error or of the refusal. */
+  readonly code: string | null
+  readonly sentence: string
+  /** See Refusal. */
+  readonly standing?: Standing
+  readonly committedIndex?: number
+}
+
+export interface LinkHandlers {
+  /** Called once. Answer with `establish`, `refuse` or `end`, now or later. */
+  greeted(greeting: Greeting): void
+  /** Called only after `establish`. The fields and the body are not validated yet. */
+  frame(fields: Fields, body: Uint8Array): void
+  /**
+   * Called several times a second while established. `silentTicks` is 0 when something has arrived since the last tick.
+   */
+  tick(silentTicks: number): void
+  /** Called once, when the socket is closed. */
+  closed(end: LinkEnd): void
+}
+
+const closeTimeoutMs = 500
+
+/** Number of ticks in this duration. */
+export function ticksIn(durationMs: number, settings: Settings): number {
+  return Math.round(durationMs / settings.ticker.intervalMs)
+}
+
+export class Link {
+  readonly socket: Socket
+  readonly #settings: Settings
+  readonly #handlers: LinkHandlers
+  readonly #maxSilentMs: number
+  readonly #parser: FrameParser
+  #phase: 'greeting' | 'judging' | 'established' | 'ended' = 'greeting'
+  #wasEstablished = false
+  #version = 0
+  #end: LinkEnd | null = null
+  #deadline: NodeJS.Timeout | null = null
+  #stopTicks: (() => void) | null = null
+  /** Whether anything has arrived since the last tick. */
+  #hasHeard = false
+  /**
+   * Silence is counted in ticks, not in time. Otherwise a process that was paused would take its own pause for the
+   * peer's silence.
+   */
+  #silentTicks = 0
+
+  constructor(socket: Socket, settings: Settings, maxSilentMs: number, handlers: LinkHandlers) {
+    this.socket = socket
+    this.#settings = settings
+    this.#handlers = handlers
+    this.#maxSilentMs = maxSilentMs
+    this.#parser = new FrameParser(maxHandshakeBytes, (header, body) => this.#frame(header, body))
+    settings.track(socket)
+    socket.on('data', (chunk) => this.#read(chunk))
+    socket.on('end', () => this.end({ cause: 'closed', code: null, sentence: 'the other end closed it' }))
+    socket.on('error', (error: NodeJS.ErrnoException) => {
+      this.end({ cause: 'error', code: error.code ?? null, sentence: describeError(error) })
+    })
+    socket.on('close', () => this.#closed())
+  }
+
+  get ended(): boolean {
+    return this.#phase === 'ended'
+  }
+
+  get wasEstablished(): boolean {
+    return this.#wasEstablished
+  }
+
+  /** Protocol version of everything after the greetings. */
+  get version(): number {
+    return this.#version
+  }
+
+  /** Ends the link unless the next step comes in time. Replaces the previous deadline. */
+  expectWithin(timeoutMs: number, what: string): void {
+    if (this.#deadline !== null) clearTimeout(this.#deadline)
+    const sentence = `${what} within ${timeoutMs} ms`
+    // After a busy or paused event loop, timers run before sockets are read. The step may have come long ago.
+    const deadline = setTimeout(() => {
+      setImmediate(() => {
+        if (this.#deadline === deadline) this.end({ cause: 'late', code: null, sentence })
+      })
+    }, timeoutMs).unref()
+    this.#deadline = deadline
+  }
+
+  /**
+   * Waits for the check of the peer, and resolves to the data that it has lost, or to null. Ends the link when the
+   * check fails or takes too long.
+   */
+  async awaitCheck(verdict: Promise<string | null>): Promise<string | null> {
+    this.expectWithin(this.#settings.rpcTimeoutMs, 'this node could not check what it remembers of the peer')
+    try {
+      return await verdict
+    } catch (error) {
+      const sentence = `this node cannot store what it learned about the peer: ${messageOf(error)}`
+      this.end({ cause: 'error', code: null, sentence })
+      return null
+    }
+  }
+
+  /** Call it when the other end has passed all checks. Frames may arrive from now on. */
+  establish(maxFrameBytes: number): void {
+    if (this.#phase !== 'judging') throw new Error(`A link was established while ${this.#phase}`)
+    this.#phase = 'established'
+    this.#wasEstablished = true
+    this.#parser.limit(maxFrameBytes)
+    this.#stopTimers()
+    this.#stopTicks = this.#settings.ticker.add(() => this.#tick())
+  }
+
+  signOfLife(): void {
+    this.#hasHeard = true
+  }
+
+  /** Sends the reason to the other end, then closes. */
+  refuse(refusal: Refusal): void {
+    const { code, sentence } = refusal
+    this.#sayLast(encodeRefusal(refusal), { cause: 'refusedByUs', code, sentence })
+  }
+
+  /** Sends the only frame of this link, then closes. */
+  answer(frame: Frame): void {
+    this.#sayLast(frame, { cause: 'own', code: null, sentence: 'answered' })
+  }
+
+  /** Closes after written frames have left, or after half a second. */
+  closeGracefully(): void {
+    if (!this.#finish({ cause: 'own', code: null, sentence: 'closed here' })) return
+    if (!this.#wasEstablished) {
+      this.socket.destroy()
+      return
+    }
+    this.socket.destroySoon()
+    this.#destroyLater()
+  }
+
+  end(end: LinkEnd): void {
+    if (this.#finish(end)) this.socket.destroy()
+  }
+
+  #sayLast(frame: Frame, end: LinkEnd): void {
+    if (!this.#finish(end)) return
+    this.socket.end(frameBytes(frame))
+    this.#destroyLater()
+  }
+
+  #finish(end: LinkEnd): boolean {
+    if (this.#phase === 'ended') return false
+    this.#phase = 'ended'
+    this.#end = end
+    this.#parser.stop()
+    this.#stopTimers()
+    return true
+  }
+
+  #destroyLater(): void {
+    this.#deadline = setTimeout(() => this.socket.destroy(), closeTimeoutMs)
+  }
+
+  #closed(): void {
+    this.#finish({ cause: 'closed', code: null, sentence: 'the connection was closed' })
+    this.#stopTimers()
+    if (this.#end !== null) this.#handlers.closed(this.#end)
+  }
+
+  #read(chunk: Buffer): void {
+    if (this.#phase === 'established') this.#hasHeard = true
+    try {
+      this.#parser.push(chunk)
+    } catch (error) {
+      // Any other error is a bug in the code that handled the message.
+      if (!(error instanceof ProtocolError)) throw error
+      this.end({ cause: 'garbage', code: null, sentence: error.message })
+    }
+  }
+
+  #frame(header: Uint8Array, body: Uint8Array): void {
+    const fields = unpackHeader(header)
+    if (this.#phase === 'established') {
+      this.#handlers.frame(fields, body)
+      return
+    }
+    if (this.#phase === 'judging') throw new ProtocolError('a second frame came before the greeting was answered')
+    this.#phase = 'judging'
+    const greeting = decodeGreeting(fields, body)
+    if (greeting.type === 'hello') this.#version = greeting.version
+    this.#handlers.greeted(greeting)
+  }
+
+  #tick(): void {
+    this.#silentTicks = this.#hasHeard ? 0 : this.#silentTicks + 1
+    this.#hasHeard = false
+    if (this.#silentTicks < ticksIn(this.#maxSilentMs, this.#settings)) this.#handlers.tick(this.#silentTicks)
+    else this.end({ cause: 'silent', code: null, sentence: `nothing was heard for ${this.#maxSilentMs} ms` })
+  }
+
+  #stopTimers(): void {
+    if (this.#deadline !== null) clearTimeout(this.#deadline)
+    this.#stopTicks?.()
+    this.#deadline = null
+    this.#stopTicks = null
+  }
+}

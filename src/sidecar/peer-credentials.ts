@@ -1,0 +1,117 @@
+// Reads the credentials that prove this node's membership. It reads them again while the node runs, so that new files
+// need no restart.
+
+import { X509Certificate } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { createSecureContext } from 'node:tls'
+import { isDeepStrictEqual } from 'node:util'
+import { type PeerCredentialSource, parsePeerSecrets } from '../config/config.ts'
+import { exitCodes, FatalError, messageOf } from '../errors.ts'
+import { type Credentials, isCertificateOf } from '../peers/handshake/security.ts'
+import type { Logger } from '../telemetry/logger.ts'
+
+/** Interval at which the files are read again. */
+const rereadMs = 10_000
+
+/** Rejects with FatalError `configuration` when the files cannot be used. */
+export async function readCredentials(source: PeerCredentialSource, nodeId: string): Promise<Credentials> {
+  if (source.kind === 'secret') {
+    const { file } = source
+    const secrets = file === null ? source.secrets : parsePeerSecrets(await read('PEER_SECRET_FILE', file))
+    if (secrets !== null) return { kind: 'secret', secrets }
+    throw unusable('PEER_SECRET_FILE', file, 'it does not hold one or two secrets as `raft-sidecar secret` prints them')
+  }
+  const [certificate, key, authority] = await Promise.all([
+    read('TLS_CERT', source.certificateFile),
+    read('TLS_KEY', source.keyFile),
+    read('TLS_CA', source.authorityFile),
+  ])
+  // Without a readable authority, Node would trust every public certificate authority.
+  check('TLS_CA', source.authorityFile, () => new X509Certificate(wholePem(authority)))
+  const own = check('TLS_CERT', source.certificateFile, () => new X509Certificate(wholePem(certificate)))
+  check('TLS_KEY', source.keyFile, () => createSecureContext({ cert: certificate, key, ca: authority }))
+  if (!isCertificateOf(own, nodeId))
+    throw unusable('TLS_CERT', source.certificateFile, `its DNS name is not the NODE_ID ${nodeId}`)
+  return { kind: 'certificate', certificate, key, authority }
+}
+
+/** Reads the files again at each call of `renew`. */
+export class CredentialFiles {
+  readonly #source: PeerCredentialSource
+  readonly #nodeId: string
+  readonly #logger: Pick<Logger, 'info' | 'warn'>
+  #used: Credentials
+  #problem = ''
+  #isReading = false
+
+  /** `used` are the credentials that the node has now. */
+  constructor(source: PeerCredentialSource, nodeId: string, used: Credentials, logger: Pick<Logger, 'info' | 'warn'>) {
+    this.#source = source
+    this.#nodeId = nodeId
+    this.#used = used
+    this.#logger = logger
+  }
+
+  get used(): Credentials {
+    return this.#used
+  }
+
+  /** Calls `renew` regularly. The returned function ends this. */
+  follow(use: (credentials: Credentials) => void): () => void {
+    const timer = setInterval(() => void this.renew(use), rereadMs).unref()
+    return () => clearInterval(timer)
+  }
+
+  /**
+   * Passes the credentials to `use` if they have changed. Credentials that cannot be used are logged once, and change
+   * nothing.
+   */
+  async renew(use: (credentials: Credentials) => void): Promise<void> {
+    // Otherwise, reads would accumulate on a file system that does not answer.
+    if (this.#isReading) return
+    this.#isReading = true
+    try {
+      const credentials = await readCredentials(this.#source, this.#nodeId)
+      this.#problem = ''
+      if (isDeepStrictEqual(credentials, this.#used)) return
+      use(credentials)
+      this.#used = credentials
+      this.#logger.info({ event: 'credentials' }, 'New connections between peers use the new credentials')
+    } catch (error) {
+      const problem = messageOf(error)
+      if (problem !== this.#problem)
+        this.#logger.warn({ event: 'credentials' }, `The previous credentials stay in use: ${problem}`)
+      this.#problem = problem
+    } finally {
+      this.#isReading = false
+    }
+  }
+}
+
+async function read(name: string, path: string): Promise<string> {
+  try {
+    return await readFile(path, 'utf8')
+  } catch (error) {
+    throw unusable(name, path, error instanceof Error && 'code' in error ? String(error.code) : String(error))
+  }
+}
+
+function check<T>(name: string, path: string, parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    throw unusable(name, path, messageOf(error))
+  }
+}
+
+/** A file that is being written may end after its first certificate, so this compares the number of markers. */
+function wholePem(text: string): string {
+  const begins = text.match(/-----BEGIN /g)?.length ?? 0
+  const ends = text.match(/-----END [A-Z0-9 ]+-----/g)?.length ?? 0
+  if (begins === 0 || begins !== ends) throw new Error('it is not a complete PEM file')
+  return text
+}
+
+function unusable(name: string, path: string | null, reason: string): FatalError {
+  return new FatalError(exitCodes.configuration, `${name}=${JSON.stringify(path)} cannot be used: ${reason}`)
+}

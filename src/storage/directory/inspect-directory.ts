@@ -1,0 +1,200 @@
+// Inspects a data directory without changing it, and says what the next start would do. It decides with the same code
+// as the start. What it read is reported even if the start would refuse the directory.
+
+import { basename } from 'node:path'
+import type { Entry } from '../../raft/entry.ts'
+import { DamageError } from '../damage.ts'
+import { fileSize, type ReadOnlyDisk } from '../disk/disk.ts'
+import type { LogContents } from '../log/log-contents.ts'
+import { LogReader } from '../log/log-reader.ts'
+import type { DurableMark, ScannedLog, SegmentContents, TornTail } from '../log/recover-log.ts'
+import { tornTailOf } from '../log/recover-log.ts'
+import { segmentNumber } from '../log/segment.ts'
+import { readCursor } from '../small-files/cursor.ts'
+import { checkKnownPeers } from '../small-files/known-peers.ts'
+import type { MetafileContent } from '../small-files/metafile.ts'
+import { metafileFormat, metafileName } from '../small-files/metafile.ts'
+import type { SlotState } from '../small-files/slot-file.ts'
+import { slotStates } from '../small-files/slot-file.ts'
+import { snapshotsIn, verifyNamed } from '../snapshots/recover-snapshots.ts'
+import { SnapshotFileError, snapshotName } from '../snapshots/snapshot-file.ts'
+import { judgeDirectory, type Reading } from './judge-directory.ts'
+
+export interface Inspection {
+  readonly metafile: InspectedMetafile | null
+  /** In ascending order. */
+  readonly snapshots: readonly InspectedSnapshot[]
+  readonly segments: readonly InspectedSegment[]
+  /** The last position up to which the log is known to have been durable. Null when no batch names one. */
+  readonly mark: DurableMark | null
+  /** Range of the entries that were read, up to the damage if there is any. Null when none were read. */
+  readonly log: { readonly firstIndex: number; readonly lastIndex: number } | null
+  /** The log does not hold the last entry of the newest snapshot, so the next start replaces the log. */
+  readonly isLogSuperseded: boolean
+  readonly verdict: Verdict
+  /** Entries that were read, without those that were replaced. Ends where the readable log ends. */
+  entries(from: number, through: number): AsyncGenerator<Entry>
+}
+
+export interface InspectedMetafile {
+  readonly slots: readonly SlotState[]
+  readonly content: MetafileContent | null
+}
+
+export interface InspectedSnapshot {
+  readonly name: string
+  readonly index: number
+  readonly term: number
+  readonly sizeBytes: number
+  /** Null when every byte is what was written. */
+  readonly damage: { readonly offset: number | null; readonly problem: string } | null
+}
+
+/** A segment that was not read has no batches and no entries. */
+export interface InspectedSegment extends SegmentContents {
+  readonly name: string
+  readonly number: number
+  readonly sizeBytes: number
+  /** `unread`: the scan ended before this segment. `unused`: created in advance. */
+  readonly state: 'sound' | 'torn' | 'damaged' | 'unused' | 'unread'
+}
+
+export type Verdict =
+  | { readonly kind: 'sound' }
+  /** The directory has no node yet. The next start would create one. */
+  | { readonly kind: 'new' }
+  /** The next start cuts off the torn tail. Nothing is lost, because that write was never acknowledged. */
+  | { readonly kind: 'torn'; readonly tail: TornTail }
+  /** The next start refuses the directory. */
+  | { readonly kind: 'damaged'; readonly damage: DamageError }
+
+export interface InspectOptions {
+  readonly disk: ReadOnlyDisk
+  readonly directory: string
+  /** Another process writes to the directory, so what looks like damage may be a write in progress. */
+  readonly isHeld: boolean
+}
+
+const maxInspectionsWhileHeld = 3
+const readBytes = 1024 * 1024
+
+/** Rejects with the system's error when the disk cannot be read. */
+export async function inspectDirectory({ disk, directory, isHeld }: InspectOptions): Promise<Inspection> {
+  for (let look = 1; ; look++) {
+    const inspection = await inspect(disk, directory)
+    if (inspection.verdict.kind !== 'damaged' || !isHeld || look === maxInspectionsWhileHeld) return inspection
+  }
+}
+
+async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspection> {
+  const reading: Reading = { metafile: null, log: null }
+  let isLogSuperseded = false
+  let verdict: Verdict
+  try {
+    const judged = await judgeDirectory(disk, directory, reading)
+    // The node also opens these two files. Its results file is not checked, because the node can start without it.
+    await checkKnownPeers(disk, directory)
+    await readCursor(disk, directory)
+    isLogSuperseded = judged?.isLogSuperseded ?? false
+    const tail = tornTailOf(directory, judged?.scanned.torn ?? null)
+    if (judged === null) verdict = { kind: 'new' }
+    else verdict = tail === null ? { kind: 'sound' } : { kind: 'torn', tail }
+  } catch (error) {
+    if (!(error instanceof DamageError)) throw error
+    verdict = { kind: 'damaged', damage: error }
+  }
+  const { metafile, log } = reading
+  const contents = log?.contents ?? null
+  const base = contents?.base ?? null
+  return {
+    metafile: await inspectMetafile(disk, directory, metafile),
+    snapshots: await inspectSnapshots(disk, directory, metafile?.identity.cluster ?? null),
+    segments: await inspectSegments(disk, directory, log, verdict),
+    mark: log?.mark ?? null,
+    log: contents && base && { firstIndex: base.index + 1, lastIndex: contents.lastIndex },
+    isLogSuperseded,
+    verdict,
+    entries: (from, through) => entriesOf(disk, directory, contents, from, through),
+  }
+}
+
+async function inspectMetafile(
+  disk: ReadOnlyDisk,
+  directory: string,
+  content: MetafileContent | null,
+): Promise<InspectedMetafile | null> {
+  if (!(await disk.list(directory)).includes(metafileName)) return null
+  return { slots: await slotStates(disk, `${directory}/${metafileName}`, metafileFormat), content }
+}
+
+async function inspectSegments(
+  disk: ReadOnlyDisk,
+  directory: string,
+  log: ScannedLog | null,
+  verdict: Verdict,
+): Promise<InspectedSegment[]> {
+  const segments: InspectedSegment[] = []
+  for (const name of await disk.list(directory)) {
+    const number = segmentNumber(name)
+    if (number === null) continue
+    const path = `${directory}/${name}`
+    const read = log?.read.get(number)
+    const state = segmentState(path, read, verdict)
+    const contents = read ?? { batches: 0, usedBytes: 0, entries: null }
+    segments.push({ name, number, sizeBytes: await fileSize(disk, path), state, ...contents })
+  }
+  return segments
+}
+
+function segmentState(path: string, read: SegmentContents | undefined, verdict: Verdict): InspectedSegment['state'] {
+  if (verdict.kind === 'damaged') {
+    const { damage } = verdict
+    if (damage.path === path) return 'damaged'
+    // Names of segments sort by number.
+    if (segmentNumber(basename(damage.path)) !== null && path > damage.path) return 'unread'
+  }
+  if (verdict.kind === 'torn' && verdict.tail.file === path) return 'torn'
+  if (read === undefined) return 'unread'
+  return read.batches === 0 ? 'unused' : 'sound'
+}
+
+/** Inspects all snapshots, including those that the next start does not read. */
+async function inspectSnapshots(
+  disk: ReadOnlyDisk,
+  directory: string,
+  cluster: string | null,
+): Promise<InspectedSnapshot[]> {
+  const snapshots: InspectedSnapshot[] = []
+  for (const id of await snapshotsIn(disk, directory)) {
+    const name = snapshotName(id)
+    const sizeBytes = await fileSize(disk, `${directory}/${name}`)
+    const damage = await verifyNamed(disk, directory, cluster, id).then(
+      () => null,
+      (error: unknown) => {
+        if (error instanceof SnapshotFileError) return { offset: error.offset, problem: error.problem }
+        throw error
+      },
+    )
+    snapshots.push({ name, ...id, sizeBytes, damage })
+  }
+  return snapshots
+}
+
+/** Reads entries that a scan has found. Ends where the readable log ends. */
+export async function* entriesOf(
+  disk: ReadOnlyDisk,
+  directory: string,
+  contents: LogContents | null,
+  from: number,
+  through: number,
+): AsyncGenerator<Entry> {
+  if (contents === null || contents.base === null) return
+  const reader = new LogReader(disk, directory, contents.index)
+  const last = Math.min(through, contents.lastIndex)
+  for (let next = Math.max(from, contents.base.index + 1); next <= last; ) {
+    const entries = await reader.read(next, last, readBytes)
+    if (entries.length === 0) return
+    yield* entries
+    next += entries.length
+  }
+}

@@ -1,0 +1,101 @@
+// Decides whether a data directory can be trusted, without changing it. A start and the offline commands use the same
+// code, so the commands say what a start will do. Every function here throws FatalError (dataError) to refuse the
+// directory.
+
+import { misplaced } from '../damage.ts'
+import type { ReadOnlyDisk } from '../disk/disk.ts'
+import type { ScannedLog } from '../log/recover-log.ts'
+import { findLog, isLogUnused, readLog } from '../log/recover-log.ts'
+import type { LogIdentity } from '../log/segment.ts'
+import { logIdentity } from '../log/segment.ts'
+import type { MetafileContent } from '../small-files/metafile.ts'
+import { metafileName, readMetafile } from '../small-files/metafile.ts'
+import { newcomerName } from '../small-files/newcomer-file.ts'
+import type { RecoveredSnapshots } from '../snapshots/recover-snapshots.ts'
+import { isLogCurrent, recoverSnapshots } from '../snapshots/recover-snapshots.ts'
+import { snapshotId } from '../snapshots/snapshot-file.ts'
+
+/** Name of the file that marks an incomplete directory of a restore. A restore creates it first and removes it last. */
+export const restoringName = 'restoring'
+
+export interface JudgedDirectory {
+  readonly scanned: ScannedLog
+  readonly snapshots: RecoveredSnapshots
+  /** The log does not hold the last entry of the newest snapshot, so it must begin again after the snapshot. */
+  readonly isLogSuperseded: boolean
+  readonly logIdentity: LogIdentity
+}
+
+/** What was read of a directory, even if it was refused then. */
+export interface Reading {
+  metafile: MetafileContent | null
+  log: ScannedLog | null
+}
+
+/** For a process that only reads. Null when the directory has no node yet. */
+export async function judgeDirectory(
+  disk: ReadOnlyDisk,
+  directory: string,
+  reading: Reading,
+): Promise<JudgedDirectory | null> {
+  const names = await disk.list(directory)
+  refuseHalfRestored(directory, names)
+  if (!names.includes(metafileName)) {
+    await refuseWithoutMetafile(disk, directory, names)
+    return null
+  }
+  reading.metafile = await readMetafile(disk, directory)
+  return judge(disk, directory, reading.metafile, reading)
+}
+
+/** Judges everything except the metafile, which the rest must match. */
+export async function judge(
+  disk: ReadOnlyDisk,
+  directory: string,
+  { identity, hardState }: MetafileContent,
+  reading: Pick<Reading, 'log'> = { log: null },
+): Promise<JudgedDirectory> {
+  const { cluster, incarnation } = identity
+  const logOf = logIdentity(cluster, incarnation)
+  const scanned = await findLog(disk, directory)
+  reading.log = scanned
+  await readLog(disk, directory, logOf, scanned)
+  const snapshots = await recoverSnapshots(disk, directory, cluster, scanned.contents)
+  const newest = snapshots.newest?.file.lastIncluded ?? null
+  const term = Math.max(scanned.contents.lastTerm, newest?.term ?? 0)
+  if (term > hardState.currentTerm) {
+    throw misplaced(
+      `${directory}/${metafileName}`,
+      `Its term is ${hardState.currentTerm}, but the log and the snapshots reach term ${term}: it is older than they are.`,
+    )
+  }
+  const isLogSuperseded = !isLogCurrent(directory, scanned, newest)
+  return { scanned, snapshots, isLogSuperseded, logIdentity: logOf }
+}
+
+/** An interrupted restore may have left any files. */
+export function refuseHalfRestored(directory: string, names: readonly string[]): void {
+  if (!names.includes(restoringName)) return
+  throw misplaced(
+    `${directory}/${restoringName}`,
+    'It marks a `restore` or `recover` that is in progress or was interrupted.',
+    'Run the same command again, or move the directory away.',
+  )
+}
+
+/**
+ * Without a metafile, there must be no data yet that a node may have acknowledged. During a first start, there may be a
+ * snapshot that holds nothing.
+ */
+export async function refuseWithoutMetafile(
+  disk: ReadOnlyDisk,
+  directory: string,
+  names: readonly string[],
+): Promise<void> {
+  const isFirstStart = names.includes(newcomerName)
+  if ((await isLogUnused(disk, directory)) && (isFirstStart || names.every((name) => snapshotId(name) === null))) return
+  throw misplaced(
+    `${directory}/${metafileName}`,
+    'It is missing, but there is a log or a snapshot: this node would forget its votes.',
+  )
+}

@@ -1,0 +1,250 @@
+// Opens a data directory, or founds it. The first segment of the log is created before the metafile, and each appears
+// complete or not at all. So a directory without a metafile, whose log was never written, was not founded yet. The log
+// is changed only after everything has been checked. A cluster may begin at a high index (founding/beginning.ts). Each
+// directory then begins with the same snapshot, which holds nothing. The new run is counted last, because a process
+// that only reads or restores is not a run.
+
+import { exitCodes, FatalError, messageOf } from '../../errors.ts'
+import type { Beginning, Run, SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
+import { type Configuration, nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import type { Recovered } from '../../raft/work.ts'
+import type { Disk } from '../disk/disk.ts'
+import { createDurably, isDiskFull, temporaryEnding, withFile } from '../disk/disk.ts'
+import { foundingDigest } from '../founding-digest.ts'
+import { settleLog } from '../log/recover-log.ts'
+import type { LogIdentity } from '../log/segment.ts'
+import { encodeSegmentHeader, logIdentity, segmentName, segmentNumber } from '../log/segment.ts'
+import { cursorName } from '../small-files/cursor.ts'
+import type { Identity, MetafileContent } from '../small-files/metafile.ts'
+import { Metafile, metafileName } from '../small-files/metafile.ts'
+import { newcomerFiles } from '../small-files/newcomer-file.ts'
+import { resultsName } from '../small-files/results-file.ts'
+import { SnapshotEncoder, snapshotId, snapshotName } from '../snapshots/snapshot-file.ts'
+import { isIncomingName, writeSnapshot } from '../snapshots/snapshot-store.ts'
+import {
+  type JudgedDirectory,
+  judge,
+  refuseHalfRestored,
+  refuseWithoutMetafile,
+  restoringName,
+} from './judge-directory.ts'
+
+/** Identity that this node should have. An existing directory keeps its own, and a contradiction is refused. */
+export interface WantedIdentity {
+  readonly cluster: string
+  /** The id in a new directory. The id in an existing directory only has to have the same name. */
+  readonly nodeId: NodeId
+  /** 64 random bits in hexadecimal, used in a new directory. */
+  readonly newIncarnation: string
+  /** Used in a new directory. Null when the directory exists. */
+  readonly foundingConfiguration: Configuration | null
+  /** Used in a new directory whose cluster has other founding members, or existed before. */
+  readonly origin?: Pick<Identity, 'founders' | 'foundingDigest' | 'joinedIndex'> & Partial<Pick<Identity, 'after'>>
+  /** The state before the first command, for a new directory whose log begins after `origin.after`. */
+  readonly emptyState?: Pick<StoredSnapshot, 'store' | 'application'>
+}
+
+export interface DirectoryOptions {
+  readonly disk: Disk
+  readonly directory: string
+  readonly identity: WantedIdentity
+  /** 64 random bits in hexadecimal, drawn for this process. */
+  readonly newRunId: string
+  /** How long this process promises not to vote (raft/lease.ts). Default: 0, without LEASE_READS. */
+  readonly leaseMs?: number
+  /** Size of a log segment. A start reads one segment at a time into memory. */
+  readonly segmentBytes: number
+}
+
+/** With `isLogSuperseded`, `recovered` begins after the newest snapshot already. */
+export interface OpenedDirectory extends JudgedDirectory {
+  readonly metafile: Metafile
+  readonly recovered: Recovered
+  readonly run: Run
+  readonly promisedMs: number | null
+  readonly isNew: boolean
+}
+
+export async function openDirectory(options: DirectoryOptions): Promise<OpenedDirectory> {
+  const { disk, directory } = options
+  await disk.makeDirectory(directory)
+  const names = await disk.list(directory)
+  refuseHalfRestored(directory, names)
+  for (const name of names)
+    if (name.endsWith(temporaryEnding) && isRemains(name)) await disk.remove(`${directory}/${name}`)
+  const isNew = !names.includes(metafileName)
+  const metafile = isNew
+    ? await found(options).catch((error) => refuseOnFullDisk(options, error))
+    : await Metafile.open(disk, directory)
+  for (const name of newcomerFiles) if (names.includes(name)) await disk.remove(`${directory}/${name}`)
+  const { content } = metafile
+  checkIdentity(options, content.identity)
+  const judged = await judge(disk, directory, content)
+  await settleLog(disk, directory, judged.scanned)
+  const recovered = recover(content, judged)
+  const { promisedMs } = content
+  const run = await metafile.beginRun(options.newRunId, options.leaseMs ?? 0)
+  return { ...judged, metafile, recovered, run, promisedMs, isNew }
+}
+
+/** Whether the directory belongs to a node. Such a node knows the cluster's members. */
+export async function isFounded(disk: Disk, directory: string): Promise<boolean> {
+  return (await disk.list(directory)).includes(metafileName)
+}
+
+async function found(options: DirectoryOptions): Promise<Metafile> {
+  const { disk, directory, segmentBytes } = options
+  await refuseWithoutMetafile(disk, directory, await disk.list(directory))
+  const { cluster, nodeId, newIncarnation: incarnation, origin, emptyState } = options.identity
+  const foundingConfiguration = options.identity.foundingConfiguration ?? { members: [] }
+  const alone = { founders: {}, foundingDigest: foundingDigest(foundingConfiguration), joinedIndex: 0 }
+  const identity: Identity = {
+    ...{ cluster, nodeId, incarnation, foundingConfiguration, restoredFrom: null, after: { index: 0, term: 0 } },
+    ...(origin ?? alone),
+  }
+  await createFirstSegment(disk, directory, logIdentity(cluster, incarnation), segmentBytes)
+  // An interrupted start may have left the snapshot of another founding.
+  for (const name of await disk.list(directory))
+    if (snapshotId(name) !== null) await disk.remove(`${directory}/${name}`)
+  const beginning = beginningOf(identity)
+  if (beginning.index === 0 || !beginning.isEmpty || emptyState === undefined)
+    return Metafile.create(disk, directory, identity)
+  const { index, term } = identity.after
+  const configuration = { index, configuration: foundingConfiguration }
+  const metadata = { lastIncluded: identity.after, timestampMs: 0, clusterTimeMs: 0, configuration }
+  await createSnapshot(disk, directory, cluster, metadata, emptyState)
+  return Metafile.create(disk, directory, identity, term)
+}
+
+export function beginningOf({ founders, after: { index } }: Identity): Beginning {
+  return { index, isEmpty: index === 0 || Object.keys(founders).length > 0 }
+}
+
+/** Whether this is the snapshot with which the log of a founded cluster begins. */
+export function holdsNothing(identity: Identity, snapshot: SnapshotFile | null): boolean {
+  const { index, isEmpty } = beginningOf(identity)
+  return isEmpty && snapshot?.lastIncluded.index === index
+}
+
+/** Creates the snapshot with which a new log begins. */
+export async function createSnapshot(
+  disk: Disk,
+  directory: string,
+  cluster: string,
+  metadata: SnapshotMetadata,
+  { store, application }: Pick<StoredSnapshot, 'store' | 'application'>,
+): Promise<SnapshotFile> {
+  const encoder = new SnapshotEncoder(cluster, metadata)
+  const parts = [store(), application()]
+  await createDurably(disk, directory, snapshotName(metadata.lastIncluded), (file) =>
+    writeSnapshot(file, encoder, parts),
+  )
+  return encoder.file
+}
+
+/** Takes most of the time of a founding. A node that waits for its cluster does it in advance. */
+export async function prepareLog(
+  disk: Disk,
+  directory: string,
+  { cluster, incarnation }: Pick<Identity, 'cluster' | 'incarnation'>,
+  segmentBytes: number,
+): Promise<void> {
+  await refuseWithoutMetafile(disk, directory, await disk.list(directory))
+  await createFirstSegment(disk, directory, logIdentity(cluster, incarnation), segmentBytes).catch((error) =>
+    refuseOnFullDisk({ directory, segmentBytes }, error),
+  )
+}
+
+/** The log must be unused. Does nothing when the segment exists. */
+export async function createFirstSegment(
+  disk: Disk,
+  directory: string,
+  log: LogIdentity,
+  segmentBytes: number,
+): Promise<void> {
+  const header = encodeSegmentHeader(log, 1)
+  const segments = (await disk.list(directory)).filter((name) => segmentNumber(name) !== null)
+  if (segments.length === 1 && (await beginsWith(disk, `${directory}/${segments[0]}`, header, segmentBytes))) return
+  for (const name of segments) await disk.remove(`${directory}/${name}`)
+  await createDurably(disk, directory, segmentName(1), async (file) => {
+    file.write(header, 0)
+    await file.zeroFill(header.length, segmentBytes)
+  })
+}
+
+function beginsWith(disk: Disk, path: string, header: Buffer, sizeBytes: number): Promise<boolean> {
+  return withFile(disk.open(path, 'read'), async (file) => {
+    const begin = Buffer.alloc(header.length)
+    await file.read(begin, 0)
+    return begin.equals(header) && (await file.size()) === sizeBytes
+  })
+}
+
+/** The new directory holds no node yet, so a later start begins again. */
+function refuseOnFullDisk(
+  { directory, segmentBytes }: Pick<DirectoryOptions, 'directory' | 'segmentBytes'>,
+  cause: unknown,
+): never {
+  if (!isDiskFull(cause)) throw cause
+  const need = `It needs about ${Math.ceil(segmentBytes / 2 ** 20)} MiB: free some disk space and start again.`
+  throw new FatalError(exitCodes.ioError, `Cannot create a node in ${directory}: ${messageOf(cause)}. ${need}`, {
+    cause,
+  })
+}
+
+/** Whether an interrupted start, stop or restore may have left this file, complete or with the temporary ending. */
+export function isRemains(name: string): boolean {
+  const finished = name.endsWith(temporaryEnding) ? name.slice(0, -temporaryEnding.length) : name
+  return (
+    [metafileName, cursorName, resultsName, restoringName].includes(finished) ||
+    segmentNumber(finished) !== null ||
+    snapshotId(finished) !== null ||
+    isIncomingName(name)
+  )
+}
+
+function checkIdentity({ directory, identity: wanted }: DirectoryOptions, stored: Identity): void {
+  for (const [what, mine, theirs] of [
+    ['cluster', wanted.cluster, stored.cluster],
+    ['node', nodeName(wanted.nodeId), nodeName(stored.nodeId)],
+  ]) {
+    if (mine === theirs) continue
+    throw new FatalError(
+      exitCodes.dataError,
+      `Cannot use the data directory ${directory} for ${what} ${mine}: it belongs to ${what} ${theirs}. Set the ${what} back to ${theirs}, or choose an empty directory.`,
+    )
+  }
+}
+
+export function recover(
+  { hardState, identity }: MetafileContent,
+  { snapshots, isLogSuperseded, scanned }: JudgedDirectory,
+): Recovered {
+  const snapshot = snapshots.newest?.metadata ?? null
+  const contents = isLogSuperseded ? null : scanned.contents
+  const founding = { index: 0, configuration: identity.foundingConfiguration }
+  const { lastIncluded, timestampMs, clusterTimeMs, configuration } = snapshot ?? {
+    lastIncluded: { index: 0, term: 0 },
+    timestampMs: 0,
+    clusterTimeMs: 0,
+    configuration: founding,
+  }
+  const base = contents?.base ?? lastIncluded
+  return {
+    hardState,
+    snapshot,
+    base,
+    termRuns: contents?.termRuns ?? [],
+    lastIndex: contents?.lastIndex ?? base.index,
+    lastTimes: {
+      timestampMs: Math.max(contents?.lastTimes.timestampMs ?? 0, timestampMs),
+      clusterTimeMs: Math.max(contents?.lastTimes.clusterTimeMs ?? 0, clusterTimeMs),
+    },
+    configurations: [
+      configuration,
+      ...(contents?.configurations.filter((one) => one.index > lastIncluded.index) ?? []),
+    ],
+  }
+}

@@ -1,0 +1,218 @@
+// Creates the data directory of a node that begins a new cluster with earlier data: a backup, or what one member has
+// left. A marker file exists until the directory is complete, and no node starts while it exists. The directory must be
+// empty, or have the marker of an interrupted attempt. Memory use does not grow with the state.
+
+import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf, StorageFullError } from '../../errors.ts'
+import type { SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
+import { type Configuration, memberId } from '../../raft/configuration.ts'
+import type { Entry, EntryId } from '../../raft/entry.ts'
+import { diskFailure } from '../damage.ts'
+import type { Disk, ReadOnlyDisk } from '../disk/disk.ts'
+import { createDurably, isDiskFull, temporaryEnding } from '../disk/disk.ts'
+import { Space } from '../disk/space.ts'
+import { foundingDigest } from '../founding-digest.ts'
+import { isCount } from '../little-endian.ts'
+import { Log, maxBatchBytes } from '../log/log.ts'
+import { findLog } from '../log/recover-log.ts'
+import { logIdentity } from '../log/segment.ts'
+import { Cursor } from '../small-files/cursor.ts'
+import { Metafile } from '../small-files/metafile.ts'
+import { newcomerFiles } from '../small-files/newcomer-file.ts'
+import type { VerifiedSnapshot } from '../snapshots/snapshot-file.ts'
+import { SnapshotFileError } from '../snapshots/snapshot-file.ts'
+import { verifySnapshot } from '../snapshots/stored-snapshot.ts'
+import { restoringName } from './judge-directory.ts'
+import { isLockName } from './lock-owner.ts'
+import { createFirstSegment, createSnapshot, isRemains } from './open-directory.ts'
+
+export interface CheckedBackup {
+  readonly path: string
+  readonly verified: VerifiedSnapshot
+}
+
+export interface RestoreOptions {
+  readonly disk: Disk
+  readonly directory: string
+  /** Identity of this node, which is the only member of the new cluster. */
+  readonly identity: {
+    readonly cluster: string
+    /** Its NODE_ID. */
+    readonly name: string
+    readonly peerAddress: string
+    /** 64 random bits in hexadecimal. */
+    readonly incarnation: string
+  }
+  readonly state: Pick<StoredSnapshot, 'metadata' | 'store' | 'application'>
+  /** The new log begins after this index, and the first leader has a later term. */
+  readonly after: EntryId
+  /** Entries that follow `after.index`, as they are in the new log. */
+  readonly entries: AsyncIterable<Entry>
+  /** Position of an application that does not report its own, or 0. */
+  readonly position: number
+  readonly segmentBytes: number
+  /** Throws when the directory may no longer be written. */
+  readonly mayGoOn: () => void
+}
+
+/** Verifies the whole backup. Rejects with InvalidSnapshotError when it is incomplete or damaged. */
+export async function checkBackup(disk: ReadOnlyDisk, path: string): Promise<CheckedBackup> {
+  try {
+    return { path, verified: await verifySnapshot(disk, path, null) }
+  } catch (error) {
+    if (!(error instanceof SnapshotFileError))
+      throw new FatalError(exitCodes.ioError, `Cannot read the backup ${path}: ${messageOf(error)}`, { cause: error })
+    const message = `Cannot restore ${path}: ${error.message} Nothing was changed; restore another backup.`
+    throw new InvalidSnapshotError(message, { cause: error })
+  }
+}
+
+/** Rejects with FatalError (dataError) unless the directory is empty or holds an interrupted restore. Only reads. */
+export async function refuseUsed(disk: ReadOnlyDisk, directory: string): Promise<void> {
+  const names = await namesIn(disk, directory)
+  const isInterrupted = names.includes(restoringName)
+  const used = names.filter((name) => !isHarmless(name) && !(isInterrupted && isRemains(name)))
+  if (used.length === 0) return
+  const some = used.length > 3 ? `${used.slice(0, 3).join(', ')} and ${used.length - 3} more` : used.join(', ')
+  throw new FatalError(
+    exitCodes.dataError,
+    `Cannot create a node in ${directory}: it holds ${some}. Nothing was changed; choose an empty directory.`,
+  )
+}
+
+/**
+ * Resolves with the snapshot that the node begins with, when the whole directory is durable. No other process may write
+ * to it meanwhile. Rejects with StorageFullError when the disk is full. After any failure, the restore may be repeated.
+ */
+export async function restoreDirectory(options: RestoreOptions): Promise<SnapshotFile> {
+  const { disk, directory, identity, after, mayGoOn } = options
+  await refuseUsed(disk, directory)
+  if (!isCount(after.index, 1) || !isCount(after.term, 1)) {
+    const message = `Cannot create a node in ${directory}: no index is left after ${after.index}, or no term after ${after.term}.`
+    throw new InvalidSnapshotError(message)
+  }
+  try {
+    await createDurably(disk, directory, restoringName, (file) => file.write(notice, 0))
+    await removeRemains(disk, directory)
+    const snapshot = await copyState(options)
+    mayGoOn()
+    await createLog(options, snapshot.lastIncluded)
+    mayGoOn()
+    await savePosition(options)
+    const { cluster, name, incarnation } = identity
+    const foundingConfiguration = aloneIn(identity)
+    const digest = foundingDigest(foundingConfiguration, snapshot)
+    const origin = { founders: {}, foundingDigest: digest, after, joinedIndex: 0 }
+    const own = { cluster, nodeId: memberId(name, incarnation), incarnation }
+    const created = { ...own, foundingConfiguration, ...origin, restoredFrom: snapshot }
+    const metafile = await Metafile.create(disk, directory, created, after.term)
+    await metafile.close()
+    await disk.remove(`${directory}/${restoringName}`)
+    await disk.syncDirectory(directory)
+    return snapshot
+  } catch (error) {
+    if (isDiskFull(error) || error instanceof StorageFullError) {
+      await removeRemains(disk, directory).catch(() => {})
+      const message = `Cannot create a node in ${directory}: the disk is full. Free some disk space, and try again.`
+      throw new StorageFullError(message, { cause: error })
+    }
+    throw diskFailure(`create a node in ${directory}`, error)
+  }
+}
+
+const notice = Buffer.from(
+  'A node is being created here from earlier data, or this was interrupted. If it was interrupted, run the same command again.\n',
+)
+
+function aloneIn({ name, incarnation, peerAddress }: RestoreOptions['identity']): Configuration {
+  return { members: [{ id: memberId(name, incarnation), peerAddress, role: 'voter' }] }
+}
+
+/** Copies the state, but with another index and another configuration. */
+function copyState({ disk, directory, state, after, identity, mayGoOn }: RestoreOptions): Promise<SnapshotFile> {
+  const { index } = after
+  // The entries keep their terms, so the entry before them does, too.
+  const lastIncluded = { index, term: state.metadata.lastIncluded.term }
+  const configuration = { index, configuration: aloneIn(identity) }
+  async function* whileAllowed(part: AsyncIterable<Uint8Array>) {
+    for await (const piece of part) {
+      mayGoOn()
+      yield piece
+    }
+  }
+  return createSnapshot(
+    disk,
+    directory,
+    identity.cluster,
+    { ...state.metadata, lastIncluded, configuration },
+    { store: () => whileAllowed(state.store()), application: () => whileAllowed(state.application()) },
+  )
+}
+
+/** Writes the entries after `base` with the log of a running node. */
+async function createLog(options: RestoreOptions, base: EntryId): Promise<void> {
+  const { disk, directory, identity, segmentBytes, entries, mayGoOn } = options
+  const logOf = logIdentity(identity.cluster, identity.incarnation)
+  await createFirstSegment(disk, directory, logOf, segmentBytes)
+  const ignore = () => {}
+  const noReserve = { reserveBytes: 0, besideBytes: 0, after: () => ignore, onSpace: ignore }
+  const space = await Space.open({ disk, directory, ...noReserve, onFailure: ignore })
+  // Otherwise the log would wait for space on a full disk.
+  await space.close()
+  const log = await Log.open(
+    { disk, reading: disk, space, directory, identity: logOf, segmentBytes, onFailure: ignore },
+    await findLog(disk, directory),
+  )
+  try {
+    log.forgetAll(base.index)
+    await log.beginAfter(base)
+    let batch: Entry[] = []
+    let batchBytes = 0
+    const append = async () => {
+      mayGoOn()
+      await log.append(batch, () => Number.POSITIVE_INFINITY)
+      batch = []
+      batchBytes = 0
+    }
+    for await (const entry of entries) {
+      batch.push(entry)
+      batchBytes += entry.record.length
+      if (batchBytes >= maxBatchBytes) await append()
+    }
+    await append()
+    await log.mark()
+  } finally {
+    await log.close()
+  }
+}
+
+async function savePosition({ disk, directory, position }: RestoreOptions): Promise<void> {
+  if (position === 0) return
+  const cursor = await Cursor.open(disk, directory)
+  await cursor.save(position)
+  await cursor.close()
+}
+
+/** Removes everything that a restore creates, except the marker file. */
+async function removeRemains(disk: Disk, directory: string): Promise<void> {
+  for (const name of await disk.list(directory)) {
+    if (isRemains(name) && name !== restoringName) await disk.remove(`${directory}/${name}`)
+  }
+  await disk.syncDirectory(directory)
+}
+
+/**
+ * Whether an unused directory may hold this file: the lock, and what a file system or a restore that had hardly begun
+ * leaves.
+ */
+function isHarmless(name: string): boolean {
+  return [...newcomerFiles, 'lost+found', restoringName + temporaryEnding].includes(name) || isLockName(name)
+}
+
+async function namesIn(disk: ReadOnlyDisk, directory: string): Promise<string[]> {
+  try {
+    return await disk.list(directory)
+  } catch (error) {
+    if (hasCode(error, 'ENOENT')) return []
+    throw diskFailure(`look into ${directory}`, error)
+  }
+}

@@ -1,0 +1,56 @@
+// Reads the data directory of one member of a cluster whose majority is lost. Changes nothing, and accepts only a
+// directory with which the node could start.
+
+import { exitCodes, FatalError, messageOf } from '../../errors.ts'
+import type { Entry } from '../../raft/entry.ts'
+import type { Recovered } from '../../raft/work.ts'
+import { misplaced } from '../damage.ts'
+import type { ReadOnlyDisk } from '../disk/disk.ts'
+import { readCursor } from '../small-files/cursor.ts'
+import { type Identity, metafileName } from '../small-files/metafile.ts'
+import { hasApplicationState, snapshotName, type VerifiedSnapshot } from '../snapshots/snapshot-file.ts'
+import { OpenSnapshot } from '../snapshots/stored-snapshot.ts'
+import { entriesOf } from './inspect-directory.ts'
+import { judgeDirectory, type Reading } from './judge-directory.ts'
+import { recover } from './open-directory.ts'
+
+export interface Survivor {
+  readonly identity: Identity
+  readonly recovered: Recovered
+  /** The newest snapshot, or null when there is none. The caller must close it. */
+  readonly snapshot: OpenSnapshot | null
+  readonly hasApplicationState: boolean
+  /** Position of an application that does not report its own, or 0. */
+  readonly position: number
+  /** All entries in the log after this index, committed or not. */
+  entriesAfter(index: number): AsyncGenerator<Entry>
+}
+
+/** Rejects with FatalError. */
+export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promise<Survivor> {
+  try {
+    const reading: Reading = { metafile: null, log: null }
+    const judged = await judgeDirectory(disk, directory, reading)
+    const { metafile } = reading
+    if (judged === null || metafile === null)
+      throw misplaced(`${directory}/${metafileName}`, 'It is missing.', 'Give the data directory of a member.')
+    const contents = judged.isLogSuperseded ? null : judged.scanned.contents
+    const { newest } = judged.snapshots
+    return {
+      identity: metafile.identity,
+      recovered: recover(metafile, judged),
+      snapshot: newest && (await open(disk, directory, newest)),
+      hasApplicationState: newest !== null && hasApplicationState(newest),
+      position: await readCursor(disk, directory),
+      entriesAfter: (index) => entriesOf(disk, directory, contents, index + 1, Number.MAX_SAFE_INTEGER),
+    }
+  } catch (error) {
+    if (error instanceof FatalError) throw error
+    const problem = `Cannot read the data directory ${directory}: ${messageOf(error)}`
+    throw new FatalError(exitCodes.ioError, problem, { cause: error })
+  }
+}
+
+function open(disk: ReadOnlyDisk, directory: string, verified: VerifiedSnapshot): Promise<OpenSnapshot> {
+  return OpenSnapshot.open(disk, `${directory}/${snapshotName(verified.file.lastIncluded)}`, verified)
+}

@@ -1,0 +1,187 @@
+// The real disk. In the storage, only this file and the directory lock import node:fs. It uses descriptors and
+// callbacks, because every append needs a sync, and a sync through FileHandle costs more.
+
+import {
+  chown,
+  close,
+  fdatasync,
+  fstat,
+  fsync,
+  mkdir,
+  open,
+  read,
+  readdir,
+  rename,
+  stat,
+  statfs,
+  unlink,
+  write,
+  writeSync,
+} from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { hasCode } from '../../errors.ts'
+import type { Disk, DiskFile, OpenMode } from './disk.ts'
+
+const flags: Readonly<Record<OpenMode, string>> = { read: 'r', update: 'r+', create: 'w+' }
+const zeros = Buffer.alloc(256 * 1024)
+
+/**
+ * Other parts of the process may use up its descriptors for a while. Idle connections are closed before this time has
+ * passed.
+ */
+const descriptorPatienceMs = 120_000
+const descriptorRetryMs = 50
+
+const tryToOpen = promisify(open)
+const closeFile = promisify(close)
+const makeDirectory = promisify(mkdir)
+const syncAll = promisify(fsync)
+const syncData = promisify(fdatasync)
+const statFile = promisify(fstat)
+const readSome = promisify(read)
+const writeSome = promisify(write)
+
+export const nodeDisk: Disk = {
+  async makeDirectory(path) {
+    const wanted = resolve(path)
+    if (await makeWithParents(wanted)) return
+    // A process may have created the directory and died before this sync. A parent that this process may not read is
+    // left to its owner.
+    await syncDirectory(dirname(wanted)).catch(unlessForbidden)
+  },
+  async list(directory) {
+    return (await promisify(readdir)(directory)).sort()
+  },
+  async open(path, mode) {
+    return new NodeFile(await openFile(path, flags[mode], 0o640))
+  },
+  rename: promisify(rename),
+  remove: promisify(unlink),
+  syncDirectory,
+  async room(directory) {
+    const { bavail, blocks, bsize } = await promisify(statfs)(directory)
+    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+  },
+}
+
+/**
+ * Gives the files to the owner of their directory. Under systemd, the service has its own user, and could not read what
+ * a command of root has written into its directory.
+ */
+export async function giveToOwner(directory: string): Promise<void> {
+  if (process.getuid?.() !== 0) return
+  const { uid, gid } = await promisify(stat)(directory)
+  for (const name of await nodeDisk.list(directory)) await promisify(chown)(`${directory}/${name}`, uid, gid)
+}
+
+/**
+ * Syncs the name of each parent before it creates the next directory. False when the directory existed. Node's
+ * recursive mkdir reports ENOENT on a full disk.
+ */
+async function makeWithParents(path: string): Promise<boolean> {
+  let isMade = await makeOne(path)
+  if (isMade === null) {
+    await makeWithParents(dirname(path))
+    isMade = await makeOne(path)
+    if (isMade === null)
+      throw Object.assign(new Error(`ENOENT: its parent is a broken link, mkdir '${path}'`), { code: 'ENOENT' })
+  }
+  if (isMade) await syncDirectory(dirname(path))
+  return isMade
+}
+
+/** False when the directory existed, null when its parent is missing. */
+async function makeOne(path: string): Promise<boolean | null> {
+  try {
+    await makeDirectory(path, { mode: 0o750 })
+    return true
+  } catch (error) {
+    if (hasCode(error, 'EEXIST')) return false
+    if (hasCode(error, 'ENOENT')) return null
+    throw error
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const descriptor = await openFile(path, 'r')
+  try {
+    await syncAll(descriptor)
+  } finally {
+    await closeFile(descriptor)
+  }
+}
+
+function unlessForbidden(error: NodeJS.ErrnoException): void {
+  if (error.code !== 'EACCES' && error.code !== 'EPERM') throw error
+}
+
+/** A lack of descriptors is not a disk failure, so it does not end the process immediately. */
+async function openFile(path: string, flags: string, mode?: number): Promise<number> {
+  for (let waitedMs = 0; ; waitedMs += descriptorRetryMs) {
+    try {
+      return await tryToOpen(path, flags, mode)
+    } catch (error) {
+      const isShort = hasCode(error, 'EMFILE') || hasCode(error, 'ENFILE')
+      if (!isShort || waitedMs >= descriptorPatienceMs) throw error
+    }
+    await new Promise((resolve) => setTimeout(resolve, descriptorRetryMs))
+  }
+}
+
+/** Error for a write that wrote nothing and did not say why. */
+function wroteNothing(done: number, bytes: number): Error {
+  return Object.assign(new Error(`ENOSPC: wrote ${done} of ${bytes} bytes, then the disk took no more`), {
+    code: 'ENOSPC',
+  })
+}
+
+// A write may be short. Then the next one continues, and its error says what was wrong. On a local disk, the kernel
+// neither interrupts (EINTR) nor postpones (EAGAIN) operations on regular files. On a network disk, libuv repeats
+// interrupted ones. Any that are left are fatal.
+class NodeFile implements DiskFile {
+  readonly #descriptor: number
+
+  constructor(descriptor: number) {
+    this.#descriptor = descriptor
+  }
+
+  async size(): Promise<number> {
+    return (await statFile(this.#descriptor)).size
+  }
+
+  async read(into: Uint8Array, position: number): Promise<number> {
+    let done = 0
+    while (done < into.length) {
+      const { bytesRead } = await readSome(this.#descriptor, into, done, into.length - done, position + done)
+      if (bytesRead === 0) break
+      done += bytesRead
+    }
+    return done
+  }
+
+  write(bytes: Uint8Array, position: number): void {
+    for (let done = 0; done < bytes.length; ) {
+      const count = writeSync(this.#descriptor, bytes, done, bytes.length - done, position + done)
+      if (count === 0) throw wroteNothing(done, bytes.length)
+      done += count
+    }
+  }
+
+  async zeroFill(from: number, to: number): Promise<void> {
+    for (let position = from; position < to; ) {
+      const length = Math.min(zeros.length, to - position)
+      const { bytesWritten } = await writeSome(this.#descriptor, zeros, 0, length, position)
+      if (bytesWritten === 0) throw wroteNothing(position - from, to - from)
+      position += bytesWritten
+    }
+  }
+
+  sync(): Promise<void> {
+    return syncData(this.#descriptor)
+  }
+
+  close(): Promise<void> {
+    return closeFile(this.#descriptor)
+  }
+}

@@ -1,0 +1,341 @@
+// Decides whether the disk is full. A reserve, which is a file without meaning, keeps disk space for an emergency. The
+// disk counts as full from the first write that finds no space until the reserve is complete again. Meanwhile the
+// reserve is deleted, to make room for the next segment, a snapshot and the compaction after it. Writes that the node
+// cannot do without are repeated until they succeed. This class also removes files that are not needed.
+//
+// A snapshot that does not fit does not make the disk full: the log may still have room for many writes, and deletes
+// make the next snapshot smaller.
+
+import { StorageFullError } from '../../errors.ts'
+import { Sleeper } from '../../sleeper.ts'
+import type { Disk } from './disk.ts'
+import { createDurably, fileSize, isDiskFull, temporaryEnding, unlessMissing } from './disk.ts'
+
+export const reserveName = 'reserve'
+
+// Between two chunks of the reserve, and during the pause, the appends have the disk to themselves.
+const chunkBytes = 256 * 1024
+const pauseMs = 10
+const cancellation = new Error('The space of the reserve is needed')
+
+const retryMs = 500
+/**
+ * After a snapshot has used the space of the reserve, the log is compacted. That frees enough space within this many
+ * attempts, or the disk is full.
+ */
+const attemptsAfterLoan = 20
+/**
+ * Longest pause between attempts to create the reserve. With a quota, the disk may report free space and still refuse
+ * every attempt.
+ */
+const maxRetryMs = 30_000
+
+export interface SpaceOptions {
+  /** A disk for slow work. */
+  readonly disk: Disk
+  readonly directory: string
+  /** 0 when no reserve is kept. */
+  readonly reserveBytes: number
+  /**
+   * Space that must be free besides the reserve before the reserve is created. Otherwise it would be deleted again
+   * immediately.
+   */
+  readonly besideBytes: number
+  readonly after: (delayMs: number, run: () => void) => () => void
+  /** Called at each change of `isFull`, but not for its first value. */
+  readonly onSpace: (isFull: boolean) => void
+  /** Reports a disk failure that no call waits for. */
+  readonly onFailure: (error: unknown) => void
+}
+
+export class Space {
+  readonly #options: SpaceOptions
+  /** Size of the reserve if it does not exist, otherwise 0. */
+  #missingBytes: number
+  #isFull: boolean
+  #besideBytes: number
+  /** A snapshot is using the space of the reserve. */
+  #isLent = false
+  /** Attempts to create the reserve that may still fail before the disk counts as full. */
+  #patience = 0
+  /** Number of writes that are being repeated. The reserve is created after them. */
+  #needs = 0
+  /** How often a write found no space. */
+  #shortages = 0
+  #wake: (() => void)[] = []
+  #restoring: Promise<void> | null = null
+  #restoreMs = retryMs
+  #cancelTimer: (() => void) | null = null
+  #closed = false
+  #removals: Promise<void> = Promise.resolve()
+  /** Pause between two chunks of the reserve. */
+  readonly #sleeper: Sleeper
+
+  private constructor(options: SpaceOptions, missingBytes: number, isFull: boolean) {
+    this.#options = options
+    this.#missingBytes = missingBytes
+    this.#isFull = isFull
+    this.#besideBytes = options.besideBytes
+    this.#sleeper = new Sleeper(options)
+  }
+
+  /**
+   * Checks the disk, but does not create the reserve yet. Keeps that of an earlier process if it is complete and has
+   * this size.
+   */
+  static async open(options: SpaceOptions): Promise<Space> {
+    const { disk, directory, reserveBytes, besideBytes } = options
+    const names = await disk.list(directory)
+    const unfinished = reserveName + temporaryEnding
+    if (names.includes(unfinished)) await disk.remove(`${directory}/${unfinished}`)
+    const exists = names.includes(reserveName)
+    const isWhole = exists && reserveBytes > 0 && (await fileSize(disk, `${directory}/${reserveName}`)) === reserveBytes
+    if (exists && !isWhole) await removeReserve(options)
+    const missingBytes = isWhole ? 0 : reserveBytes
+    const isFull = missingBytes > 0 && (await disk.room(directory)).freeBytes < missingBytes + besideBytes
+    return new Space(options, missingBytes, isFull)
+  }
+
+  get isFull(): boolean {
+    return this.#isFull
+  }
+
+  /** Starts to create the reserve if it is missing. */
+  start(): void {
+    if (!this.#isSettled) this.#look()
+  }
+
+  /**
+   * Reports that a write of `bytes` or more found no space. Always resolves, after the reserve has been deleted. The
+   * reserve is created again when there is space for both, or when `freed` reports that the write has succeeded.
+   */
+  async noRoomFor(bytes: number): Promise<void> {
+    this.#shortages++
+    this.#besideBytes = Math.max(this.#besideBytes, bytes)
+    this.#set(true)
+    this.#schedule()
+    this.#sleeper.wake()
+    await this.#restoring
+    const { reserveBytes } = this.#options
+    if (this.#missingBytes === reserveBytes) return
+    this.#missingBytes = reserveBytes
+    try {
+      await removeReserve(this.#options)
+    } catch (error) {
+      // A copy-on-write file system may need space even for a removal.
+      if (!isDiskFull(error)) this.#options.onFailure(error)
+    }
+  }
+
+  /**
+   * Lends the space of the reserve to a snapshot of this size, if that gives it enough room. Call `returned` after the
+   * snapshot.
+   */
+  async lend(bytes: number): Promise<void> {
+    const { disk, directory, reserveBytes } = this.#options
+    if (this.#isFull || this.#missingBytes > 0) return
+    const spareBytes = (await disk.room(directory)).freeBytes - this.#besideBytes
+    if (spareBytes >= bytes || spareBytes + reserveBytes < bytes || this.#isFull) return
+    this.#isLent = true
+    this.#missingBytes = reserveBytes
+    await removeReserve(this.#options)
+  }
+
+  returned(): void {
+    if (!this.#isLent) return
+    this.#isLent = false
+    this.#patience = attemptsAfterLoan
+    this.freed()
+  }
+
+  /** Whether a snapshot may write more. While the disk is not full, it leaves room for the next segment of the log. */
+  async hasRoomForSnapshot(): Promise<boolean> {
+    const { disk, directory } = this.#options
+    return this.#isFull || (await disk.room(directory)).freeBytes >= this.#besideBytes
+  }
+
+  /** Reports that something was removed, or that a write succeeded after it had found no space. */
+  freed(): void {
+    this.#besideBytes = this.#options.besideBytes
+    this.#restoreMs = retryMs
+    if (!this.#isSettled) this.#look()
+  }
+
+  /**
+   * Repeats a write that must succeed. `error` ended the first `attempt`, which needs `bytes`. Resolves with the result
+   * of the attempt when there is space. Rejects with any error other than a full disk, and with StorageFullError when
+   * the storage closes first.
+   */
+  async retry<T>(error: unknown, bytes: number, attempt: () => T | Promise<T>): Promise<T> {
+    if (!isDiskFull(error)) throw error
+    this.#needs++
+    this.#unschedule()
+    try {
+      while (true) {
+        await this.noRoomFor(bytes)
+        try {
+          return await attempt()
+        } catch (again) {
+          if (!isDiskFull(again)) throw again
+        }
+        if (this.#closed)
+          throw new StorageFullError('Cannot write: the disk is full, and the storage was closed', { cause: error })
+        await this.#moment()
+      }
+    } finally {
+      this.#needs--
+      this.#schedule()
+    }
+  }
+
+  /**
+   * Removes a file in the background. Each removal is durable before the next one begins, so a crash leaves the files
+   * that were passed last. After a failure, no other file is removed.
+   */
+  remove(name: string): void {
+    const { disk, directory, onFailure } = this.#options
+    const remove = async () => {
+      await disk.remove(`${directory}/${name}`).catch(unlessMissing)
+      await disk.syncDirectory(directory)
+    }
+    // Some file systems need free space even for a removal.
+    this.#removals = this.#removals.then(() => remove().catch((error: unknown) => this.retry(error, 0, remove)))
+    this.#removals.then(
+      () => this.freed(),
+      (error: unknown) => {
+        if (!(error instanceof StorageFullError)) onFailure(error)
+      },
+    )
+  }
+
+  /** Resolves when every file that can be removed is gone. */
+  async removed(): Promise<void> {
+    await this.#removals.catch(() => {})
+  }
+
+  /** Ends all repetitions after a last attempt. Resolves when the reserve is no longer being created. */
+  async close(): Promise<void> {
+    this.#closed = true
+    this.#unschedule()
+    this.#wakeAll()
+    this.#sleeper.wake()
+    await this.#restoring
+  }
+
+  /** Whether there is nothing left to check. */
+  get #isSettled(): boolean {
+    return this.#closed || (this.#missingBytes === 0 && !this.#isFull)
+  }
+
+  #set(isFull: boolean): void {
+    if (this.#isFull === isFull) return
+    this.#isFull = isFull
+    this.#options.onSpace(isFull)
+  }
+
+  #moment(): Promise<void> {
+    this.#schedule()
+    return new Promise((resolve) => {
+      this.#wake.push(resolve)
+    })
+  }
+
+  #wakeAll(): void {
+    const woken = this.#wake
+    this.#wake = []
+    for (const wake of woken) wake()
+  }
+
+  /** Schedules the next check of the disk. */
+  #schedule(): void {
+    if (this.#cancelTimer || this.#isSettled) return
+    this.#cancelTimer = this.#options.after(this.#needs > 0 ? retryMs : this.#restoreMs, () => {
+      this.#cancelTimer = null
+      this.#look()
+    })
+  }
+
+  #unschedule(): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = null
+  }
+
+  #look(): void {
+    this.#wakeAll()
+    if (this.#needs > 0 || this.#restoring || this.#isLent) return
+    this.#restoring = this.#restore()
+      .catch((error: unknown) => {
+        if (!this.#closed) this.#options.onFailure(error)
+      })
+      .finally(() => {
+        this.#restoring = null
+        this.#schedule()
+      })
+  }
+
+  /**
+   * Creates the reserve when there is room for it. Ends early when a write finds no space meanwhile, because that write
+   * has priority.
+   */
+  async #restore(): Promise<void> {
+    const { disk, directory, besideBytes } = this.#options
+    const shortages = this.#shortages
+    const isCancelled = () => this.#closed || this.#shortages !== shortages
+    const { freeBytes } = await disk.room(directory)
+    if (isCancelled()) return
+    if (freeBytes < this.#missingBytes + this.#besideBytes) {
+      if (this.#patience > 0) this.#patience--
+      else this.#set(true)
+      return
+    }
+    try {
+      if (this.#missingBytes > 0) await this.#createReserve(isCancelled)
+    } catch (error) {
+      if (error === cancellation) return
+      if (!isDiskFull(error)) throw error
+      this.#restoreMs = Math.min(2 * this.#restoreMs, maxRetryMs)
+      this.#set(true)
+      return
+    }
+    if (isCancelled()) return
+    this.#besideBytes = besideBytes
+    this.#restoreMs = retryMs
+    this.#patience = 0
+    this.#set(false)
+  }
+
+  async #createReserve(isCancelled: () => boolean): Promise<void> {
+    const { disk, directory, reserveBytes } = this.#options
+    const noise = incompressible(chunkBytes)
+    await createDurably(disk, directory, reserveName, async (file) => {
+      for (let from = 0; from < reserveBytes; from += chunkBytes) {
+        if (from > 0 && !isCancelled()) await this.#sleeper.sleep(pauseMs)
+        if (isCancelled()) throw cancellation
+        file.write(noise.subarray(0, Math.min(chunkBytes, reserveBytes - from)), from)
+        await file.sync()
+      }
+    })
+    this.#missingBytes = 0
+  }
+}
+
+/** On a file system that compresses, zeros would reserve no space. */
+function incompressible(sizeBytes: number): Buffer {
+  const words = new Uint32Array(sizeBytes / Uint32Array.BYTES_PER_ELEMENT)
+  // xorshift32
+  let word = 1
+  for (let at = 0; at < words.length; at++) {
+    word ^= word << 13
+    word ^= word >>> 17
+    word ^= word << 5
+    words[at] = word
+  }
+  return Buffer.from(words.buffer)
+}
+
+async function removeReserve({ disk, directory }: SpaceOptions): Promise<void> {
+  // Another process that needed the space may have deleted the reserve.
+  await disk.remove(`${directory}/${reserveName}`).catch(unlessMissing)
+  // The file system may use the space again only when the removal is durable.
+  await disk.syncDirectory(directory)
+}

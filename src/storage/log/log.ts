@@ -1,0 +1,272 @@
+// The durable log. It appends batches, with one write and one sync each, and reads entries from anywhere.
+// The owner makes one call of `append` or `mark` at a time. Reads may run meanwhile.
+
+import assert from 'node:assert/strict'
+
+import type { Entry, EntryId } from '../../raft/entry.ts'
+import type { Disk, DiskFile } from '../disk/disk.ts'
+import type { EntryIndex } from './entry-index.ts'
+import { LogReader } from './log-reader.ts'
+import type { ScannedLog } from './recover-log.ts'
+import type { Position } from './segment.ts'
+import {
+  batchHeaderBytes,
+  beginningBytes,
+  encodeBeginning,
+  paddedTo8,
+  sealBatch,
+  segmentHeaderBytes,
+  segmentName,
+} from './segment.ts'
+import { type AllocatorOptions, SegmentAllocator } from './segment-allocator.ts'
+
+/** Limits how long one write blocks the event loop, and how much space the unused end of a segment can waste. */
+export const maxBatchBytes = 1024 * 1024
+
+/** Unit in which file systems read and write. */
+const blockBytes = 4096
+
+export interface LogOptions extends AllocatorOptions {
+  /** The same disk as `disk`, for reading old entries. */
+  readonly reading: Disk
+}
+
+export class Log {
+  readonly #options: LogOptions
+  readonly #index: EntryIndex
+  readonly #reader: LogReader
+  readonly #allocator: SegmentAllocator
+  /**
+   * The first segment that was not passed on for removal, and the first one that is still needed. They can differ until
+   * `start`.
+   */
+  #firstSegment: number
+  #wantedFrom: number
+  #isStarted = false
+  #file: DiskFile
+  /** Where the next batch begins: after the last one, or in a new segment. */
+  #end: Position
+  /** End of the last durable batch. The first write into a new segment may fail, so this is not always `#end`. */
+  #durableEnd: Position
+  /** Whether the last batch is a mark. */
+  #isMarked = false
+  /** Reused for every batch of the usual size. */
+  #scratch: Buffer = Buffer.allocUnsafeSlow(64 * 1024)
+
+  private constructor(options: LogOptions, scanned: ScannedLog, file: DiskFile) {
+    const { contents, segments, end } = scanned
+    this.#options = options
+    this.#index = contents.index
+    this.#reader = new LogReader(options.reading, options.directory, this.#index)
+    const unused = segments.filter((number) => number > end.segment)
+    this.#allocator = new SegmentAllocator(options, end.segment, unused)
+    this.#firstSegment = segments[0] as number
+    this.#wantedFrom = contents.baseSegment
+    this.#file = file
+    this.#end = end
+    this.#durableEnd = end
+  }
+
+  static async open(options: LogOptions, scanned: ScannedLog): Promise<Log> {
+    const path = `${options.directory}/${segmentName(scanned.end.segment)}`
+    return new Log(options, scanned, await options.disk.open(path, 'update'))
+  }
+
+  /**
+   * Starts to create segments in advance, and to remove old segments that a crash left. Failures there go to
+   * `onFailure`.
+   */
+  start(): void {
+    this.#allocator.prepare()
+    this.#isStarted = true
+    this.#removeUnwanted()
+  }
+
+  /** Index of the entry before the first one that can be read. */
+  get baseIndex(): number {
+    return this.#index.baseIndex
+  }
+
+  /** Call it before an append that replaces the entries from `index` on. They can no longer be read. */
+  forget(index: number): void {
+    this.#index.truncate(index)
+  }
+
+  /** Call it before the log begins again after this index. Its current entries can no longer be read. */
+  forgetAll(baseIndex: number): void {
+    this.#index.reset(baseIndex)
+  }
+
+  /**
+   * Removes the entries through this one, which must be durable. Segments that are no longer needed are removed in the
+   * background.
+   */
+  compact(through: EntryId): void {
+    const position = this.#index.position(through.index)
+    assert(position !== null, `entry ${through.index} is not in the log`)
+    this.#index.compact(through.index)
+    // Keep the segment with that entry, because it says where the log begins.
+    this.#wantedFrom = position.segment
+    this.#removeUnwanted()
+  }
+
+  /**
+   * Resolves when the entries are durable. They must be contiguous, and replace existing entries from the first index
+   * on. Entries from `replacedFrom()` on have been replaced during the write, so they stay invisible.
+   */
+  async append(entries: readonly Entry[], replacedFrom: () => number): Promise<void> {
+    for (let from = 0; from < entries.length; ) {
+      const through = batchEnd(entries, from)
+      const first = (entries[from] as Entry).index
+      const { segment, offset } = await this.#write(this.#encode(entries, from, through), through - from, first)
+      const limit = replacedFrom()
+      if (first < limit) this.#index.truncate(first)
+      let at = offset + batchHeaderBytes
+      for (; from < through; from++) {
+        const { index, record } = entries[from] as Entry
+        if (index < limit) {
+          const { lastIndex } = this.#index
+          if (index !== lastIndex + 1) assert.fail(`entry ${index} was written after ${lastIndex}`)
+          this.#index.append(segment, at)
+        }
+        at += record.length
+      }
+    }
+  }
+
+  /**
+   * Resolves when the log durably begins again after this entry, without anything that it held. The entry's snapshot
+   * must be durable. Call `forgetAll` first. The old segments are removed in the background.
+   */
+  async beginAfter(base: EntryId): Promise<void> {
+    const bytes = this.#space(batchHeaderBytes + beginningBytes)
+    encodeBeginning(bytes.subarray(batchHeaderBytes), base.term)
+    const { segment } = await this.#write(bytes, 0, base.index + 1)
+    this.#wantedFrom = segment
+    this.#removeUnwanted()
+  }
+
+  /** Whether a mark can be written without waiting for a new segment. */
+  get hasRoomForMark(): boolean {
+    return this.#isMarked || this.#hasRoomHere || this.#allocator.isReady
+  }
+
+  /** Writes an empty batch. It proves that everything before it was durable. */
+  async mark(): Promise<void> {
+    if (this.#isMarked) return
+    if (!this.#hasRoomHere) await this.#rollOver()
+    await this.#writeHere(Buffer.alloc(batchHeaderBytes), 0, 0)
+    this.#isMarked = true
+  }
+
+  /** Whether the current segment has room for a mark. Only a batch larger than a segment leaves none. */
+  get #hasRoomHere(): boolean {
+    return this.#end.offset + batchHeaderBytes <= this.#options.segmentBytes
+  }
+
+  read(from: number, through: number, maxBytes: number): Promise<Entry[]> {
+    return this.#reader.read(from, through, maxBytes)
+  }
+
+  async close(): Promise<void> {
+    await this.#allocator.close()
+    await this.#file.close()
+  }
+
+  /** Writes one batch and resolves with its position when it is durable. `bytes` begins with space for the header. */
+  async #write(bytes: Buffer, records: number, firstIndex: number): Promise<Position> {
+    // Behind the last batch of a segment, there is always room for a mark.
+    const full = this.#end.offset + bytes.length + batchHeaderBytes > this.#options.segmentBytes
+    // A batch larger than a segment gets its own segment, which grows during the write.
+    if (full && this.#end.offset > segmentHeaderBytes) await this.#rollOver()
+    return await this.#writeHere(bytes, records, firstIndex)
+  }
+
+  async #writeHere(bytes: Buffer, records: number, firstIndex: number): Promise<Position> {
+    const position = this.#end
+    this.#isMarked = false
+    sealBatch(bytes, { identity: this.#options.identity, position, mark: this.#durableEnd, records, firstIndex })
+    await this.#put(bytes, position.offset)
+    await this.#file.sync()
+    this.#end = { segment: position.segment, offset: position.offset + bytes.length }
+    this.#durableEnd = this.#end
+    this.#allocator.used(this.#end.offset)
+    return position
+  }
+
+  /**
+   * Writes into the page cache. Only a copy-on-write file system, or a batch larger than a segment, may have to wait
+   * for disk space.
+   */
+  async #put(batch: Buffer, offset: number): Promise<void> {
+    const bytes = this.#upToBlock(batch, offset)
+    try {
+      this.#file.write(bytes, offset)
+    } catch (error) {
+      // The partial write was not acknowledged, and nothing follows it. After a crash it is a torn tail.
+      await this.#options.space.retry(error, bytes.length, () => this.#file.write(bytes, offset))
+    }
+  }
+
+  #encode(entries: readonly Entry[], from: number, through: number): Buffer {
+    let content = 0
+    for (let at = from; at < through; at++) content += (entries[at] as Entry).record.length
+    const batch = this.#space(batchHeaderBytes + paddedTo8(content))
+    let offset = batchHeaderBytes
+    for (let at = from; at < through; at++) {
+      const { record } = entries[at] as Entry
+      batch.set(record, offset)
+      offset += record.length
+    }
+    batch.fill(0, offset)
+    return batch
+  }
+
+  /** Memory for a batch. The underlying buffer has room for another block after it, which `#upToBlock` uses. */
+  #space(bytes: number): Buffer {
+    if (bytes + blockBytes <= this.#scratch.length) return this.#scratch.subarray(0, bytes)
+    const buffer = Buffer.allocUnsafeSlow(bytes + blockBytes)
+    if (bytes <= 2 * maxBatchBytes) this.#scratch = buffer
+    return buffer.subarray(0, bytes)
+  }
+
+  /**
+   * Extends the write to the end of its last block, with the zeros that the segment already holds there. To write only
+   * a part of a block, the kernel must first read the block from the disk if it is not in the page cache. That blocks
+   * the event loop for about a millisecond. The buffer of a mark has no room for the zeros, but its block is in the
+   * page cache, because the batch before it was just written.
+   */
+  #upToBlock(batch: Buffer, offset: number): Buffer {
+    const end = offset + batch.length
+    const room = Math.min(this.#options.segmentBytes - end, batch.buffer.byteLength - batch.length)
+    const zeros = Math.max(Math.min(-end & (blockBytes - 1), room), 0)
+    return Buffer.from(batch.buffer, batch.byteOffset, batch.length + zeros).fill(0, batch.length)
+  }
+
+  #removeUnwanted(): void {
+    if (!this.#isStarted) return
+    for (; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {
+      this.#options.space.remove(segmentName(this.#firstSegment))
+    }
+  }
+
+  async #rollOver(): Promise<void> {
+    // The wait for the next segment can be long. Until then, damage to the last batch would look like a torn write.
+    if (this.#hasRoomHere && !this.#allocator.isReady) await this.mark()
+    const { number, file } = await this.#allocator.take()
+    await this.#file.close()
+    this.#file = file
+    this.#end = { segment: number, offset: segmentHeaderBytes }
+  }
+}
+
+/** End of the next batch, which has at least one entry. */
+function batchEnd(entries: readonly Entry[], from: number): number {
+  let bytes = (entries[from] as Entry).record.length
+  let through = from + 1
+  for (; through < entries.length; through++) {
+    bytes += (entries[through] as Entry).record.length
+    if (bytes > maxBatchBytes) break
+  }
+  return through
+}

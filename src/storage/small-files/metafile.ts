@@ -1,0 +1,218 @@
+// The identity of this node, its term and vote (§5.2), and the runs of its process. Term and vote must be durable
+// before anything that depends on them leaves the node. A run must be counted before its process sends anything. The
+// value is JSON, so that an operator can read it.
+
+import assert from 'node:assert/strict'
+import { fieldsOf, parseJson } from '../../json.ts'
+import type { Run, SnapshotFile } from '../../node/ports.ts'
+import { type Configuration, isConfiguration } from '../../raft/configuration.ts'
+import type { EntryId, NodeId } from '../../raft/entry.ts'
+import type { HardState } from '../../raft/work.ts'
+import { misplaced } from '../damage.ts'
+import type { Disk, ReadOnlyDisk } from '../disk/disk.ts'
+import { isCount } from '../little-endian.ts'
+import type { SlotFormat } from './slot-file.ts'
+import { readSlotValue, SlotFile } from './slot-file.ts'
+
+export const metafileName = 'metafile'
+
+/** A slot fits the founding configuration of about 30 members with the longest addresses. */
+export const metafileFormat: SlotFormat = { version: 2, slotBytes: 4 * 4096 }
+
+/**
+ * Number of former runs that are kept. A peer that has seen none of them cannot tell whether they followed the last run
+ * that it has seen.
+ */
+const keptFormerRuns = 63
+
+export interface Identity {
+  readonly cluster: string
+  /**
+   * The NODE_ID of a founding member. A node that joined later has `NODE_ID~…`, because its NODE_ID may have belonged
+   * to another node.
+   */
+  readonly nodeId: NodeId
+  /**
+   * 64 random bits in hexadecimal, drawn when the directory was founded. A node whose directory was emptied gets new
+   * ones, and counts as another node.
+   */
+  readonly incarnation: string
+  /** The configuration before the first entry of the log. The same on every member, also on those that joined later. */
+  readonly foundingConfiguration: Configuration
+  /**
+   * Incarnations of the founding members, by id. A founding member that has not started yet recognises itself. Empty
+   * after a restore.
+   */
+  readonly founders: Readonly<Record<NodeId, string>>
+  /** The same on every member of the cluster, and different for every other cluster. */
+  readonly foundingDigest: string
+  /**
+   * The log of the cluster begins after this entry. Both numbers are 0 in a cluster that 0.4 founded, and on nodes that
+   * joined one.
+   */
+  readonly after: EntryId
+  /** Index of the configuration that added this node, or 0 for a founding member. */
+  readonly joinedIndex: number
+  /** The snapshot with which `restore` or `recover` began the cluster. Null when it began with an empty log. */
+  readonly restoredFrom: SnapshotFile | null
+}
+
+export class Metafile {
+  readonly #slots: SlotFile
+  #content: MetafileContent
+
+  private constructor(slots: SlotFile, content: MetafileContent) {
+    this.#slots = slots
+    this.#content = content
+  }
+
+  static async create(disk: Disk, directory: string, identity: Identity, currentTerm = 0): Promise<Metafile> {
+    const content: MetafileContent = {
+      identity,
+      hardState: { currentTerm, votedFor: null },
+      run: null,
+      promisedMs: null,
+    }
+    const slots = await SlotFile.create(disk, directory, metafileName, metafileFormat, encode(content))
+    return new Metafile(slots, content)
+  }
+
+  static async open(disk: Disk, directory: string): Promise<Metafile> {
+    const slots = await SlotFile.open(disk, directory, metafileName, metafileFormat)
+    return new Metafile(slots, decode(`${directory}/${metafileName}`, slots.value))
+  }
+
+  get content(): MetafileContent {
+    return this.#content
+  }
+
+  /**
+   * Resolves when the state is durable. One call at a time. A call that failed for lack of disk space may be repeated.
+   */
+  async save(hardState: HardState): Promise<void> {
+    const mine = this.#content.hardState
+    assert(hardState.currentTerm >= mine.currentTerm, `term ${hardState.currentTerm} would replace ${mine.currentTerm}`)
+    assert(
+      hardState.currentTerm > mine.currentTerm || mine.votedFor === null || hardState.votedFor === mine.votedFor,
+      `the vote of term ${mine.currentTerm} would go from ${mine.votedFor} to ${hardState.votedFor}`,
+    )
+    await this.#write({ ...this.#content, hardState })
+  }
+
+  /**
+   * Counts a new run of the process. Both slots record the run, so that damage to one slot does not undo it. Do not
+   * call this during a save.
+   */
+  async beginRun(id: string, leaseMs: number): Promise<Run> {
+    const before = this.#content.run
+    const former = before === null ? [] : [before.id, ...before.former].slice(0, keptFormerRuns)
+    const run: Run = { number: (before?.number ?? 0) + 1, id, former }
+    const before0 = this.#content.promisedMs
+    const promisedMs = leaseMs === 0 ? before0 : Math.max(before0 ?? 0, leaseMs)
+    await this.#write({ ...this.#content, run, promisedMs })
+    await this.#slots.double()
+    return run
+  }
+
+  async #write(content: MetafileContent): Promise<void> {
+    await this.#slots.write(encode(content))
+    this.#content = content
+  }
+
+  /** Writes the second copy (see SlotFile). Call it in an idle moment. */
+  double(): Promise<void> {
+    return this.#slots.double()
+  }
+
+  close(): Promise<void> {
+    return this.#slots.close()
+  }
+}
+
+export interface MetafileContent {
+  readonly identity: Identity
+  readonly hardState: HardState
+  /** The newest run, or null before the first. */
+  readonly run: Run | null
+  /**
+   * The longest promise that any run may have given, which may still last when the node starts again (raft/lease.ts). 0
+   * when a run of 0.4 had LEASE_READS on, because 0.4 did not store the duration. Null when LEASE_READS was never on.
+   */
+  readonly promisedMs: number | null
+}
+
+/** Returns or throws what `open` would, but only reads. */
+export async function readMetafile(disk: ReadOnlyDisk, directory: string): Promise<MetafileContent> {
+  const path = `${directory}/${metafileName}`
+  return decode(path, await readSlotValue(disk, path, metafileFormat))
+}
+
+interface Content extends Omit<Identity, 'after'>, HardState {
+  /** Missing when 0.4 wrote the file. */
+  readonly after?: EntryId
+  readonly run: Run | null
+  /** 0.4 needs it, and wrote no `promisedMs`. */
+  readonly usedLeases: boolean
+  readonly promisedMs?: number | null
+}
+
+function encode({ identity, hardState, run, promisedMs }: MetafileContent): Buffer {
+  const { currentTerm, votedFor } = hardState
+  const content: Content = { ...identity, currentTerm, votedFor, run, usedLeases: promisedMs !== null, promisedMs }
+  return Buffer.from(JSON.stringify(content))
+}
+
+function decode(path: string, bytes: Buffer): MetafileContent {
+  const value = parseJson(bytes.toString())
+  if (!isContent(value)) throw misplaced(path, 'Its content is not that of a metafile.')
+  const { currentTerm, votedFor, run, usedLeases, promisedMs, after = { index: 0, term: 0 }, ...rest } = value
+  const identity = { ...rest, after }
+  // A run of 0.4 may have turned LEASE_READS on after a later release wrote `promisedMs`.
+  return { identity, hardState: { currentTerm, votedFor }, run, promisedMs: promisedMs ?? (usedLeases ? 0 : null) }
+}
+
+/** The checksum protects the values. This check is for a file that something else wrote. */
+function isContent(value: unknown): value is Content {
+  const content = fieldsOf<Content>(value)
+  return (
+    typeof content.cluster === 'string' &&
+    typeof content.nodeId === 'string' &&
+    typeof content.incarnation === 'string' &&
+    isConfiguration(content.foundingConfiguration) &&
+    isTexts(content.founders) &&
+    typeof content.foundingDigest === 'string' &&
+    (content.after === undefined || isAfter(content.after)) &&
+    isCount(content.joinedIndex, 0) &&
+    (content.restoredFrom === null || isSnapshotFile(content.restoredFrom)) &&
+    isCount(content.currentTerm, 0) &&
+    (content.votedFor === null || typeof content.votedFor === 'string') &&
+    (content.run === null || isRun(content.run)) &&
+    typeof content.usedLeases === 'boolean' &&
+    (content.promisedMs === undefined || content.promisedMs === null || isCount(content.promisedMs, 0))
+  )
+}
+
+function isTexts(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && Object.values(value).every((each) => typeof each === 'string')
+}
+
+function isAfter(value: unknown): boolean {
+  const { index, term } = fieldsOf<EntryId>(value)
+  return isCount(index, 0) && isCount(term, 0)
+}
+
+function isSnapshotFile(value: unknown): value is SnapshotFile {
+  const { lastIncluded, sizeBytes, checksum } = fieldsOf<SnapshotFile>(value)
+  const { index, term } = fieldsOf<EntryId>(lastIncluded)
+  return isCount(index, 1) && isCount(term, 1) && isCount(sizeBytes, 1) && isCount(checksum, 0)
+}
+
+function isRun(value: unknown): value is Run {
+  const run = fieldsOf<Run>(value)
+  return (
+    Number.isSafeInteger(run.number) &&
+    typeof run.id === 'string' &&
+    Array.isArray(run.former) &&
+    run.former.every((id) => typeof id === 'string')
+  )
+}

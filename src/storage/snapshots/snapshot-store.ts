@@ -1,0 +1,298 @@
+// The snapshots of a data directory. This class takes and receives snapshots, opens the newest one, and keeps the one
+// before. A file gets the name of a snapshot only when it is verified and durable. After that, its content never
+// changes.
+
+import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
+import { StorageFullError } from '../../errors.ts'
+import type { IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
+import type { EntryId } from '../../raft/entry.ts'
+import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import type { Disk, DiskFile } from '../disk/disk.ts'
+import { createTemporary, isDiskFull, temporaryEnding } from '../disk/disk.ts'
+import { SteadyWriter } from '../disk/steady-writer.ts'
+import { IncomingFile, type IncomingOptions } from './incoming-snapshot.ts'
+import type { RecoveredSnapshots } from './recover-snapshots.ts'
+import type { VerifiedSnapshot } from './snapshot-file.ts'
+import { hasApplicationState, SnapshotEncoder, snapshotName } from './snapshot-file.ts'
+import { OpenSnapshot } from './stored-snapshot.ts'
+
+const kept = 2
+/** A snapshot checks the free space each time after it has written this much. */
+const checkEveryBytes = 1024 * 1024
+const noRoom = new Error('The log needs the rest of the disk')
+const incomingPattern = /^received-\d+\.snapshot\.tmp$/
+
+export interface SnapshotStoreOptions extends IncomingOptions {
+  readonly disk: Disk
+  /** The same disk, for reading old files. */
+  readonly reading: Disk
+  readonly directory: string
+}
+
+/** Whether this is the file of a snapshot that was being received. Such a file was never used. */
+export function isIncomingName(name: string): boolean {
+  return incomingPattern.test(name)
+}
+
+export class SnapshotStore {
+  readonly #options: SnapshotStoreOptions
+  /** The newest snapshot and the one before, in ascending order. */
+  #stored: EntryId[]
+  #newest: VerifiedSnapshot | null
+  #incoming: IncomingFile | null = null
+  #received = 0
+  /** How much of the last snapshot was written before the disk had no more room for it. 0 when it fitted. */
+  #lackedAfterBytes = 0
+  /** Received snapshots that pending saves will install, in ascending order. */
+  readonly #claimed: IncomingFile[] = []
+  #taking: Promise<unknown> | null = null
+  /** Why the snapshot in progress is no longer needed. Null while it is needed. */
+  #obsolete: Error | null = null
+  /** Ends the wait for the next piece of the snapshot in progress. That wait may take hours. */
+  #interrupt: ((reason: Error) => void) | null = null
+  /** Files are renamed one at a time. */
+  #naming: Promise<unknown> = Promise.resolve()
+
+  constructor(options: SnapshotStoreOptions, recovered: RecoveredSnapshots) {
+    this.#options = options
+    this.#stored = [...recovered.stored]
+    this.#newest = recovered.newest
+  }
+
+  /** Starts to remove the files that are not kept. */
+  start(): void {
+    this.#prune()
+  }
+
+  get newest(): SnapshotFile | null {
+    return this.#newest?.file ?? null
+  }
+
+  get hasApplicationState(): boolean {
+    return this.#newest !== null && hasApplicationState(this.#newest)
+  }
+
+  /** See Storage.takeSnapshot. */
+  take(
+    metadata: SnapshotMetadata,
+    store: AsyncIterable<Uint8Array>,
+    application: AsyncIterable<Uint8Array>,
+  ): Promise<SnapshotFile> {
+    assert(this.#taking === null, 'a snapshot is being taken already')
+    this.#obsolete = null
+    const source: Source = { failure: null }
+    const taking = this.#take(metadata, [this.#pieces(store, source), this.#pieces(application, source)], source)
+    this.#taking = taking
+      .catch(() => {})
+      .finally(() => {
+        this.#taking = null
+      })
+    return taking
+  }
+
+  async open(): Promise<StoredSnapshot | null> {
+    while (this.#newest !== null) {
+      const newest = this.#newest
+      try {
+        return await OpenSnapshot.open(this.#options.reading, this.#path(newest.file.lastIncluded), newest)
+      } catch (error) {
+        // The file may be gone only if two newer snapshots were stored meanwhile.
+        if (this.#newest === newest) throw error
+      }
+    }
+    return null
+  }
+
+  /** See Storage.receiveSnapshot. */
+  async receive(file: SnapshotFile): Promise<IncomingSnapshot> {
+    const current = this.#incoming
+    if (current !== null && isDeepStrictEqual(current.file, file)) return current
+    const path = `${this.#options.directory}/received-${++this.#received}.snapshot${temporaryEnding}`
+    const incoming = new IncomingFile(this.#options, path, file)
+    this.#incoming = incoming
+    await current?.giveUp()
+    return incoming
+  }
+
+  /** Keeps the received snapshot for a save, until that save is done or a later one replaces it. */
+  claim(lastIncluded: EntryId): void {
+    const incoming = this.#incoming
+    assert(
+      incoming?.verified && isDeepStrictEqual(incoming.file.lastIncluded, lastIncluded),
+      `the snapshot through ${lastIncluded.index} must be installed, but it was not received`,
+    )
+    this.#incoming = null
+    this.#claimed.push(incoming)
+    this.#abandonTaking("Cannot take a snapshot: the leader's snapshot has replaced the log")
+  }
+
+  /** Resolves when the claimed snapshot is the newest one, and durable under its name. */
+  async install(lastIncluded: EntryId): Promise<void> {
+    const at = this.#claimed.findIndex(({ file }) => file.lastIncluded.index === lastIncluded.index)
+    for (const replaced of this.#claimed.splice(0, at)) await replaced.giveUp()
+    const incoming = this.#claimed.shift()
+    assert(at >= 0 && incoming?.verified, `the snapshot through ${lastIncluded.index} was not claimed, or was given up`)
+    const { verified, path } = incoming
+    const { disk, space } = this.#options
+    const name = () => this.#name(disk, path, verified)
+    await name().catch((error: unknown) => space.retry(error, 0, name))
+    space.freed()
+  }
+
+  /** Ends all work in progress and closes its files. */
+  async close(): Promise<void> {
+    this.#abandonTaking('Cannot take a snapshot: the storage was closed')
+    await this.#taking
+    await this.#incoming?.giveUp()
+    for (const incoming of this.#claimed) await incoming.giveUp()
+    await this.#naming
+  }
+
+  #abandonTaking(reason: string): void {
+    this.#obsolete = new Error(reason)
+    this.#interrupt?.(this.#obsolete)
+  }
+
+  async #take(metadata: SnapshotMetadata, parts: AsyncIterable<Uint8Array>[], source: Source): Promise<SnapshotFile> {
+    const { background: disk, cluster, space } = this.#options
+    const { lastIncluded } = metadata
+    const encoder = new SnapshotEncoder(cluster, metadata)
+    const temporary = `${this.#path(lastIncluded)}${temporaryEnding}`
+    let writtenBytes = 0
+    const written = (bytes: number) => {
+      writtenBytes += bytes
+    }
+    try {
+      if (this.#lackedAfterBytes > 0) this.#pruneTo(1)
+      await space.lend(Math.max(this.#lackedAfterBytes + 1, this.newest?.sizeBytes ?? 0))
+      const fitting = parts.splice(0).map((part) => this.#whileItFits(part, written))
+      await createTemporary(disk, temporary, (file) => writeSnapshot(file, encoder, fitting))
+      await this.#name(disk, temporary, encoder.verified)
+      this.#lackedAfterBytes = 0
+      space.freed()
+      return encoder.file
+    } catch (error) {
+      if (source.failure?.error === error) throw error
+      if (error !== noRoom && !isDiskFull(error)) throw this.#options.failed(error)
+      await disk.remove(temporary).catch(() => {})
+      this.#lackedAfterBytes = writtenBytes
+      const attempt = `take a snapshot through entry ${lastIncluded.index}`
+      const need = `It needs more than ${megabytes(writtenBytes)} besides the log. Free some space, or delete keys`
+      throw new StorageFullError(`Cannot ${attempt}: the disk is too full for it. ${need}`, { cause: error })
+    } finally {
+      space.returned()
+    }
+  }
+
+  /** Ends the snapshot before it takes the space that the log needs next. */
+  async *#whileItFits(part: AsyncIterable<Uint8Array>, written: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+    let uncheckedBytes = 0
+    for await (const piece of part) {
+      uncheckedBytes += piece.length
+      if (uncheckedBytes >= checkEveryBytes) {
+        uncheckedBytes = 0
+        if (!(await this.#options.space.hasRoomForSnapshot())) throw noRoom
+      }
+      written(piece.length)
+      yield piece
+    }
+  }
+
+  /**
+   * Yields the pieces of a part until it ends or the snapshot is abandoned. `source` keeps an error of the part, to
+   * distinguish it from a disk error.
+   */
+  async *#pieces(part: AsyncIterable<Uint8Array>, source: Source): AsyncGenerator<Uint8Array> {
+    const iterator = part[Symbol.asyncIterator]()
+    try {
+      while (true) {
+        const next = await new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
+          if (this.#obsolete) throw this.#obsolete
+          this.#interrupt = reject
+          iterator.next().then(resolve, reject)
+        }).catch((error: unknown) => {
+          source.failure = { error }
+          throw error
+        })
+        if (next.done) return
+        yield next.value
+      }
+    } finally {
+      this.#interrupt = null
+      // Do not wait for this, because the iterator may hang.
+      iterator.return?.().catch(() => {})
+    }
+  }
+
+  /** Gives the temporary file the name of the snapshot. Resolves when that is durable. */
+  #name(disk: Disk, temporary: string, verified: VerifiedSnapshot): Promise<void> {
+    const naming = this.#naming.then(async () => {
+      const { directory, failed } = this.#options
+      const { lastIncluded } = verified.file
+      if (this.#stored.some((one) => one.index === lastIncluded.index)) {
+        // Snapshots through the same entry hold the same state (State Machine Safety, §5.4.3), so the existing one is
+        // kept.
+        await disk.remove(temporary)
+        return
+      }
+      await disk.rename(temporary, this.#path(lastIncluded))
+      // From here on, even a full disk is fatal, because it is unknown whether the new name is durable.
+      await disk.syncDirectory(directory).catch((error: unknown) => {
+        throw failed(error)
+      })
+      this.#stored = [...this.#stored, lastIncluded].sort((a, b) => a.index - b.index)
+      if (this.#stored.at(-1) === lastIncluded) this.#newest = verified
+      this.#prune()
+    })
+    this.#naming = naming.catch(() => {})
+    return naming
+  }
+
+  #prune(): void {
+    this.#pruneTo(kept)
+  }
+
+  #pruneTo(count: number): void {
+    for (const old of this.#stored.splice(0, Math.max(this.#stored.length - count, 0))) {
+      this.#options.space.remove(snapshotName(old))
+    }
+  }
+
+  #path(lastIncluded: EntryId): string {
+    return `${this.#options.directory}/${snapshotName(lastIncluded)}`
+  }
+}
+
+/**
+ * Writes a whole snapshot from the store and the application's part. Takes each part out of `parts`. Otherwise the
+ * captured store would stay in memory until the application has sent its part.
+ */
+export async function writeSnapshot(
+  file: DiskFile,
+  encoder: SnapshotEncoder,
+  parts: AsyncIterable<Uint8Array>[],
+): Promise<void> {
+  const writer = new SteadyWriter(file)
+  await writer.write(encoder.begin())
+  await copy(parts.shift(), (piece) => encoder.addStore(piece), writer)
+  await copy(parts.shift(), (piece) => encoder.addApplication(piece), writer)
+  for (const chunk of encoder.end()) await writer.write(chunk)
+}
+
+async function copy(
+  part: AsyncIterable<Uint8Array> | undefined,
+  encode: (piece: Uint8Array) => Iterable<Uint8Array>,
+  writer: SteadyWriter,
+): Promise<void> {
+  for await (const piece of part ?? []) for (const chunk of encode(piece)) await writer.write(chunk)
+}
+
+function megabytes(bytes: number): string {
+  return `${Math.ceil(bytes / 1_000_000)} MB`
+}
+
+/** Where the content of a snapshot comes from. `failure` holds what it threw. */
+interface Source {
+  failure: { readonly error: unknown } | null
+}

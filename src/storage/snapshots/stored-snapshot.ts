@@ -1,0 +1,116 @@
+// Reads snapshots from the disk: a complete one, to verify it, or any part of a verified one.
+
+import type { SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
+import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import { damaged, diskFailure } from '../damage.ts'
+import { type ReadOnlyDisk, type ReadOnlyFile, withFile } from '../disk/disk.ts'
+import type { VerifiedSnapshot } from './snapshot-file.ts'
+import { chunkAt, chunkContent, chunkHeadBytes, SnapshotFileError, SnapshotVerifier } from './snapshot-file.ts'
+
+const readBytes = 256 * 1024
+
+/**
+ * Reads the whole file. Rejects with SnapshotFileError when it cannot be used. With `cluster` null, a snapshot of any
+ * cluster is accepted.
+ */
+export async function verifySnapshot(
+  disk: ReadOnlyDisk,
+  path: string,
+  cluster: string | null,
+): Promise<VerifiedSnapshot> {
+  return await withFile(disk.open(path, 'read'), (file) => verifyFile(file, cluster))
+}
+
+async function verifyFile(file: Pick<ReadOnlyFile, 'read'>, cluster: string | null): Promise<VerifiedSnapshot> {
+  const verifier = new SnapshotVerifier(cluster)
+  const buffer = Buffer.allocUnsafeSlow(readBytes)
+  for (let position = 0; ; ) {
+    const count = await file.read(buffer, position)
+    verifier.push(buffer.subarray(0, count))
+    position += count
+    if (count < buffer.length) return verifier.end()
+  }
+}
+
+/** Keeps the file open, so that it can be read to its end even after it was removed. */
+export class OpenSnapshot implements StoredSnapshot {
+  readonly file: SnapshotFile
+  readonly metadata: SnapshotMetadata
+  readonly #disk: ReadOnlyFile
+  readonly #path: string
+  readonly #verified: VerifiedSnapshot
+  #closing: Promise<void> | null = null
+
+  private constructor(disk: ReadOnlyFile, path: string, verified: VerifiedSnapshot) {
+    this.#disk = disk
+    this.#path = path
+    this.file = verified.file
+    this.metadata = verified.metadata
+    this.#verified = verified
+  }
+
+  static async open(disk: ReadOnlyDisk, path: string, verified: VerifiedSnapshot): Promise<OpenSnapshot> {
+    return new OpenSnapshot(await disk.open(path, 'read'), path, verified)
+  }
+
+  async read(into: Uint8Array, position: number): Promise<number> {
+    try {
+      return await this.#disk.read(into, position)
+    } catch (error) {
+      throw diskFailure(`read ${this.#path}`, error)
+    }
+  }
+
+  store(): AsyncGenerator<Uint8Array> {
+    return this.#contents('store', this.#verified.storeOffset, this.#verified.applicationOffset)
+  }
+
+  application(): AsyncGenerator<Uint8Array> {
+    return this.#contents('application', this.#verified.applicationOffset, Number.POSITIVE_INFINITY)
+  }
+
+  /** Content of the chunks from one offset to another, or to the end. */
+  async *#contents(wanted: 'store' | 'application', from: number, to: number): AsyncGenerator<Uint8Array> {
+    for (let offset = from; offset < to; ) {
+      const head = await this.#readAll(offset, chunkHeadBytes)
+      const { contentBytes, section } = this.#check(offset, () => chunkAt(head, offset))
+      const chunk = await this.#readAll(offset, chunkHeadBytes + contentBytes)
+      const content = this.#check(offset, () => chunkContent(chunk, offset))
+      if (section === 'end' && wanted === 'application') return
+      if (section !== wanted) throw damaged(this.#path, offset, `The chunk of the ${wanted} that was here has changed.`)
+      yield content
+      offset += chunk.length
+    }
+  }
+
+  async verify(): Promise<void> {
+    await verifyFile(this, null).catch((error: unknown) => {
+      throw this.#asDamage(error, 0)
+    })
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#disk.close()
+    return this.#closing
+  }
+
+  async #readAll(offset: number, bytes: number): Promise<Buffer> {
+    const buffer = Buffer.allocUnsafeSlow(bytes)
+    const count = await this.read(buffer, offset)
+    if (count < bytes)
+      throw damaged(this.#path, offset, 'The file is truncated: the part that begins here is incomplete.')
+    return buffer
+  }
+
+  #check<T>(offset: number, decode: () => T): T {
+    try {
+      return decode()
+    } catch (error) {
+      throw this.#asDamage(error, offset)
+    }
+  }
+
+  #asDamage(error: unknown, offset: number): unknown {
+    return error instanceof SnapshotFileError ? damaged(this.#path, error.offset ?? offset, error.problem) : error
+  }
+}
