@@ -11,18 +11,24 @@ import { compileTexts } from './build/compile.ts'
 import { buildCachedSidecar } from './test/cached-sidecar.ts'
 
 /** These tests mostly wait for other processes, so each file gets a process of its own. */
-const waiting = ['test/cluster/', 'test/apps/', 'test/sim/', 'test/storage/real-disk', 'test/storage/full-disk']
+const waiting = [
+  'test/cluster/',
+  'test/apps/',
+  'test/sim/',
+  'test/storage/disk/real-disk',
+  'test/storage/disk/full-disk',
+]
 
 /** These compute so little that V8's optimiser costs more than it saves. */
 const unoptimised = ['test/cluster/', 'test/apps/', 'test/cli/', 'test/client/', 'test/package/', 'test/delivery/']
 
 /** Each of these takes a quarter of a minute of CPU time or more. With them, `npm test` would exceed four minutes. */
 const slow = [
-  'test/cluster/failing-disks',
+  'test/cluster/recovery/failing-disks',
   'test/package/',
   'test/sim/bugs/smoke',
-  'test/cluster/rivals',
-  'test/cluster/fleet',
+  'test/cluster/members/rivals',
+  'test/cluster/members/fleet',
   'test/cluster/demo',
   'test/cluster/scenarios/',
   'test/cluster/upgrade',

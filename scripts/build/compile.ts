@@ -34,10 +34,10 @@ const programs = [
   'test/faults/programs/application.ts',
   'test/faults/programs/main.ts',
   'test/faults/programs/worker.ts',
-  'test/peers/peer-process.ts',
+  'test/peers/links/peer-process.ts',
   'test/sim/worker.ts',
-  'test/storage/lock-holder.ts',
-  'test/storage/log-writer.ts',
+  'test/storage/directory/lock-holder.ts',
+  'test/storage/disk/log-writer.ts',
 ] as const
 
 export type Program = (typeof programs)[number]

@@ -4,7 +4,7 @@
 import { setImmediate as turnOfEventLoop } from 'node:timers/promises'
 import { connectApplication } from '../../src/delivery/application.ts'
 import { systemClock } from '../../src/node/system-clock.ts'
-import { Random } from '../../test/raft/random.ts'
+import { Random } from '../../test/random.ts'
 import { MemoryDisk } from '../../test/storage/memory-disk.ts'
 import { until } from '../../test/until.ts'
 import { HostileApplication } from './answers/application.ts'

@@ -17,7 +17,7 @@ import {
   type TestNode,
   unprotected,
 } from '../../test/peers/peer-kit.ts'
-import { Random } from '../../test/raft/random.ts'
+import { Random } from '../../test/random.ts'
 import { until } from '../../test/until.ts'
 import type { FuzzOptions } from './target.ts'
 

@@ -1,7 +1,7 @@
 // Damages bytes as accidents and attackers do: flipped bits, values at the limits, parts that are missing, doubled or
 // moved.
 
-import type { Random } from '../../test/raft/random.ts'
+import type { Random } from '../../test/random.ts'
 
 const limits: readonly (readonly number[])[] = [
   [0],

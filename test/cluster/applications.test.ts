@@ -5,11 +5,11 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { until } from '../until.ts'
 import type { ApplicationState } from './application/main.ts'
-import { type ServerEvent, serverEvents } from './event-stream.ts'
-import { Haproxy, whyNoHaproxy } from './haproxy.ts'
-import { type Machine, Machines } from './machines.ts'
-import { faultsOf } from './verdict.ts'
-import { type Attempt, post, Writers } from './writers.ts'
+import { type ServerEvent, serverEvents } from './kit/event-stream.ts'
+import { Haproxy, whyNoHaproxy } from './kit/haproxy.ts'
+import { type Machine, Machines } from './kit/machines.ts'
+import { faultsOf } from './kit/verdict.ts'
+import { type Attempt, post, Writers } from './kit/writers.ts'
 
 let machines: Machines
 /** The writers of all tests, because the applications keep every effect. */

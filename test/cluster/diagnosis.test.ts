@@ -3,11 +3,11 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { openBrowser, skip } from '../api/browser.ts'
-import { LoopDisk, whyNoLoopDisk } from '../storage/loop-device.ts'
+import { openBrowser, skip } from '../api/cluster/browser.ts'
+import { LoopDisk, whyNoLoopDisk } from '../storage/disk/loop-device.ts'
 import { until } from '../until.ts'
-import { command } from './command.ts'
-import { HookedCluster } from './hooked-cluster.ts'
+import { command } from './kit/command.ts'
+import { HookedCluster } from './kit/hooked-cluster.ts'
 import { ClusterProcesses, type SidecarProcess } from './processes.ts'
 
 /** Waits until the screen shows this text, prints the screen, and returns the exit code. */

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { after, it } from 'node:test'
 import type { Client } from '../../src/client/client.ts'
 import { until } from '../until.ts'
-import { HookedCluster } from './hooked-cluster.ts'
-import { KeyedProposals } from './repeats.ts'
+import { HookedCluster } from './kit/hooked-cluster.ts'
+import { KeyedProposals } from './kit/repeats.ts'
 
 /** Snapshots are so frequent that a node needs one after a short outage. */
 const often = { SNAPSHOT_THRESHOLD: '20', MAX_LOG_ENTRIES: '5' }

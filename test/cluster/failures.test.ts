@@ -7,8 +7,8 @@ import { cp, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { until } from '../until.ts'
+import { missingOn, Workload } from './kit/workload.ts'
 import { ClusterProcesses, type SidecarProcess, type Status } from './processes.ts'
-import { missingOn, Workload } from './workload.ts'
 
 const often = { SNAPSHOT_THRESHOLD: '50', MAX_LOG_ENTRIES: '20', SEGMENT_BYTES: '64KiB', MAX_COMMAND_BYTES: '4KiB' }
 

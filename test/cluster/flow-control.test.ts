@@ -9,9 +9,9 @@ import { Agent, request } from 'undici'
 import { memoryMiB } from '../../scripts/bench/process-usage.ts'
 import { until } from '../until.ts'
 import type { Write } from './application/journal.ts'
-import { type Machine, Machines } from './machines.ts'
-import { faultsOf } from './verdict.ts'
-import type { Acknowledged, Answered } from './writers.ts'
+import { type Machine, Machines } from './kit/machines.ts'
+import { faultsOf } from './kit/verdict.ts'
+import type { Acknowledged, Answered } from './kit/writers.ts'
 
 const missing = process.platform === 'linux' ? false : 'needs /proc to read the peak memory use'
 const clients = 500

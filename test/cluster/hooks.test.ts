@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { until } from '../until.ts'
-import { command } from './command.ts'
-import type { News, Refused } from './hooked-application.ts'
-import { becomesNotReady, failureOf, HookedCluster, type HookedNode } from './hooked-cluster.ts'
+import { command } from './kit/command.ts'
+import type { News, Refused } from './kit/hooked-application.ts'
+import { becomesNotReady, failureOf, HookedCluster, type HookedNode } from './kit/hooked-cluster.ts'
 
 const everyone: Refused = { refusedBy: ['n1', 'n2', 'n3'] }
 

@@ -13,8 +13,8 @@ import {
   type LoggedCommand,
 } from '../../src/client/client.ts'
 import { until } from '../until.ts'
-import { command } from './command.ts'
-import { failureOf } from './hooked-cluster.ts'
+import { command } from './kit/command.ts'
+import { failureOf } from './kit/hooked-cluster.ts'
 import { ClusterProcesses } from './processes.ts'
 
 const token = 'a-token-that-nobody-guesses'

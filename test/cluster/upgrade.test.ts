@@ -5,14 +5,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
 import { until } from '../until.ts'
-import { command } from './command.ts'
-import { previousRelease, whyNoPreviousRelease } from './previous-release.ts'
+import { command } from './kit/command.ts'
+import { previousRelease, whyNoPreviousRelease } from './kit/previous-release.ts'
+import { missingOn, Workload } from './kit/workload.ts'
 import type { ClusterProcesses, SidecarProcess } from './processes.ts'
 import { finishCalls } from './scenarios/calls.ts'
 import { scheduleUnderKills } from './scenarios/schedule.ts'
 import { heldLock, runningJob } from './scenarios/sessions.ts'
 import { Stage } from './scenarios/stage.ts'
-import { missingOn, Workload } from './workload.ts'
 
 /** The leader compacts its log often, so a node that returns needs a snapshot. */
 const often = { SNAPSHOT_THRESHOLD: '30', MAX_LOG_ENTRIES: '10', SEGMENT_BYTES: '64KiB', MAX_COMMAND_BYTES: '4KiB' }

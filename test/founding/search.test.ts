@@ -7,7 +7,7 @@ import type { Address } from '../../src/config/address.ts'
 import { type Membership, Search } from '../../src/founding/search.ts'
 import type { Answer, Introduction } from '../../src/peers/introductions/introduction.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
-import { Random } from '../raft/random.ts'
+import { Random } from '../random.ts'
 
 interface Machine {
   readonly name: string

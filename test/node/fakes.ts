@@ -23,7 +23,7 @@ import type { Member } from '../../src/raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
 import type { Recovered, Save } from '../../src/raft/work.ts'
-import { testTimings } from '../raft/test-node.ts'
+import { testTimings } from '../raft/kit/test-node.ts'
 import { FakeShelf } from './fake-shelf.ts'
 
 const mebibyte = 1024 * 1024

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Transport, TransportEvents } from '../../src/node/ports.ts'
 import { entry } from '../entries.ts'
-import { appendEntries } from '../raft/entries.ts'
+import { appendEntries } from '../raft/kit/entries.ts'
 import { until } from '../until.ts'
 import { chunk, chunksArrive, members, numbered, numbers, Recorder, standing } from './peer-kit.ts'
 

@@ -6,7 +6,7 @@ import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
 import type { SecurityOptions } from '../../src/peers/handshake/security.ts'
 import { foundingDigest } from '../../src/storage/founding-digest.ts'
 import { entry } from '../entries.ts'
-import { appendEntries } from '../raft/entries.ts'
+import { appendEntries } from '../raft/kit/entries.ts'
 import { until } from '../until.ts'
 import { certificateOfA, certificateOfB } from './certificates.ts'
 import {

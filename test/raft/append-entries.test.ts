@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { EntryId } from '../../src/raft/entry.ts'
-import { Cluster } from './cluster.ts'
-import { appendEntries, logOf } from './entries.ts'
-import { follower } from './roles.ts'
+import { Cluster } from './kit/cluster.ts'
+import { appendEntries, logOf } from './kit/entries.ts'
+import { follower } from './kit/roles.ts'
 
 const origin: EntryId = { term: 0, index: 0 }
 

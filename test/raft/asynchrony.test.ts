@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { accepted, appendEntries, logOf, requestVote } from './entries.ts'
-import { follower, leader, precandidate } from './roles.ts'
-import { TestNode, testTimings } from './test-node.ts'
+import { accepted, appendEntries, logOf, requestVote } from './kit/entries.ts'
+import { follower, leader, precandidate } from './kit/roles.ts'
+import { TestNode, testTimings } from './kit/test-node.ts'
 
 function slow(node: TestNode): TestNode {
   node.holdSaves = true

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Cluster } from './cluster.ts'
-import { accepted } from './entries.ts'
-import { leader } from './roles.ts'
-import { testTimings } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { accepted } from './kit/entries.ts'
+import { leader } from './kit/roles.ts'
+import { testTimings } from './kit/test-node.ts'
 
 const options = { maxUncommittedBytes: 100 }
 

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { Cluster } from './cluster.ts'
-import { proposal, snapshotOf } from './entries.ts'
-import { leader } from './roles.ts'
-import type { TestNode } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { proposal, snapshotOf } from './kit/entries.ts'
+import { leader } from './kit/roles.ts'
+import type { TestNode } from './kit/test-node.ts'
 
 describe('cluster time', () => {
   test('advances with the leader’s monotonic clock', () => {

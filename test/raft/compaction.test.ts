@@ -3,10 +3,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { Cluster } from './cluster.ts'
-import { accepted, acceptedByFull, appendEntries, logOf, rejected, snapshotOf } from './entries.ts'
-import { follower, leader } from './roles.ts'
-import { TestNode, type TestNodeSetup, testTimings } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { accepted, acceptedByFull, appendEntries, logOf, rejected, snapshotOf } from './kit/entries.ts'
+import { follower, leader } from './kit/roles.ts'
+import { TestNode, type TestNodeSetup, testTimings } from './kit/test-node.ts'
 
 const { electionTimeoutMaxMs, heartbeatIntervalMs } = testTimings
 

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { AppendEntries } from '../../src/raft/messages.ts'
-import { Cluster } from './cluster.ts'
-import { accepted, proposal, rejected } from './entries.ts'
-import { leader } from './roles.ts'
-import { type TestNode, testTimings } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { accepted, proposal, rejected } from './kit/entries.ts'
+import { leader } from './kit/roles.ts'
+import { type TestNode, testTimings } from './kit/test-node.ts'
 
 const { heartbeatIntervalMs } = testTimings
 

@@ -13,9 +13,9 @@ import {
   logOf,
   requestVote,
   snapshotOf,
-} from './entries.ts'
-import { candidate, follower, precandidate } from './roles.ts'
-import { TestNode, testTimings } from './test-node.ts'
+} from './kit/entries.ts'
+import { candidate, follower, precandidate } from './kit/roles.ts'
+import { TestNode, testTimings } from './kit/test-node.ts'
 
 function slow(node: TestNode): TestNode {
   node.holdSaves = true

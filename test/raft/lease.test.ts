@@ -6,10 +6,10 @@ import { describe, test } from 'node:test'
 import { settings } from '../../src/config/settings.ts'
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { RaftOptions } from '../../src/raft/state.ts'
-import { Cluster } from './cluster.ts'
-import { accepted, appendEntries, installSnapshot, requestPreVote, requestVote, snapshotOf } from './entries.ts'
-import { follower, leader, precandidate } from './roles.ts'
-import { TestNode, testTimings } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { accepted, appendEntries, installSnapshot, requestPreVote, requestVote, snapshotOf } from './kit/entries.ts'
+import { follower, leader, precandidate } from './kit/roles.ts'
+import { TestNode, testTimings } from './kit/test-node.ts'
 
 const { electionTimeoutMinMs, electionTimeoutMaxMs, heartbeatIntervalMs } = testTimings
 const leases = { leaseReads: true, promisedMs: electionTimeoutMinMs } as const

@@ -7,7 +7,7 @@ import { RaftLog } from '../../src/raft/log.ts'
 import { TermRuns } from '../../src/raft/term-runs.ts'
 import type { Recovered } from '../../src/raft/work.ts'
 import { entry } from '../entries.ts'
-import { configurationEntry, founding, logOf, snapshotOf } from './entries.ts'
+import { configurationEntry, founding, logOf, snapshotOf } from './kit/entries.ts'
 
 const everything = 1_000_000
 

@@ -5,10 +5,10 @@ import { describe, it } from 'node:test'
 import { type Configuration, type Member, voterIds } from '../../src/raft/configuration.ts'
 import type { NodeId } from '../../src/raft/entry.ts'
 import { changed, type MemberChange } from '../../src/raft/membership.ts'
-import { Cluster, type ClusterSetup } from './cluster.ts'
-import { accepted, acceptedByFull, founding } from './entries.ts'
-import { follower, leader } from './roles.ts'
-import { type TestNode, testTimings } from './test-node.ts'
+import { Cluster, type ClusterSetup } from './kit/cluster.ts'
+import { accepted, acceptedByFull, founding } from './kit/entries.ts'
+import { follower, leader } from './kit/roles.ts'
+import { type TestNode, testTimings } from './kit/test-node.ts'
 
 const { electionTimeoutMinMs, electionTimeoutMaxMs, heartbeatIntervalMs } = testTimings
 

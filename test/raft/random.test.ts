@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type RunSummary, randomRun } from './random-run.ts'
+import { type RunSummary, randomRun } from './kit/random-run.ts'
 
 const seeds = 60
 const steps = 600

@@ -3,11 +3,11 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { Cluster } from './cluster.ts'
-import { accepted } from './entries.ts'
-import { candidate, follower, leader, precandidate } from './roles.ts'
-import type { TestNode } from './test-node.ts'
-import { testTimings } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { accepted } from './kit/entries.ts'
+import { candidate, follower, leader, precandidate } from './kit/roles.ts'
+import type { TestNode } from './kit/test-node.ts'
+import { testTimings } from './kit/test-node.ts'
 
 /** A leader of term 1 that has committed its no-op. */
 function settledLeader(voters = ['n1', 'n2', 'n3']): TestNode {

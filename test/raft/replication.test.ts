@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { Cluster } from './cluster.ts'
-import { accepted, appendEntries, rejected } from './entries.ts'
-import { candidate, follower, leader } from './roles.ts'
-import { TestNode, testTimings } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { accepted, appendEntries, rejected } from './kit/entries.ts'
+import { candidate, follower, leader } from './kit/roles.ts'
+import { TestNode, testTimings } from './kit/test-node.ts'
 
 const five = ['n1', 'n2', 'n3', 'n4', 'n5']
 

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { majorityReached, quorum } from '../../src/raft/configuration.ts'
-import { Cluster } from './cluster.ts'
-import { TestNode, testTimings } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { TestNode, testTimings } from './kit/test-node.ts'
 
 describe('a majority of N is N/2 + 1', () => {
   for (const [voters, expected] of [

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { Received } from '../../src/raft/messages.ts'
-import { Cluster, type ClusterSetup } from './cluster.ts'
-import { accepted, appendEntries, logOf, rejected, snapshotOf } from './entries.ts'
-import { leader } from './roles.ts'
-import { type TestNode, type TestNodeSetup, testTimings } from './test-node.ts'
+import { Cluster, type ClusterSetup } from './kit/cluster.ts'
+import { accepted, appendEntries, logOf, rejected, snapshotOf } from './kit/entries.ts'
+import { leader } from './kit/roles.ts'
+import { type TestNode, type TestNodeSetup, testTimings } from './kit/test-node.ts'
 
 const { electionTimeoutMaxMs, electionTimeoutMinMs, heartbeatIntervalMs } = testTimings
 const nowhere = { term: 0, index: 0 }

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { NodeId } from '../../src/raft/entry.ts'
-import { Cluster } from './cluster.ts'
-import { accepted, acceptedByFull, appendEntries, logOf, requestPreVote, requestVote } from './entries.ts'
-import { follower, leader, precandidate } from './roles.ts'
-import { TestNode, testTimings } from './test-node.ts'
+import { Cluster } from './kit/cluster.ts'
+import { accepted, acceptedByFull, appendEntries, logOf, requestPreVote, requestVote } from './kit/entries.ts'
+import { follower, leader, precandidate } from './kit/roles.ts'
+import { TestNode, testTimings } from './kit/test-node.ts'
 
 const { electionTimeoutMinMs, electionTimeoutMaxMs, heartbeatIntervalMs } = testTimings
 

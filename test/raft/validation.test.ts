@@ -12,9 +12,9 @@ import {
   logOf,
   requestVote,
   snapshotOf,
-} from './entries.ts'
-import { makeRole } from './roles.ts'
-import type { TestNode } from './test-node.ts'
+} from './kit/entries.ts'
+import { makeRole } from './kit/roles.ts'
+import type { TestNode } from './kit/test-node.ts'
 
 /** A follower in term 2 with entries 1 to 3, of which 1 and 2 are committed. */
 function follower(): TestNode {

@@ -17,7 +17,7 @@ import type { StoreResult } from '../../src/store/store.ts'
 import { encodeLines } from '../../src/store/transaction-lines.ts'
 import type { TransactionResult } from '../../src/store/transactions.ts'
 import { entry, type GivenFields } from '../entries.ts'
-import type { Random } from '../raft/random.ts'
+import type { Random } from '../random.ts'
 import { randomCommand } from './random-commands.ts'
 import { commandOf, newStore } from './store-kit.ts'
 

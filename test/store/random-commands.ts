@@ -9,7 +9,7 @@ import {
   type TransactionChange,
 } from '../../src/store/coordination-command.ts'
 import type { StoreView } from '../../src/store/store.ts'
-import type { Random } from '../raft/random.ts'
+import type { Random } from '../random.ts'
 
 const names = ['a', 'b', 'ü\t"\n', '__proto__']
 const queues = ['q', 'q', 'q', 'r']

@@ -8,7 +8,7 @@ import { parseStoreCommand, storeCommandProblem } from '../../src/store/command.
 import { limits, type Transaction, type TransactionChange } from '../../src/store/coordination-command.ts'
 import { renumbered } from '../../src/store/renumber.ts'
 import { encodeLines } from '../../src/store/transaction-lines.ts'
-import { Random } from '../raft/random.ts'
+import { Random } from '../random.ts'
 import { DrivenStore, refused, set } from './driven-store.ts'
 import { randomCommand } from './random-commands.ts'
 import { commandOf, digest, storeFrom, textOf } from './store-kit.ts'

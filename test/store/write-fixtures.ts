@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { commandDigest } from '../../src/storage/command-digest.ts'
 import { Store } from '../../src/store/store.ts'
-import { Random } from '../raft/random.ts'
+import { Random } from '../random.ts'
 import { DrivenStore } from './driven-store.ts'
 import { textOf } from './store-kit.ts'
 

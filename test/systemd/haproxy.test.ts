@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
-import { exampleUrl, whyNoHaproxy } from '../cluster/haproxy.ts'
+import { exampleUrl, whyNoHaproxy } from '../cluster/kit/haproxy.ts'
 
 const run = promisify(execFile)
 const missing = whyNoHaproxy()

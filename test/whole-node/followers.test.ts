@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, follower, forwarded, leader, matched, momentMs, tickMs, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
-import { appendEntries, logOf } from '../raft/entries.ts'
+import { appendEntries, logOf } from '../raft/kit/entries.ts'
 
 test('a leader reads older, durable entries from storage for a follower that lags', async () => {
   const kit = await leader({ log: [1, 1, 1] }, ['n2'])

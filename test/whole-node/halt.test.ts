@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { exitCodes, FatalError } from '../../src/errors.ts'
 import { command, follower, forwarded, leader, matched, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
-import { appendEntries, encodeEntry, logOf, requestVote } from '../raft/entries.ts'
+import { appendEntries, encodeEntry, logOf, requestVote } from '../raft/kit/entries.ts'
 
 for (const { name, error, exitCode } of [
   {

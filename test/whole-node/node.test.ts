@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, follower, leader, NodeKit, started, testTimings, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
-import { appendEntries, logOf, requestPreVote, requestVote } from '../raft/entries.ts'
+import { appendEntries, logOf, requestPreVote, requestVote } from '../raft/kit/entries.ts'
 
 test('a vote leaves only after its save is durable', async () => {
   const kit = await started()

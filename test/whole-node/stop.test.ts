@@ -6,7 +6,7 @@ import { exitCodes, FatalError } from '../../src/errors.ts'
 import { entry } from '../entries.ts'
 import { command, follower, leader, passedOn, tickMs, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
-import { appendEntries } from '../raft/entries.ts'
+import { appendEntries } from '../raft/kit/entries.ts'
 
 test('a leader that stops refuses new commands, transfers leadership, and waits for the new leader and for requests in progress', async () => {
   const kit = await leader()

@@ -6,7 +6,7 @@ import type { StoreCommand } from '../../src/store/command.ts'
 import { entry } from '../entries.ts'
 import { follower, type KitSetup, leader, type NodeKit, testTimings, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
-import { appendEntries } from '../raft/entries.ts'
+import { appendEntries } from '../raft/kit/entries.ts'
 import { commandOf } from '../store/store-kit.ts'
 
 type Command = Exclude<StoreCommand, { readonly op: 'set' }>

@@ -1,7 +1,7 @@
 // HTTP answers to the hooks of an application: parts of the contract in places where they do not belong, and damaged
 // bytes.
 
-import type { Random } from '../../../test/raft/random.ts'
+import type { Random } from '../../../test/random.ts'
 import { mutated } from '../mutate.ts'
 
 const statuses = [

@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setImmediate as turnOfEventLoop } from 'node:timers/promises'
-import { Random } from '../../../test/raft/random.ts'
+import { Random } from '../../../test/random.ts'
 import { hostileAnswer } from './answer.ts'
 
 interface Batch {

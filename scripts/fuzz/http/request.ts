@@ -1,6 +1,6 @@
 // Requests for every route of the OpenAPI document, so that a new route is covered without a change here.
 
-import type { Random } from '../../../test/raft/random.ts'
+import type { Random } from '../../../test/random.ts'
 import { mutated } from '../mutate.ts'
 import { storeRequest } from './store-request.ts'
 

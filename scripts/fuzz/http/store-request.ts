@@ -1,6 +1,6 @@
 // Nearly valid requests for transactions, locks, jobs and schedules. Arbitrary ones would never pass their schemas.
 
-import type { Random } from '../../../test/raft/random.ts'
+import type { Random } from '../../../test/random.ts'
 import { withOddValue } from '../../../test/store/random-commands.ts'
 
 export function storeRequest(random: Random, session: string): Buffer {

@@ -1,6 +1,6 @@
 // The scenarios of `npm run test:faults -- --only NAME`. scenarios.test.ts has their short forms.
 
-import { previousClusterVersion, previousRelease } from '../previous-release.ts'
+import { previousClusterVersion, previousRelease } from '../kit/previous-release.ts'
 import { callUnderKills } from './calls.ts'
 import { scale, upgradeTenVoters } from './fleet.ts'
 import { jobsDuring, jobsUnderKills } from './jobs.ts'

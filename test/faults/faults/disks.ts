@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { exitCodes } from '../../../src/errors.ts'
-import { SlowSync } from '../../cluster/slow-sync.ts'
+import { SlowSync } from '../../cluster/kit/slow-sync.ts'
 import type { Random } from '../../sim/world/random.ts'
 import type { Machine } from '../site/machine.ts'
 import { between, treatments } from '../site/network.ts'

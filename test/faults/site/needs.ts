@@ -2,9 +2,9 @@
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
-import { whyNoPreviousRelease } from '../../cluster/previous-release.ts'
-import { whyNoSlowSync } from '../../cluster/slow-sync.ts'
-import { whyNoLoopDisk } from '../../storage/loop-device.ts'
+import { whyNoPreviousRelease } from '../../cluster/kit/previous-release.ts'
+import { whyNoSlowSync } from '../../cluster/kit/slow-sync.ts'
+import { whyNoLoopDisk } from '../../storage/disk/loop-device.ts'
 
 /**
  * Options of `unshare` for a run. Its namespaces, mounts, loop devices and processes end with its first process.

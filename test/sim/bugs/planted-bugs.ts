@@ -14,11 +14,11 @@ export const plantedBugs: readonly PlantedBug[] = [
       'hardState: { currentTerm, votedFor },',
       'hardState: { currentTerm, votedFor: null },',
     ),
-    directed: 'test/storage/slot-file.test.ts: the metafile keeps identity, term and vote',
+    directed: 'test/storage/small-files/slot-file.test.ts: the metafile keeps identity, term and vote',
   },
   {
     ...bug('a second vote in one term', 'raft/election.ts', 's.votedFor === message.from ||', 'true ||'),
-    directed: 'test/raft/election.test.ts: a node votes once per term, for the first candidate that asks',
+    directed: 'test/raft/elections/election.test.ts: a node votes once per term, for the first candidate that asks',
   },
   {
     ...bug(
@@ -27,11 +27,11 @@ export const plantedBugs: readonly PlantedBug[] = [
       's.outbox.promises.push(response)',
       's.outbox.send.push(response)',
     ),
-    directed: 'test/raft/election.test.ts: every node can win',
+    directed: 'test/raft/elections/election.test.ts: every node can win',
   },
   {
     ...bug('candidacy before it is saved', 'raft/election.ts', 's.outbox.promises.push({', 's.outbox.send.push({'),
-    directed: 'test/raft/election.test.ts: every node can win',
+    directed: 'test/raft/elections/election.test.ts: every node can win',
   },
   {
     ...bug(
@@ -40,7 +40,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (term > s.currentTerm) {\n    s.currentTerm = term',
       "if (s.role.name === 'candidate') s.votedFor = null\n  if (term > s.currentTerm) {\n    s.currentTerm = term",
     ),
-    directed: 'test/raft/election.test.ts: a candidate that follows the leader of its term keeps its vote',
+    directed: 'test/raft/elections/election.test.ts: a candidate that follows the leader of its term keeps its vote',
   },
   {
     ...bug(
@@ -49,7 +49,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (candidate.term !== mine.term) return candidate.term > mine.term',
       'return true',
     ),
-    directed: 'test/raft/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
+    directed: 'test/raft/elections/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
   },
   {
     ...bug(
@@ -58,11 +58,12 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (candidate.term !== mine.term) return candidate.term > mine.term',
       'if (candidate.index !== mine.index) return candidate.index > mine.index',
     ),
-    directed: 'test/raft/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
+    directed: 'test/raft/elections/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
   },
   {
     ...bug('pre-vote bumps the term', 'raft/raft.ts', "if (message.type === 'RequestPreVote') return true", ''),
-    directed: 'test/raft/pre-vote.test.ts: a node that comes back from a partition does not disturb the leader',
+    directed:
+      'test/raft/elections/pre-vote.test.ts: a node that comes back from a partition does not disturb the leader',
   },
   {
     ...bug(
@@ -71,7 +72,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'Math.floor(voters / 2) + 1',
       'Math.ceil(voters / 2)',
     ),
-    directed: 'test/raft/election.test.ts: after a split vote, the candidate that times out first wins the next term',
+    directed:
+      'test/raft/elections/election.test.ts: after a split vote, the candidate that times out first wins the next term',
   },
   {
     ...bug(
@@ -84,7 +86,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     ...bug('stickiness ignored', 'raft/raft.ts', 'if (isUnwanted && (hearsLeader(s) || isBound(s))) return false', ''),
-    directed: 'test/raft/pre-vote.test.ts: a node that hears from its leader does not help to replace it',
+    directed: 'test/raft/elections/pre-vote.test.ts: a node that hears from its leader does not help to replace it',
   },
   {
     ...bug(
@@ -94,7 +96,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const isFree = !isBound(s)',
     ),
     directed:
-      'test/raft/leader-lost.test.ts: a node that lost only its own connection to the leader does not disturb the cluster',
+      'test/raft/elections/leader-lost.test.ts: a node that lost only its own connection to the leader does not disturb the cluster',
   },
   {
     ...bug(
@@ -103,7 +105,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (voteGranted && s.role.deferredFor === null) deferFor',
       'if (voteGranted) deferFor',
     ),
-    directed: 'test/raft/pre-vote.test.ts: repeated pre-vote requests do not keep a node from standing for election',
+    directed:
+      'test/raft/elections/pre-vote.test.ts: repeated pre-vote requests do not keep a node from standing for election',
   },
   {
     ...bug(
@@ -113,7 +116,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (s.nowMs < 0) {',
     ),
     directed:
-      'test/raft/leader-lost.test.ts: survivors that ask each other for pre-votes at the same time elect one of them in the next term',
+      'test/raft/elections/leader-lost.test.ts: survivors that ask each other for pre-votes at the same time elect one of them in the next term',
   },
 
   // Membership changes (chapter 4 of Ongaro's thesis)
@@ -339,7 +342,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const median = offsets[Math.floor((offsets.length - 1) / 2)] ?? this.#ownOffset',
       'const median = this.#ownOffset',
     ),
-    directed: 'test/node/clocks.test.ts: a leader with a wrong clock gives its entries the timestamps of the quorum',
+    directed:
+      'test/node/time/clocks.test.ts: a leader with a wrong clock gives its entries the timestamps of the quorum',
   },
 
   // Reads
@@ -369,7 +373,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (reached >= index) return\n',
       'if (reached >= 0) return\n',
     ),
-    directed: 'test/node/reads.test.ts: a read waits until this node has applied the index in the answer',
+    directed: 'test/node/reads/reads.test.ts: a read waits until this node has applied the index in the answer',
   },
 
   {
@@ -380,7 +384,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#lastReadId = 0',
     ),
     directed:
-      'test/node/reads.test.ts: question numbers start at a random value, so that answers for an earlier process are ignored',
+      'test/node/reads/reads.test.ts: question numbers start at a random value, so that answers for an earlier process are ignored',
   },
 
   {
@@ -390,7 +394,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const { durable } = this.#neighbours.saves',
       'const durable = { term: 0, lastIndex: 0 }',
     ),
-    directed: 'test/whole-node/lost-data.test.ts: a standing covers an acknowledgement as soon as that has left',
+    directed:
+      'test/whole-node/members/lost-data.test.ts: a standing covers an acknowledgement as soon as that has left',
   },
 
   // Proposals
@@ -399,7 +404,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       ['node/writes/routing.ts', 'commands.length > 1 ? new Batch() : null', 'null'],
       ['node/writes/pending.ts', 'this.#isShuffled = true', ''],
     ]),
-    directed: 'test/whole-node/batch-order.test.ts: a new leader gets the lines of a batch in order',
+    directed: 'test/whole-node/writes/batch-order.test.ts: a new leader gets the lines of a batch in order',
   },
   {
     ...bug(
@@ -408,7 +413,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (mayCommitLater) pending',
       'if (false) pending',
     ),
-    directed: 'test/whole-node/batch-order.test.ts: the lines after a line that is refused',
+    directed: 'test/whole-node/writes/batch-order.test.ts: the lines after a line that is refused',
   },
   {
     ...bug(
@@ -418,7 +423,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'return this.#all.get(sequence)',
     ),
     directed:
-      'test/node/proposals.test.ts: an entry of another process with the same sequence does not answer a request',
+      'test/node/writes/proposals.test.ts: an entry of another process with the same sequence does not answer a request',
   },
   {
     ...bug(
@@ -428,7 +433,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       "stage.state === 'repeating') && stage.term <= term",
     ),
     directed:
-      'test/node/proposals.test.ts: a command that was sent to the leader of the committed term is not proposed again, because it may follow',
+      'test/node/writes/proposals.test.ts: a command that was sent to the leader of the committed term is not proposed again, because it may follow',
   },
   {
     ...bug(
@@ -437,7 +442,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       "pending?.stage.state === 'sent' && pending.stage.term === term ?",
       "pending?.stage.state === 'sent' ?",
     ),
-    directed: 'test/node/proposals.test.ts: a refusal',
+    directed: 'test/node/writes/proposals.test.ts: a refusal',
   },
   {
     ...bug(
@@ -446,7 +451,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'message.term !== raft.currentTerm',
       'message.term > raft.currentTerm',
     ),
-    directed: 'test/whole-node/forwarding.test.ts: a leader refuses commands that were forwarded for',
+    directed: 'test/whole-node/writes/forwarding.test.ts: a leader refuses commands that were forwarded for',
   },
   {
     ...bug(
@@ -455,7 +460,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       "'commit-timeout', 'unknown'",
       "'commit-timeout', 'not_applied'",
     ),
-    directed: 'test/node/proposals.test.ts: a command that times out reports its known state',
+    directed: 'test/node/writes/proposals.test.ts: a command that times out reports its known state',
   },
 
   // Exactly once
@@ -466,7 +471,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (store.appliedIndex < role.noopIndex) return',
       '',
     ),
-    directed: 'test/whole-node/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
+    directed:
+      'test/whole-node/writes/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
   },
   {
     ...bug(
@@ -476,7 +482,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       "if (proposal.key !== '') continue\n",
     ),
     directed:
-      'test/whole-node/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
+      'test/whole-node/writes/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
   },
   {
     ...bug(
@@ -485,7 +491,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const committed = store.find(key)',
       "const committed = store.find('')",
     ),
-    directed: 'test/whole-node/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
+    directed:
+      'test/whole-node/writes/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
   },
   {
     ...bug(
@@ -495,7 +502,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       "else if (key !== null && keys.has('')) again.push(proposal)",
     ),
     directed:
-      'test/whole-node/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
+      'test/whole-node/writes/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
   },
   {
     ...bug(
@@ -505,7 +512,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       '',
     ),
     directed:
-      'test/node/repeated-keys.test.ts: a key of an earlier term can be appended again, because its entry may be lost',
+      'test/node/writes/repeated-keys.test.ts: a key of an earlier term can be appended again, because its entry may be lost',
   },
   {
     ...bug('digest ignored', 'store/store.ts', 'return this.#digest(kind, payload) === first.digest', 'return true'),
@@ -520,7 +527,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'kind === proposal.kind',
     ),
     directed:
-      'test/whole-node/keys.test.ts: a different command with a used key is refused, whether or not the first one is committed',
+      'test/whole-node/writes/keys.test.ts: a different command with a used key is refused, whether or not the first one is committed',
   },
   {
     ...bug(
@@ -530,7 +537,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#commitAsRepeat(pending, { id: first, timestampMs: 0 })\n',
     ),
     directed:
-      'test/whole-node/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
+      'test/whole-node/writes/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
   },
   {
     ...bug(
@@ -540,7 +547,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const command = { ...id, timestampMs, duplicate: false }',
     ),
     directed:
-      'test/whole-node/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
+      'test/whole-node/writes/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
   },
   {
     ...bug(
@@ -549,7 +556,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       "if (pending.doubt === null) this.fail(pending, code, 'not_applied', sentence)",
       "if (pending.sequence > 0) this.fail(pending, code, 'not_applied', sentence)",
     ),
-    directed: 'test/whole-node/keys.test.ts: reports an unknown outcome',
+    directed: 'test/whole-node/writes/keys.test.ts: reports an unknown outcome',
   },
   {
     ...bug(
@@ -559,7 +566,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       '',
     ),
     directed:
-      'test/whole-node/forwarding.test.ts: after a reconnect a follower forwards commands with a key again, and no others',
+      'test/whole-node/writes/forwarding.test.ts: after a reconnect a follower forwards commands with a key again, and no others',
   },
   {
     ...bug(
@@ -569,7 +576,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (pending === undefined) continue',
     ),
     directed:
-      'test/node/proposals.test.ts: a command that is in the log twice, because its key had expired, is answered by its first entry',
+      'test/node/writes/proposals.test.ts: a command that is in the log twice, because its key had expired, is answered by its first entry',
   },
   {
     ...bug(
@@ -651,7 +658,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const problem = isForced ? null : problemOf(index, states)',
       'const problem = index < 0 ? problemOf(index, states) : null',
     ),
-    directed: 'test/node/skipping.test.ts: is not skipped when an application has applied it, and delivery continues',
+    directed:
+      'test/node/writes/skipping.test.ts: is not skipped when an application has applied it, and delivery continues',
   },
   {
     ...bug(
@@ -669,7 +677,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (store.skips.holdOf(index)?.at.index !== heldAt) return',
       '',
     ),
-    directed: 'test/node/skipping.test.ts: is not skipped before every member holds it',
+    directed: 'test/node/writes/skipping.test.ts: is not skipped before every member holds it',
   },
   {
     ...bug(
@@ -688,7 +696,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (this.isCaughtUp) this.#deliverThrough(store.appliedIndex)',
       'this.#deliverThrough(store.appliedIndex)',
     ),
-    directed: 'test/whole-node/catch-up.test.ts: a node does not deliver a command that was skipped while',
+    directed: 'test/whole-node/applying/catch-up.test.ts: a node does not deliver a command that was skipped while',
   },
   {
     ...bug(
@@ -709,7 +717,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#acquiredTerm === null',
     ),
     directed:
-      'test/whole-node/leadership.test.ts: a leader acquires leadership only when its application holds everything through the first entry of the term',
+      'test/whole-node/status/leadership.test.ts: a leader acquires leadership only when its application holds everything through the first entry of the term',
   },
   {
     ...bug(
@@ -719,7 +727,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#acquiredTerm = null',
     ),
     directed:
-      'test/whole-node/leadership.test.ts: a node reports the leader, and its own leadership after its application has caught up',
+      'test/whole-node/status/leadership.test.ts: a node reports the leader, and its own leadership after its application has caught up',
   },
   {
     ...bugs('interrupted transfer blocks proposals after the next election', [
@@ -731,7 +739,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       ['raft/leader.ts', 'transfer: null,', "transfer: Reflect.get(s, 'interrupted') ?? null,"],
     ]),
     directed:
-      'test/raft/transfer.test.ts: a leader that is deposed during a transfer accepts proposals when it leads again',
+      'test/raft/elections/transfer.test.ts: a leader that is deposed during a transfer accepts proposals when it leads again',
   },
   {
     ...bug(
@@ -741,7 +749,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (confirmation !== undefined) return\n',
     ),
     directed:
-      'test/whole-node/node-reads.test.ts: a barrier waits until the application has confirmed its state, and has applied again what it lost',
+      'test/whole-node/reads/reads.test.ts: a barrier waits until the application has confirmed its state, and has applied again what it lost',
   },
 
   // Leases
@@ -795,7 +803,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'await this.#put(bytes, position.offset)\n    await this.#file.sync()',
       'await this.#put(bytes, position.offset)',
     ),
-    directed: 'test/storage/append.test.ts: every pending and later save rejects after a failed',
+    directed: 'test/storage/log/append.test.ts: every pending and later save rejects after a failed',
   },
   {
     ...bug(
@@ -805,7 +813,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#doubled',
     ),
     directed:
-      'test/storage/slot-file.test.ts: a value that an opened file returns is durable, even if the last sync had failed',
+      'test/storage/small-files/slot-file.test.ts: a value that an opened file returns is durable, even if the last sync had failed',
   },
   {
     ...bug(
@@ -814,7 +822,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#newest.number === 0 ? 1 : 0',
       'this.#newest.number',
     ),
-    directed: 'test/storage/slot-file.test.ts: writes alternate between the slots, and the newest value is read',
+    directed:
+      'test/storage/small-files/slot-file.test.ts: writes alternate between the slots, and the newest value is read',
   },
   {
     ...bug(
@@ -832,12 +841,12 @@ export const plantedBugs: readonly PlantedBug[] = [
       'return crc32(content) === header.contentChecksum ? content : null',
       'return content',
     ),
-    directed: 'test/storage/recovery.test.ts: is cut off durably and reported',
+    directed: 'test/storage/directory/recovery.test.ts: is cut off durably and reported',
   },
   {
     ...bug('torn tail left behind', 'storage/log/recover-log.ts', 'if (torn) await cut(disk, directory, torn)', ''),
     directed:
-      'test/storage/recovery.test.ts: a torn batch that was cut off does not return when the log continues in the next segment',
+      'test/storage/directory/recovery.test.ts: a torn batch that was cut off does not return when the log continues in the next segment',
   },
   {
     ...bug(
@@ -846,7 +855,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (bad.mark && isBefore(log.torn.at, bad.mark)) {',
       'if (bad.mark && isBefore(bad.mark, log.torn.at)) {',
     ),
-    directed: 'test/storage/recovery.test.ts: damage in a batch that is not the last one is refused',
+    directed: 'test/storage/directory/recovery.test.ts: damage in a batch that is not the last one is refused',
   },
   {
     ...bug(
@@ -855,11 +864,12 @@ export const plantedBugs: readonly PlantedBug[] = [
       'await makeCertain(disk, directory, log)',
       '',
     ),
-    directed: 'test/storage/append.test.ts: every pending and later save rejects after a failed',
+    directed: 'test/storage/log/append.test.ts: every pending and later save rejects after a failed',
   },
   {
     ...bug('name of a new file not synced', 'storage/disk/disk.ts', 'await disk.syncDirectory(directory)', ''),
-    directed: 'test/storage/slot-file.test.ts: crashes while a slot file is being opened never lose its newest value',
+    directed:
+      'test/storage/small-files/slot-file.test.ts: crashes while a slot file is being opened never lose its newest value',
   },
 
   {
@@ -869,7 +879,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'position, mark: this.#durableEnd, records, firstIndex })',
       'position, mark: { ...position, offset: position.offset + bytes.length }, records, firstIndex })',
     ),
-    directed: 'test/storage/append.test.ts: records can have any size, even larger than a segment or a batch',
+    directed: 'test/storage/log/append.test.ts: records can have any size, even larger than a segment or a batch',
   },
   {
     ...bug(
@@ -981,7 +991,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const copy = encodeStore(store.copy(), this.#core.nextTurn)',
       'await application\n    const copy = encodeStore(store.copy(), this.#core.nextTurn)',
     ),
-    directed: 'test/whole-node/take-snapshot.test.ts: a snapshot contains the store as it was at the beginning',
+    directed: 'test/whole-node/disk/take-snapshot.test.ts: a snapshot contains the store as it was at the beginning',
   },
   {
     ...bug(
@@ -990,7 +1000,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const metadata = this.#describe(appliedIndex)',
       'const metadata = this.#describe(Math.max(appliedIndex - 1, 1))',
     ),
-    directed: 'test/node/snapshot-taker.test.ts: a snapshot is taken at every threshold of applied entries',
+    directed: 'test/node/disk/snapshot-taker.test.ts: a snapshot is taken at every threshold of applied entries',
   },
   {
     ...bug(
@@ -1036,7 +1046,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'this.#wantedFrom = position.segment + 1',
     ),
     directed:
-      'test/storage/compaction.test.ts: a compaction hides entries immediately, and removes only segments that hold no other entries',
+      'test/storage/log/compaction.test.ts: a compaction hides entries immediately, and removes only segments that hold no other entries',
   },
   {
     ...bug(
@@ -1046,7 +1056,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'for (; this.#firstSegment < 0; this.#firstSegment++) {',
     ),
     directed:
-      'test/storage/compaction.test.ts: a compaction hides entries immediately, and removes only segments that hold no other entries',
+      'test/storage/log/compaction.test.ts: a compaction hides entries immediately, and removes only segments that hold no other entries',
   },
   {
     ...bugs('segments removed from the end', [
@@ -1062,7 +1072,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       ],
     ]),
     directed:
-      'test/storage/compaction.test.ts: segments are removed in order, and each removal is durable before the next',
+      'test/storage/log/compaction.test.ts: segments are removed in order, and each removal is durable before the next',
   },
   {
     ...bug(
@@ -1071,7 +1081,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'await disk.syncDirectory(directory).catch((error: unknown) => {\n        throw failed(error)\n      })',
       'void failed',
     ),
-    directed: 'test/storage/snapshots.test.ts: the storage fails when the disk fails at',
+    directed: 'test/storage/snapshots/snapshots.test.ts: the storage fails when the disk fails at',
   },
   {
     ...bug(
@@ -1080,7 +1090,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (this.#stored.at(-1) === lastIncluded) this.#newest = verified',
       'this.#newest = verified',
     ),
-    directed: 'test/storage/snapshots.test.ts: an older snapshot that is finished later does not become the newest one',
+    directed:
+      'test/storage/snapshots/snapshots.test.ts: an older snapshot that is finished later does not become the newest one',
   },
   {
     ...bugs('corrupt snapshot accepted', [
@@ -1100,7 +1111,8 @@ export const plantedBugs: readonly PlantedBug[] = [
         '',
       ],
     ]),
-    directed: 'test/storage/snapshot-file.test.ts: a flipped bit anywhere is detected at or before its offset',
+    directed:
+      'test/storage/snapshots/snapshot-file.test.ts: a flipped bit anywhere is detected at or before its offset',
   },
   {
     ...bugs('transfer continues with another file, and is not verified', [
@@ -1130,7 +1142,7 @@ export const plantedBugs: readonly PlantedBug[] = [
         'isDeepStrictEqual({ ...verified.file, checksum: this.file.checksum }, this.file)',
       ],
     ]),
-    directed: 'test/storage/receive-snapshot.test.ts: is refused, and can be received again',
+    directed: 'test/storage/snapshots/receive-snapshot.test.ts: is refused, and can be received again',
   },
   {
     ...bug(
@@ -1139,7 +1151,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (length === 0 || offset !== transfer.receivedBytes || offset + length > file.sizeBytes) return',
       'if (length === 0 || transfer.receivedBytes + length > file.sizeBytes) return',
     ),
-    directed: 'test/node/installation.test.ts: a repeated chunk is written once',
+    directed: 'test/node/disk/installation.test.ts: a repeated chunk is written once',
   },
   {
     ...bug(
@@ -1179,7 +1191,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'await null\n',
     ),
     directed:
-      'test/whole-node/install-snapshot.test.ts: a snapshot is neither acknowledged nor given to the application before it is durable',
+      'test/whole-node/disk/install-snapshot.test.ts: a snapshot is neither acknowledged nor given to the application before it is durable',
   },
   {
     ...bug(
@@ -1198,7 +1210,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'void sentence\n        this.#queue(pending, nowMs)',
     ),
     directed:
-      'test/whole-node/install-snapshot.test.ts: after an installation, the fate of forwarded commands is unknown',
+      'test/whole-node/disk/install-snapshot.test.ts: after an installation, the fate of forwarded commands is unknown',
   },
   {
     ...bug(
@@ -1208,7 +1220,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (key === null) this.#outcomes.answerResult(pending, stage.command, { ok: true, why })',
     ),
     directed:
-      'test/whole-node/install-snapshot.test.ts: the result of a command is unknown when the application was restored from a snapshot that covers it',
+      'test/whole-node/disk/install-snapshot.test.ts: the result of a command is unknown when the application was restored from a snapshot that covers it',
   },
 
   // Disks that fail
@@ -1246,7 +1258,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'await this.#options.space.retry(error, bytes.length, () => this.#file.write(bytes, offset))',
       'void error',
     ),
-    directed: 'test/storage/full-disk.test.ts: the storage continues after the disk was full for a moment',
+    directed: 'test/storage/disk/full-disk.test.ts: the storage continues after the disk was full for a moment',
   },
   {
     ...bug(
@@ -1255,7 +1267,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (!isDiskFull(error)) throw error\n    this.#needs++',
       'if (error) throw error\n    this.#needs++',
     ),
-    directed: 'test/storage/full-disk.test.ts: the storage continues after the disk was full for a moment',
+    directed: 'test/storage/disk/full-disk.test.ts: the storage continues after the disk was full for a moment',
   },
   {
     ...bug(
@@ -1264,7 +1276,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'for (const wake of woken) wake()',
       'for (const wake of woken.slice(1)) wake()',
     ),
-    directed: 'test/storage/full-disk.test.ts: saves wait for room when the disk stays full',
+    directed: 'test/storage/disk/full-disk.test.ts: saves wait for room when the disk stays full',
   },
   {
     ...bug(
@@ -1273,7 +1285,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'throw this.#options.failed(error)',
       "throw new StorageFullError('Cannot take a snapshot', { cause: error })",
     ),
-    directed: 'test/storage/snapshots.test.ts: the storage fails when the disk fails at',
+    directed: 'test/storage/snapshots/snapshots.test.ts: the storage fails when the disk fails at',
   },
 
   // Members that lost data
@@ -1285,7 +1297,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'const what = this.#lessThanBefore',
     ),
     directed:
-      'test/node/known-peers.test.ts: is not replaced by a node with another data directory that connects during the save',
+      'test/node/members/known-peers.test.ts: is not replaced by a node with another data directory that connects during the save',
   },
   {
     ...bug(
@@ -1295,7 +1307,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (then !== undefined) return null',
     ),
     directed:
-      'test/node/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
   },
   {
     ...bug(
@@ -1305,7 +1317,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (shown.currentTerm < 0)',
     ),
     directed:
-      'test/node/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
   },
   {
     ...bug(
@@ -1315,7 +1327,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (shown.lastIndex < 0)',
     ),
     directed:
-      'test/node/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
   },
   {
     ...bug(
@@ -1324,7 +1336,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'await this.#remember(id, standing).durable\n',
       'void this.#remember(id, standing).durable\n',
     ),
-    directed: 'test/node/known-peers.test.ts: is accepted only when its incarnation and its run are durable',
+    directed: 'test/node/members/known-peers.test.ts: is accepted only when its incarnation and its run are durable',
   },
   {
     ...bug(
@@ -1334,7 +1346,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'return peer?.connected ? peer.version : version',
     ),
     directed:
-      'test/whole-node/leader-duties.test.ts: the cluster version rises only when every member is connected and supports the next version',
+      'test/whole-node/writes/leader-duties.test.ts: the cluster version rises only when every member is connected and supports the next version',
   },
 
   // Delivery
@@ -1346,7 +1358,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'delivery?.commit(this.#core.raft.log.lastIndex)',
     ),
     directed:
-      'test/whole-node/install-snapshot.test.ts: a snapshot of entries that the log holds commits these entries and replaces nothing',
+      'test/whole-node/disk/install-snapshot.test.ts: a snapshot of entries that the log holds commits these entries and replaces nothing',
   },
   bug(
     'applied twice',
@@ -1388,7 +1400,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     ...bug('moved members never dialled', 'node/members/rivals.ts', 'options.transport.dialAt(id, peerAddress)', '{}'),
     directed:
-      'test/whole-node/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
+      'test/whole-node/members/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
   },
   {
     ...bug(
@@ -1397,7 +1409,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       'return other.hasQuorum && isStronger(other, this.#strength)',
       'return false',
     ),
-    directed: 'test/whole-node/rivals.test.ts: a cluster gives way while a stronger one answers',
+    directed: 'test/whole-node/members/rivals.test.ts: a cluster gives way while a stronger one answers',
   },
   {
     ...bugs('two founders win the same members', [
@@ -1420,7 +1432,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (other.voters !== own.voters) return other.voters > own.voters',
       'if (other.voters !== own.voters) return other.voters < own.voters',
     ),
-    directed: 'test/whole-node/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
+    directed:
+      'test/whole-node/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
   },
   {
     ...bug(
@@ -1429,7 +1442,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       'if (other.after.index !== own.after.index) return other.after.index > own.after.index',
       'if (other.after.index !== own.after.index) return true',
     ),
-    directed: 'test/whole-node/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
+    directed:
+      'test/whole-node/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
   },
   {
     ...bugs('silent cluster still stops the other one', [
@@ -1444,7 +1458,7 @@ export const plantedBugs: readonly PlantedBug[] = [
         'hasQuorum: true || isStarting',
       ],
     ]),
-    directed: 'test/whole-node/rivals.test.ts: and continues when that one is silent',
+    directed: 'test/whole-node/members/rivals.test.ts: and continues when that one is silent',
   },
   {
     ...bug(

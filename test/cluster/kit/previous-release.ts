@@ -1,0 +1,62 @@
+// Builds the previous release, or another earlier commit, from the history of this repository.
+
+import { execFile, execFileSync } from 'node:child_process'
+import { mkdtemp, symlink } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { project } from '../../../scripts/build/compile.ts'
+import { newestVersion } from '../../../src/cluster-version.ts'
+
+/** The commit with this subject is the previous release. Name the next one when it is published. */
+const subject = 'release: version 0.4.0'
+
+/** The released commit of each cluster version. */
+const releasedCommits: Readonly<Record<number, string>> = { 5: '80d5300', 6: 'c285e47', 7: 'a233c05', 8: 'bc0b930' }
+
+const run = promisify(execFile)
+
+export interface Release {
+  readonly directory: string
+  /** Path of the sidecar's program. */
+  readonly program: string
+}
+
+/**
+ * Why the previous release cannot be built, or false. A copy of the repository without its history lacks the commit.
+ */
+export function whyNoPreviousRelease(): string | false {
+  return previousRelease() === '' && `needs the commit "${subject}" in the history`
+}
+
+export function previousRelease(): string {
+  return newestCommit('--format=%H', `--grep=^${subject}$`)
+}
+
+/** The release of the cluster version before the newest one. Unlike release 0.4, it has jobs and locks. */
+export function previousClusterVersion(): string {
+  return newestCommit('--format=%H', releasedCommits[newestVersion - 1] ?? 'unknown', '--')
+}
+
+/** Returns an empty text when there is no such commit, or no repository. */
+function newestCommit(...options: readonly string[]): string {
+  try {
+    const search = ['log', '--max-count=1', ...options]
+    return execFileSync('git', search, { cwd: project, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim()
+  } catch {
+    return ''
+  }
+}
+
+/** The caller removes the directory. The release is built with the packages that are installed here. */
+export async function buildPreviousRelease(commit = previousRelease()): Promise<Release> {
+  if (commit === '') throw new Error('Cannot build the earlier release: use a clone with the whole history')
+  const directory = await mkdtemp(join(tmpdir(), 'raft-previous-release-'))
+  const archive = join(directory, 'source.tar')
+  await run('git', ['archive', '--output', archive, commit], { cwd: project })
+  await run('tar', ['-xf', archive, '-C', directory])
+  await symlink(join(project, 'node_modules'), join(directory, 'node_modules'))
+  const build = "import('./scripts/build/package.ts').then(({ buildPackage }) => buildPackage())"
+  await run(process.execPath, ['--import', 'tsx', '--eval', build], { cwd: directory })
+  return { directory, program: join(directory, 'dist/main.js') }
+}

@@ -1,0 +1,110 @@
+// Leadership moves to a node whose application works.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ApplicationStatus } from '../../../src/node/contract.ts'
+import { follower, leader, memberReport, type NodeKit, testTimings } from '../../node/node-kit.ts'
+import { application, disk } from '../../statuses.ts'
+
+const broken = 'connection refused'
+
+/** The other applications report this, and time passes. */
+async function pass(kit: NodeKit, ms: number, others: Readonly<Record<'n2' | 'n3', Partial<ApplicationStatus>>>) {
+  for (const id of ['n2', 'n3'] as const)
+    await kit.receive(memberReport(id, { application: { ...application, appliedIndex: kit.lastIndex, ...others[id] } }))
+  await kit.advanceAnswered(ms, 'n2', 'n3')
+}
+
+const successors = (kit: NodeKit) => kit.sent('TimeoutNow').map(({ to }) => to)
+
+const failures: readonly [name: string, fail: (kit: NodeKit) => void][] = [
+  ['cannot be reached', ({ delivery }) => Object.assign(delivery, { blocked: broken })],
+  ['rejects a command', ({ delivery }) => Object.assign(delivery, { rejected: { index: 1, reason: 'too new' } })],
+  [
+    'does not answer',
+    ({ delivery, clock }) => Object.assign(delivery, { unanswered: { index: 1, sinceMs: clock.nowMs } }),
+  ],
+]
+for (const [name, fail] of failures) {
+  test(`a leader whose application ${name} for 3 s gives leadership to a node whose application works`, async () => {
+    const kit = await leader()
+    fail(kit)
+    await pass(kit, 2900, { n2: { blocked: broken }, n3: {} })
+    assert.deepEqual(successors(kit), [])
+    await pass(kit, 200, { n2: { blocked: broken }, n3: {} })
+    assert.deepEqual(successors(kit), ['n3'])
+  })
+}
+
+test('a command that every application rejects does not move leadership, even before the others have reported it', async () => {
+  const kit = await leader()
+  kit.delivery.blocked = broken
+  // The others have not applied the command yet, so nothing shows that they can.
+  const behind = { appliedIndex: kit.lastIndex - 1 }
+  await pass(kit, 10_000, { n2: behind, n3: behind })
+  await pass(kit, 10_000, {
+    n2: { ...behind, rejected: { index: 1, reason: 'bad' } },
+    n3: { ...behind, blocked: broken },
+  })
+  assert.deepEqual(successors(kit), [])
+})
+
+test('neither does such a command when the application of the leader was already failing before it', async () => {
+  const kit = await leader()
+  kit.delivery.blocked = broken
+  await pass(kit, 1000, { n2: {}, n3: {} })
+  kit.delivery.rejected = { index: kit.lastIndex + 1, reason: 'bad' }
+  await pass(kit, 10_000, { n2: {}, n3: {} })
+  assert.deepEqual(successors(kit), [])
+})
+
+test('an application that recovers within 3 s keeps its leader', async () => {
+  const kit = await leader()
+  for (let i = 0; i < 5; i++) {
+    kit.delivery.blocked = broken
+    await pass(kit, 2000, { n2: {}, n3: {} })
+    kit.delivery.blocked = null
+    await pass(kit, 100, { n2: {}, n3: {} })
+  }
+  assert.deepEqual(successors(kit), [])
+})
+
+test('leadership moves at most once a minute, also when the next leader does not take over', async () => {
+  const kit = await leader()
+  kit.delivery.blocked = broken
+  await pass(kit, 60_000, { n2: {}, n3: {} })
+  assert.equal(successors(kit).length, 1)
+  await pass(kit, 5000, { n2: {}, n3: {} })
+  assert.equal(successors(kit).length, 2)
+})
+
+test('a node that was given leadership keeps it for a minute, so that a bad command cannot send it in circles', async () => {
+  const kit = await follower()
+  kit.delivery.blocked = broken
+  const term = kit.node.currentTerm
+  await kit.receive({ type: 'TimeoutNow', from: 'n2', to: 'n1', term })
+  await kit.receive({ type: 'RequestVoteResponse', from: 'n2', to: 'n1', term: term + 1, voteGranted: true })
+  assert.equal(kit.node.status().role, 'leader')
+  await kit.advanceAnswered(testTimings.electionTimeoutMaxMs, 'n2', 'n3')
+  await pass(kit, 50_000, { n2: {}, n3: {} })
+  assert.deepEqual(successors(kit), [])
+  await pass(kit, 15_000, { n2: {}, n3: {} })
+  assert.equal(successors(kit).length, 1)
+})
+
+test('a node with a full disk does not get leadership for the sake of its application', async () => {
+  const kit = await leader()
+  kit.delivery.blocked = broken
+  const works = { ...application, appliedIndex: kit.lastIndex }
+  await kit.receive(memberReport('n2', { application: works, disk: { ...disk, isFull: true } }))
+  await kit.advanceAnswered(10_000, 'n2', 'n3')
+  assert.deepEqual(successors(kit), [])
+})
+
+test('a leader that stops prefers a node whose application works', async () => {
+  const kit = await leader()
+  await pass(kit, 1000, { n2: { blocked: broken }, n3: {} })
+  void kit.node.stop(1000)
+  await kit.advanceAnswered(100, 'n2', 'n3')
+  assert.deepEqual(successors(kit), ['n3'])
+})
