@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'
-import { parseDirected } from '../scripts/sim/directed-test.ts'
 import { plantedBugs } from './sim/bugs/planted-bugs.ts'
+import { parseDirected } from './sim/driver/directed-test.ts'
 
 test('the anchor of every planted bug occurs exactly once in the source', () => {
   const lost = plantedBugs.filter(({ patches }) =>

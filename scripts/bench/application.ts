@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { compiledDirectory } from '../build/compile.ts'
-import { freePorts } from '../demo/ports.ts'
+import { freePorts } from '../harness/ports.ts'
 import { Cluster } from './cluster.ts'
 import { loadFor, type Served } from './load.ts'
 import { profile } from './profiles.ts'

@@ -2,9 +2,9 @@
 // all nodes were started.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { type Cut, Network } from '../../test/cluster/network.ts'
-import { until } from '../../test/until.ts'
-import { freePorts } from '../demo/ports.ts'
+import { type Cut, Network } from '../harness/network.ts'
+import { freePorts } from '../harness/ports.ts'
+import { until } from '../harness/until.ts'
 import { Cluster } from './cluster.ts'
 import { accepts, ask, Connection, connects, Interrupted } from './connection.ts'
 import { type Figures, type Measurement, measureInTurn } from './rounds.ts'

@@ -1,10 +1,10 @@
 // What members without a vote cost: five nodes alone beside five with others, and a node that joins a large store.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { ClusterProcesses, type SidecarProcess } from '../../test/cluster/processes.ts'
-import { until } from '../../test/until.ts'
+import { cpuMs } from '../harness/process-usage.ts'
+import { ClusterProcesses, type SidecarProcess } from '../harness/processes.ts'
+import { until } from '../harness/until.ts'
 import { Load, loadFor, type Served } from './load.ts'
-import { cpuMs } from './process-usage.ts'
 import { Program } from './program.ts'
 import type { Application } from './programs/application.ts'
 import { type Figures, type Measurement, measureInTurn, type Turns } from './rounds.ts'

@@ -2,10 +2,10 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { project } from '../build/compile.ts'
+import { cpuMs } from '../harness/process-usage.ts'
 import { Cluster } from './cluster.ts'
 import { servedOf } from './load.ts'
 import type { OtherQueue } from './other-queues.ts'
-import { cpuMs } from './process-usage.ts'
 import { profile } from './profiles.ts'
 import { Program } from './program.ts'
 import type { Library, QueueUser } from './programs/queue-user.ts'

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs'
 import type { Profiler } from 'node:inspector'
 import { join } from 'node:path'
-import { until } from '../../test/until.ts'
+import { until } from '../harness/until.ts'
 import type { Cluster } from './cluster.ts'
 
 const profileMs = 5_000

@@ -1,10 +1,10 @@
 // How long an empty node takes to join after many writes, and then to restart. It recovers from a long log, or from a
 // snapshot of a large store.
 
+import { memoryMiB } from '../harness/process-usage.ts'
 import { Cluster } from './cluster.ts'
 import { ask } from './connection.ts'
 import { Load } from './load.ts'
-import { memoryMiB } from './process-usage.ts'
 import { type Figures, type Measurement, measureInTurn } from './rounds.ts'
 import { perRequest, type System } from './systems.ts'
 

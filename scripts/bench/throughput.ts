@@ -2,11 +2,11 @@
 // goes to one after another.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { until } from '../../test/until.ts'
+import { cpuMs, memoryMiB } from '../harness/process-usage.ts'
+import { until } from '../harness/until.ts'
 import { Cluster } from './cluster.ts'
 import { Interrupted } from './connection.ts'
 import { Load, type Served } from './load.ts'
-import { cpuMs, memoryMiB } from './process-usage.ts'
 import { profile } from './profiles.ts'
 import { type Figures, type Measurement, measureInTurn } from './rounds.ts'
 import { type Kind, type Node, perRequest, type System } from './systems.ts'

@@ -1,8 +1,8 @@
 // Three machines and a spare one, each with a sidecar and an application: their addresses, and how to start them.
 
 import { compiledPath, sidecarProgram } from '../build/compile.ts'
+import { freePorts } from '../harness/ports.ts'
 import type { ChildPlan, Children } from './children.ts'
-import { freePorts } from './ports.ts'
 
 export interface Machine {
   readonly id: string

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import type { TestContext } from 'node:test'
-import { until } from '../until.ts'
+import { until } from '../../scripts/harness/until.ts'
 
 export interface ReceivedEvent {
   readonly id: string | null

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import { until } from '../../scripts/harness/until.ts'
 import type { ApiOptions } from '../../src/api/options.ts'
 import { createApi } from '../../src/api/server.ts'
 import { SessionEvents } from '../../src/api/sessions/sessions.ts'
 import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
 import { type KitSetup, leader } from '../node/node-kit.ts'
-import { until } from '../until.ts'
 import { assertFits, readDocument } from './described.ts'
 import { openEvents } from './event-source.ts'
 import { apiOptions, jsonType, portOf, type Reply, sender } from './running-api.ts'

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { until } from '../../scripts/harness/until.ts'
 import { createWaitingApi } from '../../src/api/waiting.ts'
-import { until } from '../until.ts'
 import { openEvents } from './event-source.ts'
 import { portOf } from './running-api.ts'
 

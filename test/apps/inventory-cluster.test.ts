@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../../scripts/demo/ports.ts'
-import { ClusterProcesses } from '../cluster/processes.ts'
-import { until } from '../until.ts'
+import { freePorts } from '../../scripts/harness/ports.ts'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 import { ServiceProcess, whyNoPython } from './service-process.ts'
 import { temporaryDirectory } from './temporary-directory.ts'
 

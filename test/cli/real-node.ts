@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { after, before, type TestContext } from 'node:test'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
-import { ClusterProcesses } from '../cluster/processes.ts'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { runAt } from './command-line.ts'
 
 export function useNode() {

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Agent, fetch as undiciFetch } from 'undici'
+import { until } from '../../scripts/harness/until.ts'
 import { createApi } from '../../src/api/server.ts'
 import {
   type Client,
@@ -22,7 +23,6 @@ import { FakeNode } from '../api/fake-node.ts'
 import { fullDisk } from '../api/problems.ts'
 import { apiOptions, type RunningApi, startApi } from '../api/running-api.ts'
 import type { Answers } from '../cli/fake-sidecar.ts'
-import { until } from '../until.ts'
 import { applied, connect, failure, noLeader, ok, problem, scene } from './client-kit.ts'
 
 async function start(

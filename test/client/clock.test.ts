@@ -5,9 +5,9 @@ import { execFile } from 'node:child_process'
 import { readdir, readFile } from 'node:fs/promises'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { machineOffsetMs, nowMs } from '../../src/client/clock.ts'
 import { offsetMsOf } from '../../src/client/session/sidecar-clock.ts'
-import { ClusterProcesses } from '../cluster/processes.ts'
 
 let cluster: ClusterProcesses
 

@@ -8,10 +8,10 @@ import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 import { deferred } from '../../src/client/calls/waiting.ts'
 import { type ClientOptions, JobError, type JobHandler } from '../../src/client/client.ts'
-import { ClusterProcesses } from '../cluster/processes.ts'
-import { until } from '../until.ts'
 import { connect, failure } from './client-kit.ts'
 
 let cluster: ClusterProcesses

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import type { ServerResponse } from 'node:http'
 import { test } from 'node:test'
+import { until } from '../../scripts/harness/until.ts'
 import { CompactedError, createClient, type LoggedCommand } from '../../src/client/client.ts'
 import type { Request } from '../cli/fake-sidecar.ts'
-import { until } from '../until.ts'
 import { failure, noLeader, problem, scene } from './client-kit.ts'
 
 const timestamp = '2026-11-23T05:00:00.123Z'

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { after, before, describe, it, type TestContext } from 'node:test'
-import { until } from '../until.ts'
+import { until } from '../../scripts/harness/until.ts'
 import type { ApplicationState } from './application/main.ts'
 import { type ServerEvent, serverEvents } from './kit/event-stream.ts'
 import { Haproxy, whyNoHaproxy } from './kit/haproxy.ts'

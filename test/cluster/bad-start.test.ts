@@ -8,7 +8,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
-import { ClusterProcesses } from './processes.ts'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 
 let cluster: ClusterProcesses
 

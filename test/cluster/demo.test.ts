@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { compiledPath } from '../../scripts/build/compile.ts'
-import { until } from '../until.ts'
+import { until } from '../../scripts/harness/until.ts'
 
 const project = resolve(import.meta.dirname, '../..')
 

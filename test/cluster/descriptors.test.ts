@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { connect, type Socket } from 'node:net'
 import { afterEach, it } from 'node:test'
-import { freePorts } from '../../scripts/demo/ports.ts'
-import { until } from '../until.ts'
-import { ClusterProcesses } from './processes.ts'
+import { freePorts } from '../../scripts/harness/ports.ts'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 
 const skip = spawnSync('prlimit', ['--version']).status === 0 ? false : 'needs prlimit, which Linux has'
 const descriptors = 200

@@ -3,12 +3,12 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { ClusterProcesses, type SidecarProcess } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 import { openBrowser, skip } from '../api/cluster/browser.ts'
 import { LoopDisk, whyNoLoopDisk } from '../storage/disk/loop-device.ts'
-import { until } from '../until.ts'
 import { command } from './kit/command.ts'
 import { HookedCluster } from './kit/hooked-cluster.ts'
-import { ClusterProcesses, type SidecarProcess } from './processes.ts'
 
 /** Waits until the screen shows this text, prints the screen, and returns the exit code. */
 async function shows(t: TestContext, sidecar: SidecarProcess, text: string): Promise<number> {

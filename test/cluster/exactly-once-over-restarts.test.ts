@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { after, it } from 'node:test'
+import { until } from '../../scripts/harness/until.ts'
 import type { Client } from '../../src/client/client.ts'
-import { until } from '../until.ts'
 import { HookedCluster } from './kit/hooked-cluster.ts'
 import { KeyedProposals } from './kit/repeats.ts'
 

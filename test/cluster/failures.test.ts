@@ -6,9 +6,9 @@ import { once } from 'node:events'
 import { cp, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { until } from '../until.ts'
+import { ClusterProcesses, type SidecarProcess, type Status } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 import { missingOn, Workload } from './kit/workload.ts'
-import { ClusterProcesses, type SidecarProcess, type Status } from './processes.ts'
 
 const often = { SNAPSHOT_THRESHOLD: '50', MAX_LOG_ENTRIES: '20', SEGMENT_BYTES: '64KiB', MAX_COMMAND_BYTES: '4KiB' }
 

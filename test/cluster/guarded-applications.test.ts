@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { after, before, describe, it } from 'node:test'
-import { until } from '../until.ts'
+import { until } from '../../scripts/harness/until.ts'
 import { becomesNotReady, failureOf, HookedCluster, type HookedNode } from './kit/hooked-cluster.ts'
 
 const [older, newer, another] = [secret(), secret(), secret()]

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { until } from '../until.ts'
+import { until } from '../../scripts/harness/until.ts'
 import { command } from './kit/command.ts'
 import type { News, Refused } from './kit/hooked-application.ts'
 import { becomesNotReady, failureOf, HookedCluster, type HookedNode } from './kit/hooked-cluster.ts'

@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { transformSync } from 'esbuild'
 import { project, sidecarProgram } from '../../scripts/build/compile.ts'
-import { freePorts } from '../../scripts/demo/ports.ts'
-import { until } from '../until.ts'
-import { ClusterProcesses } from './processes.ts'
+import { freePorts } from '../../scripts/harness/ports.ts'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 
 interface Example {
   readonly language: string

@@ -5,6 +5,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 import {
   type Client,
   type ClusterEvent,
@@ -12,10 +14,8 @@ import {
   createClient,
   type LoggedCommand,
 } from '../../src/client/client.ts'
-import { until } from '../until.ts'
 import { command } from './kit/command.ts'
 import { failureOf } from './kit/hooked-cluster.ts'
-import { ClusterProcesses } from './processes.ts'
 
 const token = 'a-token-that-nobody-guesses'
 const often = { SNAPSHOT_THRESHOLD: '20', MAX_LOG_ENTRIES: '5' }

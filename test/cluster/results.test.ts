@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { after, before, it } from 'node:test'
-import { ClusterProcesses, type SidecarProcess } from './processes.ts'
+import { ClusterProcesses, type SidecarProcess } from '../../scripts/harness/processes.ts'
 
 /** A parser in JavaScript would change each of these numbers. */
 const result = '{"id":12345678901234567890,"price": 1.10,"most":1e400,"least":-0.0}'

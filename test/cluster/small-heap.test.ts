@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 import { runAt } from '../cli/command-line.ts'
-import { until } from '../until.ts'
-import { ClusterProcesses } from './processes.ts'
 
 const jobs = `${JSON.stringify('’'.padEnd(2000, 'x'))}\n`.repeat(400)
 

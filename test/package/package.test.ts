@@ -13,9 +13,9 @@ import { build } from 'esbuild'
 import { project } from '../../scripts/build/compile.ts'
 import { buildTypes } from '../../scripts/build/types.ts'
 import { main } from '../../scripts/conformance/main.ts'
-import { freePorts } from '../../scripts/demo/ports.ts'
-import { ClusterProcesses } from '../cluster/processes.ts'
-import { until } from '../until.ts'
+import { freePorts } from '../../scripts/harness/ports.ts'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
 
 const run = promisify(execFile)
 

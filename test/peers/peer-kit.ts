@@ -1,6 +1,7 @@
 // Shared by the tests of the peer transport: a recorder of its events, a scripted peer, and a proxy between nodes.
 
 import { createServer, type Server, type Socket } from 'node:net'
+import { until } from '../../scripts/harness/until.ts'
 import type { PeerMessage, SnapshotChunk } from '../../src/node/peer-messages.ts'
 import type { KnownConfigurations, Run, Standing, Transport, TransportEvents } from '../../src/node/ports.ts'
 import { decodeGreeting, type Greeting } from '../../src/peers/handshake/greeting.ts'
@@ -13,7 +14,6 @@ import { type Frame, FrameParser, frameBytes } from '../../src/peers/wire/frames
 import { unpackHeader } from '../../src/peers/wire/header.ts'
 import type { Member } from '../../src/raft/configuration.ts'
 import { decodeRecords } from '../../src/storage/log/record.ts'
-import { until } from '../until.ts'
 
 const mebibyte = 1024 * 1024
 

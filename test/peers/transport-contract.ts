@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { until } from '../../scripts/harness/until.ts'
 import type { Transport, TransportEvents } from '../../src/node/ports.ts'
 import { entry } from '../entries.ts'
 import { appendEntries } from '../raft/kit/entries.ts'
-import { until } from '../until.ts'
 import { chunk, chunksArrive, members, numbered, numbers, Recorder, standing } from './peer-kit.ts'
 
 const chunkBytes = 256 * 1024

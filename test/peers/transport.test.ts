@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { Packr } from 'msgpackr'
+import { until } from '../../scripts/harness/until.ts'
 import { exitCodes, FatalError } from '../../src/errors.ts'
 import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
 import type { SecurityOptions } from '../../src/peers/handshake/security.ts'
 import { foundingDigest } from '../../src/storage/founding-digest.ts'
 import { entry } from '../entries.ts'
 import { appendEntries } from '../raft/kit/entries.ts'
-import { until } from '../until.ts'
 import { certificateOfA, certificateOfB } from './certificates.ts'
 import {
   Bench,

@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { hunt } from '../../scripts/sim/bugs-cli.ts'
-import { runSeeds, seedsFrom } from '../../scripts/sim/pool.ts'
 import { clusterFaultKinds, drawClusterProfile } from './clusters/profile.ts'
+import { hunt } from './driver/bugs-cli.ts'
+import { runSeeds, seedsFrom } from './driver/pool.ts'
 import { sessionSituations } from './model/findings.ts'
 import { drawProfile, faultKinds, fleetSeedStep, sessionFaultKinds, sessionSeedStep } from './profile.ts'
 import type { Report } from './worker.ts'

@@ -2,7 +2,7 @@
 // take the processors from the nodes. The argument is the port of the node.
 
 import { connect, type Socket } from 'node:net'
-import { until } from '../../../test/until.ts'
+import { until } from '../../harness/until.ts'
 import { ask, http } from '../connection.ts'
 import { serve } from './serve.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import type { NodeChange } from '../../../src/node/contract.ts'
-import { until } from '../../until.ts'
 import { assertFits, readDocument } from '../described.ts'
 import { openEvents } from '../event-source.ts'
 import { fullDisk } from '../problems.ts'

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { readLines } from '../../../src/api/commands/batch.ts'
 import { ProposalError } from '../../../src/errors.ts'
 import type { NewCommand } from '../../../src/node/contract.ts'
-import { until } from '../../until.ts'
 import { appliedAt, type FakeNode } from '../fake-node.ts'
 import { type Reply, type Send, startApi } from '../running-api.ts'
 

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { ProposalError } from '../../../src/errors.ts'
 import type { AppliedCommand } from '../../../src/node/contract.ts'
-import { until } from '../../until.ts'
 import { appliedAt } from '../fake-node.ts'
 import { jsonType, startApi } from '../running-api.ts'
 

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { BodyBudget } from '../../../src/api/bodies/body-budget.ts'
 import { ProposalError } from '../../../src/errors.ts'
-import { until } from '../../until.ts'
 import { jsonType, startApi } from '../running-api.ts'
 
 const limits = { maxCommandBytes: 60_000, maxPendingBytes: 100_000 }

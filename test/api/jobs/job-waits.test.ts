@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { JobEnds } from '../../../src/api/jobs/job-ends.ts'
 import type { Node } from '../../../src/node/contract.ts'
 import type { Job } from '../../../src/store/jobs/job.ts'
-import { until } from '../../until.ts'
 import { openEvents } from '../event-source.ts'
 import { startStoreApi } from '../store-api.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { watch } from '../../node/watched.ts'
-import { until } from '../../until.ts'
 import { linesType, startStoreApi, startTime } from '../store-api.ts'
 
 const finish = 'POST /v1/jobs/finish'

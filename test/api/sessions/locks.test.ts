@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { startStoreApi, startTime } from '../store-api.ts'
 
 test('a lock is listed with its holder, and passes on when the connection closes', async (t) => {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { it } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { createClient } from '../../../src/client/client.ts'
-import { until } from '../../until.ts'
 import { runAt } from '../command-line.ts'
 import { useNode } from '../real-node.ts'
 

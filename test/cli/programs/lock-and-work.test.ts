@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { startFakeSidecar } from '../fake-sidecar.ts'
 import { useNode } from '../real-node.ts'
 

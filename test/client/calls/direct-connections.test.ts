@@ -8,8 +8,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { until } from '../../../scripts/harness/until.ts'
 import type { Client } from '../../../src/client/client.ts'
-import { until } from '../../until.ts'
 import { connect, failure, place } from '../client-kit.ts'
 
 const body = JSON.stringify({ results: ['ü', '😀'].map((result) => ({ ...place, result })) })

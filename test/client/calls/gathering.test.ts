@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { NumberedKeys } from '../../../src/client/calls/numbered-keys.ts'
 import { ConditionFailedError } from '../../../src/client/client.ts'
 import type { FakeSidecar, Request } from '../../cli/fake-sidecar.ts'
-import { until } from '../../until.ts'
 import { failure, keysOf, ok, place, problem, scene } from '../client-kit.ts'
 
 const result = (value: unknown) => ({ ...place, result: value })

@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { type TestContext, test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { deferred } from '../../../src/client/calls/waiting.ts'
 import { nowMs } from '../../../src/client/clock.ts'
 import type { FakeAnswer } from '../../cli/fake-sidecar.ts'
-import { until } from '../../until.ts'
 import { ok, problem, scene } from '../client-kit.ts'
 
 const job = { queue: 'q', id: 'a', token: 5, attempt: 1, group: null, data: 1 }

@@ -5,10 +5,10 @@ import { once } from 'node:events'
 import { createServer as createHttpServer, request } from 'node:http'
 import { type AddressInfo, connect as connectTcp, createServer, type Server, type Socket } from 'node:net'
 import { after, before, type TestContext, test } from 'node:test'
+import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { deferred } from '../../../src/client/calls/waiting.ts'
 import type { ClientOptions } from '../../../src/client/client.ts'
-import { ClusterProcesses } from '../../cluster/processes.ts'
-import { until } from '../../until.ts'
 import { connect, failure } from '../client-kit.ts'
 
 let cluster: ClusterProcesses

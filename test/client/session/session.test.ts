@@ -4,11 +4,11 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { type TestContext, test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { deferred } from '../../../src/client/calls/waiting.ts'
 import type { ClientOptions } from '../../../src/client/client.ts'
 import { machineOffsetMs, nowMs } from '../../../src/client/clock.ts'
 import { createJson } from '../../../src/client/exact-json.ts'
-import { until } from '../../until.ts'
 import { ok, problem, scene } from '../client-kit.ts'
 
 const hourMs = 3_600_000

@@ -3,8 +3,8 @@
 // checked.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { until } from '../../../scripts/harness/until.ts'
 import { Random } from '../../sim/world/random.ts'
-import { until } from '../../until.ts'
 import type { Write } from '../application/journal.ts'
 import type { ApplicationState } from '../application/main.ts'
 import { Machines } from '../kit/machines.ts'

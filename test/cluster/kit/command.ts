@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process'
 import { sidecarProgram } from '../../../scripts/build/compile.ts'
-import type { SidecarProcess } from '../processes.ts'
+import type { SidecarProcess } from '../../../scripts/harness/processes.ts'
 
 export interface Printed {
   readonly exitCode: number

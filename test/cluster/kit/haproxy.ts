@@ -4,8 +4,8 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { freePorts } from '../../../scripts/demo/ports.ts'
-import { until } from '../../until.ts'
+import { freePorts } from '../../../scripts/harness/ports.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import type { Machines } from './machines.ts'
 
 export const exampleUrl = new URL('../../../systemd/haproxy.cfg', import.meta.url)

@@ -1,9 +1,9 @@
 // Three sidecars, each with an application in the test process and a typed client.
 
 import assert from 'node:assert/strict'
+import { ClusterProcesses, type SidecarProcess } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { type Client, createClient, SidecarError } from '../../../src/client/client.ts'
-import { until } from '../../until.ts'
-import { ClusterProcesses, type SidecarProcess } from '../processes.ts'
 import { type ApplicationOptions, HookedApplication } from './hooked-application.ts'
 
 export interface HookedNode {

@@ -2,10 +2,10 @@
 
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { freePorts } from '../../../scripts/demo/ports.ts'
-import { until } from '../../until.ts'
+import { freePorts } from '../../../scripts/harness/ports.ts'
+import { ClusterProcesses, type SidecarProcess } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import type { ApplicationState } from '../application/main.ts'
-import { ClusterProcesses, type SidecarProcess } from '../processes.ts'
 import { ApplicationProcess } from './application-process.ts'
 
 export interface MachinesOptions {

@@ -3,8 +3,8 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { request } from 'undici'
-import { until } from '../../until.ts'
-import type { ClusterProcesses } from '../processes.ts'
+import type { ClusterProcesses } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 
 export interface Acknowledged {
   readonly key: string

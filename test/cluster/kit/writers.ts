@@ -3,7 +3,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { request } from 'undici'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import type { Write, WriteResult } from '../application/journal.ts'
 import type { Machine, Machines } from './machines.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../until.ts'
-import { ClusterProcesses } from '../processes.ts'
+import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { scale } from '../scenarios/fleet.ts'
 import { Stage } from '../scenarios/stage.ts'
 

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { after, before, describe, it } from 'node:test'
-import { freePorts } from '../../../scripts/demo/ports.ts'
-import { until } from '../../until.ts'
-import { ClusterProcesses } from '../processes.ts'
+import { freePorts } from '../../../scripts/harness/ports.ts'
+import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 
 let cluster: ClusterProcesses
 

@@ -3,6 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { afterEach, describe, it } from 'node:test'
+import { ClusterProcesses, type SidecarProcess } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { newPeerSecret } from '../../../src/config/config.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { Standing } from '../../../src/node/ports.ts'
@@ -15,8 +17,6 @@ import { readMetafile } from '../../../src/storage/small-files/metafile.ts'
 import { entry } from '../../entries.ts'
 import { Bench, HandPeer, identity, unprotected } from '../../peers/peer-kit.ts'
 import { appendEntries } from '../../raft/kit/entries.ts'
-import { until } from '../../until.ts'
-import { ClusterProcesses, type SidecarProcess } from '../processes.ts'
 
 const secret = newPeerSecret()
 const security: SecurityOptions = { credentials: { kind: 'secret', secrets: [secret] }, allowsPlain: false }

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { after, before, describe, it } from 'node:test'
+import { ClusterProcesses, type SidecarProcess } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { type Client, createClient, type SidecarError } from '../../../src/client/client.ts'
 import { exitCodes } from '../../../src/errors.ts'
-import { until } from '../../until.ts'
 import { type Acknowledged, missingOn } from '../kit/workload.ts'
-import { ClusterProcesses, type SidecarProcess } from '../processes.ts'
 
 /** One client per running node writes distinct keys, one at a time. */
 class Load {

@@ -9,9 +9,9 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { sidecarProgram } from '../../../scripts/build/compile.ts'
+import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { newPeerSecret } from '../../../src/config/config.ts'
-import { until } from '../../until.ts'
-import { ClusterProcesses } from '../processes.ts'
 
 /** Gives a process its own /etc/hosts. */
 const withHosts = ['--map-root-user', '--mount', 'sh', '-c', 'mount --bind "$0" /etc/hosts && exec "$@"'] as const

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { cp, rename } from 'node:fs/promises'
 import { afterEach, test } from 'node:test'
-import { freePorts } from '../../../scripts/demo/ports.ts'
-import { until } from '../../until.ts'
+import { freePorts } from '../../../scripts/harness/ports.ts'
+import { ClusterProcesses, type SidecarProcess, type Status } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { command } from '../kit/command.ts'
-import { ClusterProcesses, type SidecarProcess, type Status } from '../processes.ts'
 
 // The cluster replaces a lost member after 30 times the election timeout.
 const timings = { ELECTION_TIMEOUT_MIN_MS: '300', ELECTION_TIMEOUT_MAX_MS: '600', HEARTBEAT_INTERVAL_MS: '100' }

@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { ClusterProcesses, type SidecarProcess, type Status } from '../../../scripts/harness/processes.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { exitCodes } from '../../../src/errors.ts'
 import { segmentName } from '../../../src/storage/log/segment.ts'
 import { LoopDisk, whyNoLoopDisk } from '../../storage/disk/loop-device.ts'
-import { until } from '../../until.ts'
 import { SlowSync, whyNoSlowSync } from '../kit/slow-sync.ts'
 import { type Acknowledged, missingOn, Workload } from '../kit/workload.ts'
-import { ClusterProcesses, type SidecarProcess, type Status } from '../processes.ts'
 
 const skip = whyNoLoopDisk()
 const rounds = Number(process.env.FAULT_ROUNDS ?? 1)

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { compiledPath } from '../../../scripts/build/compile.ts'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import type { Order, Part, Report } from './actor-messages.ts'
 
 export class Actor {

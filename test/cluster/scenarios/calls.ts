@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
-import { memoryMiB } from '../../../scripts/bench/process-usage.ts'
-import { until } from '../../until.ts'
+import { memoryMiB } from '../../../scripts/harness/process-usage.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import type { Actor } from './actor.ts'
 import { machineMs, patient } from './actor-messages.ts'
 import type { Figure, Stage } from './stage.ts'

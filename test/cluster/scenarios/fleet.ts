@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { patient } from './actor-messages.ts'
 import type { Figure, Stage, StageNode } from './stage.ts'
 

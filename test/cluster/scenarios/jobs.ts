@@ -1,8 +1,8 @@
 // Jobs are added and run while sidecars and workers are killed or upgraded. Each is finished exactly once.
 
 import assert from 'node:assert/strict'
+import { until } from '../../../scripts/harness/until.ts'
 import type { Client } from '../../../src/client/client.ts'
-import { until } from '../../until.ts'
 import type { Actor } from './actor.ts'
 import { patient } from './actor-messages.ts'
 import type { Figure, Stage, StageNode } from './stage.ts'

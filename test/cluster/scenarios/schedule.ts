@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { patient } from './actor-messages.ts'
 import type { Figure, Stage } from './stage.ts'
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { pack, unpack } from 'msgpackr'
+import { until } from '../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../src/cluster-version.ts'
 import type { Greeting } from '../../../src/peers/handshake/greeting.ts'
 import { encodeHello, encodeRefusal, type Identity } from '../../../src/peers/handshake/handshake.ts'
 import { type Frame, frame, frameBytes } from '../../../src/peers/wire/frames.ts'
 import { packHeader } from '../../../src/peers/wire/header.ts'
-import { until } from '../../until.ts'
 import {
   type Bench,
   connected,

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { KnownPeers } from '../../../src/node/members/known-peers.ts'
 import type { Standing } from '../../../src/node/ports.ts'
 import { encodeHello, encodeRefusal } from '../../../src/peers/handshake/handshake.ts'
@@ -10,7 +11,6 @@ import { versionFields } from '../../../src/peers/handshake/protocol-version.ts'
 import { encodeMessage } from '../../../src/peers/wire/codec.ts'
 import { frame, frameBytes } from '../../../src/peers/wire/frames.ts'
 import { packHeader } from '../../../src/peers/wire/header.ts'
-import { until } from '../../until.ts'
 import {
   type Bench,
   chunksArrive,

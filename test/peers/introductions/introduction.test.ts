@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { until } from '../../../scripts/harness/until.ts'
 import { parseAddress } from '../../../src/config/address.ts'
 import { decodeGreeting } from '../../../src/peers/handshake/greeting.ts'
 import { versionFields } from '../../../src/peers/handshake/protocol-version.ts'
@@ -18,7 +19,6 @@ import { Reception } from '../../../src/peers/introductions/reception.ts'
 import { ProtocolError } from '../../../src/peers/wire/frames.ts'
 import { packHeader, unpackHeader } from '../../../src/peers/wire/header.ts'
 import { decodeRecords } from '../../../src/storage/log/record.ts'
-import { until } from '../../until.ts'
 import {
   type Bench,
   connected,

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { Packr } from 'msgpackr'
+import { until } from '../../../scripts/harness/until.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { Channel } from '../../../src/peers/links/channel.ts'
 import { encodeMessage, maxChunkBytes } from '../../../src/peers/wire/codec.ts'
-import { until } from '../../until.ts'
 import {
   type Bench,
   chunk,

@@ -4,13 +4,13 @@ import { once } from 'node:events'
 import type { LookupFunction, Socket } from 'node:net'
 import { describe, test } from 'node:test'
 import { compiledPath } from '../../../scripts/build/compile.ts'
-import { freePorts } from '../../../scripts/demo/ports.ts'
+import { freePorts } from '../../../scripts/harness/ports.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { parseAddress } from '../../../src/config/address.ts'
 import { encodeRefusal, waiting } from '../../../src/peers/handshake/handshake.ts'
 import { backoffMs, refusedBackoffMs } from '../../../src/peers/links/backoff.ts'
 import { entry } from '../../entries.ts'
 import { appendEntries } from '../../raft/kit/entries.ts'
-import { until } from '../../until.ts'
 import {
   chunk,
   chunks,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { type Bench, connected, HandPeer, identity, members, type TestNode, withBench } from '../peer-kit.ts'
 
 const ids = ({ transport }: TestNode) => transport.peers().map(({ id }) => id)

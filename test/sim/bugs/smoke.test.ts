@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { hunt, knownSeeds } from '../../../scripts/sim/bugs-cli.ts'
+import { hunt, knownSeeds } from '../driver/bugs-cli.ts'
 import { plantedBugs } from './planted-bugs.ts'
 
 /** A different part of the simulator catches each of these bugs, within a few histories. */

@@ -1,7 +1,7 @@
 // Clients that write through HAProxy. They repeat a failed request with the same key, and count the failures.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 
 const url = 'http://10.0.0.254:8200/writes'
 const clients = 8

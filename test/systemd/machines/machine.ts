@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { hostsOf } from './image.ts'
 
 const run = promisify(execFile)

@@ -2,7 +2,7 @@
 // disturb the others.
 
 import assert from 'node:assert/strict'
-import { until } from '../../until.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import type { Machine } from './machine.ts'
 
 /**

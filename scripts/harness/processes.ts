@@ -1,0 +1,224 @@
+// A cluster of real sidecar processes on loopback, for tests and benchmarks. Ends only what it started, by pid.
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { StatusResponse } from '../../src/api/cluster/status.ts'
+import { sidecarProgram } from '../build/compile.ts'
+import { freePorts } from './ports.ts'
+import { until } from './until.ts'
+
+/** What `npm run build` wrote. `npm test` names a copy of it that starts more quickly. */
+const defaultProgram = process.env.CACHED_SIDECAR ?? sidecarProgram
+
+export interface SidecarProcess {
+  readonly id: string
+  readonly apiUrl: string
+  readonly apiPort: number
+  readonly peerAddress: string
+  readonly dataDir: string
+  /** Settings for the next start. */
+  env: Readonly<Record<string, string>>
+  child: ChildProcess | null
+  /** The last 200 chunks of output. */
+  log: string[]
+}
+
+export interface ClusterOptions {
+  readonly size: number
+  /**
+   * The first nodes found the cluster, and the others join it when they are started. By default, all nodes found it.
+   */
+  readonly founders?: number
+  /** More settings, by node id; DATA_DIR may be one of them. */
+  readonly env?: (id: string, index: number) => Record<string, string>
+  /** Where the data directories are made; the system's temporary directory by default. */
+  readonly parentDir?: string
+  /** Path of the sidecar's program; `defaultProgram` otherwise. */
+  readonly program?: string
+}
+
+export type Status = StatusResponse
+
+export class ClusterProcesses {
+  readonly directory: string
+  readonly sidecars: readonly SidecarProcess[]
+  /** Exits that the test did not cause. */
+  readonly surprises: string[] = []
+  readonly #program: string
+  readonly #doomed = new WeakSet<ChildProcess>()
+  #isClosed = false
+
+  private constructor(directory: string, sidecars: readonly SidecarProcess[], program: string) {
+    this.directory = directory
+    this.sidecars = sidecars
+    this.#program = program
+  }
+
+  /** Chooses ports and directories; starts nothing yet. */
+  static async prepare(options: ClusterOptions): Promise<ClusterProcesses> {
+    const directory = await mkdtemp(join(options.parentDir ?? tmpdir(), 'raft-sidecar-'))
+    const ports = await freePorts(options.size * 2)
+    const nodes = Array.from({ length: options.size }, (_, i) => ({
+      id: `n${i + 1}`,
+      peerAddress: `127.0.0.1:${ports[i * 2]}`,
+      apiPort: ports[i * 2 + 1] ?? 0,
+    }))
+    const founders = nodes.slice(0, options.founders ?? options.size)
+    const members = founders.map(({ id, peerAddress }) => `${id}=${peerAddress}`).join(',')
+    const sidecars = nodes.map(({ id, peerAddress, apiPort }, i): SidecarProcess => {
+      const own = options.env?.(id, i) ?? {}
+      const dataDir = own.DATA_DIR ?? join(directory, id)
+      return {
+        id,
+        peerAddress,
+        apiPort,
+        dataDir,
+        apiUrl: `http://127.0.0.1:${apiPort}`,
+        env: {
+          PATH: process.env.PATH ?? '',
+          NODE_ID: id,
+          CLUSTER: 'test',
+          ...(i < founders.length
+            ? { MEMBERS: members }
+            : { JOIN: founders.map((each) => each.peerAddress).join(',') }),
+          PEER_LISTEN: peerAddress,
+          DATA_DIR: dataDir,
+          API_LISTEN: `127.0.0.1:${apiPort}`,
+          // A third less CPU time for each start than with the default sizes, and a twentieth of the bytes written.
+          SEGMENT_BYTES: '2MiB',
+          DISK_RESERVE_BYTES: '1MiB',
+          ...own,
+        },
+        child: null,
+        log: [],
+      }
+    })
+    return new ClusterProcesses(directory, sidecars, options.program ?? defaultProgram)
+  }
+
+  /** Starts the nodes that found the cluster. */
+  static async start(options: ClusterOptions): Promise<ClusterProcesses> {
+    const cluster = await ClusterProcesses.prepare(options)
+    for (const { id } of cluster.sidecars.slice(0, options.founders)) cluster.start(id)
+    return cluster
+  }
+
+  get(id: string): SidecarProcess {
+    const sidecar = this.sidecars.find((candidate) => candidate.id === id)
+    if (sidecar === undefined) throw new Error(`There is no node ${id}`)
+    return sidecar
+  }
+
+  /** `program` is that of another release. */
+  start(id: string, program = this.#program): SidecarProcess {
+    const sidecar = this.get(id)
+    if (sidecar.child !== null) throw new Error(`${id} is already running`)
+    const child = spawn(process.execPath, [program, 'run'], {
+      env: { ...sidecar.env },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    })
+    sidecar.child = child
+    const keep = (chunk: Buffer) => {
+      sidecar.log.push(chunk.toString())
+      if (sidecar.log.length > 200) sidecar.log.shift()
+    }
+    child.stdout?.on('data', keep)
+    child.stderr?.on('data', keep)
+    child.once('exit', (code, end) => {
+      if (sidecar.child === child) sidecar.child = null
+      if (!this.#doomed.has(child)) this.surprises.push(`the sidecar ${id} ended with ${end ?? `exit code ${code}`}`)
+    })
+    return sidecar
+  }
+
+  signal(id: string, signal: NodeJS.Signals): void {
+    this.get(id).child?.kill(signal)
+  }
+
+  /** Sends the signal and waits for the end of the process. */
+  async kill(id: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
+    const { child } = this.get(id)
+    if (child === null) return null
+    const exited = once(child, 'exit')
+    this.#doomed.add(child)
+    child.kill(signal)
+    const [code] = (await exited) as [number | null]
+    return code
+  }
+
+  /** Waits for a process that ends without a signal, such as a removed node. */
+  async exit(id: string): Promise<number | null> {
+    const { child } = this.get(id)
+    if (child === null) return null
+    this.#doomed.add(child)
+    if (child.exitCode === null) await once(child, 'exit')
+    return child.exitCode
+  }
+
+  async status(id: string): Promise<Status | null> {
+    try {
+      const response = await fetch(`${this.get(id).apiUrl}/v1/status`, { signal: AbortSignal.timeout(2000) })
+      // A node that waits for its cluster answers with an error.
+      return response.ok ? ((await response.json()) as Status) : null
+    } catch {
+      return null
+    }
+  }
+
+  /** The node that leads and holds a quorum, as soon as there is one. */
+  async leader(): Promise<SidecarProcess> {
+    return await until('a leader with a quorum', async () => {
+      const running = this.sidecars.filter(({ child }) => child !== null)
+      const states = await Promise.all(running.map(({ id }) => this.status(id)))
+      const found = states.find((status) => status?.role === 'leader' && status.holdsQuorum)
+      return found === undefined || found === null ? null : this.get(found.id)
+    })
+  }
+
+  /**
+   * Waits for a leader, and for every running node to answer. Tests call this first, so that a slow start on a busy
+   * machine does not matter.
+   */
+  async serve(): Promise<void> {
+    await this.leader()
+    for (const { id, child } of this.sidecars) if (child !== null) await until(`${id} to serve`, () => this.status(id))
+  }
+
+  /**
+   * Waits until the store and the application of this node hold everything that is committed now. Returns the index
+   * that they hold.
+   */
+  async caughtUp(id: string): Promise<number> {
+    const goal = await until('a leader that says what is committed', async () => {
+      const leader = await this.leader()
+      return (await this.status(leader.id))?.commitIndex ?? null
+    })
+    return await until(`${id} to apply index ${goal}`, async () => {
+      const status = await this.status(id)
+      if (status === null) return null
+      const { storeIndex, application } = status
+      const appliedIndex = Math.min(storeIndex, application?.appliedIndex ?? storeIndex)
+      return appliedIndex >= goal ? appliedIndex : null
+    })
+  }
+
+  /** Clients that still use the cluster stop when this is true. */
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Ends every process; the directories stay. */
+  async end(): Promise<void> {
+    this.#isClosed = true
+    await Promise.all(this.sidecars.map(({ id }) => this.kill(id)))
+  }
+
+  /** Ends every process and removes the directories. */
+  async close(): Promise<void> {
+    await this.end()
+    await rm(this.directory, { recursive: true, force: true })
+  }
+}

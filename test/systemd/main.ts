@@ -1,0 +1,45 @@
+// npm run test:systemd [-- --debian trixie] [WORD ...]: runs every runbook of docs/ on machines with a real
+// systemd, while clients write. With words, it installs the service and then runs only the runbooks whose heading
+// contains one of them. The machines are containers in namespaces of this process, which end with it.
+
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs, promisify } from 'node:util'
+import { buildTypes } from '../../scripts/build/types.ts'
+import { createImage, installTools } from './machines/image.ts'
+import { runRunbooks } from './machines/scenario.ts'
+
+const run = promisify(execFile)
+
+const { values, positionals } = parseArgs({
+  options: { debian: { type: 'string', default: 'bookworm' }, site: { type: 'string' } },
+  allowPositionals: true,
+})
+
+if (values.site !== undefined) {
+  const [image = '', directory = ''] = values.site.split(':')
+  await runRunbooks(image, directory, positionals)
+  process.exit()
+}
+if (process.platform !== 'linux' || process.getuid?.() !== 0) {
+  console.log('Skipped: the machines of this test need Linux and root. Run it with sudo.')
+  process.exit()
+}
+await installTools()
+const image = await createImage(values.debian)
+await buildTypes()
+const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-systemd-'))
+try {
+  await run('npm', ['pack', '--ignore-scripts', '--pack-destination', directory])
+  const program = [process.execPath, String(process.argv[1]), '--site', `${image}:${directory}`, ...positionals]
+  const namespaces = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
+  const inside = spawn('unshare', [...namespaces, ...program], { stdio: 'inherit' })
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => inside.kill('SIGKILL'))
+  const [exitCode] = await once(inside, 'exit')
+  process.exitCode = exitCode ?? 1
+} finally {
+  await rm(directory, { recursive: true, force: true })
+}
