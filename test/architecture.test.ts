@@ -96,9 +96,15 @@ describe('the check reports', () => {
       'src/ imports nothing outside of it, such as ../../test/helper.ts',
     ],
     ['src/main.ts', 'const x = await import(name)', 'an import must name its module by a literal'],
+    [
+      'scripts/bench/a.ts',
+      "import type { X } from '../../test/helper.ts'",
+      'scripts/ imports nothing of test/: move what both need to scripts/harness/',
+    ],
     ['test/a.test.ts', "import '../src/main.ts'", 'main.ts is never imported'],
     ['src/cli/a.ts', "import { x } from '../main.ts'", 'main.ts is never imported'],
     ['src/wiring.ts', "import { x } from './main.ts'", 'main.ts is never imported'],
+    ['src/node/a.ts', "import { x } from '../sidecar/sidecar.ts'", 'node may not import sidecar/sidecar.ts'],
     ['src/api/a.ts', "import { x } from '../wiring.ts'", 'api may not import wiring.ts'],
     [
       'test/sim/a.ts',
@@ -147,7 +153,7 @@ describe('the check accepts', () => {
     ],
     [
       'src/cli/a.ts',
-      ['snapshot-file', 'inspect-directory', 'restore-directory', 'directory-lock', 'node-disk']
+      ['snapshots/snapshot-file', 'directory/inspect-directory', 'directory/directory-lock', 'disk/node-disk']
         .map((name) => `import { x } from '../storage/${name}.ts'`)
         .join('\n'),
     ],
@@ -158,6 +164,8 @@ describe('the check accepts', () => {
     ['src/config/config.ts', "import { x } from './config/address.ts'"],
     ['test/sim/a.ts', "import { x } from '../../src/storage/disk/disk.ts'\nimport assert from 'node:assert/strict'"],
     ['test/sim/world/trap.ts', "import fs from 'node:fs'"],
+    ['test/sim/driver/a.ts', "import { fork } from 'node:child_process'"],
+    ['test/a.ts', "import { until } from '../scripts/harness/until.ts'"],
     ['test/a.ts', "import { x } from '../src/storage/log/log.ts'\nprocess.env.HOME"],
   ]
   for (const [file, source] of cases) {

@@ -47,9 +47,7 @@ const nodeTypes = ['node/contract.ts', 'node/peer-messages.ts', 'node/ports.ts']
 const folders: Readonly<Record<string, Folder>> = {
   'cluster-version': { values: [], types: [] },
   errors: { values: [], types: [] },
-  json: { values: ['json-mistake', 'json-syntax'], types: [] },
-  'json-syntax': { values: [], types: [] },
-  'json-mistake': { values: [], types: [] },
+  json: { values: [], types: [] },
   schema: { values: [], types: [] },
   version: { values: [], types: [] },
   sleeper: { values: [], types: [] },
@@ -87,7 +85,6 @@ const folders: Readonly<Record<string, Folder>> = {
     values: [
       'errors',
       'json',
-      'json-syntax',
       'schema',
       'telemetry',
       'config/address.ts',
@@ -103,6 +100,7 @@ const folders: Readonly<Record<string, Folder>> = {
   },
   client: { values: [], types: ['api', 'errors'] },
   cli: { values: ['client', 'config', 'errors', 'version', ...offline], types: ['api', 'raft'] },
+  sidecar: { values: ['*'], types: [] },
   main: { values: ['*'], types: [] },
 }
 
@@ -126,6 +124,8 @@ const filesWithFs = ['src/storage/disk/node-disk.ts', 'src/storage/directory/dir
 
 /** These files import the modules that they block. */
 const simulatorTrap = ['test/sim/world/trap.ts', 'test/sim/trap.test.ts']
+/** The driver starts the processes that simulate, so it is outside of the simulation. */
+const simulatorDriver = 'test/sim/driver/'
 
 /** Folders whose code depends on nothing but its arguments. */
 const pureFolders = ['raft', 'store']
@@ -145,7 +145,7 @@ export function checkFile(file: string, source: string): readonly Violation[] {
     add(imported.line, checkEverywhere(file, imported, target))
     const folder = folderOf(file)
     if (folder !== null) add(imported.line, checkFolder(file, folder, imported, target))
-    if (file.startsWith('test/sim/') && !simulatorTrap.includes(file))
+    if (file.startsWith('test/sim/') && !file.startsWith(simulatorDriver) && !simulatorTrap.includes(file))
       add(imported.line, checkSimulator(imported, target))
   }
   const folder = folderOf(file) ?? ''
@@ -161,6 +161,8 @@ export function checkFile(file: string, source: string): readonly Violation[] {
 
 function checkEverywhere(file: string, { specifier }: Import, target: string | null): string | null {
   if (target === 'src/main.ts') return 'main.ts is never imported'
+  if (file.startsWith('scripts/') && target?.startsWith('test/'))
+    return 'scripts/ imports nothing of test/: move what both need to scripts/harness/'
   if (!file.startsWith('src/')) return null
   if (specifier === '?') return 'an import must name its module by a literal'
   if (target !== null && !target.startsWith('src/')) return `src/ imports nothing outside of it, such as ${specifier}`

@@ -1,4 +1,4 @@
-// npm run fuzz: generated hostile inputs for everything that takes bytes from outside. See test/fuzz/.
+// npm run fuzz: generated hostile inputs for everything that takes bytes from outside.
 
 import { main } from './cli.ts'
 import { runTarget } from './runner.ts'
