@@ -3,16 +3,19 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { checkCommentWidth } from './check-imports/comment-width.ts'
-import { checkFile } from './check-imports/rules.ts'
+import { addsRoutes, checkFile } from './check-imports/rules.ts'
 
-for (const folder of ['src', 'test', 'scripts']) {
-  for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()) {
-    if (!name.endsWith('.ts')) continue
-    const path = `${folder}/${name}`
-    const source = readFileSync(path, 'utf8')
-    for (const { file, line, rule } of [...checkFile(path, source), ...checkCommentWidth(path, source)]) {
-      console.error(`${file}:${line}: ${rule}`)
-      process.exitCode = 1
-    }
+const sources = ['src', 'test', 'scripts'].flatMap((folder) =>
+  readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.ts'))
+    .sort()
+    .map((name) => ({ path: `${folder}/${name}`, source: readFileSync(`${folder}/${name}`, 'utf8') })),
+)
+const routeFiles = sources.filter(({ source }) => addsRoutes(source)).map(({ path }) => path)
+
+for (const { path, source } of sources) {
+  for (const { file, line, rule } of [...checkFile(path, source, routeFiles), ...checkCommentWidth(path, source)]) {
+    console.error(`${file}:${line}: ${rule}`)
+    process.exitCode = 1
   }
 }

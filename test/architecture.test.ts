@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { checkCommentWidth } from '../scripts/check-imports/comment-width.ts'
-import { checkFile } from '../scripts/check-imports/rules.ts'
+import { addsRoutes, checkFile } from '../scripts/check-imports/rules.ts'
 import { readImports } from '../scripts/check-imports/source.ts'
 
 describe('the check reports', () => {
@@ -171,6 +171,26 @@ describe('the check accepts', () => {
   for (const [file, source] of cases) {
     it(`${source} in ${file}`, () => assert.deepEqual(checkFile(file, source), []))
   }
+})
+
+describe('a file that adds routes', () => {
+  const routes = 'src/api/keys/kv.ts'
+
+  it('is recognised by its source', () => {
+    assert.equal(addsRoutes(readFileSync(routes, 'utf8')), true)
+    assert.equal(addsRoutes(readFileSync('src/api/http/route.ts', 'utf8')), false)
+  })
+
+  it('lends nothing to another file of the API', () => {
+    const file = 'src/api/jobs/a.ts'
+    const rule = `${routes} adds routes, so only server.ts imports it: move what is shared to another file`
+    assert.deepEqual(checkFile(file, "import { x } from '../keys/kv.ts'", [routes]), [{ file, line: 1, rule }])
+  })
+
+  it('is imported by the server, and gives its types to the client', () => {
+    assert.deepEqual(checkFile('src/api/server.ts', "import { addKv } from './keys/kv.ts'", [routes]), [])
+    assert.deepEqual(checkFile('src/client/a.ts', "import type { X } from '../api/keys/kv.ts'", [routes]), [])
+  })
 })
 
 it('the linter refuses a circle of type imports in src/, and names its files', (t) => {

@@ -134,8 +134,15 @@ const impure =
 /** `raft/` is synchronous. `store/` is not, because its snapshots yield to other work. */
 const asynchronous = /(?<![.\w$])(?:Promise|async|await)\b(?!\??:)/g
 
-/** `file` is the path from the root of the project, with slashes. */
-export function checkFile(file: string, source: string): readonly Violation[] {
+/** Whether a file adds routes to the API. Such a file lends nothing to the others, so that each can change alone. */
+export function addsRoutes(source: string): boolean {
+  return /^export function \w+\(\s*route: AddRoute\b/m.test(source)
+}
+
+/**
+ * `file` is the path from the root of the project, with slashes. `routeFiles` are those for which `addsRoutes` holds.
+ */
+export function checkFile(file: string, source: string, routeFiles: readonly string[] = []): readonly Violation[] {
   const violations: Violation[] = []
   const add = (line: number, rule: string | null) => {
     if (rule !== null) violations.push({ file, line, rule })
@@ -144,6 +151,8 @@ export function checkFile(file: string, source: string): readonly Violation[] {
     const target = resolveTarget(file, imported.specifier)
     add(imported.line, checkEverywhere(file, imported, target))
     const folder = folderOf(file)
+    if (folder === 'api' && file !== 'src/api/server.ts' && target !== null && routeFiles.includes(target))
+      add(imported.line, `${target} adds routes, so only server.ts imports it: move what is shared to another file`)
     if (folder !== null) add(imported.line, checkFolder(file, folder, imported, target))
     if (file.startsWith('test/sim/') && !file.startsWith(simulatorDriver) && !simulatorTrap.includes(file))
       add(imported.line, checkSimulator(imported, target))

@@ -2,14 +2,15 @@
 
 import type { Events } from '../api/cluster/events.ts'
 import type { TransferResponse } from '../api/cluster/leader.ts'
-import type { CommandResponse } from '../api/commands/commands.ts'
+import type { CommandResponse } from '../api/commands/schemas.ts'
 import type { KvEvents } from '../api/keys/kv-stream.ts'
 
 export type { LeaderResponse } from '../api/cluster/leader.ts'
-export type { MemberResponse as Member, MembershipResponse } from '../api/cluster/members.ts'
+export type { MemberResponse as Member } from '../api/cluster/member-response.ts'
+export type { MembershipResponse } from '../api/cluster/members.ts'
 export type { StatusResponse as Status } from '../api/cluster/status.ts'
 export type { BarrierResponse } from '../api/commands/barrier.ts'
-export type { CommandResponse } from '../api/commands/commands.ts'
+export type { CommandResponse } from '../api/commands/schemas.ts'
 export type { SkipResponse } from '../api/commands/skip.ts'
 export type { CommittedResponse, CommittedResponse as Committed, SnapshotResponse } from '../api/http/schemas.ts'
 export type { QueueResponse as QueueInfo } from '../api/jobs/queues.ts'
@@ -17,7 +18,7 @@ export type { ScheduleResponse as ScheduleInfo } from '../api/jobs/schedules.ts'
 export type { KvDeletePrefixResponse, KvDeleteResponse, KvSetResponse } from '../api/keys/kv.ts'
 export type { KvItem } from '../api/keys/kv-stream.ts'
 export type { LockResponse as LockInfo } from '../api/sessions/locks.ts'
-export type { SessionResponse as SessionInfo } from '../api/sessions/sessions.ts'
+export type { SessionResponse as SessionInfo } from '../api/sessions/session-response.ts'
 export type { Outcome } from '../errors.ts'
 
 export type Applied<Result = unknown> = CommandResponse & { readonly result: Result }

@@ -1,6 +1,6 @@
 // Streams that continue after any interruption: committed commands, changes of keys, and events of the cluster.
 
-import type { LoggedCommand as LoggedResponse } from '../api/commands/command-log.ts'
+import type { LoggedCommand as LoggedResponse } from '../api/commands/schemas.ts'
 import type { ClusterEvent, KeyEvent, LoggedCommand } from './answers.ts'
 import type { Caller } from './calls/caller.ts'
 import { subscribe } from './calls/event-stream.ts'

@@ -5,8 +5,8 @@
 import { Readable } from 'node:stream'
 import { type Static, Type } from 'typebox'
 import type { NodeChange } from '../../node/contract.ts'
-import { beginCall } from '../commands/barrier.ts'
 import { eventText, heartbeat, heartbeatMs, opening, sendEvents } from '../http/event-stream.ts'
+import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, eventStream } from '../http/route.ts'
 import {
   Checks,
@@ -18,7 +18,7 @@ import {
   WaitQuery,
 } from '../http/schemas.ts'
 import type { ApiContext, ApiOptions } from '../options.ts'
-import { checksOf } from './health.ts'
+import { checksOf } from './checks.ts'
 
 const healthIntervalMs = 250
 /** Room for two lists of 300 members with the longest names and addresses. */

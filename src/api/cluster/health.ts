@@ -4,11 +4,11 @@
 import type { FastifyReply } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { Node } from '../../node/contract.ts'
-import { type Problem, readyChecks, sentencesOf } from '../../node/status/diagnosis.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json, text } from '../http/route.ts'
 import { type Checks, closed, NoQuery, Role } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { checksOf } from './checks.ts'
 
 const ReadyQuery = Type.Object(
   {
@@ -105,14 +105,6 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext): void
       answerText(reply, check.ok ? 200 : 503, `${lineOf(check)}\n`)
     },
   )
-}
-
-/** A check fails while a problem says so. */
-export function checksOf(problems: readonly Problem[]): Static<typeof Checks> {
-  return readyChecks.map((name) => {
-    const problem = problems.find(({ fails }) => fails.includes(name))
-    return { name, ok: problem === undefined, why: problem === undefined ? null : sentencesOf(problem) }
-  })
 }
 
 function lineOf({ name, ok, why }: Static<typeof Checks>[number]): string {

@@ -2,7 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import { readParameters } from '../bodies/body.ts'
-import { beginCall } from '../commands/barrier.ts'
+import { beginCall } from '../http/min-index.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Leader, WaitQuery } from '../http/schemas.ts'

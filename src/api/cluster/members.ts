@@ -3,105 +3,15 @@
 import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { parseAddress } from '../../config/address.ts'
-import type { MemberStatus, MembershipChange, UnreachedMember } from '../../node/contract.ts'
+import type { MembershipChange } from '../../node/contract.ts'
 import type { voterLimits } from '../../raft/configuration.ts'
 import { readParameters, refuseBody } from '../bodies/body.ts'
-import { beginCall } from '../commands/barrier.ts'
+import { beginCall } from '../http/min-index.ts'
 import { type Code, Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import {
-  ApplicationOrNone,
-  ConfiguredMembers,
-  closed,
-  DiskResponse,
-  FoundCluster,
-  flag,
-  MaxVoters,
-  MemberRole,
-  orNull,
-  Sentence,
-  Timeout,
-  WaitQuery,
-} from '../http/schemas.ts'
+import { ConfiguredMembers, closed, flag, MaxVoters, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-
-export const MemberResponse = Type.Object({
-  id: Type.String(),
-  peerAddress: Type.String(),
-  role: MemberRole,
-  self: Type.Boolean(),
-  leader: Type.Boolean(),
-  zone: Type.Optional(orNull(Type.String(), 'Its ZONE; null when it has none, and until it has reported')),
-  lostSince: Type.Optional(
-    orNull(
-      Type.String({ format: 'date-time' }),
-      'When the leader declared it lost, after a minute without contact. It leaves the list a day later. Null for a voter, and for a member that is present',
-    ),
-  ),
-  reachable: Type.Boolean({
-    description:
-      'Whether it has answered this node within about the last second. If the two need no connection, whether it answers the leader',
-  }),
-  reachesBack: Type.Boolean({ description: 'Whether its own connection to this node works' }),
-  since: orNull(
-    Type.String({ format: 'date-time' }),
-    'When `reachable` changed last; null for this node, and when it is unknown',
-  ),
-  appUrl: orNull(
-    Type.String(),
-    'URL at which clients reach its application; null when it has none, or while it is unknown',
-  ),
-  clockAheadMs: orNull(Type.Number(), "How far its wall clock is ahead of the quorum's; null while it is unknown"),
-  refusal: orNull(Type.String(), "Why this node and the member refuse each other's connections"),
-  matchIndex: orNull(Type.Integer(), 'Index through which its log matches that of the leader; null without a leader'),
-  lag: orNull(Type.Integer(), 'Number of entries that its log lacks'),
-  lagMs: orNull(Type.Number(), 'Age of its log'),
-  snapshotPercent: orNull(Type.Integer(), 'How much of a snapshot it has received; null while it receives none'),
-  report: Type.Union(
-    [
-      Type.Object({
-        version: Type.String({ description: 'Its release' }),
-        settings: Type.Record(Type.String(), Type.String(), {
-          description: 'Its values of the settings that every member should share',
-        }),
-        roleMs: Type.Number({ description: 'How long it has led, or has not led' }),
-        disk: DiskResponse,
-        application: ApplicationOrNone,
-        leader: Type.Optional(orNull(Type.String(), 'The leader that it follows; missing in version 0.4')),
-        leaderAddress: Type.Optional(orNull(Type.String(), 'Where it reaches that leader')),
-        unreached: Type.Optional(
-          Type.Unsafe<readonly UnreachedMember[]>(
-            Type.Array(Type.Object({ id: Type.String(), refusal: Sentence }), {
-              description: 'The members that it needs and does not reach; missing in version 0.4',
-            }),
-          ),
-        ),
-        otherCluster: Type.Optional(orNull(Type.Object(FoundCluster), 'A node of another cluster that it has found')),
-        zone: Type.Optional(Type.String({ description: 'Missing when it has no ZONE' })),
-        source: Type.Optional(
-          orNull(
-            Type.String(),
-            'The member from which it fetches the log; null while it has none, and missing when the leader sends it the log',
-          ),
-        ),
-        isStopping: Type.Optional(
-          Type.Literal(true, { description: 'Present while it was told to stop, but still serves workers' }),
-        ),
-        isLeaving: Type.Optional(
-          Type.Literal(true, { description: 'It stops, and leaves the cluster (LEAVE_ON_STOP)' }),
-        ),
-      }),
-      Type.Null(),
-    ],
-    { description: 'What it says about itself; null while it is not reachable, and until it has reported' },
-  ),
-})
-export type MemberResponse = Static<typeof MemberResponse>
-
-export function memberOf({ sinceMs, lostAtMs, ...member }: MemberStatus): MemberResponse {
-  const timeOf = (unixMs: number | null) => (unixMs === null ? null : new Date(unixMs).toISOString())
-  return { ...member, since: timeOf(sinceMs), lostSince: timeOf(lostAtMs) }
-}
+import { MemberResponse, memberOf } from './member-response.ts'
 
 export const MembersResponse = Type.Object(
   { members: Type.Array(MemberResponse), maxVoters: MaxVoters },

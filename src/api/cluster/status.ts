@@ -4,7 +4,7 @@
 import { type Static, Type } from 'typebox'
 import type { NodeStatus } from '../../node/contract.ts'
 import { type KnownProblem, problemNames, summarize } from '../../node/status/diagnosis.ts'
-import { beginCall } from '../commands/barrier.ts'
+import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json, text } from '../http/route.ts'
 import {
   ApplicationOrNone,
@@ -21,7 +21,7 @@ import {
   WaitQuery,
 } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { MemberResponse, memberOf } from './members.ts'
+import { MemberResponse, memberOf } from './member-response.ts'
 import { StoreResponse } from './status-store.ts'
 
 export const ProblemResponse = Type.Object({

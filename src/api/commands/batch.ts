@@ -4,28 +4,20 @@
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../../errors.ts'
 import type { AppliedCommand, NewCommand } from '../../node/contract.ts'
-import { bodyTypeOf, commandTooLarge, readProposal, unsupported } from '../bodies/body.ts'
-import { lineEndsAdvice, readOne } from '../bodies/several-values.ts'
+import { bodyTypeOf, readProposal, unsupported } from '../bodies/body.ts'
+import { requireJson } from '../bodies/json-body.ts'
+import { maxBatchBytes, maxBatchKeyLength, nextTurn, readLines, tooLarge } from '../bodies/lines.ts'
 import { answerWrite, commandText, resultText } from '../http/answer.ts'
+import { waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions } from '../http/parameters.ts'
-import { ProblemResponse, Refusal } from '../http/problem.ts'
-import { proposalHeadersOf } from '../http/proposal-headers.ts'
+import { ProblemResponse } from '../http/problem.ts'
+import { proposalHeaders, proposalHeadersOf, proposalProblems } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { waitForMinIndex } from './barrier.ts'
-import { CommandQuery, CommandResponse, proposalHeaders, proposalProblems, requireJson } from './commands.ts'
+import { CommandQuery, CommandResponse } from './schemas.ts'
 
-const maxLines = 10_000
-/** Each line appends `/` and its number to the key of the batch. */
-export const maxBatchKeyLength = 255 - '/10000'.length
-export const maxBatchBytes = 16 * 1024 * 1024
-/** About half a millisecond of work. */
-const linesPerTurn = 250
-const bytesPerTurn = 64 * 1024
 const resultsPerTurn = 500
-const carriageReturn = 13
-const lineFeed = 10
 
 const { code, detail, outcome, index, term } = ProblemResponse.properties
 const BatchFailure = Type.Object({ code, detail, outcome, index, term })
@@ -98,45 +90,6 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       answerWrite(reply, context, { index, term: node.currentTerm }, wait === 'committed' ? 202 : 200, text)
     },
   )
-}
-
-/** Calls `use` with each line, without its line end, and its number from 1. Throws Refusal, or what `use` throws. */
-export async function readLines(
-  body: Buffer,
-  maxLineBytes: number,
-  use: (line: Buffer, number: number) => void,
-): Promise<void> {
-  if (body.length === 0) throw new Refusal('invalid-command', 'The body is empty: send one JSON text per line.')
-  let turnStart = 0
-  for (let start = 0, number = 1; start < body.length; number++) {
-    const next = body.indexOf(lineFeed, start)
-    const end = next === -1 ? body.length : next
-    const line = body.subarray(start, body[end - 1] === carriageReturn ? Math.max(start, end - 1) : end)
-    if (line.length === 0 && number > 1 && isBlank(body.subarray(start))) return
-    if (number > maxLines) throw tooLarge(`more than ${maxLines} lines`)
-    if (line.length === 0) throw new Refusal('invalid-command', `Line ${number} is empty: send one JSON text per line.`)
-    readOne(line, lineEndsAdvice, () => {
-      if (line.length > maxLineBytes) throw commandTooLarge(`Line ${number}`, maxLineBytes)
-      use(line, number)
-    })
-    start = end + 1
-    if (number % linesPerTurn === 0 || start - turnStart >= bytesPerTurn) {
-      turnStart = start
-      await nextTurn()
-    }
-  }
-}
-
-function isBlank(rest: Buffer): boolean {
-  return rest.every((byte) => byte === carriageReturn || byte === lineFeed)
-}
-
-function tooLarge(what: string): Refusal {
-  return new Refusal('batch-too-large', `The batch has ${what}: send it in parts.`)
-}
-
-function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }
 
 function indexOfResult(result: AppliedCommand | ProposalError): number {

@@ -15,12 +15,13 @@ import {
   wantsEvents,
   whenConfirmed,
 } from '../http/event-stream.ts'
+import { beginCall } from '../http/min-index.ts'
 import { indexOf, lastEventIdOf, limitOf, waitMsOf } from '../http/parameters.ts'
 import { ProblemResponse, Refusal } from '../http/problem.ts'
 import { type AddRoute, eventStream } from '../http/route.ts'
-import { closed, LastEventId, Place, Timeout } from '../http/schemas.ts'
+import { closed, LastEventId, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { beginCall } from './barrier.ts'
+import { LoggedCommand } from './schemas.ts'
 
 /** Bound on a page. A larger command gets its own page. */
 const pageBytes = 1024 * 1024
@@ -39,27 +40,6 @@ const ReadQuery = Type.Object(
   closed,
 )
 type ReadQuery = Static<typeof ReadQuery>
-
-export const LoggedCommand = Type.Object(
-  {
-    ...Place,
-    key: Type.Optional(Type.String({ description: 'Idempotency-Key of the command' })),
-    traceparent: Type.Optional(Type.String()),
-    schedule: Type.Optional(
-      Type.Object(
-        { name: Type.String(), due: Type.String({ format: 'date-time' }) },
-        { description: 'The schedule that has proposed the command' },
-      ),
-    ),
-    command: Type.Optional(Type.Unknown({ description: 'A command that was proposed as JSON' })),
-    bytes: Type.Optional(Type.String({ description: 'A command that was proposed as bytes, in base64' })),
-    skipped: Type.Optional(
-      Type.Literal(true, { description: 'The cluster skips this command, so no application gets it' }),
-    ),
-  },
-  { $id: 'LoggedCommand' },
-)
-export type LoggedCommand = Static<typeof LoggedCommand>
 
 export const ReadResponse = Type.Object(
   {

@@ -1,59 +1,20 @@
 // POST /v1/commands: proposes one command of the application, and answers with its place in the log and its result.
 
-import { isUtf8 } from 'node:buffer'
-import { type Static, Type } from 'typebox'
-import { jsonProblem } from '../../json.ts'
+import { Type } from 'typebox'
 import { bodyTypeOf, readProposal, unsupported } from '../bodies/body.ts'
+import { requireJson } from '../bodies/json-body.ts'
 import { linesAdvice, readOne } from '../bodies/several-values.ts'
 import { answerWrite, commandText, resultText } from '../http/answer.ts'
+import { waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions } from '../http/parameters.ts'
-import { type Code, Refusal } from '../http/problem.ts'
-import { proposalHeadersOf } from '../http/proposal-headers.ts'
+import { Refusal } from '../http/problem.ts'
+import { proposalHeaders, proposalHeadersOf, proposalProblems } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { CommittedResponse, closed, Timeout } from '../http/schemas.ts'
+import { CommittedResponse } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { waitForMinIndex } from './barrier.ts'
+import { CommandQuery, CommandResponse } from './schemas.ts'
 
 const batchAdvice = linesAdvice('command', '/v1/commands/batch')
-
-export const CommandQuery = Type.Object(
-  {
-    timeout: Timeout,
-    wait: Type.Optional(
-      Type.Enum(['applied', 'committed'], {
-        description: 'applied, the default: answer with the result; committed: answer 202 when it is committed',
-      }),
-    ),
-  },
-  closed,
-)
-
-export const CommandResponse = Type.Object(
-  {
-    ...CommittedResponse.properties,
-    result: Type.Unknown({ description: 'What the application of this node answered; null without an application' }),
-  },
-  { $id: 'Command' },
-)
-export type CommandResponse = Static<typeof CommandResponse>
-
-export const proposalHeaders = ['Idempotency-Key', 'traceparent', 'raft-min-index'] as const
-
-/** Errors that every proposal can get. */
-export const proposalProblems: readonly Code[] = [
-  'invalid-command',
-  'command-too-large',
-  'idempotency-key-reused',
-  'too-many-proposals',
-  'too-many-keys',
-  'no-leader',
-  'not-a-member',
-  'leadership-lost',
-  'commit-timeout',
-  'result-unknown',
-  'storage-full',
-  'unsupported-media-type',
-]
 
 export function addCommands(route: AddRoute, context: ApiContext): void {
   const { node, bodies } = context
@@ -101,10 +62,4 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
       }
     },
   )
-}
-
-/** Throws Refusal. `what` is the subject of its message, and `advice` its end. */
-export function requireJson(text: Uint8Array, what: string): void {
-  const problem = isUtf8(text) ? jsonProblem(text) : 'is not valid UTF-8, so it is not JSON'
-  if (problem !== null) throw new Refusal('invalid-command', `${what} ${problem}.`)
 }

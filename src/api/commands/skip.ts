@@ -5,12 +5,12 @@ import { SkipError } from '../../errors.ts'
 import type { CommandState } from '../../node/contract.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { isoTime } from '../http/answer.ts'
+import { beginCall } from '../http/min-index.ts'
 import { indexOf } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse, closed, flag, Sentence, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { beginCall } from './barrier.ts'
 
 const SkipQuery = Type.Object(
   {

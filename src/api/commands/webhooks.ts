@@ -2,7 +2,7 @@
 
 import { type TSchema, Type } from 'typebox'
 import { orNull } from '../http/schemas.ts'
-import { LoggedCommand } from './command-log.ts'
+import { LoggedCommand } from './schemas.ts'
 
 const { skipped: _, ...delivered } = LoggedCommand.properties
 const Position = Type.Object({ position: Type.Integer({ description: 'Index of the last command that is applied' }) })

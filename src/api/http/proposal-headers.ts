@@ -1,6 +1,7 @@
-// The headers that a command keeps: Idempotency-Key and traceparent.
+// The headers that a command keeps: Idempotency-Key and traceparent. Also what every route that proposes declares.
 
 import type { IncomingHttpHeaders } from 'node:http'
+import type { Code } from './problem.ts'
 import { Refusal } from './problem.ts'
 
 export interface ProposalHeaders {
@@ -57,3 +58,21 @@ export function traceparentOf(headers: IncomingHttpHeaders): string | null {
   const sampled = Number.parseInt(flags, 16) & sampledFlag
   return `00-${traceId}-${parentId}-0${sampled}`
 }
+
+export const proposalHeaders = ['Idempotency-Key', 'traceparent', 'raft-min-index'] as const
+
+/** Errors that every proposal can get. */
+export const proposalProblems: readonly Code[] = [
+  'invalid-command',
+  'command-too-large',
+  'idempotency-key-reused',
+  'too-many-proposals',
+  'too-many-keys',
+  'no-leader',
+  'not-a-member',
+  'leadership-lost',
+  'commit-timeout',
+  'result-unknown',
+  'storage-full',
+  'unsupported-media-type',
+]

@@ -1,24 +1,23 @@
 // Jobs as people see them: finding them, cancelling them, and trying failed ones again.
 
 import type { FastifyRequest } from 'fastify'
-import { type Static, Type } from 'typebox'
+import { Type } from 'typebox'
 import { type JobState, jobStates, limits, versionOf } from '../../store/coordination-command.ts'
-import { hasEnded, type Job } from '../../store/jobs/job.ts'
+import type { Job } from '../../store/jobs/job.ts'
 import type { JobPlace } from '../../store/jobs/job-table.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { quoted } from '../bodies/exact-body.ts'
-import { proposalHeaders } from '../commands/commands.ts'
 import { answerJson } from '../http/answer.ts'
 import { endOf } from '../http/event-stream.ts'
-import { nameOf, queueNameOf, timeText } from '../http/fields.ts'
+import { nameOf, queueNameOf } from '../http/fields.ts'
 import { limitOf, waitMsOf } from '../http/parameters.ts'
 import { problemOf, Refusal } from '../http/problem.ts'
+import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, Existed, orNull, Page, Timeout, WaitQuery } from '../http/schemas.ts'
+import { closed, Existed, Page, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { SessionResponse, sessionResponse } from '../sessions/sessions.ts'
 import {
   changeProblems,
   changeStore,
@@ -28,41 +27,9 @@ import {
   readProblems,
   readStore,
 } from '../store/store-calls.ts'
-
-const State = Type.Enum([...jobStates], {
-  description: 'A delayed job is not due yet. A failed one has no attempt left',
-})
-
-export const JobResponse = Type.Object(
-  {
-    queue: Type.String(),
-    id: Type.String(),
-    state: State,
-    at: Type.String({ format: 'date-time', description: 'When it got its state. While it is delayed: when it is due' }),
-    group: orNull(Type.String()),
-    priority: Type.Integer(),
-    attempts: Type.Integer({ description: 'Started attempts, without those that were released' }),
-    waitsFor: orNull(Type.String(), 'Id of the earlier job of its group that must end first'),
-    worker: orNull(SessionResponse, 'While it runs'),
-    error: orNull(Type.String(), 'Why the last failed attempt has failed; null when the job is done'),
-    history: Type.Array(
-      Type.Object({
-        outcome: Type.Enum(['done', 'failed', 'released', 'lost', 'timed-out', 'cancelled']),
-        error: orNull(Type.String()),
-        stack: Type.Optional(Type.String()),
-        endedAt: Type.String({ format: 'date-time' }),
-      }),
-      { description: 'The last 10 attempts that have ended, oldest first' },
-    ),
-    data: Type.Optional(Type.Unknown({ description: 'Until the job is done or cancelled' })),
-    result: Type.Optional(Type.Unknown({ description: 'When the job is done' })),
-  },
-  { $id: 'Job' },
-)
-export type JobResponse = Static<typeof JobResponse>
+import { JobResponse, jobJson, jobNotFound, queueParams, State } from './job-response.ts'
 
 const Counted = Type.Object({ count: Type.Integer({ description: 'Number of jobs' }) }, { $id: 'JobCount' })
-export const queueParams = { queue: '1 to 100 ASCII letters, digits and _ . : -' }
 const params = { ...queueParams, id: 'Id of the job' }
 
 export function addJobLists(route: AddRoute, context: ApiContext): void {
@@ -197,16 +164,6 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
   )
 }
 
-export function jobNotFound(store: StoreView, queue: string, id: string): Refusal {
-  const state = store.queues.get(queue)?.keptIds.stateOf(id)
-  return new Refusal(
-    'job-not-found',
-    state === undefined
-      ? `The queue ${queue} has no job ${quoted(id)}. Ended jobs are kept only for a while.`
-      : `The job ${quoted(id)} of ${queue} has ended as ${state}, and only its id is still kept. To read jobs for longer, raise keepResults, maxResults or maxFailed.`,
-  )
-}
-
 function jobOf({ params, headers }: FastifyRequest<{ Params: { readonly queue: string; readonly id: string } }>) {
   refuseBody(headers)
   return { queue: queueNameOf(params.queue), id: nameOf('id', params.id) }
@@ -266,35 +223,4 @@ function* listJobs(
     if (each === (only ?? each)) yield* store.queues.get(queue)?.jobs.byState[each].from(from) ?? []
     from = { atMs: 0, sequence: 0 }
   }
-}
-
-const causes: Readonly<Record<string, string>> = {
-  lost: 'The worker died, or lost its connection to the cluster',
-  'timed-out': 'The attempt took longer than maxRun of the queue',
-}
-
-export function jobJson(store: StoreView, queue: string, job: Job): string {
-  const { id, state, atMs, group, priority, runs, json } = job
-  const first = group === null || hasEnded(job) ? job : store.queues.get(queue)?.jobs.firstOf(group)
-  const session = runs.session === null ? undefined : store.sessions.get(runs.session)
-  const history = runs.history.map(({ outcome, error, stack, endedMs }) => ({
-    outcome,
-    error: error ?? causes[outcome] ?? null,
-    ...(stack !== undefined && { stack }),
-    endedAt: timeText(endedMs),
-  }))
-  const head = JSON.stringify({
-    queue,
-    id,
-    state,
-    at: timeText(atMs),
-    group,
-    priority,
-    attempts: runs.attempts,
-    waitsFor: first === undefined || first.id === id ? null : first.id,
-    worker: session === undefined ? null : sessionResponse(session),
-    error: state === 'done' ? null : (history.findLast(({ error }) => error !== null)?.error ?? null),
-    history,
-  } satisfies JobResponse)
-  return state === 'cancelled' ? head : `${head.slice(0, -1)},"${state === 'done' ? 'result' : 'data'}":${json}}`
 }

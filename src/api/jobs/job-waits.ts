@@ -9,9 +9,9 @@ import { Refusal } from '../http/problem.ts'
 import { type AddRoute, eventStream, json } from '../http/route.ts'
 import { closed } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { randomId } from '../sessions/sessions.ts'
+import { randomId } from '../sessions/session-stream.ts'
 import { ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
-import { JobResponse, jobJson } from './job-lists.ts'
+import { JobResponse, jobJson } from './job-response.ts'
 
 const maxPerRequest = 1000
 const maxBodyBytes = 2 * 1024 * 1024

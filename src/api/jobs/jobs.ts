@@ -7,19 +7,20 @@ import { type FinishJob, limits, type RefusalCode } from '../../store/coordinati
 import { hasEnded } from '../../store/jobs/job.ts'
 import { type BodyType, bodyTypeOf, readProposal, refuseBody, unsupported } from '../bodies/body.ts'
 import { checked, onOneLine, parseExact } from '../bodies/exact-body.ts'
+import { looksLikeJson, requireJson, valueJsonOf } from '../bodies/json-body.ts'
 import { linesAdvice, readOne } from '../bodies/several-values.ts'
-import { proposalHeaders, requireJson } from '../commands/commands.ts'
 import { answerJson, answerWrite } from '../http/answer.ts'
 import { endOf } from '../http/event-stream.ts'
 import { integerOf, nameOf, queueNameOf } from '../http/fields.ts'
 import { refuseConditions, timeoutMsOf } from '../http/parameters.ts'
 import { ProblemResponse, Refusal } from '../http/problem.ts'
+import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse, closed, Timeout, WaitQuery } from '../http/schemas.ts'
-import { looksLikeJson, valueJsonOf } from '../keys/kv.ts'
 import type { ApiContext } from '../options.ts'
-import { SessionStream, streamAnswer, streamFields, streamProblems } from '../sessions/sessions.ts'
+import { SessionStream, streamAnswer, streamFields, streamProblems } from '../sessions/session-stream.ts'
 import {
+  answerLines,
   changeProblems,
   changeStore,
   readEachLine,
@@ -30,8 +31,7 @@ import {
   transactOne,
 } from '../store/store-calls.ts'
 import { additionOf, finishFields, finishOf, jobFields } from '../store/transaction-body.ts'
-import { answerLines } from '../store/transactions.ts'
-import { JobResponse, jobJson, jobNotFound, queueParams } from './job-lists.ts'
+import { JobResponse, jobJson, jobNotFound, queueParams } from './job-response.ts'
 
 const AddQuery = Type.Object(
   {

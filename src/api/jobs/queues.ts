@@ -6,14 +6,14 @@ import { defaultSettings, type QueueSettings } from '../../store/jobs/job.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
 import { KeptIdCount, QueueBytes } from '../cluster/status-store.ts'
-import { proposalHeaders } from '../commands/commands.ts'
 import { Duration, durationOf, durationText, queueNameOf, timeText } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
+import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, orNull, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { changeProblems, changeStore, ReadQuery, readJsonBody, readProblems, readStore } from '../store/store-calls.ts'
-import { queueParams } from './job-lists.ts'
+import { queueParams } from './job-response.ts'
 
 function Count(description: string) {
   return Type.Integer({ minimum: 1, maximum: limits.count, description })

@@ -1,21 +1,21 @@
 // Keys of the built-in store. A write goes through the log. A read is linearizable, unless the client asks for the
 // state of this node.
 
-import { isUtf8 } from 'node:buffer'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { AppliedCommand } from '../../node/contract.ts'
 import { encodeSet, encodeStoreCommand, keyProblem, maxDeletedKeys } from '../../store/command.ts'
 import type { TransactionChange } from '../../store/coordination-command.ts'
 import type { StoreResult } from '../../store/store.ts'
-import { type BodyType, bodyTypeOf, readProposal, refuseBody, unsupported } from '../bodies/body.ts'
+import { bodyTypeOf, readProposal, refuseBody } from '../bodies/body.ts'
 import { checked, onOneLine, parseExact } from '../bodies/exact-body.ts'
-import { beginCall, waitForMinIndex } from '../commands/barrier.ts'
-import { proposalHeaders, proposalProblems, requireJson } from '../commands/commands.ts'
+import { looksLikeJson, valueJsonOf } from '../bodies/json-body.ts'
 import { answerJson, answerWrite } from '../http/answer.ts'
 import { sendEvents, streamOf, wantsEvents, whenConfirmed } from '../http/event-stream.ts'
+import { beginCall, waitForMinIndex } from '../http/min-index.ts'
 import { lastEventIdOf, limitOf, meaningless, refuseConditions, refuseKey } from '../http/parameters.ts'
 import { nothingChanged, Refusal } from '../http/problem.ts'
+import { proposalHeaders, proposalProblems } from '../http/proposal-headers.ts'
 import { type AddRoute, eventStream, json } from '../http/route.ts'
 import { CommittedResponse, closed, LastEventId, orNull, Page, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
@@ -306,27 +306,9 @@ function keyOf({ params }: { readonly params: { readonly '*': string } }): strin
   return key
 }
 
-/** People write `curl -d '{…}'` and mean JSON. */
-export function looksLikeJson(body: Buffer, type: BodyType): boolean {
-  return type === 'form' && /^\s*[[{]/.test(body.toString('utf8', 0, 100))
-}
-
 /** A field of the answer. Such a body cannot become JSON, because programs rely on reading the string back. */
 const stringWarning =
   ',"warning":"The value is stored as a string. To store JSON, send the header content-type: application/json."'
-
-/** Returns JSON text. A body that was not sent as JSON becomes a string, so that plain curl can write one. */
-export function valueJsonOf({ headers }: FastifyRequest, body: Buffer, type: BodyType): Buffer {
-  if (type === 'json') {
-    requireJson(body, 'The value')
-    return body
-  }
-  if (type !== 'text' && type !== 'form' && type !== 'none')
-    throw unsupported(headers, 'a value as application/json or text/plain, in UTF-8')
-  if (type === 'none' && body.length === 0) throw new Refusal('invalid-command', 'The body is empty: send the value.')
-  if (!isUtf8(body)) throw new Refusal('invalid-command', 'The value is not valid UTF-8.')
-  return Buffer.from(JSON.stringify(body.toString()))
-}
 
 async function write(context: ApiContext, request: FastifyRequest, payload: Buffer): Promise<AppliedCommand> {
   const { maxCommandBytes } = context

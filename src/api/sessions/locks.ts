@@ -8,24 +8,18 @@ import type { Session } from '../../store/sessions.ts'
 import type { StoreView } from '../../store/store.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { quoted } from '../bodies/exact-body.ts'
-import { proposalHeaders } from '../commands/commands.ts'
 import { answerJson } from '../http/answer.ts'
 import { endOf } from '../http/event-stream.ts'
 import { Duration, durationOf, nameOf, timeText } from '../http/fields.ts'
 import { limitOf } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
+import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Existed, Page, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { changeProblems, changeStore, PageQuery, pageOf, readProblems, readStore } from '../store/store-calls.ts'
-import {
-  SessionResponse,
-  SessionStream,
-  sessionResponse,
-  streamAnswer,
-  streamFields,
-  streamProblems,
-} from './sessions.ts'
+import { SessionResponse, sessionResponse } from './session-response.ts'
+import { SessionStream, streamAnswer, streamFields, streamProblems } from './session-stream.ts'
 
 export const LockResponse = Type.Object(
   {

@@ -1,6 +1,6 @@
 // What the routes of the store share: proposing a change, reading, and the words for each refusal.
 
-import type { FastifyRequest } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
 import { since } from '../../cluster-version.ts'
 import { ProposalError } from '../../errors.ts'
@@ -17,12 +17,12 @@ import type { StoreResult, StoreView } from '../../store/store.ts'
 import { encodeLines } from '../../store/transaction-lines.ts'
 import type { TransactionResult } from '../../store/transactions.ts'
 import { bodyTypeOf, readProposal, unsupported } from '../bodies/body.ts'
-import { beginCall, waitForMinIndex } from '../commands/barrier.ts'
-import { maxBatchBytes, maxBatchKeyLength, readLines } from '../commands/batch.ts'
-import { proposalProblems } from '../commands/commands.ts'
+import { maxBatchBytes, maxBatchKeyLength, readLines } from '../bodies/lines.ts'
+import { answerWrite } from '../http/answer.ts'
+import { beginCall, waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions, timeoutMsOf } from '../http/parameters.ts'
-import { type Code, nothingChanged, Refusal } from '../http/problem.ts'
-import { proposalHeadersOf } from '../http/proposal-headers.ts'
+import { type Code, nothingChanged, type Problem, problemOf, problemText, Refusal } from '../http/problem.ts'
+import { proposalHeadersOf, proposalProblems } from '../http/proposal-headers.ts'
 import { closed, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 
@@ -294,4 +294,19 @@ export function refusalOf(code: RefusalCode, applied: CommittedCommand | null): 
     throw applied?.duplicate ? keyReused() : new Error(`The store refused a change with ${code}`)
   const detail = `Nothing was changed, because ${reasons[code]}.`
   return applied === null ? new Refusal(code, detail) : nothingChanged(code, detail, applied)
+}
+
+/** Answers with one JSON text or problem for each line. */
+export function answerLines(
+  reply: FastifyReply,
+  context: ApiContext,
+  all: readonly (Transacted | ProposalError)[],
+  answerOf: (transacted: Transacted, at: number) => string | Refusal,
+): void {
+  const texts = all.map((one, at) => {
+    const answer = one instanceof ProposalError ? one : answerOf(one, at)
+    return typeof answer === 'string' ? answer : problemText(problemOf(answer, reply.request) as Problem)
+  })
+  const place = { index: context.node.appliedIndex('store'), term: context.node.currentTerm }
+  answerWrite(reply, context, place, 200, `{"results":[${texts.join(',')}]}`)
 }

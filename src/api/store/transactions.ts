@@ -1,20 +1,19 @@
 // Transactions: conditions and changes of keys and jobs that take effect together. A batch carries many independent
 // ones.
 
-import type { FastifyReply } from 'fastify'
 import { type Static, Type } from 'typebox'
-import { ProposalError } from '../../errors.ts'
 import { stringJson } from '../../json.ts'
 import type { ChangeResult } from '../../store/transactions.ts'
 import { linesAdvice, readOne } from '../bodies/several-values.ts'
-import { proposalHeaders } from '../commands/commands.ts'
 import { answerWrite } from '../http/answer.ts'
 import { refuseConditions } from '../http/parameters.ts'
-import { type Problem, ProblemResponse, problemOf, problemText, Refusal } from '../http/problem.ts'
+import { ProblemResponse, Refusal } from '../http/problem.ts'
+import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import {
+  answerLines,
   changeProblems,
   readEachLine,
   readJsonBody,
@@ -113,21 +112,6 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
       answerLines(reply, context, await transactMany(context, request, transactions), transactionAnswer)
     },
   )
-}
-
-/** Answers with one JSON text or problem for each line. */
-export function answerLines(
-  reply: FastifyReply,
-  context: ApiContext,
-  all: readonly (Transacted | ProposalError)[],
-  answerOf: (transacted: Transacted, at: number) => string | Refusal,
-): void {
-  const texts = all.map((one, at) => {
-    const answer = one instanceof ProposalError ? one : answerOf(one, at)
-    return typeof answer === 'string' ? answer : problemText(problemOf(answer, reply.request) as Problem)
-  })
-  const place = { index: context.node.appliedIndex('store'), term: context.node.currentTerm }
-  answerWrite(reply, context, place, 200, `{"results":[${texts.join(',')}]}`)
 }
 
 function transactionAnswer({ applied, result }: Transacted): string | Refusal {

@@ -1,6 +1,6 @@
 // The commands that show queues and jobs, and repair them.
 
-import type { JobResponse } from '../../api/jobs/job-lists.ts'
+import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { QueueResponse, QueueSettingsRequest } from '../../api/jobs/queues.ts'
 import type { Client } from '../../client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'

@@ -1,7 +1,7 @@
 // One attempt of a job: what its handler sees, and how its outcome reaches the cluster. A handler that has succeeded
 // never gets another attempt from here: its outcome is kept until it is accepted, or it fails the job for good.
 
-import type { SessionEvents } from '../../api/sessions/sessions.ts'
+import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import type { Job } from '../answers.ts'
 import type { OnError } from '../calls/reports.ts'
 import { jsonOf } from '../calls/request.ts'

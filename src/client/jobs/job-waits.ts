@@ -2,7 +2,7 @@
 // answer goes back to the call, which then reads the job itself and so gets the exact error.
 
 import type { IncomingMessage } from 'node:http'
-import type { JobResponse } from '../../api/jobs/job-lists.ts'
+import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { WaitsRequest } from '../../api/jobs/job-waits.ts'
 import { outsideCalls } from '../async-context.ts'
 import { type Caller, quietOutageMs } from '../calls/caller.ts'

@@ -1,6 +1,6 @@
 // The calls for one queue of jobs.
 
-import type { JobResponse } from '../../api/jobs/job-lists.ts'
+import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { QueueResponse, QueueSettingsRequest } from '../../api/jobs/queues.ts'
 import type { Caller, CallOptions, OnceOptions } from '../calls/caller.ts'
 import { itemsOf, type PageOptions, paged, read } from '../calls/pages.ts'

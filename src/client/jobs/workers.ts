@@ -2,7 +2,7 @@
 // among the workers. A handler takes its slot until it returns, even if its job was cancelled.
 
 import { randomUUID } from 'node:crypto'
-import type { SessionEvents } from '../../api/sessions/sessions.ts'
+import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import type { Job } from '../answers.ts'
 import { currentContext, type InContext } from '../async-context.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'

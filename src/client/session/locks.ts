@@ -1,6 +1,6 @@
 // Work under a lock. Each attempt has a claim of its own, which is released only after the work has stopped.
 
-import type { SessionEvents } from '../../api/sessions/sessions.ts'
+import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'
 import { type Deferred, deferred, within } from '../calls/waiting.ts'
 import { closedError, ownError, type SidecarError } from '../error.ts'

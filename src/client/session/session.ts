@@ -4,7 +4,7 @@
 import { setMaxListeners } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { hostname } from 'node:os'
-import type { SessionEvents } from '../../api/sessions/sessions.ts'
+import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import { outsideCalls } from '../async-context.ts'
 import {
   type Caller,

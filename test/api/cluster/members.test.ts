@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { memberOf } from '../../../src/api/cluster/members.ts'
+import { memberOf } from '../../../src/api/cluster/member-response.ts'
 import { MembershipError, type MembershipErrorCode } from '../../../src/errors.ts'
 import type { ChangedMembership } from '../../../src/node/contract.ts'
 import { fleet, lost } from '../../statuses.ts'

@@ -1,0 +1,54 @@
+// The body of a batch, with one JSON text per line. A long one is read over several turns of the event loop.
+
+import { Refusal } from '../http/problem.ts'
+import { commandTooLarge } from './body.ts'
+import { lineEndsAdvice, readOne } from './several-values.ts'
+
+const maxLines = 10_000
+/** Each line appends `/` and its number to the key of the batch. */
+export const maxBatchKeyLength = 255 - '/10000'.length
+export const maxBatchBytes = 16 * 1024 * 1024
+/** About half a millisecond of work. */
+const linesPerTurn = 250
+const bytesPerTurn = 64 * 1024
+const carriageReturn = 13
+const lineFeed = 10
+
+/** Calls `use` with each line, without its line end, and its number from 1. Throws Refusal, or what `use` throws. */
+export async function readLines(
+  body: Buffer,
+  maxLineBytes: number,
+  use: (line: Buffer, number: number) => void,
+): Promise<void> {
+  if (body.length === 0) throw new Refusal('invalid-command', 'The body is empty: send one JSON text per line.')
+  let turnStart = 0
+  for (let start = 0, number = 1; start < body.length; number++) {
+    const next = body.indexOf(lineFeed, start)
+    const end = next === -1 ? body.length : next
+    const line = body.subarray(start, body[end - 1] === carriageReturn ? Math.max(start, end - 1) : end)
+    if (line.length === 0 && number > 1 && isBlank(body.subarray(start))) return
+    if (number > maxLines) throw tooLarge(`more than ${maxLines} lines`)
+    if (line.length === 0) throw new Refusal('invalid-command', `Line ${number} is empty: send one JSON text per line.`)
+    readOne(line, lineEndsAdvice, () => {
+      if (line.length > maxLineBytes) throw commandTooLarge(`Line ${number}`, maxLineBytes)
+      use(line, number)
+    })
+    start = end + 1
+    if (number % linesPerTurn === 0 || start - turnStart >= bytesPerTurn) {
+      turnStart = start
+      await nextTurn()
+    }
+  }
+}
+
+function isBlank(rest: Buffer): boolean {
+  return rest.every((byte) => byte === carriageReturn || byte === lineFeed)
+}
+
+export function tooLarge(what: string): Refusal {
+  return new Refusal('batch-too-large', `The batch has ${what}: send it in parts.`)
+}
+
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve))
+}

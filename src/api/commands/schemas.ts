@@ -1,0 +1,46 @@
+// Schemas that the routes of commands and the webhooks share.
+
+import { type Static, Type } from 'typebox'
+import { CommittedResponse, closed, Place, Timeout } from '../http/schemas.ts'
+
+export const CommandQuery = Type.Object(
+  {
+    timeout: Timeout,
+    wait: Type.Optional(
+      Type.Enum(['applied', 'committed'], {
+        description: 'applied, the default: answer with the result; committed: answer 202 when it is committed',
+      }),
+    ),
+  },
+  closed,
+)
+
+export const CommandResponse = Type.Object(
+  {
+    ...CommittedResponse.properties,
+    result: Type.Unknown({ description: 'What the application of this node answered; null without an application' }),
+  },
+  { $id: 'Command' },
+)
+export type CommandResponse = Static<typeof CommandResponse>
+
+export const LoggedCommand = Type.Object(
+  {
+    ...Place,
+    key: Type.Optional(Type.String({ description: 'Idempotency-Key of the command' })),
+    traceparent: Type.Optional(Type.String()),
+    schedule: Type.Optional(
+      Type.Object(
+        { name: Type.String(), due: Type.String({ format: 'date-time' }) },
+        { description: 'The schedule that has proposed the command' },
+      ),
+    ),
+    command: Type.Optional(Type.Unknown({ description: 'A command that was proposed as JSON' })),
+    bytes: Type.Optional(Type.String({ description: 'A command that was proposed as bytes, in base64' })),
+    skipped: Type.Optional(
+      Type.Literal(true, { description: 'The cluster skips this command, so no application gets it' }),
+    ),
+  },
+  { $id: 'LoggedCommand' },
+)
+export type LoggedCommand = Static<typeof LoggedCommand>
