@@ -25,7 +25,7 @@ interface Neighbours {
   readonly usefulLeader: UsefulLeader
 }
 
-export class Rest {
+export class IdlePause {
   readonly #core: Core
   readonly #neighbours: Neighbours
   /** The end of the log, and since when it has not moved. */

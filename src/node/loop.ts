@@ -13,7 +13,7 @@ import { Installation } from './disk/installation.ts'
 import { Saves } from './disk/saves.ts'
 import { SnapshotTaker } from './disk/snapshot-taker.ts'
 import { Snapshots } from './disk/snapshots.ts'
-import { Rest } from './idle-pause.ts'
+import { IdlePause } from './idle-pause.ts'
 import { Contacts } from './members/contacts.ts'
 import { KnownPeers } from './members/known-peers.ts'
 import { MemberChanges } from './members/member-changes.ts'
@@ -95,7 +95,7 @@ function createParts(core: Core) {
     scheduleWatch,
   })
   const reporter = new Reporter(core, reports, relay, status)
-  const rest = new Rest(core, {
+  const idlePause = new IdlePause(core, {
     proposals,
     reads,
     relay,
@@ -158,7 +158,7 @@ function createParts(core: Core) {
     fetcher,
     relay,
     roster,
-    rest,
+    idlePause,
   }
 }
 
@@ -244,7 +244,7 @@ export class Loop implements Turns {
     snapshots.reconcile()
     events.update()
     if (this.core.state === 'stopped' || !(isTick || isResting)) return
-    const delayMs = Math.max(this.parts.rest.lengthMs(nowMs), this.#tickIntervalMs)
+    const delayMs = Math.max(this.parts.idlePause.lengthMs(nowMs), this.#tickIntervalMs)
     if (isTick || nowMs + delayMs < this.#nextTickMs - this.#tickIntervalMs) this.#scheduleTick(nowMs, delayMs)
   }
 

@@ -17,6 +17,7 @@ import {
   type ForwardRepeated,
   maxForwardedProposals,
 } from '../peer-messages.ts'
+import { BatchWait } from './batch-wait.ts'
 import { type Answer, Batch } from './pending.ts'
 import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
@@ -27,7 +28,7 @@ export class Routing {
   readonly #rivals: Rivals
   readonly #forwarding: Forwarding
   readonly #keys: RepeatedKeys
-  readonly #gathering = new Gathering()
+  readonly #batchWait = new BatchWait()
   /**
    * Term of a leader that refused commands. No commands are forwarded to it until the next tick, because immediate
    * retries would loop at network speed.
@@ -153,7 +154,7 @@ export class Routing {
   /** The store has applied the next entries of the log. */
   endBatch(entries: readonly Entry[]): void {
     this.#keys.forget(entries)
-    this.#gathering.restart(entries.length)
+    this.#batchWait.restart(entries.length)
   }
 
   tick(): void {
@@ -173,7 +174,7 @@ export class Routing {
         this.#proposals.leaderIsBusy(nowMs)
         return
       }
-      if (this.#gathering.shouldWait(this.#proposals.queuedCount, nowMs)) {
+      if (this.#batchWait.shouldWait(this.#proposals.queuedCount, nowMs)) {
         this.#core.schedule()
         return
       }
@@ -371,41 +372,5 @@ class Forwarding {
     const { id, transport } = this.#core.options
     const sequences = refused.map(({ sequence }) => sequence)
     transport.send({ type: 'ForwardRefused', from: id, to, term, origin, sequences, reason })
-  }
-}
-
-/** After fewer answers than this, waiting costs more than it saves. */
-const minAnswers = 4
-/** The wait ends after this many turns of the event loop without a new proposal. */
-const maxQuietTurns = 2
-const maxWaitMs = 3
-
-/**
- * Lets the leader wait for a moment before it appends the next batch. Clients that were just answered usually propose
- * again immediately. The wait puts their commands into one batch instead of two, which halves the cost for every node.
- */
-export class Gathering {
-  /** Whether enough commands were answered since the last batch to wait for new ones. */
-  #isDue = false
-  #sinceMs: number | null = null
-  #quietTurns = 0
-  #count = 0
-
-  /** `answers`: number of commands that were answered just now. */
-  restart(answers: number): void {
-    this.#isDue = answers >= minAnswers
-    this.#sinceMs = null
-    this.#quietTurns = 0
-    this.#count = 0
-  }
-
-  /** Whether the next batch should wait. `count`: number of proposals that are queued now. */
-  shouldWait(count: number, nowMs: number): boolean {
-    if (!this.#isDue || count === 0) return false
-    this.#sinceMs ??= nowMs
-    this.#quietTurns = count > this.#count ? 0 : this.#quietTurns + 1
-    this.#count = count
-    this.#isDue = this.#quietTurns < maxQuietTurns && nowMs - this.#sinceMs < maxWaitMs
-    return this.#isDue
   }
 }
