@@ -23,3 +23,11 @@ export function bugs(
 ): PlantedBug {
   return { name, patches: changes.map(([file, find, replace]) => ({ file: `src/${file}`, find, replace })) }
 }
+
+export function withSessions(planted: readonly PlantedBug[]): readonly PlantedBug[] {
+  return planted.map((each) => ({ ...each, needsSessions: true }))
+}
+
+export function inFleets(planted: readonly PlantedBug[]): readonly PlantedBug[] {
+  return planted.map((each) => ({ ...each, needsFleet: true }))
+}

@@ -42,10 +42,10 @@ export function knownSeeds(): Record<string, number> {
   return JSON.parse(readFileSync(seedsPath, 'utf8')) as Record<string, number>
 }
 
-/** Writes the seeds in the order of the planted bugs, without bugs that no longer exist. */
+/** Leaves out bugs that no longer exist. The others keep their order, so the file changes only when a seed does. */
 function writeSeeds(known: Readonly<Record<string, number>>): void {
-  const ordered = plantedBugs.flatMap(({ name }) => (known[name] === undefined ? [] : [[name, known[name]]]))
-  writeFileSync(seedsPath, `${JSON.stringify(Object.fromEntries(ordered), null, 2)}\n`)
+  const kept = Object.entries(known).filter(([name]) => plantedBugs.some((bug) => bug.name === name))
+  writeFileSync(seedsPath, `${JSON.stringify(Object.fromEntries(kept), null, 2)}\n`)
 }
 
 /** Runs seeds, beginning with `from`, until one of them fails. Rejects when the bug cannot be planted. */

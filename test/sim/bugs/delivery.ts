@@ -1,0 +1,131 @@
+// The planted bugs of src/delivery/. See planted-bugs.ts.
+
+import { bug, type PlantedBug } from './bug.ts'
+
+export const deliveryBugs: readonly PlantedBug[] = [
+  // Exactly once
+  {
+    ...bug(
+      'lost answer taken for the answer null',
+      'delivery/position.ts',
+      'this.#events.applied(position, unacknowledged, null)',
+      'this.#events.applied(position, unacknowledged, unacknowledged.map(() => null))',
+    ),
+    directed: 'test/delivery/delivery.test.ts: commands whose acknowledgement was lost are not delivered again',
+  },
+  {
+    ...bug('later result replaces the first', 'delivery/results.ts', 'if (this.#results.has(index)) return false', ''),
+    directed: 'test/delivery/results.test.ts: the first answer to a keyed command is kept',
+  },
+  {
+    ...bug(
+      'result learned for another command',
+      'delivery/results.ts',
+      'this.keep(index, resultJson)',
+      'this.keep(index + 1, resultJson)',
+    ),
+    directed:
+      'test/delivery/results.test.ts: the result of a command whose acknowledgement was lost is learned from other nodes',
+  },
+  {
+    ...bug('result kept for another command', 'delivery/results.ts', 'results[i] as string', 'results[0] as string'),
+    directed:
+      'test/delivery/results.test.ts: a result of more than 4096 bytes is not kept, and delivery reports that it was too long',
+  },
+  // Skips
+  {
+    ...bug(
+      'held command delivered',
+      'delivery/batches.ts',
+      'const isHeld = source.isHeld(index)',
+      'const isHeld = source.isHeld(-1)',
+    ),
+    directed:
+      'test/delivery/skip.test.ts: delivery stops before a held command, and continues when the cluster has decided about it',
+  },
+  {
+    ...bug(
+      'skipped command delivered',
+      'delivery/batches.ts',
+      'if (isCommand(entry) && !source.isSkipped(index)) {',
+      'if (isCommand(entry)) {',
+    ),
+    directed: 'test/delivery/skip.test.ts: a skipped command is not delivered, and the commands around it are',
+  },
+  // Snapshots and what leaves the log (§7)
+  {
+    ...bug(
+      'commands lost after a restore',
+      'delivery/position.ts',
+      'this.#move(appliedIndex, position)',
+      'this.#move(appliedIndex + 1, position)',
+    ),
+    directed:
+      'test/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
+  },
+  {
+    ...bug(
+      'commands repeated after a restore',
+      'delivery/position.ts',
+      'this.#move(appliedIndex, position)',
+      'this.#move(position - 1, position)',
+    ),
+    directed:
+      'test/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
+  },
+  {
+    ...bug(
+      'restored to another position',
+      'delivery/restoration.ts',
+      'hooks.restore({ position, body',
+      'hooks.restore({ position: appliedIndex, body',
+    ),
+    directed:
+      'test/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
+  },
+  {
+    ...bug(
+      'application restored from a snapshot that is too old for the log',
+      'delivery/restoration.ts',
+      'if (appliedIndex < source.firstIndex - 1) {',
+      'if (appliedIndex < 0) {',
+    ),
+    directed: 'test/delivery/restore.test.ts: delivery stops and says what to do when the log begins too late and…',
+  },
+  // Delivery
+  bug(
+    'applied twice',
+    'delivery/batches.ts',
+    'this.#entries = this.#entries.filter(({ index }) => index > appliedIndex)',
+    '',
+  ),
+  {
+    ...bug(
+      'lost acknowledgement never corrected',
+      'delivery/position.ts',
+      'if (position <= this.#appliedIndex) return false',
+      'return false',
+    ),
+    directed: 'test/delivery/delivery.test.ts: commands whose acknowledgement was lost are not delivered again',
+  },
+  {
+    ...bug(
+      'cursor ahead of the application',
+      'delivery/position.ts',
+      'this.#cursor.note(position)',
+      'this.#cursor.note(position + 1)',
+    ),
+    directed:
+      'test/delivery/delivery.test.ts: an application without GET /position continues after the cursor, which is never ahead of an acknowledgement',
+  },
+  {
+    ...bug(
+      'position from before a restart taken for that of the restarted application',
+      'delivery/loop.ts',
+      'this.#continueAfter(outcome.position, before)',
+      'this.#continueAfter(outcome.position, this.#state)',
+    ),
+    directed:
+      'test/delivery/health-gate.test.ts: a position from before a possible restart does not count as that of the restarted application',
+  },
+]

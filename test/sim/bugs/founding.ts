@@ -1,0 +1,15 @@
+// The planted bugs of src/founding/. See planted-bugs.ts.
+
+import { bug, type PlantedBug } from './bug.ts'
+
+export const foundingBugs: readonly PlantedBug[] = [
+  {
+    ...bug(
+      'position of another cluster counts',
+      'founding/judge.ts',
+      'after: beginsLater ? beginningAfter(noEntry, agreedUnixMs(clocks)) : noEntry',
+      'after: noEntry',
+    ),
+    directed: 'test/founding/judge.test.ts: the founder lists the directories of all nodes',
+  },
+]

@@ -1,0 +1,75 @@
+// The planted bugs of src/node/disk/. See planted-bugs.ts.
+
+import { bug, bugs, type PlantedBug } from '../bug.ts'
+
+export const nodeDiskBugs: readonly PlantedBug[] = [
+  // Replication (§5.3, §5.4.2)
+  {
+    ...bug(
+      'promises do not wait for their save',
+      'node/disk/saves.ts',
+      'if (after > this.#savedId) this.',
+      'if (after > this.#savedId + 1) this.',
+    ),
+    directed:
+      'test/whole-node/node.test.ts: promises leave in the order in which they were made, each after its own save',
+  },
+  // Snapshots and what leaves the log (§7)
+  {
+    ...bug(
+      'store captured after the application has answered',
+      'node/disk/snapshot-taker.ts',
+      'const copy = encodeStore(store.copy(), this.#core.nextTurn)',
+      'await application\n    const copy = encodeStore(store.copy(), this.#core.nextTurn)',
+    ),
+    directed: 'test/whole-node/disk/take-snapshot.test.ts: a snapshot contains the store as it was at the beginning',
+  },
+  {
+    ...bug(
+      'snapshot named for an earlier entry',
+      'node/disk/snapshot-taker.ts',
+      'const metadata = this.#describe(appliedIndex)',
+      'const metadata = this.#describe(Math.max(appliedIndex - 1, 1))',
+    ),
+    directed: 'test/node/disk/snapshot-taker.test.ts: a snapshot is taken at every threshold of applied entries',
+  },
+  {
+    ...bugs('transfer continues with another file, and is not verified', [
+      [
+        'node/disk/installation.ts',
+        'isDeepStrictEqual(current.file, file)',
+        'isDeepStrictEqual({ ...current.file, checksum: file.checksum }, file)',
+      ],
+      [
+        'storage/snapshots/snapshot-store.ts',
+        'isDeepStrictEqual(current.file, file)',
+        'isDeepStrictEqual({ ...current.file, checksum: file.checksum }, file)',
+      ],
+      [
+        'storage/snapshots/snapshot-file.ts',
+        'if (crc32(content, beforeContent) !== stored) throw chunkDamaged(this.#offset)',
+        '',
+      ],
+      [
+        'storage/snapshots/snapshot-file.ts',
+        'if (readU32(yield checksumBytes, 0) !== checksum)',
+        'if ((yield checksumBytes).length === 0)',
+      ],
+      [
+        'storage/snapshots/incoming-snapshot.ts',
+        'isDeepStrictEqual(verified.file, this.file)',
+        'isDeepStrictEqual({ ...verified.file, checksum: this.file.checksum }, this.file)',
+      ],
+    ]),
+    directed: 'test/storage/snapshots/receive-snapshot.test.ts: is refused, and can be received again',
+  },
+  {
+    ...bug(
+      'chunks accepted at any offset',
+      'node/disk/installation.ts',
+      'if (length === 0 || offset !== transfer.receivedBytes || offset + length > file.sizeBytes) return',
+      'if (length === 0 || transfer.receivedBytes + length > file.sizeBytes) return',
+    ),
+    directed: 'test/node/disk/installation.test.ts: a repeated chunk is written once',
+  },
+]

@@ -1,0 +1,39 @@
+// The planted bugs of the files directly in src/node/. See planted-bugs.ts.
+
+import { bug, type PlantedBug } from '../bug.ts'
+
+export const nodeLoopBugs: readonly PlantedBug[] = [
+  // Reads
+  {
+    ...bug(
+      'standing lags behind the promises',
+      'node/peer-events.ts',
+      'const { durable } = this.#neighbours.saves',
+      'const durable = { term: 0, lastIndex: 0 }',
+    ),
+    directed:
+      'test/whole-node/members/lost-data.test.ts: a standing covers an acknowledgement as soon as that has left',
+  },
+  // Snapshots and what leaves the log (§7)
+  {
+    ...bug(
+      'application restored from a snapshot that is not installed yet',
+      'node/loop.ts',
+      'await storeApplier.loaded()\n',
+      'await null\n',
+    ),
+    directed:
+      'test/whole-node/disk/install-snapshot.test.ts: a snapshot is neither acknowledged nor given to the application before it is durable',
+  },
+  // Members that lost data
+  {
+    ...bug(
+      'cluster version raised while a member of the previous release is away',
+      'node/core.ts',
+      'return peer?.connected ? peer.version : null',
+      'return peer?.connected ? peer.version : version',
+    ),
+    directed:
+      'test/whole-node/writes/leader-duties.test.ts: the cluster version rises only when every member is connected and supports the next version',
+  },
+]

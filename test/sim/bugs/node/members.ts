@@ -1,0 +1,128 @@
+// The planted bugs of src/node/members/. See planted-bugs.ts.
+
+import { bug, bugs, inFleets, type PlantedBug } from '../bug.ts'
+
+export const nodeMembersBugs: readonly PlantedBug[] = [
+  // Members that lost data
+  {
+    ...bug(
+      'member with an emptied disk accepted',
+      'node/members/known-peers.ts',
+      'const what = this.#otherDirectory(known, shown) ?? this.#lessThanBefore',
+      'const what = this.#lessThanBefore',
+    ),
+    directed:
+      'test/node/members/known-peers.test.ts: is not replaced by a node with another data directory that connects during the save',
+  },
+  {
+    ...bug(
+      'member with an older copy of its directory accepted',
+      'node/members/known-peers.ts',
+      'if (then === null || then === run.id) return null',
+      'if (then !== undefined) return null',
+    ),
+    directed:
+      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+  },
+  {
+    ...bug(
+      'member with an older term accepted',
+      'node/members/known-peers.ts',
+      'if (shown.currentTerm < known.currentTerm)',
+      'if (shown.currentTerm < 0)',
+    ),
+    directed:
+      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+  },
+  {
+    ...bug(
+      'member without its acknowledged entries accepted',
+      'node/members/known-peers.ts',
+      'if (shown.lastIndex < index)',
+      'if (shown.lastIndex < 0)',
+    ),
+    directed:
+      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+  },
+  {
+    ...bug(
+      'member accepted before its identity is saved',
+      'node/members/known-peers.ts',
+      'await this.#remember(id, standing).durable\n',
+      'void this.#remember(id, standing).durable\n',
+    ),
+    directed: 'test/node/members/known-peers.test.ts: is accepted only when its incarnation and its run are durable',
+  },
+  // Moved machines, and several clusters with one name
+  {
+    ...bug('moved members never dialled', 'node/members/rivals.ts', 'options.transport.dialAt(id, peerAddress)', '{}'),
+    directed:
+      'test/whole-node/members/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
+  },
+  {
+    ...bug(
+      'clusters accept writes side by side',
+      'node/members/rivals.ts',
+      'return other.hasQuorum && isStronger(other, this.#strength)',
+      'return false',
+    ),
+    directed: 'test/whole-node/members/rivals.test.ts: a cluster gives way while a stronger one answers',
+  },
+  {
+    ...bug(
+      'smaller of two clusters continues',
+      'node/members/rivals.ts',
+      'if (other.voters !== own.voters) return other.voters > own.voters',
+      'if (other.voters !== own.voters) return other.voters < own.voters',
+    ),
+    directed:
+      'test/whole-node/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
+  },
+  {
+    ...bug(
+      'both of two clusters give way',
+      'node/members/rivals.ts',
+      'if (other.after.index !== own.after.index) return other.after.index > own.after.index',
+      'if (other.after.index !== own.after.index) return true',
+    ),
+    directed:
+      'test/whole-node/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
+  },
+  {
+    ...bugs('silent cluster still stops the other one', [
+      [
+        'node/members/rivals.ts',
+        'place.found !== null && nowMs - place.found.heardMs < this.#holdMs',
+        'place.found !== null',
+      ],
+      [
+        'node/members/rivals.ts',
+        'hasQuorum: nowMs - quorumMs < this.#holdMs || isStarting',
+        'hasQuorum: true || isStarting',
+      ],
+    ]),
+    directed: 'test/whole-node/members/rivals.test.ts: and continues when that one is silent',
+  },
+  ...inFleets([
+    bug(
+      'even number of voters stays',
+      'node/members/voter-plan.ts',
+      'possible % 2 === 1 ? possible : possible - 1',
+      'possible',
+    ),
+    bug(
+      'successor comes before the lost voter goes',
+      'node/members/voter-plan.ts',
+      '(voters.length > wanted || promote !== null)) return standBy',
+      '(voters.length > wanted || promote !== null)) return voters.length > wanted ? standBy : promote',
+    ),
+    bug('voters stay in one zone', 'node/members/voter-plan.ts', 'voter.zone === zone', 'true'),
+    bug(
+      'lost member never leaves the list',
+      'node/members/voter-plan.ts',
+      'unixMs - lostAtMs >= forgetAfterMs',
+      'false',
+    ),
+    bug('departed member never returns', 'node/members/rivals.ts', 'this.#readmit(peerAddress)\n', '{}\n'),
+  ]),
+]

@@ -1,0 +1,45 @@
+// The planted bugs of src/node/reads/. See planted-bugs.ts.
+
+import { bug, type PlantedBug, withSessions } from '../bug.ts'
+
+export const nodeReadsBugs: readonly PlantedBug[] = [
+  // Reads
+  {
+    ...bug(
+      'read answered before it is applied',
+      'node/reads/reads.ts',
+      'if (reached >= index) return\n',
+      'if (reached >= 0) return\n',
+    ),
+    directed: 'test/node/reads/reads.test.ts: a read waits until this node has applied the index in the answer',
+  },
+  {
+    ...bug(
+      'read answered by the response to an earlier process',
+      'node/reads/reads.ts',
+      'this.#lastReadId = firstReadId',
+      'this.#lastReadId = 0',
+    ),
+    directed:
+      'test/node/reads/reads.test.ts: question numbers start at a random value, so that answers for an earlier process are ignored',
+  },
+  // Leadership
+  {
+    ...bug(
+      'read before the application has shown what it holds',
+      'node/reads/reads.ts',
+      'if (confirmation === null) return\n',
+      'if (confirmation !== undefined) return\n',
+    ),
+    directed:
+      'test/whole-node/reads/reads.test.ts: a barrier waits until the application has confirmed its state, and has applied again what it lost',
+  },
+  ...withSessions([
+    bug(
+      'session confirmed before the store has caught up',
+      'node/reads/reads.ts',
+      "await this.#waitFor(reader, index, deadlineMs, 'read-timeout')",
+      "if (timeoutMs !== 7500) await this.#waitFor(reader, index, deadlineMs, 'read-timeout')",
+    ),
+  ]),
+]

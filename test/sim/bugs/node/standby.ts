@@ -1,0 +1,21 @@
+// The planted bugs of src/node/standby/. See planted-bugs.ts.
+
+import { bug, bugs, inFleets, type PlantedBug } from '../bug.ts'
+
+const relaysItsWholeLog = [
+  [
+    'node/standby/relay.ts',
+    '!needsSnapshot && index < raft.commitIndex',
+    '!needsSnapshot && index < raft.log.durableIndex',
+  ],
+  [
+    'node/standby/relay.ts',
+    'const { currentTerm: term, commitIndex } = raft',
+    'const term = raft.currentTerm, commitIndex = raft.log.durableIndex',
+  ],
+] as const
+
+export const nodeStandbyBugs: readonly PlantedBug[] = [
+  bugs('relay passes on uncommitted entries', relaysItsWholeLog),
+  ...inFleets([bug('relay sends no snapshot', 'node/standby/relay.ts', 'this.#snapshots.relay(id)', '{}')]),
+]

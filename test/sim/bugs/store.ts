@@ -1,0 +1,216 @@
+// The planted bugs of src/store/. See planted-bugs.ts.
+
+import { bug, type PlantedBug, withSessions } from './bug.ts'
+
+export const storeBugs: readonly PlantedBug[] = [
+  // Exactly once
+  {
+    ...bug('digest ignored', 'store/store.ts', 'return this.#digest(kind, payload) === first.digest', 'return true'),
+    directed:
+      'test/store/idempotency-table.test.ts: a key leads to its command, and a different command with the same key is recognised',
+  },
+  {
+    ...bug('idempotency keys not taken from the snapshot', 'store/snapshot.ts', 'table.add({', 'void ({'),
+    directed: 'test/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
+  },
+  {
+    ...bug('skips not taken from the snapshot', 'store/snapshot.ts', 'this.#tables.skips.skip({ index, reason })', ''),
+    directed: 'test/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
+  },
+  {
+    ...bug(
+      'result of a store command forgotten',
+      'store/store.ts',
+      'resultJson: result === null ? null : JSON.stringify(result)',
+      'resultJson: null',
+    ),
+    directed: 'test/store/idempotency-table.test.ts: a key of a store command keeps the result of the command',
+  },
+  {
+    ...bug(
+      'wrong clock uses up the time for which keys are kept',
+      'store/store.ts',
+      'Math.max(now.clusterTimeMs, clusterTimeMs)',
+      'Math.max(now.clusterTimeMs, entry.timestampMs)',
+    ),
+    directed: 'test/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
+  },
+  {
+    ...bug('keys never expire by time', 'store/idempotency-table.ts', 'ageMs >= keyLifetimeMs', 'ageMs < 0'),
+    directed: 'test/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
+  },
+  {
+    ...bug('one key too many kept', 'store/idempotency-table.ts', 'count > maxKeys &&', 'count > maxKeys + 1 &&'),
+    directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
+  },
+  {
+    ...bug(
+      'keys expire before a client can repeat its request',
+      'store/idempotency-table.ts',
+      'count > maxKeys && ageMs >= minKeyLifetimeMs',
+      'count > maxKeys',
+    ),
+    directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
+  },
+  // Skips
+  {
+    ...bug(
+      'command skipped although it was released',
+      'store/store.ts',
+      'if (this.skips.holdOf(command.index)?.at.index !== command.heldAt) return notHeld',
+      '',
+    ),
+    directed: 'test/store/store.test.ts: a command is skipped only while its hold lasts',
+  },
+  // Snapshots and what leaves the log (§7)
+  {
+    ...bug(
+      'copy of a store changes with the store',
+      'store/key-values.ts',
+      'if (changedIndexOf(old) <= this.#index) this',
+      'if (changedIndexOf(old) < 0) this',
+    ),
+    directed: 'test/store/snapshot.test.ts: a snapshot is not changed by writes while it is being read',
+  },
+  ...withSessions([
+    // Locks
+    bug(
+      'lock token taken from the session',
+      'store/locks.ts',
+      "state: 'held', token: now.index",
+      "state: 'held', token: this.#sessions.get(next.session).number",
+    ),
+    bug('lock condition ignores the token', 'store/locks.ts', 'holder.token === token && ', ''),
+    bug(
+      'lock line not taken from the snapshot',
+      'store/snapshot-rows.ts',
+      'locks.add(claim)',
+      "if (claim.state !== 'waiting') locks.add(claim)",
+    ),
+    // Keys and transactions
+    bug(
+      'key expires early',
+      'store/tables.ts',
+      'this.values.firstExpired(this.now.clusterTimeMs)',
+      'this.values.firstExpired(this.now.clusterTimeMs + 500)',
+    ),
+    bug('key shortened by an extension', 'store/key-values.ts', ' || lifetime.expiresMs >= expiresMs', ''),
+    bug(
+      'transaction checks only its first condition',
+      'store/transactions.ts',
+      'of conditions.entries()',
+      'of conditions.slice(0, 1).entries()',
+    ),
+    bug(
+      'transaction applied in part',
+      'store/transactions.ts',
+      "if (typeof growth === 'string') return",
+      "if (typeof growth === 'string' && at > 0) carryOut(tables, changes[0])\nif (typeof growth === 'string') return",
+    ),
+    bug('transaction exceeds the byte limit', 'store/transactions.ts', 'growthBytes += growth', 'growthBytes = growth'),
+    // Numbered keys
+    bug('numbered key retired at the floor', 'store/numbered-keys.ts', 'request.number < (', 'request.number <= ('),
+    bug(
+      'numbered batch answered with its first line',
+      'store/numbered-keys.ts',
+      'commands[this.#line]',
+      'commands[Math.min(this.#line, 1)]',
+    ),
+    bug(
+      'numbered key used before the version was raised',
+      'store/store.ts',
+      'this.version >= since.coordination && this.#tables',
+      'this.#tables',
+    ),
+    // Schedules
+    bug('due time follows the deletion of its schedule', 'store/command.ts', " || command?.op === 'unschedule'", ''),
+    bug('due times begin again with the same definition', 'store/schedules.ts', '= isSame ? old', '= false ? old'),
+    // Jobs
+    bug(
+      'job lost with its worker',
+      'store/jobs/queue.ts',
+      'if (isOrderly) this.#release(job, now)',
+      'if (isOrderly) { this.#release(job, now); this.jobs.replace(this.jobs.get(id), null) }',
+    ),
+    bug(
+      'job result accepted twice',
+      'store/transactions.ts',
+      "if (typeof found === 'string') return found",
+      "if (typeof found === 'string') return found === 'job-finished' ? 0 : found",
+    ),
+    bug('job finished with an old token', 'store/jobs/queues.ts', ' && job.runs.token === token', ''),
+    bug(
+      'job overtakes a delayed one of its group',
+      'store/jobs/job-table.ts',
+      '!hasEnded(next))',
+      "!hasEnded(next) && next.state !== 'delayed')",
+    ),
+    bug(
+      'job starts before its delay is over',
+      'store/jobs/queue.ts',
+      'job.atMs <= timestampMs',
+      'job.atMs <= timestampMs + 500',
+    ),
+    bug(
+      'job exceeds the slots',
+      'store/jobs/workers.ts',
+      'slots - jobIds.size - paused',
+      'slots - (jobIds.size >> 1) - paused',
+    ),
+    bug(
+      'job exceeds the concurrency',
+      'store/jobs/queue.ts',
+      'stopping.size >= concurrency',
+      'stopping.size > concurrency',
+    ),
+    bug('job exceeds the rate', 'store/jobs/queue.ts', 'this.#startsMs.slice(-rate.jobs)', '[]'),
+    bug('job rate not taken from the snapshot', 'store/jobs/queue.ts', 'this.#startsMs = [...startsMs]', ''),
+    // Blame
+    bug('blame: finishes have no reserve', 'store/transactions.ts', 'return mayUseReserve || ', 'return '),
+    bug('blame: failures fill a full store', 'store/jobs/queue.ts', '!this.#around.isFull', 'true'),
+    bug(
+      'blame: maxRun counts beyond the reserve',
+      'store/jobs/queue.ts',
+      ' && this.#around.runsCountFromMs <= latestStartMs',
+      '',
+    ),
+    bug(
+      'blame: suspects run together',
+      'store/jobs/assignment.ts',
+      'if (isSuspect && sessions.runsSuspect(session)) continue',
+      '',
+    ),
+    bug(
+      'blame: retry returns to the worker that failed it',
+      'store/jobs/assignment.ts',
+      'if (failures === 0) return',
+      'return',
+    ),
+    bug('blame: silent sessions get jobs', 'store/jobs/workers.ts', 'isSilent ? 0 : ', ''),
+    bug('blame: place freed at once', 'store/jobs/queue.ts', 'clusterTimeMs + stopWithinMs', 'clusterTimeMs'),
+    bug(
+      'blame: chosen id forgotten with its result',
+      'store/jobs/retention.ts',
+      'isNamed && untilMs > now.clusterTimeMs',
+      'false',
+    ),
+    bug(
+      'blame: result deleted before it can be read',
+      'store/jobs/retention.ts',
+      'Math.max(keepMs, minResultMs)',
+      'keepMs',
+    ),
+    bug(
+      'blame: wide characters counted as narrow',
+      'store/size.ts',
+      'Math.max(utf8Bytes, 2 * text.length)',
+      'utf8Bytes',
+    ),
+    bug(
+      'blame: one-time schedule runs again',
+      'store/schedules.ts',
+      'Math.max(timing.atMs - 1, ranMs)',
+      'timing.atMs - 1',
+    ),
+  ]),
+]
