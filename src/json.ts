@@ -3,7 +3,7 @@
 // and would block delivery permanently.
 
 import { jsonMistake } from './json/mistake.ts'
-import { isJson } from './json/syntax.ts'
+import { isJson, stopOf, valueEnd } from './json/scanner.ts'
 
 /**
  * Levels of arrays and objects that a command or a value may have. The parser of PHP stops at 512 by default and that
@@ -14,18 +14,8 @@ export const maxJsonDepth = 500
 /** An application may answer with a command that it received, wrapped in levels of its own. */
 export const maxAnswerDepth = maxJsonDepth + 100
 
-const quote = 0x22
-const backslash = 0x5c
-const openBracket = 0x5b
-const closeBracket = 0x5d
-const openBrace = 0x7b
-const closeBrace = 0x7d
-
-/**
- * Largest text in which a mistake is searched. In a text of 16 MiB, the search takes seconds, and a leader would lose
- * its followers meanwhile.
- */
-const maxSearchedBytes = 1024 * 1024
+/** Largest text in which a mistake is described. Counting the lines of a larger one would block the event loop. */
+const maxDescribedBytes = 1024 * 1024
 
 /**
  * Says what is wrong with this text, and where unless it is very long, as the end of a sentence. Null: the text is
@@ -33,33 +23,18 @@ const maxSearchedBytes = 1024 * 1024
  */
 export function jsonProblem(text: Uint8Array, maxDepth = maxJsonDepth): string | null {
   if (isJson(text, maxDepth)) return null
-  const json = (Buffer.isBuffer(text) ? text : Buffer.from(text.buffer, text.byteOffset, text.length)).toString()
-  try {
-    JSON.parse(json)
-  } catch {
-    return text.length > maxSearchedBytes ? 'is not valid JSON' : `is not valid JSON ${jsonMistake(json)}`
-  }
-  return depthProblem(text, maxDepth)
+  if (isJson(text, Number.POSITIVE_INFINITY)) return depthProblem(text, maxDepth)
+  if (text.length > maxDescribedBytes) return 'is not valid JSON'
+  return `is not valid JSON ${jsonMistake(Buffer.from(text.buffer, text.byteOffset, text.length))}`
 }
 
 /** As `jsonProblem`, for text that is known to be JSON. */
 export function depthProblem(json: Uint8Array, maxDepth = maxJsonDepth): string | null {
   // Each level has two brackets.
   if (json.length <= 2 * maxDepth) return null
-  let depth = 0
-  let isString = false
-  for (let i = 0; i < json.length; i++) {
-    const byte = json[i]
-    if (isString) {
-      if (byte === backslash) i++
-      else if (byte === quote) isString = false
-    } else if (byte === quote) isString = true
-    else if (byte === openBracket || byte === openBrace) {
-      if (++depth <= maxDepth) continue
-      return `nests arrays and objects more than ${maxDepth} levels deep, from byte ${i} on: flatten it, or send the inner levels as a string`
-    } else if (byte === closeBracket || byte === closeBrace) depth--
-  }
-  return null
+  const stop = stopOf(valueEnd(json, 0, maxDepth))
+  if (stop?.expected !== 'fewer levels') return null
+  return `nests arrays and objects more than ${maxDepth} levels deep, from byte ${stop.at} on: flatten it, or send the inner levels as a string`
 }
 
 /** The fields of a parsed value, none of which is checked yet. Without any when the value is not an object. */

@@ -132,9 +132,9 @@ function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutc
   // 202 promises to apply the commands later, which is not enough.
   if (body === '' && (status === 200 || status === 204)) return { type: 'applied', results: commands.map(() => 'null') }
   if (body === null) return unfit(answer, 'send shorter results')
-  if (jsonProblem(Buffer.from(body), maxAnswerDepth) !== null) return unreadable(answer, body)
   const results = textsOfResults(body)
   if (results === null) {
+    if (jsonProblem(Buffer.from(body), maxAnswerDepth) !== null) return unreadable(answer, body)
     return unfit(answer, 'answer 200 {"results":[…]} with one result for each command, 204, or 200 with an empty body')
   }
   if (results.length !== commands.length) {

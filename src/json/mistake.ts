@@ -1,8 +1,7 @@
 // Says where text stops being JSON, and why. The messages of JSON.parse differ between versions of Node, and many name
 // no place.
 
-/** What may come next. */
-type Expected = 'a value' | 'a name in double quotes' | 'a colon' | 'a comma or the end of the list' | 'nothing more'
+import { type Stop, stopOf, textEnd } from './scanner.ts'
 
 const hints: Readonly<Record<string, string>> = {
   "'": 'JSON has only double quotes',
@@ -20,73 +19,30 @@ const hints: Readonly<Record<string, string>> = {
 const names: Readonly<Record<string, string>> = { '\ufeff': 'a byte order mark', '\n': 'a line break', '\t': 'a tab' }
 
 /** `at line 2, character 7: found NaN instead of a value; send null instead`. Null when the text is JSON. */
-export function jsonMistake(text: string): string | null {
-  /** The brackets that are open. */
-  const open: string[] = []
-  let expected: Expected = 'a value'
-  let isFirst = false
-  const space = /[ \t\r\n]*/y
-  const scalar = /(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)(?![\w$.+-])/y
-  for (let at = 0; ; ) {
-    space.lastIndex = at
-    space.exec(text)
-    at = space.lastIndex
-    const char = text[at]
-    const closes = open.at(-1) === '{' ? '}' : ']'
-    if (char === undefined && expected === 'nothing more') return null
-    if (char === '"' && (expected === 'a value' || expected === 'a name in double quotes')) {
-      const end = endOfString(text, at + 1)
-      if (text[end] !== '"') return described(text, end, 'the end of the string')
-      at = end + 1
-      expected = expected === 'a value' ? after(open) : 'a colon'
-    } else if (expected === 'a value' && (char === '{' || char === '[')) {
-      open.push(char)
-      expected = char === '{' ? 'a name in double quotes' : 'a value'
-      isFirst = true
-      at++
-      continue
-    } else if (expected === 'a colon' && char === ':') {
-      expected = 'a value'
-      at++
-    } else if (expected === 'a comma or the end of the list' && char === ',') {
-      expected = open.at(-1) === '{' ? 'a name in double quotes' : 'a value'
-      at++
-    } else if (char === closes && open.length > 0 && (isFirst || expected === 'a comma or the end of the list')) {
-      open.pop()
-      expected = after(open)
-      at++
-    } else {
-      scalar.lastIndex = at
-      if (expected !== 'a value' || !scalar.test(text)) {
-        const isAfterComma = char === closes && open.length > 0 && text.slice(0, at).trimEnd().endsWith(',')
-        return described(text, at, expected, isAfterComma ? 'remove the comma before it' : undefined)
-      }
-      at = scalar.lastIndex
-      expected = after(open)
-    }
-    isFirst = false
+export function jsonMistake(bytes: Buffer): string | null {
+  const stop = stopOf(textEnd(bytes, Number.POSITIVE_INFINITY))
+  if (stop === null) return null
+  const { expected } = stop
+  const text = bytes.toString()
+  const at = bytes.toString('utf8', 0, stop.at).length
+  const isAfterValue = expected === 'a comma or the end of the list' || expected === 'nothing more'
+  // People read `01` or `nullx` as one wrong value, and not as a value with something after it.
+  if (isAfterValue && isOfScalar(text[at - 1]) && isOfScalar(text[at])) {
+    let start = at
+    while (isOfScalar(text[start - 1])) start--
+    return described(text, start, 'a value')
   }
+  const closes =
+    (expected === 'a value' && text[at] === ']') || (expected === 'a name in double quotes' && text[at] === '}')
+  const isAfterComma = closes && text.slice(0, at).trimEnd().endsWith(',')
+  return described(text, at, expected, isAfterComma ? 'remove the comma before it' : undefined)
 }
 
-function after(open: readonly string[]): Expected {
-  return open.length === 0 ? 'nothing more' : 'a comma or the end of the list'
+function isOfScalar(character = ''): boolean {
+  return /[\w$.+-]/.test(character)
 }
 
-/** Index of the closing quote, or of the first character that a string cannot have. */
-function endOfString(text: string, start: number): number {
-  const escaped = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y
-  for (let at = start; ; ) {
-    const char = text[at]
-    if (char === '\\') {
-      escaped.lastIndex = at
-      if (!escaped.test(text)) return at
-      at = escaped.lastIndex
-    } else if (char === undefined || char === '"' || char < ' ') return at
-    else at++
-  }
-}
-
-function described(text: string, at: number, expected: string, hint?: string): string {
+function described(text: string, at: number, expected: Stop['expected'], hint?: string): string {
   const before = text.slice(0, at).split('\n')
   const line = before.length > 1 ? `line ${before.length}, ` : ''
   const place = `at ${line}character ${(before.at(-1)?.length ?? 0) + 1}`

@@ -25,6 +25,9 @@ const cases: readonly [what: string, text: string, mistake: string][] = [
   ['a comment', '[1] // one', 'at character 5: found // after the end of the value; JSON has no comments'],
   ['a line break in a string', '["a\nb"]', 'at character 4: found a line break instead of the end of the string'],
   ['a number with a leading zero', '[01]', 'at character 2: found 01 instead of a value'],
+  ['a text after characters of several bytes', '["é😀" x]', 'at character 8: found x instead of a comma'],
+  ['an unknown escape', '"a\\x"', 'at character 3: found \\ instead of the end of the string'],
+  ['a very deep text', `${'['.repeat(100_000)}}`, 'at character 100001: found } instead of a value'],
   ['a text that is cut off', '{"a": [1', 'at character 9: it ends before a comma or the end of the list'],
   ['an empty text', ' ', 'at character 2: it ends before a value'],
 ]
@@ -32,7 +35,7 @@ const cases: readonly [what: string, text: string, mistake: string][] = [
 for (const [what, text, mistake] of cases) {
   test(`the mistake in ${what} is found`, () => {
     assert.throws(() => JSON.parse(text))
-    assert.equal(jsonMistake(text)?.slice(0, mistake.length), mistake)
+    assert.equal(jsonMistake(Buffer.from(text))?.slice(0, mistake.length), mistake)
   })
 }
 
@@ -49,7 +52,7 @@ test('a mistake is found exactly in the texts that JSON.parse refuses', () => {
       } catch {
         isJson = false
       }
-      assert.equal(jsonMistake(changed) === null, isJson, changed)
+      assert.equal(jsonMistake(Buffer.from(changed)) === null, isJson, changed)
     }),
     { numRuns: 3_000 },
   )

@@ -2,6 +2,8 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { Static, TObject } from 'typebox'
+import { spaceEnd, stringEnd, valueEnd } from '../../json/scanner.ts'
+import { JsonSource } from '../../json/source.ts'
 import { depthProblem, jsonProblem, maxJsonDepth } from '../../json.ts'
 import { validatorOf } from '../../schema.ts'
 import { Refusal } from '../http/problem.ts'
@@ -16,19 +18,16 @@ export function parseExact(
   names: readonly string[],
 ): { readonly parsed: unknown; readonly texts: readonly string[] } {
   if (!isUtf8(body)) throw new Refusal('invalid-command', `${what} is not valid UTF-8, so it is not JSON.`)
-  const { outline, texts } = takeTexts(body.toString(), names)
+  const { outline, texts, tooDeep } = takeTexts(new JsonSource(body), names)
   let parsed: unknown
   try {
     parsed = JSON.parse(outline)
-    for (const text of texts) JSON.parse(text)
   } catch {
     throw new Refusal('invalid-command', `${what} ${jsonProblem(body) ?? 'is not valid JSON'}.`)
   }
-  for (const text of [outline, ...texts]) {
-    const problem = text.length > 2 * maxJsonDepth ? depthProblem(Buffer.from(text)) : null
-    if (problem !== null) throw new Refusal('invalid-command', `${what} has a value that ${problem}.`)
-  }
-  return { parsed, texts: texts.map(onOneLine) }
+  const problem = (outline.length > 2 * maxJsonDepth ? depthProblem(Buffer.from(outline)) : null) ?? tooDeep
+  if (problem !== null) throw new Refusal('invalid-command', `${what} has a value that ${problem}.`)
+  return { parsed, texts }
 }
 
 /** Valid JSON has line breaks only between tokens, where a space means the same. */
@@ -36,56 +35,40 @@ export function onOneLine(json: string): string {
   return (json.includes('\n') || json.includes('\r') ? json.replace(/\r\n?|\n/g, ' ') : json).trim()
 }
 
-const [quote, comma, colon, backslash, openBracket, closeBracket, openBrace, closeBrace] = Buffer.from('",:\\[]{}')
+const [quote, comma, colon, closeBrace] = Buffer.from('",:}')
 
-/** The text need not be valid. It is valid if the outline and all texts are. */
-function takeTexts(json: string, names: readonly string[]) {
+/**
+ * The body need not be valid. It is valid if the outline is, because everything from a wrong value on stays in the
+ * outline. `tooDeep` describes the first value that nests too deep.
+ */
+function takeTexts(source: JsonSource, names: readonly string[]) {
+  const { bytes } = source
   const texts: string[] = []
+  let tooDeep: string | null = null
   let outline = ''
   let copied = 0
-  let name = ''
-  for (let at = 0; at < json.length; at++) {
-    const code = json.charCodeAt(at)
-    if (code === quote) {
-      const start = at + 1
-      at = endOfString(json, at)
-      name = json.slice(start, at)
-    } else if (code === colon) {
-      if (names.includes(name.includes('\\') ? unescaped(name) : name)) {
-        outline += json.slice(copied, at + 1) + texts.length
-        copied = endOfValue(json, at + 1)
-        texts.push(json.slice(at + 1, copied))
-        at = copied
-      }
-      name = ''
+  for (let at = 0; at < bytes.length && names.length > 0; at++) {
+    if (bytes[at] !== quote) continue
+    const nameStart = at
+    const nameEnd = stringEnd(bytes, at)
+    if (nameEnd < 0) break
+    at = spaceEnd(bytes, nameEnd)
+    if (bytes[at] !== colon || !names.includes(source.stringAt(nameStart, nameEnd))) continue
+    const start = at + 1
+    let end = valueEnd(bytes, start, maxJsonDepth)
+    if (end < 0) {
+      tooDeep ??= depthProblem(bytes.subarray(start))
+      end = valueEnd(bytes, start, Number.POSITIVE_INFINITY)
     }
+    if (end < 0) break
+    at = spaceEnd(bytes, end)
+    // Anything else could continue the number that replaces the value.
+    if (bytes[at] !== comma && bytes[at] !== closeBrace) break
+    outline += source.slice(copied, start) + texts.length
+    texts.push(onOneLine(source.slice(start, end)))
+    copied = at
   }
-  return { outline: outline + json.slice(copied), texts }
-}
-
-function unescaped(name: string): string {
-  return name.replace(/\\u([0-9a-f]{4})/gi, (_, digits) => String.fromCharCode(Number.parseInt(digits, 16)))
-}
-
-function endOfString(json: string, start: number): number {
-  for (let end = json.indexOf('"', start + 1); end !== -1; end = json.indexOf('"', end + 1)) {
-    let first = end
-    while (json.charCodeAt(first - 1) === backslash) first--
-    if ((end - first) % 2 === 0) return end
-  }
-  return json.length
-}
-
-/** Position of the comma or the brace after the value. */
-function endOfValue(json: string, start: number): number {
-  let depth = 0
-  for (let at = start; at < json.length; at++) {
-    const code = json.charCodeAt(at)
-    if (code === quote) at = endOfString(json, at)
-    else if (code === openBracket || code === openBrace) depth++
-    else if (code === closeBracket || code === closeBrace ? depth-- === 0 : code === comma && depth === 0) return at
-  }
-  return json.length
+  return { outline: outline + source.slice(copied, bytes.length), texts, tooDeep }
 }
 
 /**

@@ -1,7 +1,7 @@
 // A file with one JSON text per line often arrives where one text is expected: it has the wrong content type, or
 // `curl -d` has removed its line ends. The refusal then says how to send it.
 
-import { hasSeveralValues } from '../../json/syntax.ts'
+import { hasSeveralValues } from '../../json/scanner.ts'
 import { maxJsonDepth } from '../../json.ts'
 import { Refusal } from '../http/problem.ts'
 

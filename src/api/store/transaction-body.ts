@@ -2,7 +2,7 @@
 // changes here, too.
 
 import { type Static, Type } from 'typebox'
-import { isJson } from '../../json/syntax.ts'
+import { isJson } from '../../json/scanner.ts'
 import { maxJsonDepth } from '../../json.ts'
 import { keyProblem } from '../../store/command.ts'
 import {

@@ -69,3 +69,7 @@ test('the reader refuses other encodings and deep nesting', () => {
   for (const field of ['value', 'other'])
     assert.throws(() => read(`{"${field}":${'['.repeat(501)}${']'.repeat(501)}}`), /500/)
 })
+
+test('the reader refuses what follows a value, even if it would continue a number', () => {
+  for (const rest of ['0', '.5', 'e1']) assert.throws(() => read(`[{"value":1},{"value":"a"${rest}}]`), Refusal)
+})
