@@ -24,6 +24,7 @@ const unoptimised = ['test/cluster/', 'test/apps/', 'test/cli/', 'test/client/',
 
 /** Each of these takes a quarter of a minute of CPU time or more. With them, `npm test` would exceed four minutes. */
 const slow = [
+  'test/store/heap',
   'test/cluster/recovery/failing-disks',
   'test/package/',
   'test/sim/bugs/smoke',
@@ -59,9 +60,12 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((file) => (parts.length === 0 ? !isAmong(file, slow) : isAmong(file, parts)))
   .sort()
 
+/** These change their process, so they need one of their own, too. */
+const alone = [...waiting, 'test/store/heap']
+
 const groups = new Map<string, string[]>()
 for (const file of files) {
-  const name = waiting.some((prefix) => file.startsWith(prefix)) ? file : file.split('/').slice(0, 2).join('/')
+  const name = alone.some((prefix) => file.startsWith(prefix)) ? file : file.split('/').slice(0, 2).join('/')
   groups.set(name, [...(groups.get(name) ?? []), file])
 }
 const rank = (name: string) => [...longest, ''].findIndex((prefix) => `${name}/`.startsWith(prefix))

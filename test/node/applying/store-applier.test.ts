@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { JobWatchers } from '../../../src/node/applying/job-watchers.ts'
 import { StoreApplier } from '../../../src/node/applying/store-applier.ts'
 import type { Core } from '../../../src/node/core.ts'
 import type { StoredSnapshot } from '../../../src/node/ports.ts'
@@ -54,6 +55,7 @@ class Bench {
   /** The index of every entry that was applied, in order. */
   readonly applied: number[] = []
   readonly core = some<Core & { state: 'running' | 'stopped' }>({
+    jobWatchers: new JobWatchers(),
     state: 'running',
     options: {
       version: 0,
