@@ -17,6 +17,11 @@ export const since = {
    * places that stay taken after a cancel, kept ids, and the count of wide characters.
    */
   fairBlame: 9,
+  /**
+   * A job has a record, meta and settings of its own, and a transaction can test and change it. Unique keys, turns and
+   * limits of groups, children, and limits of queues.
+   */
+  jobRecords: 9,
   /** Every leader can read a step of a cron expression that begins at a number, such as 0/15. */
   cronSteps: 9,
 } as const

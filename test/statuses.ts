@@ -46,7 +46,17 @@ export const store: StoreStatus = {
   queues: [],
 }
 
-export const noBytes = { waiting: 0, delayed: 0, running: 0, failed: 0, done: 0, cancelled: 0, keptIds: 0 }
+export const noBytes = {
+  waiting: 0,
+  delayed: 0,
+  running: 0,
+  failed: 0,
+  done: 0,
+  cancelled: 0,
+  blocked: 0,
+  keptData: 0,
+  keptIds: 0,
+}
 
 export function queue(name: string, change: Partial<QueueStatus> = {}): QueueStatus {
   return {

@@ -90,7 +90,9 @@ const folders: Readonly<Record<string, Folder>> = {
       'config/address.ts',
       'store/command.ts',
       'store/coordination-command.ts',
+      'config/size.ts',
       'store/jobs/job.ts',
+      'store/jobs/settings.ts',
       'store/transaction-lines.ts',
       'node/time/calendar.ts',
       'node/time/cron-dialects.ts',
@@ -99,7 +101,10 @@ const folders: Readonly<Record<string, Folder>> = {
     types: ['node/contract.ts', 'raft/configuration.ts', 'store'],
   },
   client: { values: [], types: ['api', 'errors'] },
-  cli: { values: ['client', 'config', 'errors', 'version', ...offline], types: ['api', 'raft'] },
+  cli: {
+    values: ['client', 'config', 'errors', 'version', 'store/jobs/settings.ts', ...offline],
+    types: ['api', 'raft'],
+  },
   sidecar: { values: ['*'], types: [] },
   main: { values: ['*'], types: [] },
 }

@@ -33,6 +33,7 @@ import { Pace } from './http/pace.ts'
 import { internalProblem, problemOf, Refusal, sendProblem } from './http/problem.ts'
 import { type AddedRoute, routesOf } from './http/route.ts'
 import { StreamSlots } from './http/stream-slots.ts'
+import { addChildren } from './jobs/children.ts'
 import { JobEnds } from './jobs/job-ends.ts'
 import { addJobLists } from './jobs/job-lists.ts'
 import { addJobWaits } from './jobs/job-waits.ts'
@@ -179,6 +180,7 @@ const guardedRoutes = [
   addSchedules,
   addJobs,
   addJobLists,
+  addChildren,
   addJobWaits,
   addQueues,
   addLeader,

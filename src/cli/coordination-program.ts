@@ -4,11 +4,12 @@ import { type Command, Option } from 'commander'
 import type { Client } from '../client/client.ts'
 import { type EnqueueOptions, enqueue } from './commands/enqueue.ts'
 import { listLocks, listSessions, runLocked, unlock } from './commands/locks.ts'
+import { withSettings } from './commands/queue-settings.ts'
 import { cancel, jobStates, listJobs, listQueues, retry, showJob, showQueue } from './commands/queues.ts'
 import { listSchedules, setSchedule, unschedule } from './commands/schedules.ts'
 import { type WorkOptions, work } from './commands/work.ts'
 import type { CliEnvironment } from './environment.ts'
-import { parseCount, parseDurationMs, parseLimit, parseName, parsePriority, parseSlots, parseUrl } from './input.ts'
+import { parseDurationMs, parseName, parsePriority, parseSlots, parseUrl } from './input.ts'
 import type { Answer } from './sidecar-call.ts'
 
 /** How program.ts declares a command that calls the sidecar. */
@@ -103,19 +104,10 @@ ${examples(
 
   timed('queues', 'show all queues, with their numbers of jobs and workers').action(call(listQueues))
 
-  timed('queue', 'show a queue, change its settings, or pause it')
+  withSettings(timed('queue', 'show a queue, change its settings, or pause it'))
     .argument('<name>', 'name of the queue', parseName)
     .option('--pause', 'start no more jobs; running jobs continue')
     .addOption(new Option('--resume', 'start jobs again').conflicts('pause'))
-    .option('--attempts <count>', 'attempts of each job', parseCount)
-    .option('--min-backoff <duration>', 'pause after the first failed attempt; it doubles after each further one')
-    .option('--max-backoff <duration>', 'longest pause between two attempts')
-    .option('--max-run <duration>', 'an attempt that takes longer has failed')
-    .option('--keep-results <duration>', 'how long jobs stay when they are done or cancelled')
-    .option('--max-results <count>', 'how many of those jobs stay', parseCount)
-    .option('--max-failed <count>', 'how many failed jobs stay', parseCount)
-    .option('--concurrency <count>', 'limit on running jobs over all workers, or none', parseLimit)
-    .option('--rate <count/period>', 'limit on starts, such as 100/1m, or none')
     .addHelpText('after', examples('queue mails --attempts 3 --rate 100/1m', 'queue mails --pause'))
     .action(call(showQueue))
 

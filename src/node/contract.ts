@@ -7,7 +7,7 @@ import type { CommandKind, EntryId } from '../raft/entry.ts'
 import type { RoleName } from '../raft/work.ts'
 import type { CoordinationResult } from '../store/coordination.ts'
 import type { JobState } from '../store/coordination-command.ts'
-import type { Job } from '../store/jobs/job.ts'
+import type { Details, Job } from '../store/jobs/job.ts'
 import type { JobChange } from '../store/jobs/queues.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
 import type { WaitReason } from './problem.ts'
@@ -346,7 +346,7 @@ export interface SchedulesStatus {
 }
 
 /** Approximate memory of the jobs in each state, and of the kept ids. */
-export type QueueBytes = Readonly<Record<JobState | 'keptIds', number>>
+export type QueueBytes = Readonly<Record<JobState | 'keptData' | 'keptIds', number>>
 
 export interface QueueStatus {
   readonly name: string
@@ -465,6 +465,9 @@ export type SessionEvent =
       readonly attempt: number
       readonly group: string | null
       readonly dataJson: string
+      readonly details: Details
+      /** Only for a job with a name. */
+      readonly addedMs: number | null
     } & JobAttempt)
   | ({ readonly type: 'cancelled'; readonly reason: 'cancelled' | 'timed-out' } & JobAttempt)
   /** The last event: the session is over, or another stream continues it. */

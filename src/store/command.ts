@@ -2,7 +2,7 @@
 // lines, exactly as it was sent. Transactions also have a short form: see transaction-lines.ts.
 
 import { depthProblem, fieldsOf, isIndex, isWellFormed, jsonProblem, maxJsonDepth, parseJson } from '../json.ts'
-import { CoordinationCommand } from './coordination-command.ts'
+import { CoordinationCommand, isInAttempt, type MetaPatch, type TransactionChange } from './coordination-command.ts'
 import { hasLines, parseLines } from './transaction-lines.ts'
 
 export const maxKeyBytes = 1024
@@ -126,7 +126,14 @@ export function storeCommandProblem(payload: Uint8Array, maxVersion: number): st
 function jsonTextsOf(command: StoreCommand): readonly string[] {
   const parts: readonly object[] =
     command.op === 'transactions' ? command.list.flatMap(({ changes }) => changes) : [command]
-  return parts.flatMap((part) => ('json' in part && typeof part.json === 'string' ? part.json : []))
+  const texts = parts.flatMap((part) => ('json' in part && typeof part.json === 'string' ? part.json : []))
+  if (command.op !== 'transactions') return texts
+  const patches = command.list.flatMap(({ changes }) => changes.flatMap((change) => patchOf(change) ?? []))
+  return [...texts, ...patches.flatMap(([, json]) => json ?? [])]
+}
+
+function patchOf(change: TransactionChange): MetaPatch | undefined {
+  return change.op === 'add' || change.op === 'finish' || change.op === 'update-job' ? change.meta : undefined
 }
 
 /**
@@ -137,10 +144,11 @@ export function addsData(payload: Uint8Array): boolean {
   const command = parseStoreCommand(payload)
   if (command?.op !== 'transactions')
     return command?.op === 'set' || command?.op === 'schedule' || command?.op === 'lock'
-  return command.list.some(
-    ({ changes }) =>
-      changes.some(({ op }) => op === 'set' || op === 'add') && !changes.some(({ op }) => op === 'finish'),
-  )
+  const grows = (change: TransactionChange) =>
+    change.op === 'set' ||
+    change.op === 'add' ||
+    (change.op === 'update-job' && (change.json ?? change.meta) !== undefined)
+  return command.list.some((transaction) => transaction.changes.some(grows) && !isInAttempt(transaction))
 }
 
 /**

@@ -4,7 +4,21 @@
 
 import { since } from '../cluster-version.ts'
 import { isIndex, isWellFormed } from '../json.ts'
-import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, type ValueOf } from './shape.ts'
+import { type Setting, type SomeQueueSettings, settingRows } from './jobs/settings.ts'
+import {
+  either,
+  flag,
+  integer,
+  listOf,
+  object,
+  oneOf,
+  optional,
+  orNull,
+  type Shape,
+  text,
+  tuple,
+  type ValueOf,
+} from './shape.ts'
 
 export const limits = {
   /** Conditions, and changes, of one transaction. */
@@ -24,6 +38,11 @@ export const limits = {
   nameLength: 200,
   errorLength: 2000,
   stackLength: 8000,
+  /** The meta of one job. Every attempt receives all of it. */
+  metaBytes: 4 * 1024 * 1024,
+  metaEntries: 2000,
+  /** Children of one step. */
+  children: 100_000,
   durationMs: 10 * 366 * 24 * 60 * 60 * 1000,
   /** The end of the year 9999. */
   unixMs: 253_402_300_799_999,
@@ -49,22 +68,68 @@ export function jsonText(value: unknown): value is string {
   )
 }
 
+export const jobStates = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled', 'blocked'] as const
+export type JobState = (typeof jobStates)[number]
+
+const jobName = { queue: isPlainName, id: name }
+
+/** The job exists, and all that is given holds. */
+const JobCondition = object({
+  op: oneOf('job'),
+  ...jobName,
+  token: optional(isIndex),
+  state: optional(oneOf(...jobStates)),
+  version: optional(name),
+  /** Its meta has no entry with this name. So a step and its changes are saved only once. */
+  lacksMeta: optional(name),
+})
+export type JobCondition = ValueOf<typeof JobCondition>
+
 const Condition = either(
   /** `modifiedIndex` is 0 for a key that must not exist. */
   object({ op: oneOf('key'), key, modifiedIndex: isIndex }),
   object({ op: oneOf('lock'), lock: name, token: isIndex }),
+  JobCondition,
 )
 export type Condition = ValueOf<typeof Condition>
 
-const jobTarget = { queue: isPlainName, group: optional(name), priority: optional(priority) }
+/** Sets whole entries, or deletes them with null. */
+const MetaPatch = listOf(tuple(name, orNull(jsonText)), limits.metaEntries)
+export type MetaPatch = ValueOf<typeof MetaPatch>
+
+/** Each replaces the setting of the queue. `keepMs` replaces `keepResultsMs`, and the 24 hours of a chosen id. */
+export const JobSettings = object({
+  attempts: optional(integer(1, limits.count)),
+  minBackoffMs: optional(durationMs),
+  maxBackoffMs: optional(durationMs),
+  maxRunMs: optional(integer(1, limits.durationMs)),
+  keepMs: optional(durationMs),
+})
+export type JobSettings = ValueOf<typeof JobSettings>
+
+const jobTarget = {
+  queue: isPlainName,
+  group: optional(name),
+  priority: optional(priority),
+  name: optional(name),
+  unique: optional(name),
+  settings: optional(JobSettings),
+}
+
+const dueTime = { delayMs: optional(durationMs), atMs: optional(unixMs) }
 
 const AddJob = object({
   op: oneOf('add'),
   ...jobTarget,
+  ...dueTime,
   json: jsonText,
   id: optional(name),
-  delayMs: optional(durationMs),
-  atMs: optional(unixMs),
+  /** With `unique`: the job that has not started gets this data and due time, at most `maxDelayMs` after its adding. */
+  replace: optional(flag),
+  maxDelayMs: optional(durationMs),
+  meta: optional(MetaPatch),
+  /** A child has no `id` and no `unique`. */
+  parent: optional(object({ ...jobName, token: isIndex, step: name, position: integer(0, limits.children - 1) })),
 })
 export type AddJob = ValueOf<typeof AddJob>
 
@@ -74,21 +139,42 @@ const FinishJob = object({
   token: isIndex,
   /** Needed only when jobs of several queues have the same id and token. */
   queue: optional(isPlainName),
-  outcome: oneOf('done', 'failed', 'released'),
+  /** `blocked`: the job waits for its children. */
+  outcome: oneOf('done', 'failed', 'released', 'snoozed', 'blocked'),
   json: optional(jsonText),
   error: optional(errorText),
   stack: optional(stackText),
-  /** Replaces the back-off of the queue. Null: the job gets no further attempt. */
+  /** Replaces the back-off of the queue. Null: the job gets no further attempt. For a snooze, this is its length. */
   retryInMs: optional(orNull(durationMs)),
+  /** With a snooze: the other jobs of the group do not wait for this one. */
+  leavesGroup: optional(flag),
+  /** With a failure: the children of this step are its cause. */
+  failedStep: optional(name),
+  meta: optional(MetaPatch),
 })
 export type FinishJob = ValueOf<typeof FinishJob>
 
+const UpdateJob = object({
+  op: oneOf('update-job'),
+  ...jobName,
+  ...dueTime,
+  json: optional(jsonText),
+  meta: optional(MetaPatch),
+  priority: optional(priority),
+  /** For a failed job: it gets all its attempts again. */
+  retry: optional(flag),
+})
+export type UpdateJob = ValueOf<typeof UpdateJob>
+
 const TransactionChange = either(
   object({ op: oneOf('set'), key, json: jsonText, ttlMs: optional(durationMs), session: optional(name) }),
-  AddJob,
+  (value): value is AddJob => AddJob(value) && (value.parent === undefined || (value.id ?? value.unique) === undefined),
   FinishJob,
   object({ op: oneOf('delete'), key }),
   object({ op: oneOf('extend'), key, ttlMs: durationMs }),
+  UpdateJob,
+  /** A cancel leaves a job that has ended as it is. A delete frees the id at once. */
+  object({ op: oneOf('cancel-job', 'delete-job'), ...jobName }),
 )
 export type TransactionChange = ValueOf<typeof TransactionChange>
 
@@ -98,20 +184,20 @@ const Transaction = object({
 })
 export type Transaction = ValueOf<typeof Transaction>
 
-/** A missing setting stays as it is. job.ts describes them, and has the defaults. */
-export const SomeQueueSettings = object({
-  attempts: optional(integer(1, limits.count)),
-  minBackoffMs: optional(durationMs),
-  maxBackoffMs: optional(durationMs),
-  maxRunMs: optional(integer(1, limits.durationMs)),
-  keepResultsMs: optional(durationMs),
-  maxResults: optional(integer(1, limits.count)),
-  maxFailed: optional(integer(1, limits.count)),
-  concurrency: optional(orNull(integer(1, limits.count))),
-  rate: optional(orNull(object({ jobs: integer(1, limits.rate), perMs: integer(1, limits.durationMs) }))),
-  paused: optional(flag),
-})
-export type SomeQueueSettings = ValueOf<typeof SomeQueueSettings>
+function shapeOf({ kind, initial, least }: Setting): Shape<unknown> {
+  const shape = {
+    count: integer(least ?? 1, limits.count),
+    duration: integer(least ?? 0, limits.durationMs),
+    size: integer(1, Number.MAX_SAFE_INTEGER),
+    rate: object({ jobs: integer(1, limits.rate), perMs: integer(1, limits.durationMs) }),
+    flag,
+  }[kind] as Shape<unknown>
+  return optional(initial === null ? orNull(shape) : shape)
+}
+
+export const SettingsShape = object(
+  Object.fromEntries(settingRows.map(([name, row]) => [name, shapeOf(row)])),
+) as Shape<SomeQueueSettings>
 
 const Timing = either(
   object({ kind: oneOf('at'), atMs: unixMs }),
@@ -127,9 +213,6 @@ export const scheduleFields = {
   /** Null: the schedule proposes a command of the application. */
   job: orNull(object(jobTarget)),
 }
-
-export const jobStates = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled'] as const
-export type JobState = (typeof jobStates)[number]
 
 export const CoordinationCommand = either(
   /**
@@ -175,7 +258,9 @@ export const CoordinationCommand = either(
 
   /** The session takes this many jobs of the queue at a time. With 0, it only finishes those that it has. */
   object({ op: oneOf('work'), queue: isPlainName, session: name, slots: integer(0, limits.slots) }),
-  object({ op: oneOf('configure'), queue: isPlainName, settings: SomeQueueSettings }),
+  object({ op: oneOf('configure'), queue: isPlainName, settings: SettingsShape }),
+  /** Deletes its jobs, its kept ids and its settings. */
+  object({ op: oneOf('delete-queue'), queue: isPlainName }),
   /** Cancels a job that has not ended, and deletes one that has. */
   object({ op: oneOf('remove-job'), queue: isPlainName, id: name }),
   object({ op: oneOf('retry-job'), queue: isPlainName, id: name }),
@@ -201,6 +286,7 @@ export type CoordinationCommand = ValueOf<typeof CoordinationCommand>
 const laterOps: Partial<Record<CoordinationCommand['op'], number>> = {
   'disk-full': since.fairBlame,
   silence: since.fairBlame,
+  'delete-queue': since.jobRecords,
   'free-ids': since.fairBlame,
   'end-pauses': since.fairBlame,
 }
@@ -208,6 +294,39 @@ const laterOps: Partial<Record<CoordinationCommand['op'], number>> = {
 /** The cluster version that a command needs. Below it, the command is as invalid as it is for an earlier release. */
 export function versionOf({ op }: Pick<CoordinationCommand, 'op'>): number {
   return laterOps[op] ?? since.coordination
+}
+
+/**
+ * Whether the command holds more than earlier releases can ignore. They take it as invalid, so every node must, until
+ * `since.jobRecords`.
+ */
+export function needsJobRecords(command: CoordinationCommand): boolean {
+  if (command.op === 'remove-jobs') return command.state === 'blocked'
+  const isLater = (change: TransactionChange) =>
+    change.op === 'finish' ? change.outcome === 'snoozed' || change.outcome === 'blocked' : change.op.endsWith('-job')
+  return (
+    command.op === 'transactions' &&
+    command.list.some(({ conditions, changes }) => conditions?.some(({ op }) => op === 'job') || changes.some(isLater))
+  )
+}
+
+/** Whether the change has fields that are ignored before `since.jobRecords`. */
+export function hasLaterFields(change: TransactionChange): boolean {
+  if (change.op === 'finish') return (change.meta ?? change.failedStep) !== undefined
+  return (
+    change.op === 'add' &&
+    (change.name ?? change.unique ?? change.settings ?? change.meta ?? change.parent) !== undefined
+  )
+}
+
+export function hasToken(condition: Condition): condition is JobCondition {
+  return condition.op === 'job' && condition.token !== undefined
+}
+
+/** Whether the transaction takes effect only for a running attempt. */
+export function isInAttempt({ conditions, changes }: Transaction): boolean {
+  for (const change of changes) if (change.op === 'finish' || (change.op === 'add' && change.parent)) return true
+  return conditions?.some(hasToken) ?? false
 }
 
 /** The entry that the store applies, or has applied last. Neither time goes back. */
@@ -234,6 +353,13 @@ export type RefusalCode =
   | 'key-not-found'
   | 'job-not-found'
   | 'job-not-failed'
+  | 'job-not-waiting'
+  | 'job-running'
+  | 'job-ended'
+  | 'queue-full'
+  | 'meta-too-large'
+  /** A failed job cannot return while another job has its unique key. */
+  | 'unique-in-use'
   /** The token is not that of the running attempt. */
   | 'job-passed-on'
   /** The attempt was finished in the same way before. */

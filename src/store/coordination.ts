@@ -2,8 +2,11 @@
 
 import { since } from '../cluster-version.ts'
 import { type Budget, type CoordinationCommand, limits, type RefusalCode } from './coordination-command.ts'
-import type { Job } from './jobs/job.ts'
-import type { JobPlace } from './jobs/job-table.ts'
+import { addJob } from './jobs/adding.ts'
+import { advanceFamilies } from './jobs/cascades.ts'
+import { hasEnded, isPausing, type Job } from './jobs/job.ts'
+import type { JobPlace, JobTable } from './jobs/job-table.ts'
+import type { Queue } from './jobs/queue.ts'
 import type { Ordered } from './ordered.ts'
 import type { Tables } from './tables.ts'
 import { type TransactionResult, transact } from './transactions.ts'
@@ -24,7 +27,8 @@ const done = { ok: true } as const
 export function coordinate(tables: Tables, command: CoordinationCommand): CoordinationResult {
   const budget = { left: limits.itemsPerEntry }
   const result = execute(tables, command, budget)
-  tables.queues.advance(tables.now, budget)
+  advanceFamilies(tables.queues, tables.now, budget)
+  tables.queues.advance(budget)
   // Keys come last, because no reader sees a due key.
   if (command.op === 'sweep') tables.expireKeys(budget)
   return typeof result === 'string' ? { ok: false, code: result } : result
@@ -96,28 +100,49 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
       if (!queues.hasRoomFor(command.queue)) return 'too-many-queues'
       queues.change(command.queue).configure(command.settings)
       return done
+    case 'delete-queue': {
+      const existed = queues.get(command.queue) !== undefined
+      if (existed) queues.change(command.queue).delete()
+      return { ok: true, existed }
+    }
     case 'remove-job': {
-      if (!queues.get(command.queue)?.usesId(command.id)) return { ok: true, existed: false }
-      const queue = queues.change(command.queue)
-      const job = queue.jobs.get(command.id)
-      if (job === undefined) queue.keptIds.delete(command.id)
-      else queue.remove(job, now)
+      const found = queues.get(command.queue)
+      const job = found?.jobs.get(command.id)
+      if (job === undefined && !found?.usesId(command.id)) return { ok: true, existed: false }
+      if (job === undefined) queues.change(command.queue).keptIds.delete(command.id)
+      else remove(queues.change(command.queue), job)
       return { ok: true, existed: true }
     }
     case 'retry-job': {
-      const job = queues.get(command.queue)?.jobs.get(command.id)
-      if (job === undefined) return 'job-not-found'
-      const isPausing = job.state === 'delayed' && job.runs.attempts > 0 && tables.version >= since.retryNow
-      if (isPausing) queues.change(command.queue).endPause(job, now)
-      else if (job.state === 'failed') queues.change(command.queue).retry(job, ++queues.sequence, now)
-      else return 'job-not-failed'
+      const queue = queues.get(command.queue)
+      const job = queue?.jobs.get(command.id)
+      if (queue === undefined || job === undefined) return 'job-not-found'
+      if (isPausing(job) && tables.version >= since.retryNow) queues.change(queue.name).enqueue(job, now.timestampMs)
+      else if (job.state !== 'failed') return 'job-not-failed'
+      else if (queue.mayRetry(job)) queues.change(queue.name).retry(job)
+      else return 'unique-in-use'
       return { ok: true, count: 1 }
     }
-    case 'remove-jobs': {
-      const jobs = oldest(queues.get(command.queue)?.jobs.byState[command.state], command.count)
-      for (const job of jobs) queues.change(command.queue).remove(job, now)
-      return { ok: true, count: jobs.length }
-    }
+    case 'remove-jobs':
+      return changeOldest(tables, command, (jobs) => jobs.byState[command.state], remove)
+    case 'retry-jobs':
+      return changeOldest(
+        tables,
+        command,
+        (jobs) => jobs.byState.failed,
+        (queue, job) => {
+          if (!queue.mayRetry(job)) return false
+          queue.retry(job)
+          return true
+        },
+      )
+    case 'end-pauses':
+      return changeOldest(
+        tables,
+        command,
+        (jobs) => jobs.pausing,
+        (queue, job) => queue.enqueue(job, now.timestampMs),
+      )
     case 'free-ids': {
       const count = Math.min(command.count, queues.get(command.queue)?.keptIds.size ?? 0)
       for (let left = count; left > 0; left--) {
@@ -125,16 +150,6 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
         keptIds.delete(keptIds.first?.[0] as string)
       }
       return { ok: true, count }
-    }
-    case 'end-pauses': {
-      const jobs = oldest(queues.get(command.queue)?.jobs.pausing, command.count)
-      for (const job of jobs) queues.change(command.queue).endPause(job, now)
-      return { ok: true, count: jobs.length }
-    }
-    case 'retry-jobs': {
-      const jobs = oldest(queues.get(command.queue)?.jobs.byState.failed, command.count)
-      for (const job of jobs) queues.change(command.queue).retry(job, ++queues.sequence, now)
-      return { ok: true, count: jobs.length }
     }
 
     case 'schedule': {
@@ -149,8 +164,15 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
     case 'due': {
       const schedule = schedules.advance(command)
       if (schedule?.job && command.dueMs !== null) {
-        const { queue, group, priority } = schedule.job
-        queues.add({ queue, group, priority, json: schedule.json, id: `${schedule.name}@${command.dueMs}` }, now, false)
+        const { queue, group, priority, name, unique, settings } = schedule.job
+        const id = `${schedule.name}@${command.dueMs}`
+        addJob(
+          queues,
+          { queue, group, priority, name, unique, settings, json: schedule.json, id },
+          tables.version,
+          now,
+          false,
+        )
       }
       return done
     }
@@ -169,11 +191,25 @@ function lock({ sessions, locks, now }: Tables, command: Command<'lock'>): Coord
   return done
 }
 
-function oldest(all: Ordered<Job, JobPlace> | undefined, count: number): readonly Job[] {
+/** Cancels a job that has not ended, and deletes one that has. */
+function remove(queue: Queue, job: Job): void {
+  if (hasEnded(job)) queue.erase(job)
+  else queue.cancel(job)
+}
+
+/** A job for which `change` returns false is not counted. */
+function changeOldest(
+  { queues }: Tables,
+  { queue: name, count: most }: { readonly queue: string; readonly count: number },
+  orderOf: (jobs: JobTable) => Ordered<Job, JobPlace>,
+  change: (queue: Queue, job: Job) => unknown,
+): CoordinationResult {
+  const table = queues.get(name)?.jobs
   const jobs: Job[] = []
-  for (const job of all?.from({ atMs: 0, sequence: 0 }) ?? []) {
-    if (jobs.length === count) break
+  for (const job of table === undefined ? [] : orderOf(table).from({ atMs: 0, sequence: 0 })) {
+    if (jobs.length === most) break
     jobs.push(job)
   }
-  return jobs
+  const changed = jobs.filter((job) => !table?.isDeleted(job) && change(queues.change(name), job) !== false)
+  return { ok: true, count: changed.length }
 }

@@ -31,6 +31,7 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     case 'schedule':
     case 'unschedule':
     case 'due':
+    case 'delete-queue':
     case 'disk-full':
     case 'silence':
     case 'free-ids':
@@ -67,9 +68,15 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
 
 function movedTransaction({ conditions, changes }: Transaction, moved: (index: number) => number): Transaction {
   return {
-    conditions: conditions?.map((one) =>
-      one.op === 'key' ? { ...one, modifiedIndex: moved(one.modifiedIndex) } : { ...one, token: moved(one.token) },
-    ),
-    changes: changes.map((one) => (one.op === 'finish' ? { ...one, token: moved(one.token) } : one)),
+    conditions: conditions?.map((one) => {
+      if (one.op === 'key') return { ...one, modifiedIndex: moved(one.modifiedIndex) }
+      return one.token === undefined ? one : { ...one, token: moved(one.token) }
+    }),
+    changes: changes.map((one) => {
+      if (one.op === 'finish') return { ...one, token: moved(one.token) }
+      return one.op === 'add' && one.parent
+        ? { ...one, parent: { ...one.parent, token: moved(one.parent.token) } }
+        : one
+    }),
   }
 }

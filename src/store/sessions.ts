@@ -1,5 +1,5 @@
-// The sessions that the log has opened and not yet ended. Only entries end them: node/sessions.ts and
-// node/timekeeper.ts watch the clocks.
+// The sessions that the log has opened and not yet ended. Only entries end them: node/sessions/sessions.ts and
+// node/time/timekeeper.ts watch the clocks.
 
 import { isIndex } from '../json.ts'
 import { name } from './coordination-command.ts'

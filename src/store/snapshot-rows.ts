@@ -6,16 +6,37 @@
 //   c {ScheduleHead}<tab>command or data
 //   q {QueueHead}                             its jobs follow
 //   j ["id",isNamed,sequence,group,priority,"state",atMs,{Runs} or null]<tab>data or result
-//   p {StoppingAttempt}                       these two belong to the queue, too, and exist from cluster version 9 on
-//   d ["id","state",untilS]                   a kept id
 //
-// From cluster version 8 on, a job leaves out its last three values if they are those of the job before it.
+// From cluster version 8 on, a job leaves out its last three values if they are those of the job before it. Version 9
+// has added these:
+//
+//   f {Family}                                both before the first queue
+//   r {Link}
+//   x {SavedDetails}                          both before the job that they belong to
+//   m "name"<tab>an entry of its meta
+//   p {StoppingAttempt}                       these four after the jobs of their queue
+//   d ["id","state",untilS]                   a kept id
+//   a "id"<tab>data of a done job
+//   g {GroupRecord}
 
 import { since } from '../cluster-version.ts'
 import { isIndex, stringJson } from '../json.ts'
 import { jobStates, jsonText, name, priority } from './coordination-command.ts'
-import { type Job, jobWith, noRuns, Runs } from './jobs/job.ts'
+import { Family, Link } from './jobs/families.ts'
+import { GroupRecord } from './jobs/groups.ts'
+import {
+  type Details,
+  hasEnded,
+  hasStarted,
+  type Job,
+  jobWith,
+  noDetails,
+  noRuns,
+  Runs,
+  SavedDetails,
+} from './jobs/job.ts'
 import { KeptId, unpackId } from './jobs/kept-ids.ts'
+import { patched } from './jobs/meta.ts'
 import { type Queue, type QueueCopy, QueueHead } from './jobs/queue.ts'
 import { StoppingAttempt } from './jobs/stopping.ts'
 import { Claim } from './locks.ts'
@@ -28,6 +49,8 @@ export interface RowsCopy {
   readonly sessions: readonly Session[]
   readonly claims: readonly Claim[]
   readonly schedules: readonly Schedule[]
+  readonly families: readonly Family[]
+  readonly links: readonly Link[]
   readonly queues: readonly QueueCopy[]
 }
 
@@ -41,22 +64,27 @@ export function copyRows({ sessions, locks, schedules, queues }: Tables): RowsCo
     sessions: sessions.all(),
     claims: locks.all(),
     schedules: schedules.all(),
+    ...queues.families.copy(),
     queues: queues.all().map((queue) => queue.copy()),
   }
 }
 
 export function* encodeRows(
-  { sessions, claims, schedules, queues }: RowsCopy,
+  { sessions, claims, schedules, families, links, queues }: RowsCopy,
   version: number,
 ): Generator<string, void, undefined> {
   for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
   for (const claim of claims) yield `l ${JSON.stringify(claim)}\n`
   for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
-  for (const { head, jobs, stopping, keptIds } of queues) {
+  for (const family of families) yield `f ${JSON.stringify(family)}\n`
+  for (const link of links) yield `r ${JSON.stringify(link)}\n`
+  for (const { head, jobs, stopping, keptIds, keptData, groups } of queues) {
     yield `q ${JSON.stringify(head)}\n`
     for (const ofState of jobs) yield* jobLines(ofState, version >= since.shortForms)
     for (const attempt of stopping) yield `p ${JSON.stringify(attempt)}\n`
     for (const packed of keptIds) yield `d ${JSON.stringify(unpackId(packed))}\n`
+    for (const { id, json } of keptData) yield `a ${stringJson(id)}\t${json}\n`
+    for (const record of groups) yield `g ${JSON.stringify(record)}\n`
   }
 }
 
@@ -65,7 +93,11 @@ function* jobLines(jobs: readonly Job[], mayShorten: boolean): Generator<string,
   let last: Job | undefined
   let end = ''
   for (const job of jobs) {
-    const { id, isNamed, sequence, group, priority, state, atMs, runs, json } = job
+    const { id, isNamed, sequence, group, priority, state, atMs, runs, json, details } = job
+    if (details !== noDetails) {
+      yield `x ${JSON.stringify({ ...details, meta: undefined })}\n`
+      for (const [name, value] of details.meta?.entries ?? []) yield `m ${stringJson(name)}\t${value}\n`
+    }
     const before = end
     if (last?.runs !== runs || last.atMs !== atMs)
       end = `,${JSON.stringify([state, atMs, runs === noRuns ? null : runs]).slice(1)}`
@@ -82,6 +114,9 @@ export class RowReader {
   #lastSession = 0
   #lastClaim: Claim | null = null
   #lastJob: ValueOf<typeof JobHead> | null = null
+  /** These two belong to the next job. */
+  #details: ValueOf<typeof SavedDetails> | null = null
+  readonly #meta: [string, string][] = []
   readonly #sequences = new Set<number>()
 
   constructor(tables: Tables) {
@@ -97,15 +132,6 @@ export class RowReader {
         if (!NumberedRecord(head) || head[2] > this.#tables.now.clusterTimeMs) return false
         this.#tables.numberedKeys.use(...head)
         return true
-      case 'p ':
-        if (!StoppingAttempt(head) || !this.#hasSession(head.session) || this.#queue === null) return false
-        if (this.#queue.jobs.stopping.get(head.id) || this.#queue.jobs.get(head.id)?.state === 'running') return false
-        this.#queue.jobs.setStopping(head, true)
-        return true
-      case 'd ':
-        if (!KeptId(head) || this.#queue === null || this.#queue.usesId(head[0])) return false
-        this.#queue.keptIds.add(head)
-        return true
       case 'e ':
         return Session(head) && this.#session(head)
       case 'l ':
@@ -114,8 +140,10 @@ export class RowReader {
         if (!ScheduleHead(head) || !jsonText(json)) return false
         this.#tables.schedules.put({ ...head, json })
         return true
+      case 'q ':
+        return QueueHead(head) && this.#queueHead(head)
       default:
-        return kind === 'q ' && QueueHead(head) && this.#queueHead(head)
+        return this.#tables.version >= since.fairBlame && this.#laterRow(kind, head, json)
     }
   }
 
@@ -156,16 +184,63 @@ export class RowReader {
     if (JobHead(head)) this.#lastJob = head
     else if (!ShortJobHead(head) || this.#tables.version < since.shortForms) return false
     if (this.#queue === null || this.#lastJob === null) return false
+    const { jobs, keptIds, workers } = this.#queue
     const [id, isNamed, sequence, group, priority] = head
     const { 5: state, 6: atMs } = this.#lastJob
     const runs = this.#lastJob[7] ?? noRuns
-    if (sequence > queues.sequence || this.#sequences.has(sequence) || this.#queue.usesId(id)) return false
-    if (state === 'running' && this.#queue.jobs.stopping.get(id) !== undefined) return false
+    const job = jobWith({ id, isNamed, sequence, group, priority }, state, atMs, runs, json, this.#takeDetails())
+    if (sequence === 0 || sequence > queues.sequence || this.#sequences.has(sequence)) return false
+    if (jobs.getStored(id) !== undefined || keptIds.stateOf(id) !== undefined || !this.#fits(job, this.#queue))
+      return false
     const hasRightWorker =
-      runs.session === null ? state !== 'running' : state === 'running' && this.#queue.workers.has(runs.session)
+      runs.session === null ? state !== 'running' : state === 'running' && workers.has(runs.session)
     if (!hasRightWorker || runs.token > now.index) return false
     this.#sequences.add(sequence)
-    this.#queue.loadJob(jobWith({ id, isNamed, sequence, group, priority }, state, atMs, runs, json))
+    this.#queue.loadJob(job)
+    return true
+  }
+
+  #takeDetails(): Details {
+    if (this.#details === null) return noDetails
+    const { name, addedMs, settings, unique, parent, family, failedStep, isAway, edits } = this.#details
+    const meta = patched(null, this.#meta.splice(0))
+    this.#details = null
+    return { name, addedMs, settings, unique, parent, family, failedStep, isAway, edits, meta }
+  }
+
+  /** Whether its state and its details agree with the jobs and attempts so far. */
+  #fits(job: Job, { jobs }: Queue): boolean {
+    const { unique, isAway, family } = job.details
+    if (job.state === 'running' && (isAway || jobs.stopping.get(job.id) !== undefined)) return false
+    if (job.state === 'blocked' && (!isAway || family === undefined || !hasStarted(job))) return false
+    if (unique === undefined || hasEnded(job)) return true
+    return (hasStarted(job) ? jobs.uniqueKeys.holderOf(unique) : jobs.uniqueKeys.unstartedOf(unique)) === undefined
+  }
+
+  /** The rows that cluster version 9 has added, apart from those of a job. */
+  #laterRow(kind: string, head: unknown, json: string | null): boolean {
+    const { families, sequence } = this.#tables.queues
+    const queue = this.#queue
+    if (kind === 'f ') {
+      if (!Family(head) || queue !== null || head.number > sequence || families.get(head.number)) return false
+      families.set(head)
+    } else if (kind === 'r ') {
+      if (!Link(head) || families.get(head.family) === undefined || families.linkAt(head)) return false
+      families.link(head)
+    } else if (queue === null) return false
+    else if (kind === 'x ' && SavedDetails(head) && this.#details === null) this.#details = head
+    else if (kind === 'm ' && name(head) && jsonText(json) && this.#details !== null) this.#meta.push([head, json])
+    else if (kind === 'g ' && GroupRecord(head)) queue.jobs.groups.load(head)
+    else if (kind === 'd ' && KeptId(head) && !queue.jobs.getStored(head[0]) && !queue.usesId(head[0]))
+      queue.keptIds.add(head)
+    else if (kind === 'p ' && StoppingAttempt(head) && this.#hasSession(head.session)) {
+      if (queue.jobs.stopping.get(head.id) || queue.jobs.getStored(head.id)?.state === 'running') return false
+      queue.jobs.setStopping(head, true)
+    } else {
+      const job = kind === 'a ' && name(head) ? queue.jobs.getStored(head) : undefined
+      if (job?.state !== 'done' || !jsonText(json) || queue.jobs.keptData.of(job) !== undefined) return false
+      queue.jobs.keptData.add(job, json)
+    }
     return true
   }
 

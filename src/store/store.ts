@@ -7,7 +7,7 @@ import type { Entry } from '../raft/entry.ts'
 import type { Change } from './changes.ts'
 import { maxDeletedKeys, parseStoreCommand, type StoreCommand } from './command.ts'
 import { type CoordinationResult, coordinate } from './coordination.ts'
-import { limits, type Now, versionOf } from './coordination-command.ts'
+import { limits, type Now, needsJobRecords, versionOf } from './coordination-command.ts'
 import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
 import type { Queues } from './jobs/queues.ts'
 import type { KeyValue } from './key-values.ts'
@@ -54,7 +54,9 @@ export interface StoreView {
   readonly maxBytes: number
   readonly sessions: Pick<Sessions, 'size' | 'get' | 'all'>
   readonly locks: Pick<Locks, 'size' | 'heldCount' | 'holderOf' | 'from'>
-  readonly queues: Pick<Queues, 'get' | 'all'>
+  readonly queues: Pick<Queues, 'get' | 'all' | 'childOf'> & {
+    readonly families: Pick<Queues['families'], 'openIn' | 'linksFrom'>
+  }
   readonly schedules: Pick<Schedules, 'size' | 'get' | 'all'>
   get(key: string): KeyValue | null
   /**
@@ -314,6 +316,7 @@ export class Store implements StoreView {
         tables.version = Math.max(tables.version, command.version)
         return done
       default:
+        if (tables.version < since.jobRecords && needsJobRecords(command)) return invalid
         return tables.version < versionOf(command) ? invalid : coordinate(tables, command)
     }
   }

@@ -60,6 +60,10 @@ export class Tables {
     return this.version >= since.fairBlame
   }
 
+  get isCrowded(): boolean {
+    return this.sizeBytes > this.maxBytes * crowdedShare
+  }
+
   get isFull(): boolean {
     return this.sizeBytes > this.maxBytes
   }
@@ -134,24 +138,21 @@ export class Tables {
   isDue(time: Omit<Now, 'index'>): boolean {
     if (this.sessions.firstEnded !== undefined || this.values.firstExpired(time.clusterTimeMs) !== undefined)
       return true
+    if (this.queues.families.nextDue !== undefined) return true
     return this.queues
       .all()
-      .some((queue) => queue.isDue(time) || this.#crowdingResult(queue, time.clusterTimeMs) !== undefined)
+      .some(
+        (queue) =>
+          queue.isDue(time) ||
+          this.#hasSpareData(queue) ||
+          this.#crowdingResult(queue, time.clusterTimeMs) !== undefined,
+      )
   }
 
   /** Whether something ends at a cluster time. */
   get countsTime(): boolean {
     const hasExpiring = this.values.firstExpired(Number.POSITIVE_INFINITY) !== undefined
-    return (
-      hasExpiring ||
-      this.queues
-        .all()
-        .some(
-          ({ jobs, settings }) =>
-            jobs.timed.size + jobs.stopping.size > 0 ||
-            (settings.rate !== null && jobs.ready.size + jobs.readySuspects.size > 0),
-        )
-    )
+    return hasExpiring || this.queues.all().some((queue) => queue.countsTime)
   }
 
   /** Frees what ended sessions held. */
@@ -164,15 +165,18 @@ export class Tables {
       if (claim !== undefined) this.locks.leave(claim, this.now)
       else if (item !== undefined) this.#expire(item.key)
       else {
-        this.queues.dismiss(session, this.now, budget)
+        this.queues.dismiss(session, budget)
         if (budget.left === 0) return
         this.sessions.forget(session)
       }
     }
   }
 
-  /** Deletes old results early when room is short, so that they never keep new jobs and keys out. */
+  /** When room is short, the data of done jobs gives way, and then results. They never keep new jobs and keys out. */
   dropResults(budget: Budget): void {
+    for (const queue of this.queues.all()) {
+      for (; budget.left > 0 && this.#hasSpareData(queue); budget.left--) queue.jobs.keptData.deleteOldest()
+    }
     for (const queue of this.queues.all()) {
       for (; budget.left > 0; budget.left--) {
         const job = this.#crowdingResult(queue, this.now.clusterTimeMs)
@@ -182,8 +186,12 @@ export class Tables {
     }
   }
 
+  #hasSpareData(queue: Queue): boolean {
+    return queue.jobs.keptData.size > 0 && this.isCrowded
+  }
+
   #crowdingResult(queue: Queue, clusterTimeMs: number): Job | undefined {
-    return this.sizeBytes > this.maxBytes * crowdedShare ? nextSpare(queue, this.version, clusterTimeMs) : undefined
+    return this.isCrowded ? nextSpare(queue, this.version, clusterTimeMs) : undefined
   }
 
   expireKeys(budget: Budget): void {

@@ -7,7 +7,7 @@
 //   {…}                              any other transaction, as JSON
 
 import { parseJson } from '../json.ts'
-import { limits, type Transaction, type TransactionChange } from './coordination-command.ts'
+import { hasLaterFields, limits, type Transaction, type TransactionChange } from './coordination-command.ts'
 
 /** To earlier releases, this is an invalid command. */
 const head = '{"op":"transaction-lines"}'
@@ -26,6 +26,7 @@ export function encodeLines(list: readonly Transaction[]): Buffer {
 
 /** Null when the change has no line of its own. */
 function lineOf(change: TransactionChange): string | null {
+  if (hasLaterFields(change)) return null
   if (change.op === 'set') {
     const { key, json, ttlMs, session } = change
     return ttlMs === undefined && session === undefined && isSimple(key) ? `s\t${key}\t${json}` : null

@@ -2,8 +2,21 @@
 // change.
 
 import { since } from '../cluster-version.ts'
-import type { Condition, FinishJob, RefusalCode, Transaction, TransactionChange } from './coordination-command.ts'
-import { type Job, jobOverheadBytes } from './jobs/job.ts'
+import {
+  type AddJob,
+  type Condition,
+  type FinishJob,
+  hasToken,
+  isInAttempt,
+  type RefusalCode,
+  type Transaction,
+  type TransactionChange,
+} from './coordination-command.ts'
+import { addJob, type Growth, growthOfAdd } from './jobs/adding.ts'
+import { growthOfMeta, growthOfUpdate, holds, update } from './jobs/editing.ts'
+import { hasEnded, type Job, jobOverheadBytes } from './jobs/job.ts'
+import { patched } from './jobs/meta.ts'
+import type { Queue } from './jobs/queue.ts'
 import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
@@ -30,8 +43,9 @@ export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 /** Before `since.fairBlame`, only results have a reserve, and it has this size. */
 const earlierReserveBytes = 128 * 1024 * 1024
 
-export function transact(tables: Tables, { conditions, changes }: Transaction): TransactionResult {
-  const refusal = failedCondition(tables, conditions ?? []) ?? refusedChange(tables, changes)
+export function transact(tables: Tables, transaction: Transaction): TransactionResult {
+  const { conditions = [], changes } = transaction
+  const refusal = failedCondition(tables, conditions) ?? refusedChange(tables, transaction)
   if (refusal === null) return changes.map((change) => carryOut(tables, change))
   for (const change of changes) if (change.op === 'finish') tables.queues.confirmStop(change)
   return refusal
@@ -42,26 +56,41 @@ function failedCondition(tables: Tables, conditions: readonly Condition[]): Tran
     if (condition.op === 'key') {
       const modifiedIndex = tables.get(condition.key)?.modifiedIndex ?? 0
       if (modifiedIndex !== condition.modifiedIndex) return { code: 'condition-failed', at, modifiedIndex }
+    } else if (condition.op === 'job') {
+      if (!holds(tables.queues, condition)) return { code: 'condition-failed', at }
     } else if (!tables.locks.isHeldWith(condition.lock, condition.token)) return { code: 'condition-failed', at }
   }
   return null
 }
 
-function refusedChange(tables: Tables, changes: readonly TransactionChange[]): TransactionRefusal | null {
+function refusedChange(tables: Tables, transaction: Transaction): TransactionRefusal | null {
+  const { queues, version } = tables
+  // What an attempt does must not stop halfway, so the limits of queues do not hold for it, and it has a reserve.
+  const isOfAttempt = version >= since.fairBlame && isInAttempt(transaction)
   let growthBytes = 0
-  let finishes = false
-  for (const [at, change] of changes.entries()) {
-    const growth = growthOf(tables, change)
+  let added: Map<Queue, { jobs: number; bytes: number }> | undefined
+  for (const [at, change] of transaction.changes.entries()) {
+    const growth = change.op === 'add' ? growthOfAdd(queues, change, version) : growthOf(tables, change, transaction)
     if (typeof growth === 'string') return { code: growth, at }
-    growthBytes += growth
-    finishes ||= change.op === 'finish'
+    growthBytes += typeof growth === 'number' ? growth : growth.bytes
+    const queue = typeof growth === 'number' || isOfAttempt ? undefined : queues.get((change as AddJob).queue)
+    if (queue === undefined || (queue.settings.maxWaiting ?? queue.settings.maxBytes) === null) continue
+    added ??= new Map()
+    const { jobs, bytes } = added.get(queue) ?? { jobs: 0, bytes: 0 }
+    const sum = { jobs: jobs + (growth as Growth).jobs, bytes: bytes + (growth as Growth).bytes }
+    if (!queue.hasRoomFor(sum.jobs, sum.bytes)) return { code: 'queue-full', at }
+    added.set(queue, sum)
   }
-  const mayUseReserve = finishes && tables.version >= since.fairBlame && !tables.isBeyondReserve
+  const mayUseReserve = isOfAttempt && !tables.isBeyondReserve
   return mayUseReserve || tables.hasRoom(growthBytes) ? null : { code: 'store-full', at: 0 }
 }
 
 /** The bytes that the change adds to the store, or why it is impossible. */
-function growthOf(tables: Tables, change: TransactionChange): number | RefusalCode {
+function growthOf(
+  tables: Tables,
+  change: Exclude<TransactionChange, AddJob>,
+  { conditions = [] }: Transaction,
+): number | RefusalCode {
   const { values, sessions, queues, countsWide } = tables
   switch (change.op) {
     case 'set':
@@ -71,10 +100,6 @@ function growthOf(tables: Tables, change: TransactionChange): number | RefusalCo
       return values.growthOf(change.key, null, countsWide)
     case 'extend':
       return tables.get(change.key) === null ? 'key-not-found' : 0
-    case 'add':
-      if (!queues.hasRoomFor(change.queue)) return 'too-many-queues'
-      if (change.id !== undefined && queues.get(change.queue)?.usesId(change.id)) return 0
-      return jobOverheadBytes + (countsWide ? memoryOf(change.json) : Buffer.byteLength(change.json))
     case 'finish': {
       const found = queues.findRunning(change)
       if (typeof found === 'string') return found
@@ -82,14 +107,26 @@ function growthOf(tables: Tables, change: TransactionChange): number | RefusalCo
       const grows = (change.json?.length ?? 0) > found.job.json.length + jobOverheadBytes
       return grows && tables.sizeBytes > tables.maxBytes + earlierReserveBytes ? 'store-full' : 0
     }
+    case 'update-job': {
+      const queue = queues.get(change.queue)
+      const job = queue?.jobs.get(change.id)
+      if (queue === undefined || job === undefined) return 'job-not-found'
+      const isOwn = conditions.some((one) => hasToken(one) && one.queue === change.queue && one.id === change.id)
+      return growthOfUpdate(queue, job, change, isOwn)
+    }
+    case 'cancel-job':
+    case 'delete-job':
+      return 0
     default:
       return change satisfies never
   }
 }
 
 /** A job that is done is deleted soon on a full store. So all its room counts as free, apart from its result. */
-function growthOfFinish(job: Job, { outcome, json = '' }: FinishJob): number {
-  return outcome === 'done' ? memoryOf(json) - memoryOf(job.json) - jobOverheadBytes : 0
+function growthOfFinish(job: Job, { outcome, json = '', meta }: FinishJob): number | RefusalCode {
+  const growth = meta === undefined ? 0 : growthOfMeta(job, patched(job.details.meta, meta))
+  if (typeof growth === 'string' || outcome !== 'done') return growth
+  return growth + memoryOf(json) - memoryOf(job.json) - jobOverheadBytes
 }
 
 function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
@@ -112,11 +149,29 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
       return { createdIndex: item?.createdIndex ?? 0, modifiedIndex: item?.modifiedIndex ?? 0 }
     }
     case 'add':
-      return queues.add(change, now)
+      return addJob(queues, change, tables.version, now)
     case 'finish': {
       const found = queues.findRunning(change)
-      if (typeof found !== 'string') queues.change(found.queue.name).finish(found.job, change, now)
+      if (typeof found !== 'string') queues.change(found.queue.name).attempts.finish(found.job, change)
       return { id: change.id }
+    }
+    case 'update-job': {
+      const job = queues.get(change.queue)?.jobs.get(change.id)
+      if (job !== undefined) update(queues.change(change.queue), job, change, now)
+      return { id: change.id }
+    }
+    case 'cancel-job': {
+      const job = queues.get(change.queue)?.jobs.get(change.id)
+      const existed = job !== undefined && !hasEnded(job)
+      if (existed) queues.change(change.queue).cancel(job)
+      return { id: change.id, existed }
+    }
+    case 'delete-job': {
+      if (queues.get(change.queue) === undefined) return { id: change.id, existed: false }
+      const queue = queues.change(change.queue)
+      const job = queue.jobs.get(change.id)
+      if (job !== undefined) queue.erase(job)
+      return { id: change.id, existed: job !== undefined || queue.keptIds.delete(change.id) }
     }
     default:
       return change satisfies never

@@ -6,7 +6,8 @@ import { clusterVersions, newestVersion } from '../../src/cluster-version.ts'
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { Random } from './world/random.ts'
 
-const next = newestVersion
+// The model does not know the records of jobs yet.
+const next = newestVersion - 1
 
 export class Rollout {
   readonly #random: Random

@@ -11,7 +11,7 @@ import type { Job } from '../../src/store/jobs/job.ts'
 import { renumbered } from '../../src/store/renumber.ts'
 import type { Store } from '../../src/store/store.ts'
 import { Random } from '../random.ts'
-import { DrivenStore, set } from './driven-store.ts'
+import { DrivenStore, hourMs, set } from './driven-store.ts'
 import { randomCommand, withOddValue } from './random-commands.ts'
 import { linesOf, storeFrom, textOf } from './store-kit.ts'
 
@@ -29,7 +29,7 @@ function forAnyLog(check: (kit: DrivenStore, later: readonly Random[]) => Promis
       after.map((seed) => new Random(seed)),
     )
   })
-  return fc.assert(property, { numRuns: 30 })
+  return fc.assert(property, { numRuns: Number(process.env.RUNS ?? 30) })
 }
 
 test('a copy does not change, and a store that is loaded from it continues like the original', () =>
@@ -47,31 +47,68 @@ test('a copy does not change, and a store that is loaded from it continues like 
     assert.deepEqual(linesOf(await textOf(loaded)), linesOf(await textOf(store)))
   }))
 
-test('a sweep does all that is due, and only the first job of a group runs', () =>
+test('sweeps do all that is due, and a job that may start leads its group and has its unique key alone', () =>
   forAnyLog(async (kit, later) => {
     for (const random of later) {
       kit.runAny(random)
-      kit.pass(0)
-      kit.pass(0)
+      // Each generation of a family may need a sweep.
+      for (let sweeps = 0; sweeps < 6; sweeps++) kit.pass(0)
       assert.equal(kit.isDue, false)
-      for (const { jobs } of kit.store.queues.all()) {
-        const { waiting, delayed, running } = jobs.byState
-        const open = [waiting, delayed, running].flatMap((each) => each.all())
-        const first = open.filter(
-          (job) =>
-            job.group === null || !open.some(({ group, sequence }) => group === job.group && sequence < job.sequence),
-        )
-        assert.ok(
-          running.all().every((job) => first.includes(job) && kit.store.sessions.isOpen(job.runs.session ?? '')),
-        )
+      for (const { jobs, settings } of kit.store.queues.all()) {
+        const open = (['waiting', 'delayed', 'running'] as const)
+          .flatMap((state) => jobs.byState[state].all())
+          .filter(({ details }) => !details.isAway)
+        const isFirst = (job: Job) =>
+          job.group === null || !open.some(({ group, sequence }) => group === job.group && sequence < job.sequence)
         const isFree = ({ id, group }: Job) =>
           !jobs.stopping.all().some((attempt) => attempt.id === id || (group !== null && attempt.group === group))
-        assert.deepEqual(
-          new Set([...jobs.ready.all(), ...jobs.readySuspects.all()]),
-          new Set(first.filter((job) => job.state === 'waiting' && isFree(job))),
+        const keys = open.flatMap(({ details }) => details.unique ?? [])
+        assert.equal(new Set(keys).size, keys.length)
+        assert.ok(jobs.byState.running.all().every(({ runs }) => kit.store.sessions.isOpen(runs.session ?? '')))
+        if (settings.groupConcurrency > 1 || settings.groupRate !== null) continue
+        const runs = (job: Job) =>
+          job.group !== null && open.some((each) => each.group === job.group && each.state === 'running')
+        const ready = open.filter((job) => job.state === 'waiting' && isFirst(job) && isFree(job) && !runs(job))
+        const offered = [false, true].flatMap((ofSuspects) => jobs.next(ofSuspects)?.job ?? [])
+        assert.ok(offered.every((job) => ready.includes(job)))
+        assert.equal(
+          Math.max(...offered.map(({ priority }) => priority)),
+          Math.max(...ready.map(({ priority }) => priority)),
         )
       }
     }
+  }))
+
+test('when workers finish what they get, no job stays open and nothing stays of it', () =>
+  forAnyLog(async (kit, later) => {
+    for (const random of later) kit.runAny(random)
+    for (const { id } of kit.store.sessions.all()) kit.end(id)
+    kit.run({ op: 'limit-bytes', maxBytes: 1e9 })
+    kit.run({ op: 'disk-full', isFull: false })
+    kit.open('last')
+    const inStates = (...states: readonly Job['state'][]) =>
+      kit.store.queues
+        .all()
+        .flatMap(({ name, jobs }) =>
+          states.flatMap((state) => jobs.byState[state].all().map((job) => ({ queue: name, job }))),
+        )
+    for (const queue of ['q', 'r']) {
+      kit.run({ op: 'configure', queue, settings: { paused: false } })
+      kit.run({ op: 'work', queue, session: 'last', slots: 1 })
+    }
+    const open = () => inStates('waiting', 'delayed', 'running', 'blocked')
+    for (let rounds = 3 * open().length + 9; rounds > 0; rounds--) {
+      kit.pass(hourMs)
+      for (const { queue, job } of inStates('running'))
+        kit.transact([{ op: 'finish', queue, id: job.id, token: job.runs.token, outcome: 'done' }])
+    }
+    assert.deepEqual(open(), [])
+    if (kit.store.version < newestVersion) return
+    for (const queue of ['q', 'r']) kit.run({ op: 'delete-queue', queue })
+    kit.end('last')
+    kit.pass(hourMs)
+    const { queues, families, links } = kit.store.copy().rows
+    assert.deepEqual([queues, families, links, kit.store.queues.memory.bytes], [[], [], [], 0])
   }))
 
 test('no command that a leader accepts makes the store throw, or changes in a snapshot', () =>

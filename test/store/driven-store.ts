@@ -4,15 +4,9 @@ import assert from 'node:assert/strict'
 import { newestVersion, since } from '../../src/cluster-version.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import type { StoreCommand } from '../../src/store/command.ts'
-import type {
-  AddJob,
-  Condition,
-  FinishJob,
-  JobState,
-  SomeQueueSettings,
-  TransactionChange,
-} from '../../src/store/coordination-command.ts'
+import type { AddJob, Condition, FinishJob, JobState, TransactionChange } from '../../src/store/coordination-command.ts'
 import type { Job } from '../../src/store/jobs/job.ts'
+import type { SomeQueueSettings } from '../../src/store/jobs/settings.ts'
 import type { StoreResult } from '../../src/store/store.ts'
 import { encodeLines } from '../../src/store/transaction-lines.ts'
 import type { TransactionResult } from '../../src/store/transactions.ts'

@@ -1,19 +1,23 @@
 // Random commands of the store, for properties and fuzzers. They use few names and the current tokens, so that
 // most of them have an effect.
 
+import { since } from '../../src/cluster-version.ts'
 import {
+  type AddJob,
   type Condition,
   type CoordinationCommand,
   jobStates,
-  type SomeQueueSettings,
   type TransactionChange,
 } from '../../src/store/coordination-command.ts'
+import { jobVersion } from '../../src/store/jobs/job.ts'
+import type { SomeQueueSettings } from '../../src/store/jobs/settings.ts'
 import type { StoreView } from '../../src/store/store.ts'
 import type { Random } from '../random.ts'
 
 const names = ['a', 'b', 'ü\t"\n', '__proto__']
 const queues = ['q', 'q', 'q', 'r']
 const texts = ['1', '12345678901234567890', '{"a":\t"\\ud800 😀"}']
+const steps = ['a', '\n']
 const durationsMs = [1, 100, 5000]
 const settings: readonly SomeQueueSettings[] = [
   { attempts: 1, maxFailed: 1 },
@@ -23,6 +27,9 @@ const settings: readonly SomeQueueSettings[] = [
   { rate: { jobs: 2, perMs: 1000 } },
   { paused: true },
   { paused: false, rate: null, concurrency: null },
+  { fair: true, groupConcurrency: 2, keepData: 1 },
+  { groupRate: { jobs: 2, perMs: 1000 }, maxWaiting: 6 },
+  { fair: false, groupConcurrency: 1, groupRate: null, maxWaiting: null, maxBytes: 5000 },
 ]
 
 export function randomCommand(random: Random, store: StoreView): CoordinationCommand {
@@ -60,8 +67,13 @@ export function randomCommand(random: Random, store: StoreView): CoordinationCom
     configure: { queue, settings: random.pick(settings) },
     'remove-job': { queue, id },
     'retry-job': { queue, id },
-    'remove-jobs': { queue, state: random.pick(jobStates), count: 2 },
+    'remove-jobs': {
+      queue,
+      state: random.pick(jobStates.filter((state) => hasRecords(store) || state !== 'blocked')),
+      count: 2,
+    },
     'retry-jobs': { queue, count: 2 },
+    'delete-queue': { queue: random.pick([queue, 'none', 'none']) },
     'end-pauses': { queue, count: 2 },
     'free-ids': { queue, count: 1 },
     'disk-full': { isFull: random.chance(0.2) },
@@ -70,7 +82,7 @@ export function randomCommand(random: Random, store: StoreView): CoordinationCom
       name,
       timing,
       missed: random.pick(['skip', 'run-once'] as const),
-      job: random.pick([null, { queue, group: id }]),
+      job: random.pick([null, { queue, group: id }, { queue, unique: id, name: id }]),
       json: random.pick(texts),
     },
     unschedule: { name },
@@ -114,6 +126,11 @@ export function withOddValue(random: Random, text: string): string {
 
 function conditionOf(random: Random, store: StoreView): Condition {
   const name = random.pick(names)
+  if (hasRecords(store) && random.chance(0.5)) {
+    const { queue, id, job } = jobOf(random, store)
+    const [token, version] = [maybe(random, [job?.runs.token ?? 1]), maybe(random, [job ? jobVersion(job) : name])]
+    return { op: 'job', queue, id, token, version, state: maybe(random, ['running']), lacksMeta: maybe(random, names) }
+  }
   if (random.chance(0.5)) return { op: 'lock', lock: name, token: store.locks.holderOf(name)?.token ?? 1 }
   return { op: 'key', key: name, modifiedIndex: random.pick([0, store.get(name)?.modifiedIndex ?? 1]) }
 }
@@ -123,7 +140,8 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
   const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
   if (running.length > 0 && random.chance(0.4)) {
     const { id, runs } = random.pick(running)
-    const outcome = random.pick(['done', 'failed', 'released'] as const)
+    const later = hasRecords(store) ? (['snoozed', 'blocked'] as const) : []
+    const outcome = random.pick(['done', 'failed', 'released', ...later] as const)
     return {
       op: 'finish',
       id,
@@ -133,10 +151,19 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
       json,
       error: key,
       stack: maybe(random, [key]),
+      meta: metaOf(random),
+      leavesGroup: random.chance(0.5),
+      failedStep: maybe(random, steps),
       retryInMs: maybe(random, [null, 0, 100]),
     }
   }
-  if (random.chance(0.5))
+  if (hasRecords(store) && random.chance(0.15)) {
+    const { queue, id } = jobOf(random, store)
+    if (random.chance(0.3)) return { op: random.pick(['cancel-job', 'delete-job'] as const), queue, id }
+    const edits = [{ json }, { priority: 1 }, { delayMs: 0 }, { delayMs: 100 }, { retry: true }, { retry: true, json }]
+    return { op: 'update-job', queue, id, meta: metaOf(random), ...random.pick(edits) }
+  }
+  if (random.chance(0.6))
     return {
       op: 'add',
       queue,
@@ -145,6 +172,7 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
       group: maybe(random, ['g', 'h']),
       priority: maybe(random, [-1, 1]),
       delayMs: maybe(random, durationsMs),
+      ...(random.chance(0.6) && optionsOf(random, store)),
     }
   if (random.chance(0.6))
     return {
@@ -155,6 +183,42 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
       session: maybe(random, [sessionOf(random, store)]),
     }
   return random.chance(0.5) ? { op: 'delete', key } : { op: 'extend', key, ttlMs: random.pick(durationsMs) }
+}
+
+/** Earlier cluster versions ignore these. */
+function optionsOf(random: Random, store: StoreView): Partial<AddJob> {
+  const queue = random.pick(queues)
+  const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
+  const settings = maybe(random, [
+    { attempts: 1, keepMs: 0 },
+    { maxRunMs: 100, minBackoffMs: 1, keepMs: 5000 },
+  ])
+  const common = { name: maybe(random, names), settings, meta: metaOf(random) }
+  if (running.length === 0 || random.chance(0.4))
+    return {
+      ...common,
+      unique: maybe(random, ['u', 'v']),
+      replace: random.chance(0.5),
+      maxDelayMs: maybe(random, [200]),
+    }
+  const { id, runs } = random.pick(running)
+  const parent = { queue, id, token: runs.token, step: random.pick(steps), position: random.integer(3) }
+  return { ...common, id: undefined, parent }
+}
+
+function metaOf(random: Random): AddJob['meta'] {
+  return maybe(random, [[[random.pick([...names, 'step:a']), random.pick([...texts, null])]]])
+}
+
+function jobOf(random: Random, store: StoreView) {
+  const queue = random.pick(queues)
+  const all = jobStates.flatMap((state) => store.queues.get(queue)?.jobs.byState[state].all() ?? [])
+  const job = all.length === 0 ? undefined : random.pick(all)
+  return { queue, id: job?.id ?? 'none', job }
+}
+
+function hasRecords({ version }: StoreView): boolean {
+  return version >= since.jobRecords
 }
 
 function sessionOf(random: Random, { sessions }: StoreView): string {

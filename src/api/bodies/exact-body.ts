@@ -15,7 +15,7 @@ import { Refusal } from '../http/problem.ts'
 export function parseExact(
   body: Buffer,
   what: string,
-  names: readonly string[],
+  names: readonly string[] | 'all',
 ): { readonly parsed: unknown; readonly texts: readonly string[] } {
   if (!isUtf8(body)) throw new Refusal('invalid-command', `${what} is not valid UTF-8, so it is not JSON.`)
   const { outline, texts, tooDeep } = takeTexts(new JsonSource(body), names)
@@ -41,7 +41,7 @@ const [quote, comma, colon, closeBrace] = Buffer.from('",:}')
  * The body need not be valid. It is valid if the outline is, because everything from a wrong value on stays in the
  * outline. `tooDeep` describes the first value that nests too deep.
  */
-function takeTexts(source: JsonSource, names: readonly string[]) {
+function takeTexts(source: JsonSource, names: readonly string[] | 'all') {
   const { bytes } = source
   const texts: string[] = []
   let tooDeep: string | null = null
@@ -53,7 +53,7 @@ function takeTexts(source: JsonSource, names: readonly string[]) {
     const nameEnd = stringEnd(bytes, at)
     if (nameEnd < 0) break
     at = spaceEnd(bytes, nameEnd)
-    if (bytes[at] !== colon || !names.includes(source.stringAt(nameStart, nameEnd))) continue
+    if (bytes[at] !== colon || (names !== 'all' && !names.includes(source.stringAt(nameStart, nameEnd)))) continue
     const start = at + 1
     let end = valueEnd(bytes, start, maxJsonDepth)
     if (end < 0) {

@@ -14,6 +14,8 @@ export const QueueBytes = Type.Object(
     failed: Type.Integer(),
     done: Type.Integer(),
     cancelled: Type.Integer(),
+    blocked: Type.Optional(Type.Integer()),
+    keptData: Type.Optional(Type.Integer({ description: 'The data that done jobs keep beside their results' })),
     keptIds: Type.Integer(),
   },
   { description: 'Approximate memory of the jobs in each state, and of the kept ids' },

@@ -2,6 +2,7 @@
 // expected.
 
 import { Type } from 'typebox'
+import { parseSizeBytes } from '../../config/size.ts'
 import { isWellFormed } from '../../json.ts'
 import { isPlainName, limits } from '../../store/coordination-command.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -58,6 +59,20 @@ export function timeOf(name: string, text: string): number {
 
 export function timeText(unixMs: number): string {
   return new Date(Math.min(unixMs, limits.unixMs)).toISOString()
+}
+
+/** Takes `100/1m` and `100/m`. */
+export function rateOf(name: string, text: string): { readonly jobs: number; readonly perMs: number } {
+  const [, digits, period = ''] = /^(\d{1,9}) ?\/ ?(.+)$/.exec(text.trim()) ?? []
+  const jobs = Number(digits)
+  if (jobs >= 1 && jobs <= limits.rate) return { jobs, perMs: durationOf(name, period.replace(/^(?=\D)/, '1'), 1) }
+  throw wrong(name, text, `give 1 to ${limits.rate} jobs and a period, such as 100/1m`)
+}
+
+export function sizeOf(name: string, text: string): number {
+  const sizeBytes = parseSizeBytes(text.trim().replace(/(?<=\d) /, '')) ?? 0
+  if (sizeBytes >= 1 && Number.isSafeInteger(sizeBytes)) return sizeBytes
+  throw wrong(name, text, 'give a whole number of bytes, KiB, MiB or GiB, such as 200MiB')
 }
 
 export function integerOf(name: string, text: string, least: number, most: number): number {

@@ -119,7 +119,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       params,
       headers: proposalHeaders,
       answers: { 200: json('The job waits', Counted) },
-      problems: [...changeProblems, 'job-not-found', 'job-not-failed'],
+      problems: [...changeProblems, 'job-not-found', 'job-not-failed', 'unique-in-use'],
     },
     (request) => changeStore(context, request, { op: 'retry-job', ...jobOf(request) }),
   )
@@ -220,7 +220,8 @@ function* listJobs(
     throw new Refusal('invalid-parameter', `\`after\` is ${quoted(after)}: give \`next\` of the previous page.`)
   let from: JobPlace = { atMs: Number(atMs), sequence: Number(sequence) + 1 }
   for (const each of jobStates.slice(first)) {
-    if (each === (only ?? each)) yield* store.queues.get(queue)?.jobs.byState[each].from(from) ?? []
+    const jobs = each === (only ?? each) ? store.queues.get(queue)?.jobs : undefined
+    for (const job of jobs?.byState[each].from(from) ?? []) if (!jobs?.isDeleted(job)) yield job
     from = { atMs: 0, sequence: 0 }
   }
 }

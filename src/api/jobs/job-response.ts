@@ -2,40 +2,56 @@
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/coordination-command.ts'
-import { hasEnded, type Job } from '../../store/jobs/job.ts'
+import { type Attempt, addedMsOf, hasEnded, type Job, jobVersion, outcomes } from '../../store/jobs/job.ts'
+import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { timeText } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { orNull } from '../http/schemas.ts'
 import { SessionResponse, sessionResponse } from '../sessions/session-response.ts'
+import { ownSettingFields, showOwnSettings } from '../store/job-changes.ts'
+import { MetaResponse, metaJson, ParentResponse, parentResponse } from './job-parts.ts'
 
 export const State = Type.Enum([...jobStates], {
-  description: 'A delayed job is not due yet. A failed one has no attempt left',
+  description: 'A delayed job is not due yet. A blocked one waits for its children. A failed one has no attempt left',
 })
 
 export const JobResponse = Type.Object(
   {
     queue: Type.String(),
     id: Type.String(),
+    name: orNull(Type.String()),
     state: State,
     at: Type.String({ format: 'date-time', description: 'When it got its state. While it is delayed: when it is due' }),
+    addedAt: orNull(Type.String({ format: 'date-time' }), 'Null for some jobs that an earlier release has added'),
+    version: Type.String({ description: 'Changes with the job. A condition of a transaction can test it' }),
     group: orNull(Type.String()),
     priority: Type.Integer(),
-    attempts: Type.Integer({ description: 'Started attempts, without those that were released' }),
-    waitsFor: orNull(Type.String(), 'Id of the earlier job of its group that must end first'),
+    unique: orNull(Type.String()),
+    settings: Type.Optional(
+      Type.Object(ownSettingFields, { description: 'Those that replace the settings of its queue' }),
+    ),
+    parent: Type.Optional(ParentResponse),
+    openChildren: Type.Optional(Type.Integer({ description: 'For a parent: its children that have not ended' })),
+    attempts: Type.Integer({ description: 'Started attempts, without those that were released, snoozed or blocked' }),
+    waitsFor: orNull(Type.String(), 'Id of the job that must end first: of its group, or with its unique key'),
     worker: orNull(SessionResponse, 'While it runs'),
     error: orNull(Type.String(), 'Why the last failed attempt has failed; null when the job is done'),
     history: Type.Array(
       Type.Object({
-        outcome: Type.Enum(['done', 'failed', 'released', 'lost', 'timed-out', 'cancelled']),
+        outcome: Type.Enum([...outcomes]),
         error: orNull(Type.String()),
         stack: Type.Optional(Type.String()),
+        worker: Type.Optional(Type.String({ description: 'The label of its session' })),
+        startedAt: Type.Optional(Type.String({ format: 'date-time' })),
         endedAt: Type.String({ format: 'date-time' }),
       }),
       { description: 'The last 10 attempts that have ended, oldest first' },
     ),
-    data: Type.Optional(Type.Unknown({ description: 'Until the job is done or cancelled' })),
+    progress: Type.Optional(Type.Unknown({ description: 'The entry `progress` of its meta' })),
+    meta: Type.Optional(MetaResponse),
+    data: Type.Optional(Type.Unknown({ description: 'Missing when it is cancelled, or done and beyond `keepData`' })),
     result: Type.Optional(Type.Unknown({ description: 'When the job is done' })),
   },
   { $id: 'Job' },
@@ -55,31 +71,67 @@ export function jobNotFound(store: StoreView, queue: string, id: string): Refusa
 
 const causes: Readonly<Record<string, string>> = {
   lost: 'The worker died, or lost its connection to the cluster',
-  'timed-out': 'The attempt took longer than maxRun of the queue',
+  'timed-out': 'The attempt took longer than maxRun',
 }
 
-export function jobJson(store: StoreView, queue: string, job: Job): string {
-  const { id, state, atMs, group, priority, runs, json } = job
-  const first = group === null || hasEnded(job) ? job : store.queues.get(queue)?.jobs.firstOf(group)
+/** Why its last failed attempt has failed. Null when the job is done. */
+export function errorOf({ state, runs }: Job): string | null {
+  return state === 'done' ? null : (runs.history.map(causeOf).findLast((error) => error !== null) ?? null)
+}
+
+function causeOf({ outcome, error }: Attempt): string | null {
+  return error ?? causes[outcome] ?? null
+}
+
+/** The job that must end before this one can start. */
+function predecessorOf({ jobs, settings }: Queue, job: Job): Job | undefined {
+  const { unique, isAway } = job.details
+  if (hasEnded(job)) return undefined
+  if (isAway) return unique === undefined ? undefined : jobs.uniqueKeys.holderOf(unique)
+  return job.group === null || settings.groupConcurrency > 1 ? undefined : jobs.groups.firstOf(job.group)
+}
+
+export function jobJson(store: StoreView, queueName: string, job: Job): string {
+  const { id, state, atMs, group, priority, runs, json, details } = job
+  const { name = null, unique = null, settings, parent, meta } = details
+  const queue = store.queues.get(queueName)
+  const first = queue && predecessorOf(queue, job)
   const session = runs.session === null ? undefined : store.sessions.get(runs.session)
-  const history = runs.history.map(({ outcome, error, stack, endedMs }) => ({
-    outcome,
-    error: error ?? causes[outcome] ?? null,
-    ...(stack !== undefined && { stack }),
-    endedAt: timeText(endedMs),
+  const addedMs = addedMsOf(job)
+  const history = runs.history.map((attempt) => ({
+    outcome: attempt.outcome,
+    error: causeOf(attempt),
+    ...(attempt.stack !== undefined && { stack: attempt.stack }),
+    ...(attempt.label !== undefined && { worker: attempt.label }),
+    ...(attempt.startedMs !== undefined && { startedAt: timeText(attempt.startedMs) }),
+    endedAt: timeText(attempt.endedMs),
   }))
   const head = JSON.stringify({
-    queue,
+    queue: queueName,
     id,
+    name,
     state,
     at: timeText(atMs),
+    addedAt: addedMs === null ? null : timeText(addedMs),
+    version: jobVersion(job),
     group,
     priority,
+    unique,
+    ...(settings && { settings: showOwnSettings(settings) }),
+    ...(parent && { parent: parentResponse(parent) }),
+    ...(details.family !== undefined && { openChildren: store.queues.families.openIn(details.family) }),
     attempts: runs.attempts,
     waitsFor: first === undefined || first.id === id ? null : first.id,
     worker: session === undefined ? null : sessionResponse(session),
-    error: state === 'done' ? null : (history.findLast(({ error }) => error !== null)?.error ?? null),
+    error: errorOf(job),
     history,
   } satisfies JobResponse)
-  return state === 'cancelled' ? head : `${head.slice(0, -1)},"${state === 'done' ? 'result' : 'data'}":${json}}`
+  const texts = {
+    progress: meta?.entries.get('progress'),
+    meta: meta === null ? undefined : metaJson(meta),
+    data: state === 'done' ? queue?.jobs.keptData.of(job) : state === 'cancelled' ? undefined : json,
+    result: state === 'done' ? json : undefined,
+  }
+  const fields = Object.entries(texts).map(([field, text]) => (text === undefined ? '' : `,"${field}":${text}`))
+  return `${head.slice(0, -1)}${fields.join('')}}`
 }

@@ -16,9 +16,10 @@ import { refuseConditions, timeoutMsOf } from '../http/parameters.ts'
 import { ProblemResponse, Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { CommittedResponse, closed, Timeout, WaitQuery } from '../http/schemas.ts'
+import { CommittedResponse, closed, flag, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { SessionStream, streamAnswer, streamFields, streamProblems } from '../sessions/session-stream.ts'
+import { additionOf, finishFields, finishOf, jobFields } from '../store/job-changes.ts'
 import {
   answerLines,
   changeProblems,
@@ -30,13 +31,14 @@ import {
   transactMany,
   transactOne,
 } from '../store/store-calls.ts'
-import { additionOf, finishFields, finishOf, jobFields } from '../store/transaction-body.ts'
 import { JobResponse, jobJson, jobNotFound, queueParams } from './job-response.ts'
 
 const AddQuery = Type.Object(
   {
     ...jobFields,
     priority: Type.Optional(Type.String({ description: 'A whole number. Higher ones start first; 0 by default' })),
+    attempts: Type.Optional(Type.String({ description: 'Attempts of this job' })),
+    replace: flag('With `unique`: the job that has not started gets this data and this due time'),
     wait: Type.Optional(
       Type.Enum(['finished'], {
         description: 'Answer with the job when it has ended, or with 202 after `timeout`, which is 60s by default here',
@@ -50,7 +52,7 @@ const AddQuery = Type.Object(
 export const AddedJob = Type.Object(
   {
     id: Type.String(),
-    existed: Type.Boolean({ description: 'The id was in use, so nothing was added' }),
+    existed: Type.Boolean({ description: 'The id or the unique key had a job already, so nothing was added' }),
     duplicate: CommittedResponse.properties.duplicate,
   },
   { $id: 'AddedJob' },
@@ -86,6 +88,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
       problems: [
         ...changeProblems,
         'store-full',
+        'queue-full',
         'too-many-queues',
         'batch-too-large',
         'too-many-streams',
@@ -93,11 +96,13 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
       ],
     },
     async (request, reply) => {
-      const { priority, wait, timeout, ...given } = request.query
-      const options =
-        priority === undefined
-          ? given
-          : { ...given, priority: integerOf('priority', priority, -limits.count, limits.count) }
+      const { priority, attempts, replace, wait, timeout, ...given } = request.query
+      const options = {
+        ...given,
+        ...(priority !== undefined && { priority: integerOf('priority', priority, -limits.count, limits.count) }),
+        ...(attempts !== undefined && { attempts: integerOf('attempts', attempts, 1, limits.count) }),
+        replace: replace === 'true',
+      }
       const job = additionOf(request.params.queue, 'null', options)
       const adding = (data: Buffer) => ({ changes: [{ ...job, json: onOneLine(data.toString()) }] })
       const type = bodyTypeOf(request.headers)
@@ -199,7 +204,14 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
           Type.Object({ results: Type.Array(Type.Union([Type.Object({ id: Type.String() }), ProblemResponse])) }),
         ),
       },
-      problems: [...changeProblems, 'job-passed-on', 'job-ambiguous', 'store-full', 'batch-too-large'],
+      problems: [
+        ...changeProblems,
+        'job-passed-on',
+        'job-ambiguous',
+        'store-full',
+        'meta-too-large',
+        'batch-too-large',
+      ],
     },
     async (request, reply) => {
       const finishes =
@@ -241,7 +253,7 @@ function readOnlyFinish(body: Buffer): FinishJob {
 }
 
 function readFinish(text: Buffer, what: string): FinishJob {
-  const { parsed, texts } = parseExact(text, what, ['result'])
+  const { parsed, texts } = parseExact(text, what, ['result', 'meta'])
   const finish = checked(Finish, parsed, what)
   return finishOf(finish.id, finish, texts, what)
 }

@@ -7,6 +7,7 @@ import { since } from '../../cluster-version.ts'
 import { nextDueMs, timingProblem } from '../../node/time/calendar.ts'
 import { ambiguityOf, hasShortStep } from '../../node/time/cron-dialects.ts'
 import type { Timing } from '../../store/coordination-command.ts'
+import { hasLaterFields } from '../../store/coordination-command.ts'
 import type { Schedule } from '../../store/schedules.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
@@ -18,6 +19,7 @@ import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Existed, orNull, Page, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { additionOf, showOwnSettings, targetFields } from '../store/job-changes.ts'
 import {
   changeProblems,
   changeStore,
@@ -29,10 +31,9 @@ import {
   readStore,
   requireCoordination,
 } from '../store/store-calls.ts'
-import { additionOf, jobFields } from '../store/transaction-body.ts'
 
 const ScheduledJob = Type.Object(
-  { queue: Type.String(), data: Type.Optional(Type.Unknown()), group: jobFields.group, priority: jobFields.priority },
+  { queue: Type.String(), data: Type.Optional(Type.Unknown()), ...targetFields },
   { ...closed, description: 'The job to add. Its id is NAME@DUE, with the due time in Unix ms' },
 )
 
@@ -106,6 +107,8 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const target = targetOf(wanted, texts)
       await requireClear(context, request, name, timing)
       if (hasShortStep(timing)) await requireCoordination(context, request, since.cronSteps)
+      if (target.job !== null && hasLaterFields({ op: 'add', ...target.job, json: target.json }))
+        await requireCoordination(context, request, since.jobRecords)
       const { existed } = await changeStore(context, request, { op: 'schedule', name, timing, missed, ...target })
       const schedule = context.node.store.schedules.get(name)
       return { name, existed, next: schedule === undefined ? null : nextOf(schedule) }
@@ -210,8 +213,12 @@ function targetOf({ command, job }: ScheduleRequest, texts: readonly string[]): 
   if ((command === undefined) === (job === undefined))
     throw new Refusal('invalid-command', 'A schedule needs exactly one of `command` and `job`.')
   if (job === undefined) return { job: null, json: texts[command as number] as string }
-  const { queue, group, priority, json } = additionOf(job.queue, texts[job.data as number] ?? 'null', job)
-  return { job: { queue, group, priority }, json }
+  const { queue, group, priority, name, unique, settings, json } = additionOf(
+    job.queue,
+    texts[job.data as number] ?? 'null',
+    job,
+  )
+  return { job: { queue, group, priority, name, unique, settings }, json }
 }
 
 function nextOf(schedule: Schedule): string | null {
@@ -228,7 +235,8 @@ function scheduleJson(schedule: Schedule): string {
     last: lastMs === null ? null : timeText(lastMs),
     next: nextOf(schedule),
   })
-  const target = job === null ? `"command":${json}` : `"job":${JSON.stringify(job).slice(0, -1)},"data":${json}}`
+  const shown = job && { ...job, settings: undefined, ...(job.settings && showOwnSettings(job.settings)) }
+  const target = shown === null ? `"command":${json}` : `"job":${JSON.stringify(shown).slice(0, -1)},"data":${json}}`
   return `${head.slice(0, -1)},${target}}`
 }
 

@@ -9,15 +9,17 @@ import { type Static, Type } from 'typebox'
 import { isLoopback } from '../../config/address.ts'
 import { stringJson } from '../../json.ts'
 import type { SessionEvent, SessionListener } from '../../node/contract.ts'
+import type { Details } from '../../store/jobs/job.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { addRaftHeaders } from '../http/answer.ts'
 import { eventHeaders, eventText, opening, portionBytes } from '../http/event-stream.ts'
-import { nameOf } from '../http/fields.ts'
+import { nameOf, timeText } from '../http/fields.ts'
 import { listPieces } from '../http/long-list.ts'
 import { beginCall } from '../http/min-index.ts'
 import type { Code } from '../http/problem.ts'
 import { eventStream } from '../http/route.ts'
 import { flag, orNull, Timeout } from '../http/schemas.ts'
+import { MetaResponse, metaJson, ParentResponse, parentResponse } from '../jobs/job-parts.ts'
 import type { ApiContext } from '../options.ts'
 import { changeProblems, refusalOf, requireCoordination } from '../store/store-calls.ts'
 import { SessionBacklog } from './session-backlog.ts'
@@ -59,6 +61,10 @@ export const SessionEvents = Type.Object({
     ...attempt,
     attempt: Type.Integer({ description: 'From 1' }),
     group: orNull(Type.String()),
+    name: Type.Optional(Type.String()),
+    addedAt: Type.Optional(Type.String({ format: 'date-time', description: 'Only for a job with a name' })),
+    parent: Type.Optional(ParentResponse),
+    meta: Type.Optional(MetaResponse),
     data: Type.Unknown(),
   }),
   cancelled: Type.Object({ ...attempt, reason: Type.Enum(['cancelled', 'timed-out']) }),
@@ -248,6 +254,12 @@ function* piecesOf(event: SessionEvent): Generator<string, void, undefined> {
 function dataOf(event: SessionEvent): string {
   if (event.type === 'alive') return `{"untilMs":${Math.floor(event.untilMs + clockOffsetMs)}}`
   if (event.type !== 'job') return JSON.stringify({ ...event, type: undefined })
-  const { queue, id, token, attempt, group, dataJson } = event
-  return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)},"data":${dataJson}}`
+  const { queue, id, token, attempt, group, dataJson, details, addedMs } = event
+  return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)}${detailsText(details, addedMs)},"data":${dataJson}}`
+}
+
+function detailsText({ name, parent, meta }: Details, addedMs: number | null): string {
+  let text = name === undefined ? '' : `,"name":${stringJson(name)},"addedAt":"${timeText(addedMs ?? 0)}"`
+  if (parent !== undefined) text += `,"parent":${JSON.stringify(parentResponse(parent))}`
+  return meta === null ? text : `${text},"meta":${metaJson(meta)}`
 }

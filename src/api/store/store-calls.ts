@@ -9,9 +9,13 @@ import type { AppliedCommand, CommittedCommand } from '../../node/contract.ts'
 import { encodeStoreCommand } from '../../store/command.ts'
 import {
   type CoordinationCommand,
+  hasLaterFields,
   limits,
+  needsJobRecords,
   type RefusalCode,
   type Transaction,
+  type TransactionChange,
+  versionOf,
 } from '../../store/coordination-command.ts'
 import type { StoreResult, StoreView } from '../../store/store.ts'
 import { encodeLines } from '../../store/transaction-lines.ts'
@@ -156,7 +160,7 @@ export async function changeStore(
   command: CoordinationCommand,
 ): Promise<{ readonly existed?: boolean; readonly count?: number }> {
   refuseConditions(request.headers)
-  await requireCoordination(context, request)
+  await requireCoordination(context, request, needsJobRecords(command) ? since.jobRecords : versionOf(command))
   const applied = await writeStore(context, request, withinLimit(encodeStoreCommand(command)))
   const result = applied.result as StoreResult
   if (!result.ok) throw refusalOf(result.code as RefusalCode, applied)
@@ -173,7 +177,7 @@ export async function transactOne(
   request: FastifyRequest,
   transaction: Transaction,
 ): Promise<Transacted> {
-  await requireCoordination(context, request)
+  await requireCoordination(context, request, versionFor(context, [transaction]))
   const { key } = proposalHeadersOf(request.headers)
   const applied = await writeStore(context, request, transactionsPayload(context, key, [transaction]))
   return { applied, result: resultsOf(applied, 1)[0] as TransactionResult }
@@ -188,7 +192,7 @@ export async function transactMany(
   const { node, bodies } = context
   const { key, traceparent } = proposalHeadersOf(request.headers, maxBatchKeyLength)
   refuseConditions(request.headers)
-  await requireCoordination(context, request)
+  await requireCoordination(context, request, versionFor(context, transactions))
   const lists = intoEntries(transactions)
   const commands = lists.map((list, at) => {
     const ownKey = key && `${key}/${at + 1}`
@@ -205,6 +209,21 @@ export async function transactMany(
   return all
 }
 
+/** A cluster that has the newest version needs no look at the transactions. */
+function versionFor({ node }: ApiContext, list: readonly Transaction[]): number {
+  if (node.store.version >= since.jobRecords) return since.jobRecords
+  const isLater =
+    needsJobRecords({ op: 'transactions', list }) || list.some(({ changes }) => changes.some(hasLaterFields))
+  return isLater ? since.jobRecords : since.coordination
+}
+
+function lengthOf(change: TransactionChange): number {
+  const patch = 'meta' in change ? change.meta : undefined
+  const metaLength = patch?.reduce((sum, [name, json]) => sum + name.length + (json?.length ?? 0), 0) ?? 0
+  const stackLength = change.op === 'finish' ? (change.stack?.length ?? 0) : 0
+  return ('json' in change ? (change.json?.length ?? 0) : 0) + metaLength + stackLength
+}
+
 /** A repeated request must give the same entries on every node and in every release. So this is not a setting. */
 const entryLength = 256 * 1024
 
@@ -218,7 +237,7 @@ function intoEntries(transactions: readonly Transaction[]): readonly (readonly T
   for (const transaction of transactions) {
     const { conditions = [], changes } = transaction
     const subjects = subjectsOf(transaction)
-    const ownLength = changes.reduce((sum, change) => sum + ('json' in change ? (change.json?.length ?? 0) : 0), 0)
+    const ownLength = changes.reduce((sum, change) => sum + lengthOf(change), 0)
     const ownCount = Math.max(changes.length, conditions.length, 1)
     const isFull = length + ownLength > entryLength || count + ownCount > limits.transactionsPerEntry
     if (list.length === 0 || isFull || subjects.some((subject) => changed.has(subject))) {
@@ -284,6 +303,12 @@ const reasons: Readonly<Record<RefusalCode, string>> = {
   'key-not-found': 'the key to extend does not exist: it may have expired, so set it again',
   'job-not-found': 'the queue has no job with this id',
   'job-not-failed': 'the job has not failed, and only failed jobs can be tried again',
+  'job-not-waiting': 'the job is neither waiting nor delayed, so it has no due time',
+  'job-running': 'the job is running with its present data: cancel it, or wait for the end of the attempt',
+  'job-ended': 'the job is done or cancelled: add a new one',
+  'queue-full': 'the queue would exceed its maxWaiting or maxBytes: add the job later, or raise the limit',
+  'meta-too-large': `the meta of the job would exceed ${limits.metaEntries} entries or ${limits.metaBytes >> 20} MiB: keep large results elsewhere`,
+  'unique-in-use': 'another job has the unique key of this one: let that job end first, or cancel it',
   'job-passed-on': 'no running job has this id and token. It was passed on, cancelled or finished: drop the result',
   'job-finished': 'this attempt of the job is finished already',
   'job-ambiguous': 'jobs of several queues have this id and token: name the `queue`',

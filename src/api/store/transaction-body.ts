@@ -1,25 +1,30 @@
-// Reads the text of a transaction into the changes that the store takes. The routes of keys and jobs build their
-// changes here, too.
+// Reads the text of a transaction into the changes that the store takes. job-changes.ts has those of jobs.
 
 import { type Static, Type } from 'typebox'
 import { isJson } from '../../json/scanner.ts'
 import { maxJsonDepth } from '../../json.ts'
 import { keyProblem } from '../../store/command.ts'
-import {
-  type AddJob,
-  type Condition,
-  type FinishJob,
-  limits,
-  type Transaction,
-  type TransactionChange,
-} from '../../store/coordination-command.ts'
+import { type Condition, limits, type Transaction, type TransactionChange } from '../../store/coordination-command.ts'
 import { checked, onOneLine, parseExact, quoted } from '../bodies/exact-body.ts'
-import { Duration, durationOf, nameOf, queueNameOf, Time, timeOf } from '../http/fields.ts'
+import { Duration, durationOf, nameOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { closed } from '../http/schemas.ts'
+import {
+  AddChange,
+  additionOf,
+  CancelChange,
+  DeleteJobChange,
+  FinishChange,
+  finishOf,
+  Index,
+  JobCheck,
+  jobConditionOf,
+  jobNameOf,
+  UpdateChange,
+  updateOf,
+} from './job-changes.ts'
 import { subjectsOf } from './store-calls.ts'
 
-const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const KeyCondition = Type.Object(
   { key: Type.String(), modifiedIndex: Index },
   { ...closed, description: 'The key has this version. 0: it does not exist' },
@@ -34,51 +39,12 @@ export const lifetimeFields = {
   session: Type.Optional(Type.String({ description: 'The key expires when the session with this id ends' })),
 }
 
-export const jobFields = {
-  id: Type.Optional(
-    Type.String({ description: 'While a job with this id exists, and for 24 hours after its end, nothing is added' }),
-  ),
-  delay: Type.Optional(Duration('The job starts after this time')),
-  at: Type.Optional(Time('The job starts at this time')),
-  group: Type.Optional(Type.String({ description: 'Jobs of one group run one at a time, in the order of adding' })),
-  priority: Type.Optional(
-    Type.Integer({
-      minimum: -limits.count,
-      maximum: limits.count,
-      description: 'Higher ones start first; 0 by default',
-    }),
-  ),
-}
-
-export const finishFields = {
-  token: Index,
-  queue: Type.Optional(
-    Type.String({ description: 'Needed only when jobs of several queues have the same id and token' }),
-  ),
-  result: Type.Optional(
-    Type.Unknown({ description: 'The job is done. Without `result`, `error` and `release`, the result is null' }),
-  ),
-  error: Type.Optional(
-    Type.String({ description: `The attempt has failed. The first ${limits.errorLength} characters are kept` }),
-  ),
-  stack: Type.Optional(
-    Type.String({ description: `With \`error\`: its stack. The first ${limits.stackLength} characters are kept` }),
-  ),
-  retryIn: Type.Optional(Duration('With `error`: the pause before the next attempt, or `never`')),
-  release: Type.Optional(Type.Literal(true, { description: 'Gives the job back. This does not count as an attempt' })),
-}
-
 const SetChange = Type.Object({ set: Type.String(), value: Type.Unknown(), ...lifetimeFields }, closed)
 const DeleteChange = Type.Object({ delete: Type.String() }, closed)
 const ExtendChange = Type.Object(
   { extend: Type.String(), ttl: Duration('The key lives for at least this time from now on, without a new version') },
   closed,
 )
-const AddChange = Type.Object(
-  { addJob: Type.String({ description: 'The queue' }), data: Type.Unknown(), ...jobFields },
-  closed,
-)
-const FinishChange = Type.Object({ finishJob: Type.String({ description: 'The id' }), ...finishFields }, closed)
 
 const most = { maxItems: limits.changes }
 const Outline = Type.Object(
@@ -88,14 +54,26 @@ const Outline = Type.Object(
 
 export const TransactionRequest = Type.Object(
   {
-    if: Type.Optional(Type.Array(Type.Union([KeyCondition, LockCondition]), most)),
-    then: Type.Array(Type.Union([SetChange, DeleteChange, ExtendChange, AddChange, FinishChange]), most),
+    if: Type.Optional(Type.Array(Type.Union([KeyCondition, LockCondition, JobCheck]), most)),
+    then: Type.Array(
+      Type.Union([
+        SetChange,
+        DeleteChange,
+        ExtendChange,
+        AddChange,
+        FinishChange,
+        UpdateChange,
+        CancelChange,
+        DeleteJobChange,
+      ]),
+      most,
+    ),
   },
   { ...closed, $id: 'Transaction' },
 )
 export type TransactionRequest = Static<typeof TransactionRequest>
 
-const exactFields = ['value', 'data', 'result']
+const exactFields = ['value', 'data', 'result', 'meta']
 
 /** How the client library begins a change without options. The JSON of the user follows, if there is any. */
 const usualChanges = [
@@ -130,7 +108,7 @@ export function transactionOf(body: Buffer, what: string): Transaction {
   const outline = checked(Outline, parsed, what)
   const conditions = outline.if?.map((one, at) => conditionOf(one, `${what}: condition ${at + 1}`))
   const changes = outline.then.map((one, at) => changeOf(one, texts, `${what}: change ${at + 1}`))
-  const twice = changes.length > 1 && subjectsOf({ changes }).find((subject, at, all) => all.indexOf(subject) < at)
+  const twice = changes.length > 1 && changedTwice(changes)
   if (twice)
     throw new Refusal(
       'invalid-command',
@@ -139,7 +117,19 @@ export function transactionOf(body: Buffer, what: string): Transaction {
   return { conditions, changes }
 }
 
+/** An add with the id of the finished job is no second change, because it adds nothing. */
+function changedTwice(changes: readonly TransactionChange[]): string | undefined {
+  const edits = changes.filter((change): change is Extract<TransactionChange, { op: `${string}-job` }> =>
+    change.op.endsWith('-job'),
+  )
+  const finished = edits.find(({ queue, id }) =>
+    changes.some((other) => other.op === 'finish' && other.id === id && (other.queue ?? queue) === queue),
+  )
+  return finished ? `job ${finished.id}` : subjectsOf({ changes }).find((subject, at, all) => all.indexOf(subject) < at)
+}
+
 function conditionOf(value: unknown, what: string): Condition {
+  if ('job' in Object(value)) return jobConditionOf(value, what)
   if ('lock' in Object(value)) {
     const { lock, fencingToken } = checked(LockCondition, value, what)
     return { op: 'lock', lock: nameOf('lock', lock), token: fencingToken }
@@ -156,11 +146,20 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
   }
   if ('addJob' in fields) {
     const change = checked(AddChange, value, what)
-    return additionOf(change.addJob, texts[change.data as number] as string, change)
+    return additionOf(change.addJob, texts[change.data as number] as string, change, texts)
   }
   if ('finishJob' in fields) {
     const change = checked(FinishChange, value, what)
     return finishOf(change.finishJob, change, texts, what)
+  }
+  if ('updateJob' in fields) return updateOf(value, texts, what)
+  if ('cancelJob' in fields) {
+    const { queue, cancelJob } = checked(CancelChange, value, what)
+    return { op: 'cancel-job', ...jobNameOf(queue, cancelJob) }
+  }
+  if ('deleteJob' in fields) {
+    const { queue, deleteJob } = checked(DeleteJobChange, value, what)
+    return { op: 'delete-job', ...jobNameOf(queue, deleteJob) }
   }
   if ('delete' in fields) return { op: 'delete', key: keyOf(checked(DeleteChange, value, what).delete, what) }
   if (!('extend' in fields)) {
@@ -168,7 +167,7 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
     const found = first === undefined ? '' : `: it begins with ${quoted(first)}`
     throw new Refusal(
       'invalid-command',
-      `${what} has none of the fields set, delete, extend, addJob and finishJob${found}.`,
+      `${what} has none of the fields set, delete, extend, addJob, finishJob, updateJob, cancelJob and deleteJob${found}.`,
     )
   }
   const { extend, ttl } = checked(ExtendChange, value, what)
@@ -187,59 +186,6 @@ export function setOf(
     ttlMs: ttl === undefined ? undefined : durationOf('ttl', ttl, 1),
     session: session === undefined ? undefined : nameOf('session', session),
   }
-}
-
-export function additionOf(
-  queue: string,
-  json: string,
-  options: Omit<Static<typeof AddChange>, 'addJob' | 'data'>,
-): AddJob {
-  const { id, delay, at, group, priority } = options
-  if (delay !== undefined && at !== undefined)
-    throw new Refusal('invalid-parameter', '`delay` and `at` exclude each other: give one of them.')
-  // HTTP clients drop these from a path, so a retry of this job would retry all jobs.
-  if (id === '.' || id === '..')
-    throw new Refusal('invalid-parameter', `\`id\` is "${id}", which a path cannot hold: choose another id.`)
-  return {
-    op: 'add',
-    queue: queueNameOf(queue),
-    json,
-    id: id === undefined ? undefined : nameOf('id', id),
-    delayMs: delay === undefined ? undefined : durationOf('delay', delay),
-    atMs: at === undefined ? undefined : timeOf('at', at),
-    group: group === undefined ? undefined : nameOf('group', group),
-    priority,
-  }
-}
-
-export function finishOf(
-  id: string,
-  fields: Omit<Static<typeof FinishChange>, 'finishJob'>,
-  texts: readonly string[],
-  what: string,
-): FinishJob {
-  const { token, queue, result, error, stack, retryIn, release } = fields
-  if ([result, error, release].filter((one) => one !== undefined).length > 1)
-    throw new Refusal('invalid-command', `${what} has more than one of result, error and release: give one of them.`)
-  if ((retryIn ?? stack) !== undefined && error === undefined) {
-    const field = retryIn === undefined ? 'stack' : 'retryIn'
-    throw new Refusal('invalid-command', `${what} has \`${field}\` without \`error\`: say what went wrong.`)
-  }
-  return {
-    op: 'finish',
-    id: nameOf('id', id),
-    token,
-    queue: queue === undefined ? undefined : queueNameOf(queue),
-    outcome: release ? 'released' : error === undefined ? 'done' : 'failed',
-    json: result === undefined ? undefined : texts[result as number],
-    error: shortened(error, limits.errorLength),
-    stack: shortened(stack, limits.stackLength),
-    retryInMs: retryIn === undefined ? undefined : retryIn === 'never' ? null : durationOf('retryIn', retryIn),
-  }
-}
-
-function shortened(text: string | undefined, maxLength: number): string | undefined {
-  return text?.slice(0, maxLength).replace(/\p{Surrogate}/gu, '\uFFFD')
 }
 
 function keyOf(key: string, what: string): string {

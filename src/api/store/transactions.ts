@@ -27,8 +27,8 @@ import { TransactionRequest, transactionOf } from './transaction-body.ts'
 const ChangeResponse = Type.Object({
   createdIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
   modifiedIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
-  id: Type.Optional(Type.String({ description: 'For addJob and finishJob' })),
-  existed: Type.Optional(Type.Boolean({ description: 'For delete and addJob' })),
+  id: Type.Optional(Type.String({ description: 'For the changes of jobs' })),
+  existed: Type.Optional(Type.Boolean({ description: 'For delete, addJob, cancelJob and deleteJob' })),
 })
 
 export const TransactionResponse = Type.Object(
@@ -72,6 +72,14 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
         'job-passed-on',
         'job-finished',
         'job-ambiguous',
+        'job-not-found',
+        'job-not-failed',
+        'job-not-waiting',
+        'job-running',
+        'job-ended',
+        'queue-full',
+        'meta-too-large',
+        'unique-in-use',
       ],
     },
     async (request, reply) => {

@@ -1,7 +1,7 @@
 // The commands that show queues and jobs, and repair them.
 
 import type { JobResponse } from '../../api/jobs/job-response.ts'
-import type { QueueResponse, QueueSettingsRequest } from '../../api/jobs/queues.ts'
+import type { QueueResponse } from '../../api/jobs/queues.ts'
 import type { Client } from '../../client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
@@ -10,6 +10,7 @@ import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
+import { flagOf, givenSettings } from './queue-settings.ts'
 import { size } from './status-screen.ts'
 import { fieldLines, table } from './table.ts'
 
@@ -23,8 +24,7 @@ interface StateOptions extends TimeoutOption {
   readonly state?: JobState
 }
 
-interface QueueOptions extends TimeoutOption, Omit<QueueSettingsRequest, 'concurrency' | 'paused'> {
-  readonly concurrency?: number | 'none'
+interface QueueOptions extends TimeoutOption {
   readonly pause?: true
   readonly resume?: true
 }
@@ -45,21 +45,12 @@ export async function* listQueues(client: Client, { timeout }: TimeoutOption): A
 
 /** Changes the settings that the options name, and shows the queue. */
 export async function showQueue(client: Client, name: string, options: QueueOptions): Promise<Printed> {
-  const { attempts, minBackoff, maxBackoff, maxRun, keepResults, maxResults, maxFailed, concurrency, rate } = options
-  const changes = given({
-    ...{ attempts, minBackoff, maxBackoff, maxRun, keepResults, maxResults, maxFailed },
-    concurrency: concurrency === 'none' ? null : concurrency,
-    rate: rate === 'none' ? null : rate,
-    paused: options.resume ? false : options.pause,
-  })
+  const changes = given({ ...givenSettings(options), paused: options.resume ? false : options.pause })
   const call = { timeoutMs: options.timeout }
   const queue = client.queue(name)
   const info = Object.keys(changes).length === 0 ? await queue.info(call) : await queue.configure(changes, call)
   const { paused: _, ...settings } = info.settings
-  const flags = Object.entries(settings).map(([setting, value]) => [
-    `--${setting.replace(/[A-Z]/g, '-$&').toLowerCase()}`,
-    value ?? 'none',
-  ])
+  const flags = Object.entries(settings).map(([setting, value]) => [flagOf(setting), value ?? 'none'])
   const summary = fieldLines({
     Queue: `${name}, ${stateOf(info)}`,
     Jobs: jobStates.map((state) => `${info[state]} ${state}`).join(', '),

@@ -1,7 +1,8 @@
 // The calls for one queue of jobs.
 
 import type { JobResponse } from '../../api/jobs/job-response.ts'
-import type { QueueResponse, QueueSettingsRequest } from '../../api/jobs/queues.ts'
+import type { QueueSettingsRequest } from '../../api/jobs/queue-settings.ts'
+import type { QueueResponse } from '../../api/jobs/queues.ts'
 import type { Caller, CallOptions, OnceOptions } from '../calls/caller.ts'
 import { itemsOf, type PageOptions, paged, read } from '../calls/pages.ts'
 import { refuseNonNumbers } from '../calls/refuse-non-numbers.ts'

@@ -5,6 +5,7 @@
 import { since } from '../../cluster-version.ts'
 import { encodeStoreCommand } from '../../store/command.ts'
 import type { CoordinationCommand } from '../../store/coordination-command.ts'
+import { addedMsOf } from '../../store/jobs/job.ts'
 import type { Claim } from '../../store/locks.ts'
 import type { Notice } from '../../store/sessions.ts'
 import type { HeldLock, JobAttempt, LostReason, SessionListener } from '../contract.ts'
@@ -262,12 +263,14 @@ export class LocalSession {
     }
     if (job === undefined || token === undefined) return
     jobs.set(queue, tokens.set(id, token))
-    listener.event({ type: 'job', queue, id, token, attempt: job.runs.attempts, group: job.group, dataJson: job.json })
+    const { runs, group, json: dataJson, details } = job
+    const addedMs = details.name === undefined ? null : addedMsOf(job)
+    listener.event({ type: 'job', queue, id, token, attempt: runs.attempts, group, dataJson, details, addedMs })
   }
 
   #runningJobs(): readonly JobAttempt[] {
     return this.#core.store.queues.all().flatMap(({ name: queue, workers, jobs }) => {
-      return workers.jobIdsOf(this.#id).map((id) => ({ queue, id, token: jobs.get(id)?.runs.token ?? 0 }))
+      return workers.jobIdsOf(this.#id).map((id) => ({ queue, id, token: jobs.getStored(id)?.runs.token ?? 0 }))
     })
   }
 

@@ -41,7 +41,7 @@ function describeQueue(queue: Queue, sessions: Sessions, unixMs: number): QueueS
     running: running.size,
     failed: failed.size,
     keptIds: keptIds.size,
-    bytes: { ...jobs.bytesByState, keptIds: keptIds.sizeBytes },
+    bytes: { ...jobs.bytesByState, keptData: jobs.keptData.sizeBytes, keptIds: keptIds.sizeBytes },
     oldestWaitingMs,
     workers: workers.size,
     slots: workers.slots,
@@ -59,7 +59,7 @@ function waitReasonOf({ jobs, workers, settings }: Queue, sessions: Sessions, jo
   if (settings.paused) return 'paused'
   if (workers.slots === 0) return 'no-workers'
   if (workers.next === undefined && !workers.hasHeardSlots) return 'workers-silent'
-  const first = job.group === null ? job : (jobs.firstOf(job.group) ?? job)
+  const first = job.group === null ? job : (jobs.groups.firstOf(job.group) ?? job)
   const { stopping } = jobs
   if (stopping.get(first.id) !== undefined || (job.group !== null && stopping.countIn(job.group) > 0))
     return 'attempt-stopping'
@@ -79,7 +79,7 @@ function pauseBlocksGroup({ jobs }: Queue): boolean {
   if (first === undefined) return false
   let left = maxPausingRead
   for (const job of jobs.pausing.from(first)) {
-    if (jobs.nextInGroup(job)?.state === 'waiting') return true
+    if (job.group !== null && jobs.groups.firstWaitingOf(job.group) !== undefined) return true
     if (--left === 0) break
   }
   return false

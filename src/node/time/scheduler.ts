@@ -87,6 +87,7 @@ export class Scheduler {
     let bytes = 0
     const takesRoom = (queue: string) => {
       if (sizeBytes + bytes >= maxStoreBytes) return false
+      if (queues.get(queue)?.hasRoomFor(1, 1) === false) return false
       if (queues.get(queue) === undefined && queues.all().length + newQueues.size < limits.queues) newQueues.add(queue)
       return queues.get(queue) !== undefined || newQueues.has(queue)
     }

@@ -4,7 +4,7 @@
 import { since } from '../../cluster-version.ts'
 import type { Sessions } from '../sessions.ts'
 import type { Job } from './job.ts'
-import { byTurn, type JobTable } from './job-table.ts'
+import { isBefore, type JobTable } from './job-table.ts'
 import type { Workers } from './workers.ts'
 
 export interface Assignment {
@@ -14,18 +14,20 @@ export interface Assignment {
 
 /** Null when no job may start, or no worker has a slot for one. The limits of the queue are not checked here. */
 export function nextAssignment(
-  { ready, readySuspects }: JobTable,
+  jobs: JobTable,
   workers: Workers,
   sessions: Sessions,
   version: number,
 ): Assignment | null {
   if (workers.next === undefined) return null
-  const [job, suspect] = [ready.first, readySuspects.first]
-  if (suspect !== undefined && (job === undefined || byTurn(suspect, job) < 0)) {
-    const session = version < since.fairBlame ? workers.next : workerFor(suspect, true, workers, sessions)
-    if (session !== undefined) return { job: suspect, session }
+  const ordinary = jobs.next(false)
+  const suspect = jobs.next(true)
+  if (suspect !== undefined && (ordinary === undefined || isBefore(suspect, ordinary))) {
+    const session = version < since.fairBlame ? workers.next : workerFor(suspect.job, true, workers, sessions)
+    if (session !== undefined) return { job: suspect.job, session }
   }
-  if (job === undefined) return null
+  if (ordinary === undefined) return null
+  const { job } = ordinary
   const isNew = job.runs.history.length === 0
   return { job, session: isNew ? workers.next : (workerFor(job, false, workers, sessions) as string) }
 }

@@ -1,58 +1,62 @@
 // The jobs of one queue, in every order that the queue needs. `replace` is the only change, so the orders always agree.
 
-import type { JobState } from '../coordination-command.ts'
-import { compareTexts, Ordered } from '../ordered.ts'
+import { type JobState, jobStates } from '../coordination-command.ts'
+import { Ordered } from '../ordered.ts'
 import type { Size } from '../size.ts'
-import { countJob, hasEnded, isSuspect, type Job } from './job.ts'
+import { Groups, type Turn } from './groups.ts'
+import { countJob, isPausing, isSuspect, type Job } from './job.ts'
 import { JobIndex } from './job-index.ts'
+import { KeptData } from './kept-data.ts'
+import type { QueueSettings } from './settings.ts'
 import { Stopping, type StoppingAttempt } from './stopping.ts'
+import { UniqueKeys } from './unique-keys.ts'
 
 /** The position of a job among those of its state. */
 export interface JobPlace extends Pick<Job, 'atMs' | 'sequence'> {}
 
-type GroupPlace = Pick<Job, 'group' | 'sequence'>
-
 export class JobTable {
   /** Oldest first, and delayed jobs by their due time. */
-  readonly byState: Readonly<Record<JobState, Ordered<Job, JobPlace>>> = {
-    waiting: new Ordered(byTime),
-    delayed: new Ordered(byTime),
-    running: new Ordered(byTime),
-    failed: new Ordered(byTime),
-    done: new Ordered(byTime),
-    cancelled: new Ordered(byTime),
-  }
-  readonly bytesByState: Record<JobState, number> = {
-    waiting: 0,
-    delayed: 0,
-    running: 0,
-    failed: 0,
-    done: 0,
-    cancelled: 0,
-  }
-  /** The jobs that may start. It holds at most one job of each group, so a long group costs nothing here. */
-  readonly ready = new Ordered<Job>(byTurn)
-  /** The same for suspects, which must not keep the others waiting. */
-  readonly readySuspects = new Ordered<Job>(byTurn)
+  readonly byState = perState(() => new Ordered<Job, JobPlace>(byTime))
+  readonly bytesByState = perState(() => 0)
   /** Delayed jobs that pause after a failed attempt. */
   readonly pausing = new Ordered<Job, JobPlace>(byTime)
-  /** Running jobs, in the order in which their time is over. */
+  /** Running jobs, in the order in which their time is over: by the queue's `maxRun`, or by their own. */
   readonly timed = new Ordered<Job>(byClusterTime)
-  /** Jobs that are done or cancelled, in the order in which they are deleted. */
+  readonly ownTimed = new Ordered<Job>(
+    (a, b) => ownEndMs(a, 'maxRunMs') - ownEndMs(b, 'maxRunMs') || a.sequence - b.sequence,
+  )
+  /** Ended jobs, in the order in which they are deleted. A pinned child is in none of these. */
   readonly results = new Ordered<Job>(byClusterTime)
   readonly namedResults = new Ordered<Job>(byClusterTime)
-  readonly #stopping = new Stopping()
-  /** Jobs with a group that have not ended. Only the first one of each group may run. */
-  readonly #grouped = new Ordered<Job, GroupPlace>(
-    (a, b) => compareTexts(a.group ?? '', b.group ?? '') || a.sequence - b.sequence,
+  readonly ownKept = new Ordered<Job>(
+    (a, b) => ownEndMs(a, 'keepMs') - ownEndMs(b, 'keepMs') || a.sequence - b.sequence,
   )
+  readonly failures = new Ordered<Job, JobPlace>(byTime)
+  readonly keptData: KeptData
+  readonly groups: Groups
+  readonly uniqueKeys: UniqueKeys
+  /** The jobs without a group take turns as one more group. See groups.ts. */
+  turnOfUngrouped = 0
+  /** While the queue is being deleted: jobs up to this sequence count as gone. Otherwise 0. */
+  deletedThrough = 0
+  /** The jobs without a group that may start. Suspects have their own line, so that they keep no others waiting. */
+  readonly #line = new Ordered<Job>(byPriority)
+  readonly #suspectsLine = new Ordered<Job>(byPriority)
+  readonly #stopping = new Stopping()
   readonly #byId = new JobIndex()
   readonly #total: Size
   readonly #changed: (old: Job | null, next: Job | null) => void
   #size = 0
 
   /** `total` counts the bytes of all queues. */
-  constructor(total: Size, changed: (old: Job | null, next: Job | null) => void) {
+  constructor(
+    owner: { readonly settings: QueueSettings },
+    total: Size,
+    changed: (old: Job | null, next: Job | null) => void,
+  ) {
+    this.keptData = new KeptData(total)
+    this.groups = new Groups(owner, this.#stopping)
+    this.uniqueKeys = new UniqueKeys(this.#stopping)
     this.#total = total
     this.#changed = changed
   }
@@ -61,84 +65,106 @@ export class JobTable {
     return this.#size
   }
 
-  get stopping(): Pick<Stopping, 'size' | 'first' | 'get' | 'countIn' | 'all'> {
+  get stopping(): Omit<Stopping, 'add' | 'remove'> {
     return this.#stopping
   }
 
   get(id: string): Job | undefined {
+    const job = this.#byId.get(id)
+    return job !== undefined && this.isDeleted(job) ? undefined : job
+  }
+
+  /** Also finds a job that `isDeleted`. */
+  getStored(id: string): Job | undefined {
     return this.#byId.get(id)
   }
 
-  /** The job for which the other jobs of this group wait. */
-  firstOf(group: string): Job | undefined {
-    const first = this.#grouped.firstFrom({ group, sequence: 0 })
-    return first?.group === group ? first : undefined
+  /** Such a job is still in the orders, until the deletion of its queue reaches it. */
+  isDeleted(job: Job): boolean {
+    return job.sequence <= this.deletedThrough
   }
 
-  /** The job that follows this one in its group. */
-  nextInGroup({ group, sequence }: Job): Job | undefined {
-    const next = group === null ? undefined : this.#grouped.firstFrom({ group, sequence: sequence + 1 })
-    return next?.group === group ? next : undefined
+  /** The job that starts next among the suspects, or among the others. */
+  next(ofSuspects: boolean): Turn | undefined {
+    const job = (ofSuspects ? this.#suspectsLine : this.#line).first
+    const grouped = this.groups.next(ofSuspects)
+    if (job === undefined) return grouped
+    const turn = { job, place: Math.max(job.sequence, this.turnOfUngrouped) }
+    return grouped !== undefined && isBefore(grouped, turn) ? grouped : turn
   }
 
   /**
-   * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id and
-   * group.
+   * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id,
+   * group and unique key.
    */
   replace(old: Job | null, next: Job | null): void {
-    const { group } = (old ?? next) as Job
-    const firstBefore = group === null ? old : this.firstOf(group)
+    const { group, details } = (old ?? next) as Job
     if (old !== null) {
       this.byState[old.state].remove(old)
       this.#clockOf(old)?.remove(old)
-      if (group !== null && !hasEnded(old)) this.#grouped.remove(old)
+      this.#lineOf(old)?.remove(old)
       this.bytesByState[old.state] -= countJob(this.#total, old, -1)
       this.#size--
+      if (next === null && old.state === 'done') this.keptData.delete(old)
     }
     this.#byId.replace(old, next)
     if (next !== null) {
       this.byState[next.state].add(next)
       this.#clockOf(next)?.add(next)
-      if (group !== null && !hasEnded(next)) this.#grouped.add(next)
+      this.#lineOf(next)?.add(next)
       this.bytesByState[next.state] += countJob(this.#total, next, 1)
       this.#size++
     }
-    const firstNow = group === null ? next : this.firstOf(group)
-    if (firstBefore !== firstNow) {
-      this.#lineOf(firstBefore)?.remove(firstBefore as Job)
-      this.#lineOf(firstNow)?.add(firstNow as Job)
-    }
+    if (group !== null) this.groups.replace(group, old, next)
+    if (details.unique !== undefined) this.uniqueKeys.replace(details.unique, old, next)
     this.#changed(old, next)
   }
 
   /** The attempt keeps its place, or gives it up. */
   setStopping(attempt: StoppingAttempt, isStopping: boolean): void {
-    const job = this.get(attempt.id)
-    const own = job?.group == null ? job : this.firstOf(job.group)
-    const concerned = new Set([own, attempt.group === null ? undefined : this.firstOf(attempt.group)])
-    for (const each of concerned) this.#lineOf(each)?.remove(each as Job)
+    // A new job may have got the id meanwhile, in another group.
+    const job = this.#byId.get(attempt.id)
+    if (job !== undefined) this.#lineOf(job)?.remove(job)
     if (isStopping) this.#stopping.add(attempt)
     else this.#stopping.remove(attempt)
-    for (const each of concerned) this.#lineOf(each)?.add(each as Job)
+    if (job !== undefined) this.#lineOf(job)?.add(job)
+    for (const group of [attempt.group, job?.group ?? null]) if (group !== null) this.groups.refresh(group)
+    if (attempt.unique !== undefined) this.uniqueKeys.refresh(attempt.unique)
   }
 
-  /** For a job that is the first of its group, or has none. Null when it may not start. */
-  #lineOf(job: Job | null | undefined): Ordered<Job> | null {
-    if (job?.state !== 'waiting' || this.#stopping.get(job.id) !== undefined) return null
-    if (job.group !== null && this.#stopping.countIn(job.group) > 0) return null
-    return isSuspect(job) ? this.readySuspects : this.ready
+  /** Null when the job has a group, or may not start. */
+  #lineOf(job: Job): Ordered<Job> | null {
+    if (job.state !== 'waiting' || job.group !== null || job.details.isAway) return null
+    if (this.#stopping.get(job.id) !== undefined) return null
+    return isSuspect(job) ? this.#suspectsLine : this.#line
   }
 
-  #clockOf({ state, isNamed, runs }: Job): Pick<Ordered<Job>, 'add' | 'remove'> | null {
-    if (state === 'running') return this.timed
-    if (state === 'delayed' && runs.attempts > 0) return this.pausing
-    if (state !== 'done' && state !== 'cancelled') return null
-    return isNamed ? this.namedResults : this.results
+  #clockOf(job: Job): Pick<Ordered<Job>, 'add' | 'remove'> | null {
+    const { state, details } = job
+    if (state === 'waiting' || state === 'blocked') return null
+    if (state === 'running') return details.settings?.maxRunMs === undefined ? this.timed : this.ownTimed
+    if (state === 'delayed') return isPausing(job) ? this.pausing : null
+    if (details.parent?.isPinned) return null
+    if (state === 'failed') return this.failures
+    if (details.settings?.keepMs !== undefined) return this.ownKept
+    return job.isNamed ? this.namedResults : this.results
   }
 }
 
-/** The order in which jobs start. */
-export function byTurn(a: Job, b: Job): number {
+export function isBefore(a: Turn, b: Turn): boolean {
+  return (b.job.priority - a.job.priority || a.place - b.place || a.job.sequence - b.job.sequence) < 0
+}
+
+/** Cluster time at which the job's own limit for its present state is reached. */
+export function ownEndMs({ runs, details }: Job, limit: 'maxRunMs' | 'keepMs'): number {
+  return runs.clusterTimeMs + (details.settings?.[limit] ?? Number.POSITIVE_INFINITY)
+}
+
+export function byClusterTime(a: Job, b: Job): number {
+  return a.runs.clusterTimeMs - b.runs.clusterTimeMs || a.sequence - b.sequence
+}
+
+function byPriority(a: Job, b: Job): number {
   return b.priority - a.priority || a.sequence - b.sequence
 }
 
@@ -146,6 +172,6 @@ function byTime(a: JobPlace, b: JobPlace): number {
   return a.atMs - b.atMs || a.sequence - b.sequence
 }
 
-export function byClusterTime(a: Job, b: Job): number {
-  return a.runs.clusterTimeMs - b.runs.clusterTimeMs || a.sequence - b.sequence
+function perState<Value>(create: () => Value): Record<JobState, Value> {
+  return Object.fromEntries(jobStates.map((state) => [state, create()])) as Record<JobState, Value>
 }

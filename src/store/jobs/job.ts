@@ -1,53 +1,41 @@
-// A job, and the settings of its queue. Jobs are immutable, so a snapshot can be written while the queue changes.
+// A job and its record. Jobs are immutable, so a snapshot can be written while the queue changes.
 
 import { isIndex } from '../../json.ts'
-import { errorText, type JobState, name, stackText, unixMs } from '../coordination-command.ts'
-import { listOf, object, oneOf, optional, orNull, type ValueOf } from '../shape.ts'
-import type { Size } from '../size.ts'
+import {
+  errorText,
+  isPlainName,
+  JobSettings,
+  type JobState,
+  jobStates,
+  name,
+  stackText,
+  unixMs,
+} from '../coordination-command.ts'
+import { flag, listOf, object, oneOf, optional, orNull, type ValueOf } from '../shape.ts'
+import { memoryOf, type Size } from '../size.ts'
+import type { Meta } from './meta.ts'
 
-const hourMs = 60 * 60 * 1000
-
-export const defaultSettings = {
-  attempts: 10,
-  /** The pause after a failed attempt doubles from the first value up to the second. */
-  minBackoffMs: 1000,
-  maxBackoffMs: hourMs,
-  /** An attempt that lasts longer has failed. */
-  maxRunMs: hourMs,
-  /**
-   * Jobs that are done or cancelled stay for this long, but only the newest `maxResults`. Otherwise a busy queue would
-   * fill the store with results.
-   */
-  keepResultsMs: hourMs,
-  maxResults: 100_000,
-  maxFailed: 10_000,
-  /** Running jobs, over all workers. */
-  concurrency: null as number | null,
-  /** Starts within any period of this length. */
-  rate: null as { readonly jobs: number; readonly perMs: number } | null,
-  paused: false,
-}
-export type QueueSettings = Readonly<typeof defaultSettings>
-
-/** An id that a client has chosen stays in use for this long after the end of its job. */
-export const keepNamedMs = 24 * hourMs
 export const maxHistory = 10
+
+/** `lost`: the session of its worker broke off. `released`, `snoozed` and `blocked` spend no attempt. */
+export const outcomes = ['done', 'failed', 'released', 'lost', 'timed-out', 'cancelled', 'snoozed', 'blocked'] as const
 
 const Attempt = object({
   token: isIndex,
-  /** `lost`: the session of its worker broke off. */
-  outcome: oneOf('done', 'failed', 'released', 'lost', 'timed-out', 'cancelled'),
+  outcome: oneOf(...outcomes),
   error: orNull(errorText),
   endedMs: unixMs,
-  /** Number of the session that ran it. This and the stack are missing before `since.fairBlame`. */
+  /** Number of the session that ran it. This and the following fields are missing before cluster version 9. */
   worker: optional(isIndex),
+  label: optional(name),
+  startedMs: optional(unixMs),
   stack: optional(stackText),
 })
 export type Attempt = ValueOf<typeof Attempt>
 
 /** What has happened to a job since it was added. New jobs share one of these, to save memory. */
 export const Runs = object({
-  /** Started attempts, without those that were released. */
+  /** Started attempts, without those that were not spent. */
   attempts: isIndex,
   /** The session that runs it now. */
   session: orNull(name),
@@ -62,11 +50,59 @@ export type Runs = ValueOf<typeof Runs>
 
 export const noRuns: Runs = { attempts: 0, session: null, token: 0, clusterTimeMs: 0, history: [] }
 
+const Parent = object({
+  queue: isPlainName,
+  id: name,
+  /** See families.ts. */
+  family: isIndex,
+  step: name,
+  position: isIndex,
+  /** The parent may still read this job, so no limit deletes it. */
+  isPinned: flag,
+})
+export type Parent = ValueOf<typeof Parent>
+
+/** The details of a job in a snapshot, without its meta. A missing field has the value of `noDetails`. */
+export const SavedDetails = object({
+  name: optional(name),
+  /** Missing when `addedMsOf` can tell it from the job. */
+  addedMs: optional(unixMs),
+  settings: optional(JobSettings),
+  unique: optional(name),
+  parent: optional(Parent),
+  /** The family of its own children. */
+  family: optional(isIndex),
+  /** The step whose children have failed it. A retry of the job tries these children again. */
+  failedStep: optional(name),
+  /** It is not in its group, and cannot start: it sleeps, is blocked, or waits for the holder of its unique key. */
+  isAway: optional(flag),
+  /** Counts the updates, for `jobVersion`. */
+  edits: optional(isIndex),
+})
+type Saved = ValueOf<typeof SavedDetails>
+
+/** All that a plain job does not have. */
+export type Details = { readonly [Name in keyof Saved]-?: Saved[Name] | undefined } & { readonly meta: Meta | null }
+
+/** Plain jobs share this. Other details begin as a copy of it, so that all have one layout in memory. */
+export const noDetails: Details = {
+  name: undefined,
+  addedMs: undefined,
+  settings: undefined,
+  unique: undefined,
+  parent: undefined,
+  family: undefined,
+  failedStep: undefined,
+  isAway: undefined,
+  edits: undefined,
+  meta: null,
+}
+
 export interface Job {
   readonly id: string
   /** Whether a client has chosen the id. */
   readonly isNamed: boolean
-  /** Order of adding. */
+  /** Order of adding. A job that returns to its group gets a new one. */
   readonly sequence: number
   readonly group: string | null
   /** Higher ones start first. */
@@ -77,21 +113,29 @@ export interface Job {
   readonly runs: Runs
   /** Its data. When it is done: its result. */
   readonly json: string
+  readonly details: Details
 }
+
+export type JobIdentity = Pick<Job, 'id' | 'isNamed' | 'sequence' | 'group' | 'priority'>
 
 /** Every job is created here, so that all have the same compact layout in memory. */
 export function jobWith(
-  { id, isNamed, sequence, group, priority }: Omit<Job, 'state' | 'atMs' | 'runs' | 'json'>,
+  { id, isNamed, sequence, group, priority }: JobIdentity,
   state: JobState,
   atMs: number,
   runs: Runs,
   json: string,
+  details: Details,
 ): Job {
-  return { id, isNamed, sequence, group, priority, state, atMs, runs, json }
+  return { id, isNamed, sequence, group, priority, state, atMs, runs, json, details }
 }
 
 export function hasEnded({ state }: Job): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
+}
+
+export function hasStarted({ runs }: Job): boolean {
+  return runs !== noRuns
 }
 
 /** A job that was lost twice may be the cause: it may crash the process that runs it. */
@@ -99,15 +143,40 @@ export function isSuspect({ runs: { history } }: Job): boolean {
   return history.length >= 2 && history.filter(({ outcome }) => outcome === 'lost').length >= 2
 }
 
-/** Approximate memory of a job, and of an attempt, without their texts. */
+/** Whether it waits for its next attempt after a failed one, and not because it has asked for the time. */
+export function isPausing({ state, runs }: Job): boolean {
+  return state === 'delayed' && runs.attempts > 0 && runs.history.at(-1)?.outcome !== 'snoozed'
+}
+
+/**
+ * Unix time of its adding. Null for some jobs of earlier releases. Most jobs need no memory for it: an id of the store
+ * begins with that time, and a job that has never changed has got its state then.
+ */
+export function addedMsOf(job: Job): number | null {
+  if (job.details.addedMs !== undefined) return job.details.addedMs
+  if (!job.isNamed && /^\d+-\d+$/.test(job.id)) return Number.parseInt(job.id, 10)
+  return job.state === 'waiting' && !hasStarted(job) ? job.atMs : null
+}
+
+/** A text that changes with the job. It holds no index, because `recover` changes indexes. */
+export function jobVersion({ sequence, state, atMs, runs, details }: Job): string {
+  return [sequence, details.edits ?? 0, jobStates.indexOf(state), runs.attempts, atMs]
+    .map((n) => n.toString(36))
+    .join('-')
+}
+
+/** Approximate memory of the parts of a job, without their texts. */
 export const jobOverheadBytes = 256
 const attemptOverheadBytes = 192
 const runningOverheadBytes = 128
+const detailsOverheadBytes = 128
+const partOverheadBytes = { settings: 96, unique: 64, parent: 256 }
 
 /** Counts the job in `size`, and returns its bytes. `sign` is 1 to add it, and -1 to take it away. */
-export function countJob(size: Size, { id, isNamed, group, state, runs, json }: Job, sign: number): number {
+export function countJob(size: Size, { id, isNamed, group, state, runs, json, details }: Job, sign: number): number {
   // An id that the store has made is ASCII.
-  let bytes = size.countFixed(jobOverheadBytes + (isNamed ? 0 : id.length), sign) + size.countJson(json, sign)
+  const fixedBytes = jobOverheadBytes + (isNamed ? 0 : id.length) + (details === noDetails ? 0 : detailsBytes(details))
+  let bytes = size.countFixed(fixedBytes, sign) + size.countJson(json, sign)
   if (isNamed) bytes += size.countName(id, sign)
   if (group !== null) bytes += size.countName(group, sign)
   if (state === 'running') bytes += size.countNew(runningOverheadBytes, sign)
@@ -116,5 +185,16 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json }: 
     if (error !== null) bytes += size.countName(error, sign)
     if (stack !== undefined) bytes += size.countName(stack, sign)
   }
+  return bytes
+}
+
+/** Only what a user has given counts. The overhead of a job covers the rest. */
+export function detailsBytes({ name, settings, unique, parent, meta }: Details): number {
+  if ((name ?? settings ?? unique ?? parent ?? meta) === null) return 0
+  let bytes = detailsOverheadBytes + (meta?.bytes ?? 0)
+  if (name !== undefined) bytes += memoryOf(name)
+  if (settings !== undefined) bytes += partOverheadBytes.settings
+  if (unique !== undefined) bytes += partOverheadBytes.unique + memoryOf(unique)
+  if (parent !== undefined) bytes += partOverheadBytes.parent + memoryOf(parent.step)
   return bytes
 }

@@ -1,44 +1,40 @@
-// The rules of one queue: when a job starts, and what follows each end of an attempt. Only `#assign` starts jobs, and
-// it runs once, at the end of an entry. So no job gets the same token twice.
+// One queue: how its jobs change their state, and what time does to them. Only `#assign` starts jobs, and it runs once,
+// at the end of an entry. So no job gets the same token twice.
 
 import { since } from '../../cluster-version.ts'
 import { isIndex } from '../../json.ts'
 import {
   type Budget,
-  type FinishJob,
   isPlainName,
+  type JobState,
   jobStates,
   limits,
   type Now,
-  SomeQueueSettings,
+  SettingsShape,
 } from '../coordination-command.ts'
-import type { Sessions } from '../sessions.ts'
-import { listOf, object, type ValueOf } from '../shape.ts'
-import type { Size } from '../size.ts'
+import { listOf, object, optional, text, type ValueOf } from '../shape.ts'
 import { type Assignment, nextAssignment } from './assignment.ts'
-import {
-  type Attempt,
-  defaultSettings,
-  hasEnded,
-  isSuspect,
-  type Job,
-  jobWith,
-  maxHistory,
-  type QueueSettings,
-  type Runs,
-} from './job.ts'
-import { JobTable } from './job-table.ts'
+import { Attempts } from './attempts.ts'
+import type { GroupRecord } from './groups.ts'
+import { hasEnded, hasStarted, type Job, type JobIdentity, jobWith, type Runs } from './job.ts'
+import { JobTable, ownEndMs } from './job-table.ts'
+import type { DataOfJob } from './kept-data.ts'
 import { KeptIds } from './kept-ids.ts'
+import type { OpenQueue, Shared, Surroundings } from './open-queue.ts'
 import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
-import { type StoppingAttempt, stopWithinMs } from './stopping.ts'
-import { doubled, maxPauseMs, SavedWorker, Workers } from './workers.ts'
+import { defaultSettings, knownSettings, type QueueSettings, type SomeQueueSettings } from './settings.ts'
+import type { StoppingAttempt } from './stopping.ts'
+import { SavedWorker, Workers } from './workers.ts'
 
 export const QueueHead = object({
   name: isPlainName,
-  settings: SomeQueueSettings,
+  settings: SettingsShape,
   totals: object({ added: isIndex, done: isIndex, failed: isIndex, retried: isIndex }),
   startsMs: listOf(isIndex, 2 * limits.rate),
   workers: listOf(SavedWorker, 2 * limits.sessions),
+  turnOfUngrouped: optional(isIndex),
+  deletedThrough: optional(isIndex),
+  reviewedThrough: optional(text(0, limits.nameLength)),
 })
 export type QueueHead = ValueOf<typeof QueueHead>
 
@@ -47,285 +43,286 @@ export interface QueueCopy {
   readonly jobs: readonly (readonly Job[])[]
   readonly stopping: readonly StoppingAttempt[]
   readonly keptIds: readonly string[]
+  readonly keptData: readonly DataOfJob[]
+  readonly groups: readonly GroupRecord[]
 }
-
-/** What a queue needs to know of the rest of the store. tables.ts describes it. */
-export interface Surroundings {
-  readonly now: Now
-  readonly version: number
-  readonly sessions: Sessions
-  readonly isFull: boolean
-  readonly runsCountFromMs: number
-}
-
-interface Failure {
-  readonly error: string | null
-  readonly stack: string | undefined
-  /** Whether the worker may be the cause. */
-  readonly pausesSlot: boolean
-}
-
-const noFailure: Failure = { error: null, stack: undefined, pausesSlot: false }
-const timeOut: Failure = { ...noFailure, pausesSlot: true }
 
 const never = Number.POSITIVE_INFINITY
 /** Results are deleted this much later than they could be, so that one entry deletes many. */
 const lazyMs = 1000
 
-export class Queue {
+export class Queue implements OpenQueue {
   readonly name: string
   readonly jobs: JobTable
-  readonly keptIds: KeptIds
+  readonly attempts: Attempts
   readonly workers = new Workers()
   /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
   readonly totals = { added: 0, done: 0, failed: 0, retried: 0 }
+  keptIds: KeptIds
   readonly #around: Surroundings
+  readonly #shared: Shared
   #settings: QueueSettings = defaultSettings
   /** Cluster times of the last starts, while there is a rate. */
   #startsMs: number[] = []
   /**
-   * The last start and the last end of an attempt. Jobs that start and end together share their `Runs`, which halves
-   * the objects that each job keeps alive.
+   * After a setting of groups has changed: the last group that follows it. No job starts until all do, because a node
+   * that has loaded a snapshot meanwhile has other lines. Otherwise null.
    */
-  #started: { readonly before: Runs; readonly runs: Runs } | null = null
-  #stopped: { readonly before: Runs; readonly index: number; readonly runs: Runs } | null = null
+  #reviewedThrough: string | null = null
 
-  /** `total` counts the bytes of all queues. `changed` hears of each change of a job. */
-  constructor(name: string, around: Surroundings, total: Size, changed: (old: Job | null, next: Job | null) => void) {
+  constructor(name: string, around: Surroundings, shared: Shared) {
     this.name = name
-    this.jobs = new JobTable(total, changed)
-    this.keptIds = new KeptIds(total)
+    this.jobs = new JobTable(this, shared.memory, (old, next) => shared.noteChange(name, old, next))
+    this.keptIds = new KeptIds(shared.memory)
+    this.attempts = new Attempts(this, around)
     this.#around = around
-  }
-
-  get #isFair(): boolean {
-    return this.#around.version >= since.fairBlame
+    this.#shared = shared
   }
 
   get settings(): QueueSettings {
     return this.#settings
   }
 
+  get isBeingDeleted(): boolean {
+    return this.jobs.deletedThrough > 0
+  }
+
   /** Whether nothing is lost when the queue is forgotten. */
   get isUnused(): boolean {
+    const { jobs } = this
     return (
-      this.jobs.size + this.jobs.stopping.size + this.keptIds.size === 0 &&
-      this.workers.size === 0 &&
+      jobs.size + jobs.stopping.size + jobs.groups.size + this.keptIds.size + this.workers.size === 0 &&
       JSON.stringify(this.#settings) === JSON.stringify(defaultSettings)
     )
   }
 
+  /** Whether `maxWaiting` and `maxBytes` allow so many more jobs, of so many bytes together. */
+  hasRoomFor(count: number, bytes: number): boolean {
+    const { maxWaiting, maxBytes } = this.#settings
+    const { byState, bytesByState } = this.jobs
+    const { waiting, delayed, running, blocked } = bytesByState
+    if (this.isBeingDeleted) return true
+    if (maxWaiting !== null && count > 0 && byState.waiting.size + byState.delayed.size + count > maxWaiting)
+      return false
+    return maxBytes === null || bytes <= 0 || waiting + delayed + running + blocked + bytes <= maxBytes
+  }
+
   configure(changed: SomeQueueSettings): void {
-    const known = Object.entries(changed).filter(([name]) => Object.hasOwn(defaultSettings, name))
-    this.#settings = { ...this.#settings, ...Object.fromEntries(known) }
+    const before = ofGroups(this.#settings)
+    this.#settings = { ...this.#settings, ...knownSettings(changed, this.#around.version) } as QueueSettings
     if (this.#settings.rate === null) this.#startsMs = []
+    if (!this.#settings.fair) this.jobs.turnOfUngrouped = 0
+    if (ofGroups(this.#settings) !== before) this.#reviewedThrough = ''
   }
 
+  /** Its jobs count as gone at once, and `advance` removes them. Its workers stay. */
+  delete(): void {
+    if (this.jobs.size > 0) this.jobs.deletedThrough = this.#shared.sequence
+    this.#shared.memory.countFixed(this.keptIds.sizeBytes, -1)
+    this.keptIds = new KeptIds(this.#shared.memory)
+    this.configure(defaultSettings)
+  }
+
+  /** A job with its own `keep` frees its id after that time, even if it is not deleted yet. */
   usesId(id: string): boolean {
-    return this.jobs.get(id) !== undefined || this.keptIds.stateOf(id) !== undefined
+    const job = this.jobs.get(id)
+    if (job === undefined) return this.keptIds.stateOf(id) !== undefined
+    return !hasEnded(job) || job.state === 'failed' || ownEndMs(job, 'keepMs') > this.#around.now.clusterTimeMs
   }
 
-  add(job: Job): void {
-    this.totals.added++
-    this.jobs.replace(null, job)
+  // Changes of a job
+
+  /** Every change of a job passes here. Returns the job as it is now. */
+  move(
+    job: Job,
+    state: JobState,
+    atMs: number,
+    runs: Runs,
+    json = job.json,
+    details = job.details,
+    as: JobIdentity = job,
+  ): Job {
+    // See `addedMsOf`.
+    const losesTime = job.isNamed && job.state === 'waiting' && details.addedMs === undefined && !hasStarted(job)
+    const kept = losesTime && this.#around.version >= since.jobRecords ? { ...details, addedMs: job.atMs } : details
+    const next = jobWith(as, state, atMs, runs, json, kept)
+    this.jobs.replace(job, next)
+    return next
   }
 
-  // The end of an attempt
-
-  finish(job: Job, { outcome, json = 'null', error, stack, retryInMs }: FinishJob, now: Now): void {
-    if (outcome === 'released') this.#release(job, now)
-    else if (outcome === 'failed') {
-      const pauseMs = retryInMs === undefined ? this.#backoffMs(job.runs.attempts) : retryInMs
-      // A handler that puts its job away has judged the job. That says nothing against the worker.
-      const isVerdict = this.#isFair && retryInMs !== undefined && (retryInMs ?? never) >= maxPauseMs
-      const failure = { error: error ?? '', stack: this.#isFair ? stack : undefined, pausesSlot: !isVerdict }
-      this.#fail(job, this.#stop(job, outcome, now, failure), pauseMs, now)
-    } else {
-      this.totals.done++
-      this.jobs.replace(job, jobWith(job, 'done', now.timestampMs, this.#stop(job, outcome, now), json))
-    }
+  /** Lets the job wait until it is due. A job that has slept or was blocked returns to its group then. */
+  enqueue(
+    job: Job,
+    dueMs: number,
+    runs = job.runs,
+    json = job.json,
+    details = job.details,
+    as: JobIdentity = job,
+  ): Job {
+    if (dueMs > this.#around.now.timestampMs) return this.move(job, 'delayed', dueMs, runs, json, details, as)
+    const waiting = this.move(job, 'waiting', dueMs, runs, json, details, as)
+    return details.isAway && hasStarted(waiting) ? this.#return(waiting) : waiting
   }
 
-  /** The session has ended. Takes its jobs back, as far as the budget allows. */
-  dismiss(session: string, isOrderly: boolean, now: Now, budget: Budget): void {
-    this.workers.setSlots(session, 0)
-    for (const attempt of this.jobs.stopping.all())
-      if (attempt.session === session) this.jobs.setStopping(attempt, false)
-    for (const id of this.workers.jobIdsOf(session).slice(0, budget.left)) {
-      budget.left--
-      const job = this.jobs.get(id) as Job
-      // A crash is rarely the fault of the job, so the first one causes no pause.
-      const wasLost = job.runs.history.some(({ outcome }) => outcome === 'lost')
-      if (isOrderly) this.#release(job, now)
-      else this.#fail(job, this.#stop(job, 'lost', now), wasLost ? this.#backoffMs(job.runs.attempts - 1) : 0, now)
-    }
+  /** The job goes to the end of its group, because a later job may be running. */
+  #return(job: Job): Job {
+    const as = job.group === null ? job : { ...job, sequence: ++this.#shared.sequence }
+    return this.move(job, job.state, job.atMs, job.runs, job.json, { ...job.details, isAway: undefined }, as)
   }
 
-  #release(job: Job, now: Now): void {
-    const runs = { ...this.#stop(job, 'released', now), attempts: Math.max(job.runs.attempts - 1, 0) }
-    this.#tryAgain(job, runs, 0, now)
+  /** Gives a failed job all its attempts again, at the end of its group. Children that have failed it go first. */
+  retry(job: Job): void {
+    const { failedStep: step, family: number } = job.details
+    const { families } = this.#shared
+    const family = step === undefined ? undefined : families.get(number)
+    const details = step === undefined ? job.details : { ...job.details, failedStep: undefined, isAway: family && true }
+    const as = { ...job, sequence: ++this.#shared.sequence }
+    const state = family === undefined ? 'waiting' : 'blocked'
+    this.move(job, state, this.#around.now.timestampMs, { ...job.runs, attempts: 0 }, job.json, details, as)
+    if (family !== undefined) families.set({ ...family, task: { kind: 'retry', step: step as string, position: 0 } })
   }
 
-  /** `pauseMs` is null when no attempt may follow. */
-  #fail(job: Job, runs: Runs, pauseMs: number | null, now: Now): void {
-    if (pauseMs === null || runs.attempts >= this.#settings.attempts) {
-      this.totals.failed++
-      this.jobs.replace(job, jobWith(job, 'failed', now.timestampMs, runs, job.json))
-    } else {
-      this.totals.retried++
-      this.#tryAgain(job, runs, pauseMs, now)
-    }
-  }
-
-  #tryAgain(job: Job, runs: Runs, pauseMs: number, now: Now): void {
-    // A failure is never refused, or an outage could block all slots. So on a full store it must not take more room.
-    const outcome = runs.history.at(-1)?.outcome
-    const isRecorded = (outcome !== 'failed' && outcome !== 'released') || !this.#isFair || !this.#around.isFull
-    const kept = isRecorded ? runs : { ...runs, history: job.runs.history }
-    this.jobs.replace(job, jobWith(job, pauseMs > 0 ? 'delayed' : 'waiting', now.timestampMs + pauseMs, kept, job.json))
-  }
-
-  #backoffMs(attempts: number): number {
-    const { minBackoffMs, maxBackoffMs } = this.#settings
-    return doubled(minBackoffMs, Math.max(attempts - 1, 0), Math.max(minBackoffMs, maxBackoffMs))
-  }
-
-  /** Takes a running job from its worker. */
-  #stop(job: Job, outcome: Attempt['outcome'], now: Now, { error, stack, pausesSlot }: Failure = noFailure): Runs {
-    const { id, group, runs } = job
-    const { attempts, token } = runs
-    const { sessions } = this.#around
-    const session = runs.session as string
-    const { clusterTimeMs, timestampMs: endedMs } = now
-    this.workers.stop(session, id, pausesSlot ? clusterTimeMs : null)
-    if (isSuspect(job)) sessions.countSuspect(session, -1)
-    sessions.notify({ about: 'job', session, queue: this.name, id })
-    if ((outcome === 'cancelled' || outcome === 'timed-out') && this.#isFair && sessions.isOpen(session))
-      this.jobs.setStopping({ id, token, session, group, untilMs: clusterTimeMs + stopWithinMs }, true)
-    const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
-    const same = last?.history.at(-1)
-    if (same?.outcome === outcome && same.error === error && same.stack === stack) return last as Runs
-    const worker = this.#isFair ? sessions.get(session)?.number : undefined
-    const attempt = { token, outcome, error, endedMs, worker, stack }
-    const history = runs.history.length === 0 ? [attempt] : runs.history.slice(1 - maxHistory).concat(attempt)
-    const stopped = { attempts, session: null, token: 0, clusterTimeMs, history }
-    this.#stopped = { before: runs, index: now.index, runs: stopped }
-    return stopped
-  }
-
-  // What people do
-
-  /** Cancels a job that has not ended, and deletes one that has. */
-  remove(job: Job, now: Now): void {
-    if (hasEnded(job)) this.jobs.replace(job, null)
-    else this.#cancel(job, now)
-  }
-
-  /** Gives a failed job all its attempts again. It goes to the end of its group, because a later job may be running. */
-  retry(job: Job, sequence: number, now: Now): void {
-    this.jobs.replace(
-      job,
-      jobWith({ ...job, sequence }, 'waiting', now.timestampMs, { ...job.runs, attempts: 0 }, job.json),
+  /** A job with a unique key must not return beside another job with that key, or beside its handler. */
+  mayRetry({ id, details: { unique } }: Job): boolean {
+    if (unique === undefined) return true
+    const { uniqueKeys, stopping } = this.jobs
+    return (
+      (uniqueKeys.holderOf(unique) ?? uniqueKeys.unstartedOf(unique)) === undefined &&
+      (stopping.withKey(unique)?.id ?? id) === id
     )
   }
 
-  /** Ends the pause after a failed attempt. The job keeps its place in its group, and its count of attempts. */
-  endPause(job: Job, now: Now): void {
-    this.jobs.replace(job, jobWith(job, 'waiting', now.timestampMs, job.runs, job.json))
+  /** For a job that has not ended. */
+  cancel(job: Job): Job {
+    const { clusterTimeMs, timestampMs } = this.#around.now
+    const runs = job.state === 'running' ? this.attempts.stop(job, 'cancelled') : { ...job.runs, clusterTimeMs }
+    return this.move(job, 'cancelled', timestampMs, runs, 'null')
   }
 
-  #cancel(job: Job, now: Now): void {
-    const runs =
-      job.state === 'running' ? this.#stop(job, 'cancelled', now) : { ...job.runs, clusterTimeMs: now.clusterTimeMs }
-    this.jobs.replace(job, jobWith(job, 'cancelled', now.timestampMs, runs, 'null'))
+  /** Deletes the job in any state. Its id is free at once. */
+  erase(job: Job): void {
+    this.jobs.replace(job.state === 'running' ? this.cancel(job) : job, null)
+  }
+
+  /** The number of the family of the job's children. For a new family, the caller must put it into the job. */
+  familyOf({ id, details }: Job): number {
+    if (this.#shared.families.get(details.family) !== undefined) return details.family as number
+    const number = ++this.#shared.sequence
+    this.#shared.families.set({ number, queue: this.name, id, task: { kind: 'none' } })
+    return number
   }
 
   // What time does
 
   /** Whether `advance` has something to do at this time. */
   isDue({ clusterTimeMs, timestampMs }: Omit<Now, 'index'>): boolean {
+    const { stopping, groups, uniqueKeys, keptData } = this.jobs
     return (
+      this.isBeingDeleted ||
+      this.#reviewedThrough !== null ||
+      Math.min(stopping.first?.untilMs ?? never, groups.nextWakeMs, this.workers.nextResumeMs) <= clusterTimeMs ||
+      uniqueKeys.nextFreed !== undefined ||
+      keptData.size > this.#settings.keepData ||
       this.#nextDelayed(timestampMs) !== undefined ||
       this.#nextOverdue(clusterTimeMs) !== undefined ||
       nextOutdated(this, this.#around.version, clusterTimeMs - lazyMs) !== undefined ||
       nextFreeId(this, clusterTimeMs - lazyMs) !== undefined ||
-      (this.jobs.stopping.first?.untilMs ?? never) <= clusterTimeMs ||
-      this.workers.nextResumeMs <= clusterTimeMs ||
       this.#nextAssignment(clusterTimeMs) !== null
     )
   }
 
-  /** Does what is due, as far as the budget allows. */
-  advance(now: Now, budget: Budget): void {
-    this.workers.resume(now.clusterTimeMs)
-    // Half of the budget stays for starts. Otherwise a million due jobs would keep all workers idle until the last one
-    // waits.
-    for (const kept = budget.left >> 1; budget.left > kept && this.#doNextDue(now); ) budget.left--
-    this.#assign(now, budget)
+  /** Whether something in it ends at a cluster time, and a user waits for that. */
+  get countsTime(): boolean {
+    const { byState, stopping, groups } = this.jobs
+    const isLimited = this.#settings.rate !== null || groups.nextWakeMs < never
+    return byState.running.size + stopping.size > 0 || (isLimited && byState.waiting.size > 0)
   }
 
-  /** Returns false when nothing is due. */
-  #doNextDue(now: Now): boolean {
-    const { clusterTimeMs, timestampMs } = now
-    const { version } = this.#around
-    const stopping = this.jobs.stopping.first
-    if (stopping !== undefined && stopping.untilMs <= clusterTimeMs) {
-      this.jobs.setStopping(stopping, false)
-      return true
+  /** Does what is due, as far as the budget allows. */
+  advance(budget: Budget): void {
+    this.workers.resume(this.#around.now.clusterTimeMs)
+    // Half of the budget stays for starts. Otherwise a million due jobs would keep all workers idle until the last one
+    // waits.
+    const kept = budget.left >> 1
+    if (this.isBeingDeleted) this.#continueDeletion(budget)
+    while (budget.left > kept && !this.isBeingDeleted && (this.#doNextChore() || this.#doNextDue())) budget.left--
+    this.#assign(budget)
+  }
+
+  #continueDeletion(budget: Budget): void {
+    const doomed: Job[] = []
+    for (const state of ['running', ...jobStates.filter((each) => each !== 'running')] as const) {
+      for (const job of this.jobs.byState[state].from({ atMs: 0, sequence: 0 })) {
+        if (doomed.length === budget.left) break
+        if (this.jobs.isDeleted(job)) doomed.push(job)
+      }
     }
+    for (const job of doomed) this.erase(job)
+    if (doomed.length < budget.left) this.jobs.deletedThrough = 0
+    budget.left -= doomed.length
+  }
+
+  /** What the queue must do for itself. Returns false when there is nothing. */
+  #doNextChore(): boolean {
+    const { clusterTimeMs } = this.#around.now
+    const { stopping, groups, uniqueKeys, keptData } = this.jobs
+    if ((stopping.first?.untilMs ?? never) <= clusterTimeMs)
+      this.jobs.setStopping(stopping.first as StoppingAttempt, false)
+    else if (this.#reviewedThrough !== null)
+      this.#reviewedThrough = groups.reviewAfter(this.#reviewedThrough, clusterTimeMs)
+    else if (groups.nextWakeMs <= clusterTimeMs) groups.wake(clusterTimeMs)
+    else if (uniqueKeys.nextFreed !== undefined) this.#return(uniqueKeys.nextFreed)
+    else if (keptData.size > this.#settings.keepData) keptData.deleteOldest()
+    else return false
+    return true
+  }
+
+  /** Returns false when no job and no id is due. */
+  #doNextDue(): boolean {
+    const { version, now } = this.#around
+    const { clusterTimeMs, timestampMs } = now
     const job =
       this.#nextOverdue(clusterTimeMs) ?? this.#nextDelayed(timestampMs) ?? nextOutdated(this, version, clusterTimeMs)
     if (job === undefined) {
       const id = nextFreeId(this, clusterTimeMs)
       return id !== undefined && this.keptIds.delete(id)
     }
-    if (job.state === 'running')
-      this.#fail(job, this.#stop(job, 'timed-out', now, timeOut), this.#backoffMs(job.runs.attempts), now)
-    else if (job.state === 'delayed') this.jobs.replace(job, jobWith(job, 'waiting', job.atMs, job.runs, job.json))
+    if (job.state === 'running') this.attempts.timeOut(job)
+    else if (job.state === 'delayed') this.enqueue(job, job.atMs)
     else drop(this, job, version, now)
     return true
   }
 
-  #assign(now: Now, budget: Budget): void {
-    const { clusterTimeMs, timestampMs } = now
-    const { sessions } = this.#around
+  #assign(budget: Budget): void {
+    const { sessions, now } = this.#around
     for (; budget.left > 0; budget.left--) {
-      const next = this.#nextAssignment(clusterTimeMs)
+      const next = this.#nextAssignment(now.clusterTimeMs)
       if (next === null) return
       const { job, session } = next
-      if (!sessions.isOpen(session)) {
-        this.workers.setSlots(session, 0)
-        continue
+      if (!sessions.isOpen(session)) this.workers.setSlots(session, 0)
+      else if (this.#shared.isDoomed(job)) this.cancel(job)
+      else {
+        this.attempts.start(job, session)
+        this.#noteStart(job, now.clusterTimeMs)
       }
-      const started = jobWith(job, 'running', timestampMs, this.#runsOfStart(job.runs, session, now), job.json)
-      this.jobs.replace(job, started)
-      this.#giveToWorker(started)
-      sessions.notify({ about: 'job', session, queue: this.name, id: job.id })
-      const { rate } = this.#settings
-      if (rate !== null && this.#startsMs.push(clusterTimeMs) >= 2 * rate.jobs)
-        this.#startsMs = this.#startsMs.slice(-rate.jobs)
     }
   }
 
-  #giveToWorker(job: Job): void {
-    const session = job.runs.session as string
-    this.workers.start(session, job.id, job.runs.token)
-    if (isSuspect(job)) this.#around.sessions.countSuspect(session, 1)
-  }
-
-  #runsOfStart(before: Runs, session: string, { index: token, clusterTimeMs }: Now): Runs {
-    const last = this.#started
-    if (last?.before === before && last.runs.token === token && last.runs.session === session) return last.runs
-    const runs = { attempts: before.attempts + 1, session, token, clusterTimeMs, history: before.history }
-    this.#started = { before, runs }
-    return runs
+  #noteStart({ group }: Job, clusterTimeMs: number): void {
+    const { rate, fair, groupRate } = this.#settings
+    if (rate !== null && this.#startsMs.push(clusterTimeMs) >= 2 * rate.jobs)
+      this.#startsMs = this.#startsMs.slice(-rate.jobs)
+    const turn = fair ? ++this.#shared.sequence : 0
+    if (group === null) this.jobs.turnOfUngrouped = turn
+    else if (fair || groupRate !== null) this.jobs.groups.noteStart(group, turn, clusterTimeMs)
   }
 
   /** Null when no job can start at this time. */
   #nextAssignment(clusterTimeMs: number): Assignment | null {
     const { paused, concurrency, rate } = this.#settings
     const { byState, stopping } = this.jobs
-    if (paused || (concurrency !== null && byState.running.size + stopping.size >= concurrency)) return null
+    if (paused || this.isBeingDeleted || this.#reviewedThrough !== null) return null
+    if (concurrency !== null && byState.running.size + stopping.size >= concurrency) return null
     if (rate !== null && (this.#startsMs.at(-rate.jobs) ?? -never) + rate.perMs > clusterTimeMs) return null
     return nextAssignment(this.jobs, this.workers, this.#around.sessions, this.#around.version)
   }
@@ -338,33 +335,53 @@ export class Queue {
   #nextOverdue(clusterTimeMs: number): Job | undefined {
     const latestStartMs = clusterTimeMs - this.#settings.maxRunMs
     const job = ifBefore(this.jobs.timed.first, latestStartMs)
-    return job !== undefined && this.#around.runsCountFromMs <= latestStartMs ? job : undefined
+    if (job !== undefined && this.#around.runsCountFromMs <= latestStartMs) return job
+    const own = this.jobs.ownTimed.first
+    if (own === undefined || ownEndMs(own, 'maxRunMs') > clusterTimeMs) return undefined
+    return this.#around.runsCountFromMs <= clusterTimeMs ? own : undefined
   }
 
   // Snapshots
 
   copy(): QueueCopy {
-    const { name, settings } = this
+    const { byState, stopping, keptData, groups, turnOfUngrouped, deletedThrough } = this.jobs
     const head = {
-      name,
-      settings,
+      name: this.name,
+      settings: knownSettings(this.#settings, this.#around.version),
       totals: { ...this.totals },
       startsMs: [...this.#startsMs],
       workers: this.workers.save(),
+      turnOfUngrouped: turnOfUngrouped || undefined,
+      deletedThrough: deletedThrough || undefined,
+      reviewedThrough: this.#reviewedThrough ?? undefined,
     }
-    const jobs = jobStates.map((state) => this.jobs.byState[state].all())
-    return { head, jobs, stopping: this.jobs.stopping.all(), keptIds: this.keptIds.all() }
+    const jobs = jobStates.map((state) => byState[state].all())
+    return {
+      head,
+      jobs,
+      stopping: stopping.all(),
+      keptIds: this.keptIds.all(),
+      keptData: keptData.all(),
+      groups: groups.save(),
+    }
   }
 
-  loadHead({ settings, totals: { added, done, failed, retried }, startsMs, workers }: QueueHead): void {
+  loadHead({ settings, totals: { added, done, failed, retried }, startsMs, workers, ...more }: QueueHead): void {
     this.configure(settings)
     Object.assign(this.totals, { added, done, failed, retried })
     this.#startsMs = [...startsMs]
+    this.#reviewedThrough = more.reviewedThrough ?? null
+    this.jobs.turnOfUngrouped = more.turnOfUngrouped ?? 0
+    this.jobs.deletedThrough = more.deletedThrough ?? 0
     for (const worker of workers) this.workers.load(worker, this.#around.sessions.isSilent(worker.session))
   }
 
   loadJob(job: Job): void {
     this.jobs.replace(null, job)
-    if (job.runs.session !== null) this.#giveToWorker(job)
+    if (job.runs.session !== null) this.attempts.giveToWorker(job)
   }
+}
+
+function ofGroups({ fair, groupConcurrency, groupRate }: QueueSettings): string {
+  return [fair, groupConcurrency, groupRate?.jobs, groupRate?.perMs].join()
 }

@@ -1,18 +1,13 @@
 // All queues. A queue exists while it has jobs, workers or settings of its own.
 
-import {
-  type AddJob,
-  type Budget,
-  type FinishJob,
-  limits,
-  type Now,
-  type RefusalCode,
-} from '../coordination-command.ts'
+import { type Budget, type FinishJob, limits, type RefusalCode } from '../coordination-command.ts'
 import { compareTexts } from '../ordered.ts'
 import type { Session } from '../sessions.ts'
 import { Size } from '../size.ts'
-import { type Job, jobWith, noRuns } from './job.ts'
-import { Queue, type Surroundings } from './queue.ts'
+import { Families, type Link } from './families.ts'
+import type { Details, Job } from './job.ts'
+import type { Shared, Surroundings } from './open-queue.ts'
+import { Queue } from './queue.ts'
 
 type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
 
@@ -25,10 +20,11 @@ export interface JobChange {
   readonly next: Job | null
 }
 
-export class Queues {
-  /** Counts the jobs that were added or retried. */
+export class Queues implements Shared {
+  /** The last number that a job, a turn of a group or a family has got. */
   sequence = 0
   readonly memory = new Size()
+  readonly families = new Families()
   /** While this is a list, it receives every change of a job. It is not part of the replicated state. */
   jobChanges: JobChange[] | null = null
   readonly #around: Surroundings
@@ -58,9 +54,7 @@ export class Queues {
   change(name: string): Queue {
     let queue = this.#byName.get(name)
     if (queue === undefined) {
-      queue = new Queue(name, this.#around, this.memory, (old, next) => {
-        this.jobChanges?.push({ queue: name, index: this.#around.now.index, old, next })
-      })
+      queue = new Queue(name, this.#around, this)
       this.#byName.set(name, queue)
       this.#sorted = [...this.#sorted, queue].sort((a, b) => compareTexts(a.name, b.name))
     }
@@ -69,9 +63,9 @@ export class Queues {
   }
 
   /** Ends the current entry: starts the jobs that can start now. */
-  advance(now: Now, budget: Budget): void {
+  advance(budget: Budget): void {
     for (const queue of this.#changed) {
-      queue.advance(now, budget)
+      queue.advance(budget)
       if (!queue.isUnused) continue
       this.#byName.delete(queue.name)
       this.#sorted = this.#sorted.filter((other) => other !== queue)
@@ -83,22 +77,32 @@ export class Queues {
     if (this.#changed.size > 0) this.#changed.clear()
   }
 
-  add(
-    added: Omit<AddJob, 'op'>,
-    now: Now,
-    isNamed = added.id !== undefined,
-  ): { readonly id: string; readonly existed: boolean } {
-    const { group = null, priority = 0, delayMs = 0, json } = added
-    const queue = this.change(added.queue)
-    if (added.id !== undefined && queue.usesId(added.id)) return { id: added.id, existed: true }
-    const sequence = ++this.sequence
-    // The time keeps ids apart after a backup was restored. An index could not, because `recover` changes indexes.
-    let id = added.id ?? [now.timestampMs, sequence].join('-')
-    while (queue.usesId(id)) id = [now.timestampMs, ++this.sequence].join('-')
-    const atMs = Math.max(added.atMs ?? 0, now.timestampMs + delayMs)
-    const identity = { id, isNamed, sequence, group, priority }
-    queue.add(jobWith(identity, atMs > now.timestampMs ? 'delayed' : 'waiting', atMs, noRuns, json))
-    return { id, existed: false }
+  noteChange(queue: string, old: Job | null, next: Job | null): void {
+    this.families.follow(old, next)
+    this.jobChanges?.push({ queue, index: this.#around.now.index, old, next })
+  }
+
+  /** Whether a cancel is on its way to the job, from its parent or from further up. Such a job must not start. */
+  isDoomed(job: Job): boolean {
+    if (job.details.parent === undefined || this.families.nextDue === undefined) return false
+    // The bound keeps a long line of ancestors, or a circle in a forged snapshot, from blocking the node.
+    for (let { parent } = job.details as Details, depth = 0; parent?.isPinned && depth < 100; depth++) {
+      if (this.families.get(parent.family)?.task.kind === 'cancel') return true
+      parent = this.get(parent.queue)?.jobs.get(parent.id)?.details.parent
+    }
+    return false
+  }
+
+  /** Undefined when the child was deleted. `isStoredEnough`: also a job that its queue has yet to remove. */
+  childOf({ queue, id, family }: Link, isStoredEnough = false): Job | undefined {
+    const jobs = this.get(queue)?.jobs
+    const job = isStoredEnough ? jobs?.getStored(id) : jobs?.get(id)
+    return job?.details.parent?.family === family ? job : undefined
+  }
+
+  isRunning({ queue, id, token }: { readonly queue: string; readonly id: string; readonly token: number }): boolean {
+    const job = this.get(queue)?.jobs.get(id)
+    return job?.state === 'running' && job.runs.token === token
   }
 
   /** The running job that a worker wants to finish, or why it cannot. */
@@ -124,9 +128,9 @@ export class Queues {
   }
 
   /** Takes back the jobs of an ended session, as far as the budget allows. */
-  dismiss({ id, state }: Session, now: Now, budget: Budget): void {
+  dismiss({ id, state }: Session, budget: Budget): void {
     for (const { name, workers, jobs } of this.#sorted) {
-      if (workers.has(id) || jobs.stopping.size > 0) this.change(name).dismiss(id, state === 'closed', now, budget)
+      if (workers.has(id) || jobs.stopping.size > 0) this.change(name).attempts.dismiss(id, state === 'closed', budget)
     }
   }
 }

@@ -2,32 +2,32 @@
 
 import { since } from '../../cluster-version.ts'
 import type { Now } from '../coordination-command.ts'
-import { type Job, jobWith, keepNamedMs, type QueueSettings } from './job.ts'
-import { byClusterTime, type JobTable } from './job-table.ts'
-import type { KeptId, KeptIds } from './kept-ids.ts'
+import { type Job, jobWith } from './job.ts'
+import { byClusterTime, type JobTable, ownEndMs } from './job-table.ts'
+import type { KeptId } from './kept-ids.ts'
+import type { OpenQueue } from './open-queue.ts'
 
 /** A client that waits for a result needs a moment to read it. */
 const minResultMs = 1000
+/** An id that a client has chosen stays in use for this long after the end of its job, unless the job has `keep`. */
+const keepNamedMs = 24 * 60 * 60 * 1000
 
-/** The part of a queue that these rules read and change. */
-interface Retaining {
-  readonly jobs: JobTable
-  readonly keptIds: KeptIds
-  readonly settings: QueueSettings
-}
+type Retaining = Pick<OpenQueue, 'jobs' | 'keptIds' | 'settings'>
 
 /** An ended job that need not be kept any more. */
 export function nextOutdated({ jobs, settings }: Retaining, version: number, clusterTimeMs: number): Job | undefined {
-  const { results, namedResults, byState } = jobs
+  const { results, namedResults, failures, ownKept } = jobs
   const { keepResultsMs, maxResults, maxFailed } = settings
   if (version >= since.fairBlame) {
     const keepMs = results.size + namedResults.size > maxResults ? 0 : keepResultsMs
+    const own = ifBefore(ownKept.first, clusterTimeMs - minResultMs)
+    if (own !== undefined && ownEndMs(own, 'keepMs') <= clusterTimeMs) return own
     return (
-      (byState.failed.size > maxFailed ? ifBefore(byState.failed.first, clusterTimeMs - minResultMs) : undefined) ??
+      (failures.size > maxFailed ? ifBefore(failures.first, clusterTimeMs - minResultMs) : undefined) ??
       ifBefore(oldestResult(jobs, version), clusterTimeMs - Math.max(keepMs, minResultMs))
     )
   }
-  if (byState.failed.size > maxFailed) return byState.failed.first
+  if (failures.size > maxFailed) return failures.first
   if (results.size > maxResults) return results.first
   return (
     ifBefore(results.first, clusterTimeMs - keepResultsMs) ??
@@ -37,7 +37,8 @@ export function nextOutdated({ jobs, settings }: Retaining, version: number, clu
 
 /** The result that gives way first when room is short. */
 export function nextSpare({ jobs }: Retaining, version: number, clusterTimeMs: number): Job | undefined {
-  return ifBefore(oldestResult(jobs, version), clusterTimeMs - minResultMs)
+  const latestEndMs = clusterTimeMs - minResultMs
+  return ifBefore(oldestResult(jobs, version), latestEndMs) ?? ifBefore(jobs.ownKept.first, latestEndMs)
 }
 
 /** A kept id whose time is over. */
@@ -48,18 +49,19 @@ export function nextFreeId({ keptIds }: Retaining, clusterTimeMs: number): strin
 
 /** Deletes an ended job because of its age or of a limit. */
 export function drop({ jobs, keptIds }: Retaining, job: Job, version: number, now: Now): void {
-  const { id, isNamed, state, runs } = job
+  const { id, isNamed, state, runs, details } = job
   if (version >= since.fairBlame) {
-    const untilMs = runs.clusterTimeMs + keepNamedMs
+    const untilMs = runs.clusterTimeMs + (details.settings?.keepMs ?? keepNamedMs)
     jobs.replace(job, null)
-    if (isNamed && untilMs > now.clusterTimeMs) keptIds.add([id, state as KeptId[1], Math.ceil(untilMs / 1000)])
+    if (isNamed && untilMs > now.clusterTimeMs && !jobs.isDeleted(job))
+      keptIds.add([id, state as KeptId[1], Math.ceil(untilMs / 1000)])
     return
   }
   // Earlier versions keep the id of a failed job as a cancelled job.
   const cancelled = { ...runs, clusterTimeMs: now.clusterTimeMs }
   jobs.replace(
     job,
-    state === 'failed' && isNamed ? jobWith(job, 'cancelled', now.timestampMs, cancelled, 'null') : null,
+    state === 'failed' && isNamed ? jobWith(job, 'cancelled', now.timestampMs, cancelled, 'null', details) : null,
   )
 }
 

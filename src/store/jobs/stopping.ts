@@ -1,11 +1,11 @@
 // Attempts that were cancelled or have timed out, and whose handlers may still run. Each keeps its place: in its group,
-// under the queue's concurrency, and before the next attempt of its job. The place is free when the worker finishes
-// with the old token, when its session ends, or after `stopWithinMs`.
+// under the queue's concurrency, and before the next attempt of its job or the successor of its unique key. The place
+// is free when the worker finishes with the old token, when its session ends, or after `stopWithinMs`.
 
 import { isIndex } from '../../json.ts'
 import { name } from '../coordination-command.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
-import { object, orNull, type ValueOf } from '../shape.ts'
+import { object, optional, orNull, type ValueOf } from '../shape.ts'
 
 /** The same time that the holder of a revoked lock has. */
 export const stopWithinMs = 10_000
@@ -15,6 +15,7 @@ export const StoppingAttempt = object({
   token: isIndex,
   session: name,
   group: orNull(name),
+  unique: optional(name),
   untilMs: isIndex,
 })
 export type StoppingAttempt = ValueOf<typeof StoppingAttempt>
@@ -24,6 +25,7 @@ export class Stopping {
   readonly #byId = new Map<string, StoppingAttempt>()
   readonly #byEnd = new Ordered<StoppingAttempt>((a, b) => a.untilMs - b.untilMs || compareTexts(a.id, b.id))
   readonly #perGroup = new Map<string, number>()
+  readonly #byKey = new Map<string, StoppingAttempt>()
 
   get size(): number {
     return this.#byId.size
@@ -39,7 +41,11 @@ export class Stopping {
   }
 
   countIn(group: string): number {
-    return this.#perGroup.get(group) ?? 0
+    return this.#perGroup.size === 0 ? 0 : (this.#perGroup.get(group) ?? 0)
+  }
+
+  withKey(unique: string): StoppingAttempt | undefined {
+    return this.#byKey.size === 0 ? undefined : this.#byKey.get(unique)
   }
 
   all(): readonly StoppingAttempt[] {
@@ -49,6 +55,7 @@ export class Stopping {
   add(attempt: StoppingAttempt): void {
     this.#byId.set(attempt.id, attempt)
     this.#byEnd.add(attempt)
+    if (attempt.unique !== undefined) this.#byKey.set(attempt.unique, attempt)
     if (attempt.group !== null) this.#perGroup.set(attempt.group, this.countIn(attempt.group) + 1)
   }
 
@@ -56,6 +63,7 @@ export class Stopping {
     const { id, group } = attempt
     this.#byId.delete(id)
     this.#byEnd.remove(attempt)
+    if (attempt.unique !== undefined) this.#byKey.delete(attempt.unique)
     if (group === null) return
     if (this.countIn(group) > 1) this.#perGroup.set(group, this.countIn(group) - 1)
     else this.#perGroup.delete(group)

@@ -256,6 +256,7 @@ export class Model {
         this.#findings.reached('condition failed')
         return { code: 'condition-failed', at, modifiedIndex }
       }
+      if (condition.op === 'job') return { code: 'condition-failed', at }
       const holder = this.locks.holderOf(condition.lock)
       if (holder?.state === 'held' && holder.token === condition.token) continue
       this.#findings.reached('stale fencing token refused')
@@ -302,7 +303,8 @@ export class Model {
         this.queue(change.queue ?? '').finish(change)
         return { id: change.id }
       default:
-        return change satisfies never
+        this.#findings.violated('the model knows every command', change.op)
+        return {}
     }
   }
 }

@@ -2,8 +2,9 @@
 // out and are deleted. The model checks that each such choice is allowed, and then follows it.
 
 import type { AddJob, FinishJob, Now } from '../../../src/store/coordination-command.ts'
-import type { Attempt, QueueSettings, Job as StoredJob } from '../../../src/store/jobs/job.ts'
+import type { Attempt, Job as StoredJob } from '../../../src/store/jobs/job.ts'
 import type { Queue as StoredQueue } from '../../../src/store/jobs/queue.ts'
+import { defaultSettings, type QueueSettings } from '../../../src/store/jobs/settings.ts'
 import type { Findings } from './findings.ts'
 import { ModelKeptIds } from './kept-ids.ts'
 import { type Counting, jsonBytes, nameBytes } from './texts.ts'
@@ -73,6 +74,7 @@ export class ModelQueue {
   readonly ended: Run[] = []
   readonly keptIds: ModelKeptIds
   settings: QueueSettings = {
+    ...defaultSettings,
     attempts: 10,
     minBackoffMs: 1000,
     maxBackoffMs: hourMs,
@@ -220,7 +222,7 @@ export class ModelQueue {
     const { index, clusterTimeMs } = this.#now
     const run = job.run as Run
     const { token, session } = run
-    this.#findings.reached(`job ${outcome}`)
+    if (outcome !== 'snoozed' && outcome !== 'blocked') this.#findings.reached(`job ${outcome}`)
     run.end = { index, clusterTimeMs, outcome }
     this.ended.push(run)
     if (outcome === 'failed' || outcome === 'timed-out') this.#failedMs.set(session, clusterTimeMs)

@@ -83,6 +83,7 @@ function remedyFor(kind: keyof QueueBytes, queue: string): string {
     case 'waiting':
       return `Jobs free their room when they are done, so start more workers for ${queue}.`
     case 'delayed':
+    case 'blocked':
     case 'running':
       return `Jobs free their room when they are done. To see them, run \`raft-sidecar jobs ${queue} --state ${kind}\`.`
     case 'failed':
@@ -90,6 +91,8 @@ function remedyFor(kind: keyof QueueBytes, queue: string): string {
     case 'done':
     case 'cancelled':
       return `${deleteAll(kind)} deletes them with their results and ids, but ${reuse}.`
+    case 'keptData':
+      return 'This data gives way first when the store is crowded.'
     case 'keptIds':
       return `Each id is free 24 hours after its job has ended. ${deleteAll('done')} frees all now and deletes the results, but ${reuse}.`
     default:

@@ -1,0 +1,88 @@
+// The children of a job, with their results. A parent reads them in pages, because it may have 100,000.
+
+import { type Static, Type } from 'typebox'
+import { jobStates } from '../../store/coordination-command.ts'
+import type { Link } from '../../store/jobs/families.ts'
+import type { StoreView } from '../../store/store.ts'
+import { quoted } from '../bodies/exact-body.ts'
+import { answerJson } from '../http/answer.ts'
+import { nameOf } from '../http/fields.ts'
+import { limitOf } from '../http/parameters.ts'
+import { Refusal } from '../http/problem.ts'
+import { type AddRoute, json } from '../http/route.ts'
+import { closed, Page } from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+import { jobNameOf } from '../store/job-changes.ts'
+import { PageQuery, pageOf, readProblems, readStore } from '../store/store-calls.ts'
+import { errorOf, jobNotFound, queueParams } from './job-response.ts'
+
+export const ChildResponse = Type.Object(
+  {
+    step: Type.String(),
+    position: Type.Integer(),
+    queue: Type.String(),
+    id: Type.String(),
+    state: Type.Enum([...jobStates, 'deleted']),
+    result: Type.Optional(Type.Unknown({ description: 'When the child is done' })),
+    error: Type.Optional(Type.String({ description: 'When the child has failed' })),
+  },
+  { $id: 'Child' },
+)
+export type ChildResponse = Static<typeof ChildResponse>
+
+export function addChildren(route: AddRoute, context: ApiContext): void {
+  route(
+    'GET /v1/jobs/:queue/:id/children',
+    {
+      id: 'listChildren',
+      tag: 'jobs',
+      summary: 'List the children of a job, by step and position',
+      description: 'A job has its children until it is done, cancelled or deleted, or gets new data.',
+      query: Type.Object(
+        { ...PageQuery.properties, step: Type.Optional(Type.String({ description: 'Only those of this step' })) },
+        closed,
+      ),
+      params: { ...queueParams, id: 'Id of the parent' },
+      headers: ['raft-min-index'],
+      answers: { 200: json('A page', Type.Object({ children: Type.Array(ChildResponse), ...Page })) },
+      problems: [...readProblems, 'job-not-found'],
+    },
+    async (request, reply) => {
+      const { queue, id } = jobNameOf(request.params.queue, request.params.id)
+      const { step, after, limit } = request.query
+      const only = step === undefined ? undefined : nameOf('step', step)
+      const from = after === undefined ? { step: only ?? '', position: 0 } : placeAfter(after)
+      const store = await readStore(context, request)
+      const parent = store.queues.get(queue)?.jobs.get(id)
+      if (parent === undefined) throw jobNotFound(store, queue, id)
+      const links = linksOf(store, { family: parent.details.family ?? 0, ...from }, only)
+      const placeOf = (link: Link) => `${link.position}.${link.step}`
+      return answerJson(
+        reply,
+        200,
+        pageOf('children', links, limitOf(limit), (link) => childJson(store, link), placeOf),
+      )
+    },
+  )
+}
+
+function placeAfter(after: string): Pick<Link, 'step' | 'position'> {
+  const [, position, step] = /^(\d{1,9})\.(.+)$/s.exec(after) ?? []
+  if (step !== undefined) return { step, position: Number(position) + 1 }
+  throw new Refusal('invalid-parameter', `\`after\` is ${quoted(after)}: give \`next\` of the previous page.`)
+}
+
+function* linksOf(store: StoreView, from: Pick<Link, 'family' | 'step' | 'position'>, only: string | undefined) {
+  for (const link of store.queues.families.linksFrom(from)) {
+    if (link.step !== (only ?? link.step)) return
+    yield link
+  }
+}
+
+function childJson(store: StoreView, link: Link): string {
+  const { step, position, queue, id } = link
+  const child = store.queues.childOf(link)
+  const error = child?.state === 'failed' ? (errorOf(child) ?? '') : undefined
+  const head = JSON.stringify({ step, position, queue, id, state: child?.state ?? 'deleted', error })
+  return child?.state === 'done' ? `${head.slice(0, -1)},"result":${child.json}}` : head
+}

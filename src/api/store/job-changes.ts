@@ -1,0 +1,297 @@
+// The conditions and changes of a transaction that concern jobs: their schemas, and what the store gets for them.
+
+import { type Static, Type } from 'typebox'
+import {
+  type AddJob,
+  type FinishJob,
+  type JobCondition,
+  type JobSettings,
+  jobStates,
+  limits,
+  type MetaPatch,
+  type UpdateJob,
+} from '../../store/coordination-command.ts'
+import { checked, parseExact } from '../bodies/exact-body.ts'
+import { Duration, durationOf, durationText, nameOf, queueNameOf, Time, timeOf } from '../http/fields.ts'
+import { Refusal } from '../http/problem.ts'
+import { closed } from '../http/schemas.ts'
+
+export const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
+const Id = Type.String({ description: 'The id' })
+
+function optionalText(description: string) {
+  return Type.Optional(Type.String({ description }))
+}
+
+function yes(description: string) {
+  return Type.Optional(Type.Literal(true, { description }))
+}
+
+/** Each replaces the setting of the queue for one job. */
+export const ownSettingFields = {
+  attempts: Type.Optional(Type.Integer({ minimum: 1, maximum: limits.count, description: 'Attempts of this job' })),
+  minBackoff: Type.Optional(Duration('The pause after its first failed attempt')),
+  maxBackoff: Type.Optional(Duration('Its longest pause')),
+  maxRun: Type.Optional(Duration('An attempt that takes longer has failed')),
+  keep: Type.Optional(Duration('How long it and a chosen id stay when it is done or cancelled')),
+}
+type OwnSettings = Static<ReturnType<typeof Type.Object<typeof ownSettingFields>>>
+
+/** What the job of a schedule takes, too. */
+export const targetFields = {
+  name: optionalText('The kind of job, by which a worker chooses its handler'),
+  group: optionalText('Jobs of one group start in the order of adding, and one at a time by default'),
+  priority: Type.Optional(
+    Type.Integer({
+      minimum: -limits.count,
+      maximum: limits.count,
+      description: 'Higher ones start first; 0 by default',
+    }),
+  ),
+  unique: optionalText(
+    'While a job with this key has not started, nothing is added. While one has started and not ended, the new job waits for it',
+  ),
+  ...ownSettingFields,
+}
+
+export const jobFields = {
+  id: optionalText('While a job with this id exists, and for 24 hours after its end, nothing is added'),
+  delay: Type.Optional(Duration('The job starts after this time')),
+  at: Type.Optional(Time('The job starts at this time')),
+  ...targetFields,
+  replace: Type.Optional(
+    Type.Boolean({ description: 'With `unique`: the job that has not started gets this data and this due time' }),
+  ),
+  maxDelay: Type.Optional(Duration('With `replace`: the job is due at most this long after its first add')),
+}
+
+/** `parseExact` puts a number in its place, so the schema cannot demand an object. */
+const Meta = Type.Optional(
+  Type.Unknown({
+    description: 'An object. Each field sets one entry of the meta of the job, such as `progress`',
+    examples: [{ progress: 50 }],
+  }),
+)
+const patchFields = {
+  meta: Meta,
+  deleteMeta: Type.Optional(Type.Array(Type.String(), { description: 'Names of entries of the meta to delete' })),
+}
+
+export const finishFields = {
+  token: Index,
+  queue: optionalText('Needed only when jobs of several queues have the same id and token'),
+  result: Type.Optional(
+    Type.Unknown({ description: 'The job is done. Without any other outcome, the result is null' }),
+  ),
+  error: optionalText(`The attempt has failed. The first ${limits.errorLength} characters are kept`),
+  stack: optionalText(`With \`error\`: its stack. The first ${limits.stackLength} characters are kept`),
+  retryIn: Type.Optional(Duration('With `error`: the pause before the next attempt, or `never`')),
+  failedStep: optionalText(
+    'With `error`: the children of this step are the cause. No attempt follows, and a retry tries them again',
+  ),
+  release: yes('Gives the job back. This does not count as an attempt'),
+  snooze: Type.Optional(Duration('The job waits for this time. This does not count as an attempt')),
+  leaveGroup: yes('With `snooze`: its group does not wait for the job, which then returns at its end'),
+  waitForChildren: yes('The job is blocked until its children have ended. This does not count as an attempt'),
+  ...patchFields,
+}
+
+export const JobCheck = Type.Object(
+  {
+    job: Id,
+    queue: Type.String(),
+    token: Type.Optional(Index),
+    state: Type.Optional(Type.Enum([...jobStates])),
+    version: optionalText('The `version` of the job, which every change replaces'),
+    lacksMeta: optionalText('Its meta has no entry with this name'),
+  },
+  { ...closed, description: 'The job exists, runs with this token, and has this state and version, as far as given' },
+)
+
+const Parent = Type.Object(
+  {
+    job: Id,
+    queue: Type.String(),
+    token: Index,
+    step: Type.String(),
+    position: Type.Integer({ minimum: 0, maximum: limits.children - 1 }),
+  },
+  { ...closed, description: 'The running job that adds this child. Each step and position gets one child' },
+)
+
+export const AddChange = Type.Object(
+  {
+    addJob: Type.String({ description: 'The queue' }),
+    data: Type.Unknown(),
+    ...jobFields,
+    meta: Meta,
+    parent: Type.Optional(Parent),
+  },
+  closed,
+)
+export const FinishChange = Type.Object({ finishJob: Id, ...finishFields }, closed)
+export const UpdateChange = Type.Object(
+  {
+    updateJob: Id,
+    queue: Type.String(),
+    data: Type.Optional(Type.Unknown({ description: 'New data clears the saved steps, and cancels the children' })),
+    ...patchFields,
+    priority: jobFields.priority,
+    delay: jobFields.delay,
+    at: jobFields.at,
+    retry: yes('For a failed job: it gets all its attempts again'),
+  },
+  closed,
+)
+export const CancelChange = Type.Object({ cancelJob: Id, queue: Type.String() }, closed)
+export const DeleteJobChange = Type.Object({ deleteJob: Id, queue: Type.String() }, closed)
+
+type Texts = readonly string[]
+
+export function jobConditionOf(value: unknown, what: string): JobCondition {
+  const { job, queue, token, state, version, lacksMeta } = checked(JobCheck, value, what)
+  const names = { version: given('version', version, nameOf), lacksMeta: given('lacksMeta', lacksMeta, nameOf) }
+  return { op: 'job', ...jobNameOf(queue, job), token, state, ...names }
+}
+
+export function jobNameOf(queue: string, id: string): { readonly queue: string; readonly id: string } {
+  return { queue: queueNameOf(queue), id: nameOf('id', id) }
+}
+
+export function additionOf(
+  queue: string,
+  json: string,
+  options: Omit<Static<typeof AddChange>, 'addJob' | 'data'>,
+  texts: Texts = [],
+): AddJob {
+  const { id, group, priority, name, unique, replace, maxDelay, parent } = options
+  // HTTP clients drop these from a path, so a retry of this job would retry all jobs.
+  if (id === '.' || id === '..') throw wrong(`\`id\` is "${id}", which a path cannot hold: choose another id.`)
+  if (replace && unique === undefined) throw wrong('`replace` needs `unique`: give the key of the job to replace.')
+  if (maxDelay !== undefined && !replace) throw wrong('`maxDelay` needs `replace`: give both, or neither.')
+  if (parent !== undefined && (id ?? unique) !== undefined)
+    throw wrong(
+      'A child has no `id` and no `unique`: leave them out. Its step and position keep it from being added twice.',
+    )
+  const { delayMs, atMs } = dueTimeOf(options)
+  // A repeated request must give the same bytes as in earlier releases, so new fields come last.
+  return {
+    op: 'add',
+    queue: queueNameOf(queue),
+    json,
+    id: given('id', id, nameOf),
+    delayMs,
+    atMs,
+    group: given('group', group, nameOf),
+    priority,
+    name: given('name', name, nameOf),
+    unique: given('unique', unique, nameOf),
+    replace: replace || undefined,
+    maxDelayMs: given('maxDelay', maxDelay, durationOf),
+    settings: ownSettingsOf(options),
+    meta: patchOf(options, texts),
+    parent: parent && {
+      ...jobNameOf(parent.queue, parent.job),
+      token: parent.token,
+      step: nameOf('step', parent.step),
+      position: parent.position,
+    },
+  }
+}
+
+export function finishOf(
+  id: string,
+  fields: Omit<Static<typeof FinishChange>, 'finishJob'>,
+  texts: Texts,
+  what: string,
+): FinishJob {
+  const { token, queue, result, error, stack, retryIn, failedStep, release, snooze, leaveGroup, waitForChildren } =
+    fields
+  if ([result, error, release, snooze, waitForChildren].filter((one) => one !== undefined).length > 1) {
+    const outcomes = 'result, error, release, snooze and waitForChildren'
+    throw new Refusal('invalid-command', `${what} has more than one of ${outcomes}: give one of them.`)
+  }
+  if ((retryIn ?? stack ?? failedStep) !== undefined && error === undefined) {
+    const field = retryIn !== undefined ? 'retryIn' : stack !== undefined ? 'stack' : 'failedStep'
+    throw new Refusal('invalid-command', `${what} has \`${field}\` without \`error\`: say what went wrong.`)
+  }
+  if (leaveGroup && snooze === undefined)
+    throw new Refusal('invalid-command', `${what} has \`leaveGroup\` without \`snooze\`: say for how long.`)
+  const unspent = release ? 'released' : waitForChildren ? 'blocked' : snooze === undefined ? null : 'snoozed'
+  return {
+    op: 'finish',
+    id: nameOf('id', id),
+    token,
+    queue: queue === undefined ? undefined : queueNameOf(queue),
+    outcome: unspent ?? (error === undefined ? 'done' : 'failed'),
+    json: result === undefined ? undefined : texts[result as number],
+    error: shortened(error, limits.errorLength),
+    stack: shortened(stack, limits.stackLength),
+    retryInMs:
+      retryIn === 'never' ? null : (given('retryIn', retryIn, durationOf) ?? given('snooze', snooze, durationOf)),
+    leavesGroup: leaveGroup,
+    failedStep: given('failedStep', failedStep, nameOf),
+    meta: patchOf(fields, texts),
+  }
+}
+
+export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob {
+  const change = checked(UpdateChange, value, what)
+  const { updateJob, queue, data, priority, retry, delay, at } = change
+  if (retry && (delay ?? at) !== undefined)
+    throw wrong('`retry` takes no `delay` and no `at`: set the time afterwards.')
+  const json = data === undefined ? undefined : texts[data as number]
+  const meta = patchOf(change, texts)
+  return { op: 'update-job', ...jobNameOf(queue, updateJob), json, meta, priority, ...dueTimeOf(change), retry }
+}
+
+export function showOwnSettings({ attempts, minBackoffMs, maxBackoffMs, maxRunMs, keepMs }: JobSettings): OwnSettings {
+  const durations = { minBackoff: minBackoffMs, maxBackoff: maxBackoffMs, maxRun: maxRunMs, keep: keepMs }
+  const texts = Object.entries(durations).flatMap(([name, ms]) => (ms === undefined ? [] : [[name, durationText(ms)]]))
+  return { ...(attempts !== undefined && { attempts }), ...Object.fromEntries(texts) }
+}
+
+function ownSettingsOf({ attempts, minBackoff, maxBackoff, maxRun, keep }: OwnSettings): JobSettings | undefined {
+  if ((attempts ?? minBackoff ?? maxBackoff ?? maxRun ?? keep) === undefined) return undefined
+  return {
+    attempts,
+    minBackoffMs: given('minBackoff', minBackoff, durationOf),
+    maxBackoffMs: given('maxBackoff', maxBackoff, durationOf),
+    maxRunMs: maxRun === undefined ? undefined : durationOf('maxRun', maxRun, 1),
+    keepMs: given('keep', keep, durationOf),
+  }
+}
+
+function dueTimeOf({ delay, at }: { readonly delay?: string; readonly at?: string }) {
+  if (delay !== undefined && at !== undefined) throw wrong('`delay` and `at` exclude each other: give one of them.')
+  return { delayMs: given('delay', delay, durationOf), atMs: given('at', at, timeOf) }
+}
+
+function patchOf(
+  { meta, deleteMeta }: { readonly meta?: unknown; readonly deleteMeta?: readonly string[] },
+  texts: Texts,
+): MetaPatch | undefined {
+  if (meta === undefined && deleteMeta === undefined) return undefined
+  const text = texts[meta as number] ?? '{}'
+  if (text[0] !== '{') throw wrong('`meta` is not a JSON object: give one, such as {"progress":50}.')
+  const members = parseExact(Buffer.from(text), '`meta`', 'all')
+  const set = Object.entries(members.parsed as Record<string, number>)
+  const patch = [
+    ...(deleteMeta ?? []).map((name) => [nameOf('deleteMeta', name), null] as const),
+    ...set.map(([name, at]) => [nameOf('a name in meta', name), members.texts[at] as string] as const),
+  ]
+  if (patch.length <= limits.metaEntries) return patch
+  throw new Refusal('meta-too-large', `\`meta\` has more than ${limits.metaEntries} entries: put more into each.`)
+}
+
+function given<Value>(name: string, text: string | undefined, read: (name: string, text: string) => Value) {
+  return text === undefined ? undefined : read(name, text)
+}
+
+function shortened(text: string | undefined, maxLength: number): string | undefined {
+  return text?.slice(0, maxLength).replace(/\p{Surrogate}/gu, '\uFFFD')
+}
+
+function wrong(detail: string): Refusal {
+  return new Refusal('invalid-parameter', detail)
+}

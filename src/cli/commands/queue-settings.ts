@@ -1,0 +1,35 @@
+// The flags for the settings of a queue. They follow from the store's table.
+
+import type { Command } from 'commander'
+import { publicName, settingRows } from '../../store/jobs/settings.ts'
+import { parseCount, parseLimit } from '../input.ts'
+
+/** `--pause` and `--resume` stand for this one. */
+const rows = settingRows.filter(([name]) => name !== 'paused')
+const placeholders = { count: 'count', duration: 'duration', size: 'size', rate: 'count/period' }
+
+export function flagOf(setting: string): string {
+  return `--${setting.replace(/[A-Z]/g, '-$&').toLowerCase()}`
+}
+
+export function withSettings(command: Command): Command {
+  for (const [name, { kind, initial, least, about }] of rows) {
+    const flag = flagOf(publicName(name))
+    const help = `${about[0]?.toLowerCase()}${about.slice(1)}${initial === null ? '; or none' : ''}`
+    const parse = (text: string) => {
+      if (kind !== 'count') return text
+      if (initial === null) return parseLimit(text)
+      return least === 0 && text.trim() === '0' ? 0 : parseCount(text)
+    }
+    if (kind === 'flag') command.option(flag, help).option(flag.replace('--', '--no-'), `turn ${flag} off`)
+    else command.option(`${flag} <${placeholders[kind]}>`, help, parse)
+  }
+  return command
+}
+
+/** The settings among the options of the command, as the API takes them. */
+export function givenSettings(options: object): Record<string, unknown> {
+  const values = options as Readonly<Record<string, unknown>>
+  const givenFor = (name: string) => (values[name] === 'none' ? null : values[name])
+  return Object.fromEntries(rows.map(([name]) => [publicName(name), givenFor(publicName(name))]))
+}

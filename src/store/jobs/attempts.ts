@@ -1,0 +1,196 @@
+// The start of an attempt, and what follows each of its ends.
+
+import { since } from '../../cluster-version.ts'
+import type { Budget, FinishJob } from '../coordination-command.ts'
+import { type Attempt, type Details, isSuspect, type Job, maxHistory, type Runs } from './job.ts'
+import { patched } from './meta.ts'
+import type { OpenQueue, Surroundings } from './open-queue.ts'
+import { stopWithinMs } from './stopping.ts'
+import { doubled, maxPauseMs } from './workers.ts'
+
+interface Failure {
+  readonly error: string | null
+  readonly stack: string | undefined
+  /** Whether the worker may be the cause. */
+  readonly pausesSlot: boolean
+}
+
+const noFailure: Failure = { error: null, stack: undefined, pausesSlot: false }
+const timeOut: Failure = { ...noFailure, pausesSlot: true }
+
+export class Attempts {
+  readonly #queue: OpenQueue
+  readonly #around: Surroundings
+  /**
+   * The last start and the last end of an attempt. Jobs that start and end together share their `Runs`, which halves
+   * the objects that each job keeps alive.
+   */
+  #started: { readonly before: Runs; readonly runs: Runs } | null = null
+  #stopped: { readonly before: Runs; readonly index: number; readonly runs: Runs } | null = null
+
+  constructor(queue: OpenQueue, around: Surroundings) {
+    this.#queue = queue
+    this.#around = around
+  }
+
+  get #isFair(): boolean {
+    return this.#around.version >= since.fairBlame
+  }
+
+  start(job: Job, session: string): void {
+    const { now, sessions } = this.#around
+    this.giveToWorker(this.#queue.move(job, 'running', now.timestampMs, this.#runsOfStart(job.runs, session)))
+    sessions.notify({ about: 'job', session, queue: this.#queue.name, id: job.id })
+  }
+
+  /** Also for a running job from a snapshot. */
+  giveToWorker(job: Job): void {
+    const session = job.runs.session as string
+    this.#queue.workers.start(session, job.id, job.runs.token)
+    if (isSuspect(job)) this.#around.sessions.countSuspect(session, 1)
+  }
+
+  finish(job: Job, finish: FinishJob): void {
+    const { outcome, meta } = finish
+    const { version } = this.#around
+    const hasPatch = meta !== undefined && version >= since.jobRecords
+    const details = hasPatch ? { ...job.details, meta: patched(job.details.meta, meta) } : job.details
+    if (outcome === 'done') this.#succeed(job, finish.json ?? 'null', details)
+    else if (outcome === 'failed') this.#reportFailure(job, finish, details)
+    else if (outcome === 'blocked') this.#block(job, details)
+    else if (outcome === 'released') this.#tryAgain(job, this.#stopUnspent(job, outcome), 0, details)
+    else {
+      const { retryInMs, leavesGroup } = finish
+      this.#tryAgain(job, this.#stopUnspent(job, outcome), retryInMs ?? 0, {
+        ...details,
+        isAway: leavesGroup || undefined,
+      })
+    }
+  }
+
+  timeOut(job: Job): void {
+    this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts))
+  }
+
+  /** The session has ended. Takes its jobs back, as far as the budget allows. */
+  dismiss(session: string, isOrderly: boolean, budget: Budget): void {
+    const { workers, jobs } = this.#queue
+    workers.setSlots(session, 0)
+    for (const attempt of jobs.stopping.all()) if (attempt.session === session) jobs.setStopping(attempt, false)
+    for (const id of workers.jobIdsOf(session).slice(0, budget.left)) {
+      budget.left--
+      const job = jobs.getStored(id) as Job
+      // A crash is rarely the fault of the job, so the first one causes no pause.
+      const wasLost = job.runs.history.some(({ outcome }) => outcome === 'lost')
+      if (isOrderly) this.#tryAgain(job, this.#stopUnspent(job, 'released'), 0, job.details)
+      else this.#fail(job, this.stop(job, 'lost'), wasLost ? this.#backoffMs(job, job.runs.attempts - 1) : 0)
+    }
+  }
+
+  /** Takes a running job from its worker. The caller gives the job its next state, with these runs. */
+  stop(job: Job, outcome: Attempt['outcome'], { error, stack, pausesSlot }: Failure = noFailure): Runs {
+    const { id, group, runs, atMs, details } = job
+    const { attempts, token } = runs
+    const { sessions, now } = this.#around
+    const { name, workers, jobs } = this.#queue
+    const session = runs.session as string
+    const { clusterTimeMs, timestampMs: endedMs } = now
+    workers.stop(session, id, pausesSlot ? clusterTimeMs : null)
+    if (isSuspect(job)) sessions.countSuspect(session, -1)
+    sessions.notify({ about: 'job', session, queue: name, id })
+    if ((outcome === 'cancelled' || outcome === 'timed-out') && this.#isFair && sessions.isOpen(session))
+      jobs.setStopping(
+        { id, token, session, group, unique: details.unique, untilMs: clusterTimeMs + stopWithinMs },
+        true,
+      )
+    const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
+    const same = last?.history.at(-1)
+    if (same?.outcome === outcome && same.error === error && same.stack === stack) return last as Runs
+    const worker = this.#isFair ? sessions.get(session) : undefined
+    const attempt = {
+      token,
+      outcome,
+      error,
+      endedMs,
+      worker: worker?.number,
+      label: worker?.label ?? undefined,
+      startedMs: worker && atMs,
+      stack,
+    }
+    const history = runs.history.length === 0 ? [attempt] : runs.history.slice(1 - maxHistory).concat(attempt)
+    const stopped = { attempts, session: null, token: 0, clusterTimeMs, history }
+    this.#stopped = { before: runs, index: now.index, runs: stopped }
+    return stopped
+  }
+
+  #stopUnspent(job: Job, outcome: Attempt['outcome']): Runs {
+    return { ...this.stop(job, outcome), attempts: Math.max(job.runs.attempts - 1, 0) }
+  }
+
+  #succeed(job: Job, result: string, details: Details): void {
+    const { totals, jobs, settings } = this.#queue
+    const { now, version } = this.#around
+    const keepsData = version >= since.jobRecords && settings.keepData > 0 && !this.#around.isCrowded
+    totals.done++
+    const done = this.#queue.move(job, 'done', now.timestampMs, this.stop(job, 'done'), result, details)
+    if (!keepsData) return
+    jobs.keptData.add(done, job.json)
+    if (jobs.keptData.size > settings.keepData) jobs.keptData.deleteOldest()
+  }
+
+  #reportFailure(job: Job, { error = '', stack, retryInMs, failedStep }: FinishJob, details: Details): void {
+    const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
+    // A handler that puts its job away has judged the job. That says nothing against the worker.
+    const isVerdict = this.#isFair && retryInMs !== undefined && (retryInMs === null || retryInMs >= maxPauseMs)
+    const runs = this.stop(job, 'failed', { error, stack: this.#isFair ? stack : undefined, pausesSlot: !isVerdict })
+    // Another attempt would only find the same failed children.
+    if (failedStep !== undefined && details.family !== undefined)
+      this.#fail(job, runs, null, { ...details, failedStep })
+    else this.#fail(job, runs, pauseMs, details)
+  }
+
+  #block(job: Job, details: Details): void {
+    const family = this.#queue.familyOf(job)
+    const runs = this.#stopUnspent(job, 'blocked')
+    this.#queue.move(job, 'blocked', this.#around.now.timestampMs, runs, job.json, { ...details, family, isAway: true })
+  }
+
+  /** `pauseMs` is null when no attempt may follow. */
+  #fail(job: Job, runs: Runs, pauseMs: number | null, details = job.details): void {
+    const { totals, settings } = this.#queue
+    if (pauseMs === null || runs.attempts >= (details.settings?.attempts ?? settings.attempts)) {
+      totals.failed++
+      this.#queue.move(job, 'failed', this.#around.now.timestampMs, runs, job.json, details)
+    } else {
+      totals.retried++
+      this.#tryAgain(job, runs, pauseMs, details)
+    }
+  }
+
+  #tryAgain(job: Job, runs: Runs, pauseMs: number, details: Details): void {
+    // A failure is never refused, or an outage could block all slots. So on a full store it must not take more room.
+    const outcome = runs.history.at(-1)?.outcome
+    const isRecorded = (outcome !== 'failed' && outcome !== 'released') || !this.#isFair || !this.#around.isFull
+    const kept = isRecorded ? runs : { ...runs, history: job.runs.history }
+    this.#queue.enqueue(job, this.#around.now.timestampMs + pauseMs, kept, job.json, details)
+  }
+
+  /** Up to a quarter is added, so that jobs that have failed together do not return together. */
+  #backoffMs({ sequence, details: { settings: own } }: Job, attempts: number): number {
+    const leastMs = own?.minBackoffMs ?? this.#queue.settings.minBackoffMs
+    const mostMs = Math.max(leastMs, own?.maxBackoffMs ?? this.#queue.settings.maxBackoffMs)
+    const pauseMs = doubled(leastMs, Math.max(attempts - 1, 0), mostMs)
+    if (this.#around.version < since.jobRecords) return pauseMs
+    const hash = Math.imul(sequence + 7919 * attempts, 0x9e3779b1) >>> 24
+    return Math.min(pauseMs + Math.floor((pauseMs * hash) / 1024), mostMs)
+  }
+
+  #runsOfStart(before: Runs, session: string): Runs {
+    const { index: token, clusterTimeMs } = this.#around.now
+    const last = this.#started
+    if (last?.before === before && last.runs.token === token && last.runs.session === session) return last.runs
+    const runs = { attempts: before.attempts + 1, session, token, clusterTimeMs, history: before.history }
+    this.#started = { before, runs }
+    return runs
+  }
+}

@@ -1,0 +1,137 @@
+// Parents and their children, over all queues. A family links each step and position of a parent to one child, so that
+// no child is added twice. It counts the open children, and notes what must follow from a change of one of its jobs.
+// cascades.ts then does that, a part with each entry.
+
+import { isIndex } from '../../json.ts'
+import { isPlainName, name } from '../coordination-command.ts'
+import { compareTexts, Ordered } from '../ordered.ts'
+import { either, object, oneOf, type ValueOf } from '../shape.ts'
+import { hasEnded, type Job } from './job.ts'
+
+export const Family = object({
+  /** A sequence number. The parent's id would not do, because a new job may get it. */
+  number: isIndex,
+  queue: isPlainName,
+  id: name,
+  task: either(
+    /** `release`: the parent is done. `cancel`: it is cancelled, deleted or edited, so its open children are, too. */
+    object({ kind: oneOf('none', 'release', 'cancel') }),
+    /** The failed children of this step are tried again, from this position on. */
+    object({ kind: oneOf('retry'), step: name, position: isIndex }),
+  ),
+})
+export type Family = ValueOf<typeof Family>
+
+/** It stays when its child is deleted, which then counts as failed. */
+export const Link = object({ family: isIndex, step: name, position: isIndex, queue: isPlainName, id: name })
+export type Link = ValueOf<typeof Link>
+type LinkPlace = Pick<Link, 'family' | 'step' | 'position'>
+
+interface Entry {
+  readonly number: number
+  family: Family
+  open: number
+  isBlocked: boolean
+}
+
+export class Families {
+  readonly #all = new Ordered<Entry, Pick<Entry, 'number'>>(byNumber)
+  /** Families with a task, or whose blocked parent can continue. */
+  readonly #due = new Ordered<Entry>(byNumber)
+  readonly #links = new Ordered<Link, LinkPlace>(byPlace)
+
+  get nextDue(): Family | undefined {
+    return this.#due.first?.family
+  }
+
+  get(number: number | undefined): Family | undefined {
+    return this.#find(number)?.family
+  }
+
+  /** Number of children that have not ended. */
+  openIn(number: number | undefined): number {
+    return this.#find(number)?.open ?? 0
+  }
+
+  /** Adds a family, or gives it another task. */
+  set(family: Family): void {
+    let entry = this.#find(family.number)
+    if (entry === undefined) {
+      entry = { number: family.number, family, open: 0, isBlocked: false }
+      this.#all.add(entry)
+    }
+    entry.family = family
+    this.#refresh(entry)
+  }
+
+  /** The family must have no links. */
+  delete({ number }: Family): void {
+    const entry = this.#find(number) as Entry
+    this.#due.remove(entry)
+    this.#all.remove(entry)
+  }
+
+  linkAt(place: LinkPlace): Link | undefined {
+    const link = this.#links.firstFrom(place)
+    return link !== undefined && byPlace(link, place) === 0 ? link : undefined
+  }
+
+  /** The links of one family from this place on, by step and position. They must not change meanwhile. */
+  *linksFrom(place: LinkPlace): Generator<Link, void, undefined> {
+    for (const link of this.#links.from(place)) {
+      if (link.family !== place.family) return
+      yield link
+    }
+  }
+
+  link(link: Link): void {
+    this.#links.add(link)
+  }
+
+  unlink(link: Link): void {
+    this.#links.remove(link)
+  }
+
+  /** Call it for each change of a job. See JobTable.replace. */
+  follow(old: Job | null, next: Job | null): void {
+    if (this.#all.size === 0) return
+    const opened = Number(isOpenChild(next)) - Number(isOpenChild(old))
+    const above = opened === 0 ? undefined : this.#find((old ?? next)?.details.parent?.family)
+    if (above !== undefined) {
+      above.open += opened
+      this.#refresh(above)
+    }
+    const own = this.#find(old?.details.family ?? next?.details.family)
+    if (own === undefined || own.family.task.kind === 'release' || own.family.task.kind === 'cancel') return
+    const isOver = next === null || next.state === 'cancelled' || next.details.family !== own.number
+    if (isOver || next.state === 'done') own.family = { ...own.family, task: { kind: isOver ? 'cancel' : 'release' } }
+    own.isBlocked = next?.state === 'blocked'
+    this.#refresh(own)
+  }
+
+  copy(): { readonly families: readonly Family[]; readonly links: readonly Link[] } {
+    return { families: this.#all.all().map(({ family }) => family), links: this.#links.all() }
+  }
+
+  #find(number: number | undefined): Entry | undefined {
+    const entry = number === undefined ? undefined : this.#all.firstFrom({ number })
+    return entry?.number === number ? entry : undefined
+  }
+
+  #refresh(entry: Entry): void {
+    this.#due.remove(entry)
+    if (entry.family.task.kind !== 'none' || (entry.isBlocked && entry.open === 0)) this.#due.add(entry)
+  }
+}
+
+function isOpenChild(job: Job | null): boolean {
+  return job?.details.parent?.isPinned === true && !hasEnded(job)
+}
+
+function byNumber(a: Pick<Entry, 'number'>, b: Pick<Entry, 'number'>): number {
+  return a.number - b.number
+}
+
+function byPlace(a: LinkPlace, b: LinkPlace): number {
+  return a.family - b.family || compareTexts(a.step, b.step) || a.position - b.position
+}

@@ -1,0 +1,225 @@
+// The groups of one queue, and which job of each may start. A group is in a line only while it has such a job, so a
+// long group, or one at its limit, costs nothing there.
+//
+// With `fair`, a start sends the group to the end of the line: its `turn` becomes the newest sequence number. A group
+// that is new has no turn, and the sequence of its job puts it at the end, too.
+
+import { isIndex } from '../../json.ts'
+import { limits, name } from '../coordination-command.ts'
+import { compareTexts, Ordered } from '../ordered.ts'
+import { listOf, object, type ValueOf } from '../shape.ts'
+import { hasEnded, isSuspect, type Job } from './job.ts'
+import type { QueueSettings } from './settings.ts'
+import type { Stopping } from './stopping.ts'
+
+/** What the jobs of a group do not tell. Most groups have none. */
+export const GroupRecord = object({
+  name,
+  turn: isIndex,
+  /** Cluster times of its starts within the period of `groupRate`. */
+  startsMs: listOf(isIndex, limits.rate),
+})
+export type GroupRecord = ValueOf<typeof GroupRecord>
+
+interface Group {
+  readonly name: string
+  record: GroupRecord | null
+  running: number
+  /** The job that may start, while the group is in a line. */
+  next: Job | null
+  /** When its oldest starts stop counting. 0 without any. */
+  wakeMs: number
+}
+
+/** A job that may start, and its place among those of its priority. */
+export interface Turn {
+  readonly job: Job
+  readonly place: number
+}
+
+type GroupPlace = Pick<Job, 'group' | 'sequence'>
+
+export class Groups {
+  readonly #all = new Ordered<Group, Pick<Group, 'name'>>((a, b) => compareTexts(a.name, b.name))
+  /** The open jobs of all groups that are not away: those that wait, and the others. */
+  readonly #waiting = new Ordered<Job, GroupPlace>(byGroup)
+  readonly #others = new Ordered<Job, GroupPlace>(byGroup)
+  readonly #line = new Ordered<Group>(byTurn)
+  readonly #suspectsLine = new Ordered<Group>(byTurn)
+  readonly #byWake = new Ordered<Group>((a, b) => a.wakeMs - b.wakeMs || compareTexts(a.name, b.name))
+  readonly #owner: { readonly settings: QueueSettings }
+  readonly #stopping: Stopping
+
+  constructor(owner: { readonly settings: QueueSettings }, stopping: Stopping) {
+    this.#owner = owner
+    this.#stopping = stopping
+  }
+
+  /** The groups that have open jobs, or recent starts. */
+  get size(): number {
+    return this.#all.size
+  }
+
+  /** Cluster time at which `wake` has something to do. */
+  get nextWakeMs(): number {
+    return this.#byWake.first?.wakeMs ?? Number.POSITIVE_INFINITY
+  }
+
+  next(ofSuspects: boolean): Turn | undefined {
+    const group = (ofSuspects ? this.#suspectsLine : this.#line).first
+    return group === undefined ? undefined : { job: group.next as Job, place: placeOf(group) }
+  }
+
+  /** The oldest job that is in the group. With a `groupConcurrency` of 1, the others wait for it. */
+  firstOf(name: string): Job | undefined {
+    const waiting = firstIn(this.#waiting, name)
+    const other = firstIn(this.#others, name)
+    return other === undefined || (waiting !== undefined && waiting.sequence < other.sequence) ? waiting : other
+  }
+
+  firstWaitingOf(name: string): Job | undefined {
+    return firstIn(this.#waiting, name)
+  }
+
+  /** The limit that keeps the waiting jobs of the group from starting. */
+  limitOf(name: string): 'concurrency' | 'rate' | null {
+    const group = this.#find(name)
+    return group === undefined ? null : this.#limitOf(group)
+  }
+
+  /** See JobTable.replace. */
+  replace(name: string, old: Job | null, next: Job | null): void {
+    const before = this.#setOf(old)
+    const after = this.#setOf(next)
+    if (before === null && after === null) return
+    const group = this.#take(name)
+    before?.remove(old as Job)
+    after?.add(next as Job)
+    group.running +=
+      Number(after !== null && next?.state === 'running') - Number(before !== null && old?.state === 'running')
+    this.#put(group)
+  }
+
+  /** Something other than its jobs has changed. */
+  refresh(name: string): void {
+    if (this.#find(name) !== undefined) this.#put(this.#take(name))
+  }
+
+  /** A job of the group starts. `turn` is 0 without `fair`. */
+  noteStart(name: string, turn: number, clusterTimeMs: number): void {
+    const group = this.#take(name)
+    const hasRate = this.#owner.settings.groupRate !== null
+    this.#setRecord(group, turn, hasRate ? [...this.#recentStarts(group, clusterTimeMs), clusterTimeMs] : noStarts)
+    this.#put(group)
+  }
+
+  /** Forgets the old starts of the group that is due first. */
+  wake(clusterTimeMs: number): void {
+    this.#review((this.#byWake.first as Group).name, clusterTimeMs)
+  }
+
+  /** Applies changed settings to the first group after this name. Returns its name, or null when there is none. */
+  reviewAfter(name: string, clusterTimeMs: number): string | null {
+    const group = this.#all.firstFrom({ name: `${name}\0` })
+    if (group !== undefined) this.#review(group.name, clusterTimeMs)
+    return group?.name ?? null
+  }
+
+  save(): readonly GroupRecord[] {
+    const records: GroupRecord[] = []
+    for (const { record } of this.#all.all()) if (record !== null) records.push(record)
+    return records
+  }
+
+  /** Call it after the jobs are loaded. */
+  load({ name, turn, startsMs }: GroupRecord): void {
+    const group = this.#take(name)
+    this.#setRecord(group, turn, startsMs)
+    this.#put(group)
+  }
+
+  #review(name: string, clusterTimeMs: number): void {
+    const group = this.#take(name)
+    const turn = this.#owner.settings.fair ? (group.record?.turn ?? 0) : 0
+    this.#setRecord(group, turn, this.#recentStarts(group, clusterTimeMs))
+    this.#put(group)
+  }
+
+  #recentStarts({ record }: Group, clusterTimeMs: number): readonly number[] {
+    const rate = this.#owner.settings.groupRate
+    return rate === null || record === null ? noStarts : record.startsMs.filter((ms) => ms + rate.perMs > clusterTimeMs)
+  }
+
+  #setRecord(group: Group, turn: number, startsMs: readonly number[]): void {
+    group.record = turn === 0 && startsMs.length === 0 ? null : { name: group.name, turn, startsMs }
+  }
+
+  #setOf(job: Job | null): Ordered<Job, GroupPlace> | null {
+    if (job === null || hasEnded(job) || job.details.isAway) return null
+    return job.state === 'waiting' ? this.#waiting : this.#others
+  }
+
+  #find(name: string): Group | undefined {
+    const group = this.#all.firstFrom({ name })
+    return group?.name === name ? group : undefined
+  }
+
+  /** Takes a group out of the lines, so that it can be changed. */
+  #take(name: string): Group {
+    const group = this.#find(name)
+    if (group === undefined) {
+      const created = { name, record: null, running: 0, next: null, wakeMs: 0 }
+      this.#all.add(created)
+      return created
+    }
+    if (group.next !== null) this.#lineOf(group.next).remove(group)
+    if (group.wakeMs > 0) this.#byWake.remove(group)
+    return group
+  }
+
+  #put(group: Group): void {
+    const { groupConcurrency, groupRate } = this.#owner.settings
+    const startsMs = group.record?.startsMs ?? noStarts
+    // At its limit, the group wakes when a start is possible again. Otherwise it wakes only to forget its starts.
+    const oldestMs = startsMs.at(startsMs.length < (groupRate?.jobs ?? 1) ? -1 : -(groupRate?.jobs ?? 1))
+    group.wakeMs = oldestMs === undefined ? 0 : oldestMs + (groupRate?.perMs ?? 1)
+    if (group.wakeMs > 0) this.#byWake.add(group)
+    group.next = null
+    if (group.running > 0 && this.#limitOf(group) !== null) return
+    const first = this.firstOf(group.name)
+    if (first === undefined && group.wakeMs === 0) this.#all.remove(group)
+    const job = groupConcurrency === 1 || first?.state === 'waiting' ? first : firstIn(this.#waiting, group.name)
+    if (job?.state !== 'waiting' || this.#limitOf(group) !== null || this.#stopping.get(job.id) !== undefined) return
+    group.next = job
+    this.#lineOf(job).add(group)
+  }
+
+  #limitOf({ name, running, record }: Group): 'concurrency' | 'rate' | null {
+    const { groupConcurrency, groupRate } = this.#owner.settings
+    if (running + this.#stopping.countIn(name) >= groupConcurrency) return 'concurrency'
+    return groupRate !== null && (record?.startsMs.length ?? 0) >= groupRate.jobs ? 'rate' : null
+  }
+
+  #lineOf(job: Job): Ordered<Group> {
+    return isSuspect(job) ? this.#suspectsLine : this.#line
+  }
+}
+
+const noStarts: readonly number[] = []
+
+function firstIn(jobs: Ordered<Job, GroupPlace>, group: string): Job | undefined {
+  const first = jobs.firstFrom({ group, sequence: 0 })
+  return first?.group === group ? first : undefined
+}
+
+function placeOf({ next, record }: Group): number {
+  return Math.max((next as Job).sequence, record?.turn ?? 0)
+}
+
+function byTurn(a: Group, b: Group): number {
+  return (b.next as Job).priority - (a.next as Job).priority || placeOf(a) - placeOf(b) || compareTexts(a.name, b.name)
+}
+
+function byGroup(a: GroupPlace, b: GroupPlace): number {
+  return compareTexts(a.group as string, b.group as string) || a.sequence - b.sequence
+}

@@ -1,0 +1,43 @@
+// What the parts of a queue need of it, and what it needs of the rest of the store.
+
+import type { JobState, Now } from '../coordination-command.ts'
+import type { Sessions } from '../sessions.ts'
+import type { Size } from '../size.ts'
+import type { Families } from './families.ts'
+import type { Details, Job, JobIdentity, Runs } from './job.ts'
+import type { JobTable } from './job-table.ts'
+import type { KeptIds } from './kept-ids.ts'
+import type { QueueSettings } from './settings.ts'
+import type { Workers } from './workers.ts'
+
+/** tables.ts describes these. */
+export interface Surroundings {
+  readonly now: Now
+  readonly version: number
+  readonly sessions: Sessions
+  readonly isFull: boolean
+  readonly isCrowded: boolean
+  readonly runsCountFromMs: number
+}
+
+/** What all queues share. queues.ts describes it. */
+export interface Shared {
+  readonly memory: Size
+  readonly families: Families
+  sequence: number
+  noteChange(queue: string, old: Job | null, next: Job | null): void
+  isDoomed(job: Job): boolean
+}
+
+/** queue.ts describes these. */
+export interface OpenQueue {
+  readonly name: string
+  readonly settings: QueueSettings
+  readonly totals: Record<'added' | 'done' | 'failed' | 'retried', number>
+  readonly jobs: JobTable
+  readonly keptIds: KeptIds
+  readonly workers: Workers
+  move(job: Job, state: JobState, atMs: number, runs: Runs, json?: string, details?: Details, as?: JobIdentity): Job
+  enqueue(job: Job, dueMs: number, runs?: Runs, json?: string, details?: Details, as?: JobIdentity): Job
+  familyOf(job: Job): number
+}

@@ -1,0 +1,95 @@
+// The settings of a queue. The store's check, the API's schema, the flags of the command line and the defaults all come
+// from this table. Users see each name without `Ms`. A default decides what `apply` does, so it never changes.
+
+import { since } from '../../cluster-version.ts'
+
+const hourMs = 60 * 60 * 1000
+
+export interface Rate {
+  readonly jobs: number
+  readonly perMs: number
+}
+
+export interface Setting {
+  readonly kind: 'count' | 'duration' | 'size' | 'rate' | 'flag'
+  /** Null: no limit. Such a setting also takes null. */
+  readonly initial: number | boolean | null
+  /** The least value of a count or a duration, if it is not 1 for a count and 0 for a duration. */
+  readonly least?: number
+  readonly about: string
+  /** The cluster version that has brought it, if that is later than queues. */
+  readonly since?: number
+}
+
+export const queueSettings = {
+  attempts: { kind: 'count', initial: 10, about: 'Attempts of each job' },
+  minBackoffMs: {
+    kind: 'duration',
+    initial: 1000,
+    about: 'The pause after the first failed attempt, which doubles after each further one',
+  },
+  maxBackoffMs: { kind: 'duration', initial: hourMs, about: 'The longest pause' },
+  maxRunMs: { kind: 'duration', initial: hourMs, least: 1, about: 'An attempt that takes longer has failed' },
+  keepResultsMs: { kind: 'duration', initial: hourMs, about: 'How long jobs stay when they are done or cancelled' },
+  maxResults: { kind: 'count', initial: 100_000, about: 'Only this many of them stay for longer than a second' },
+  maxFailed: { kind: 'count', initial: 10_000, about: 'The newest failed jobs that stay' },
+  concurrency: { kind: 'count', initial: null, about: 'Running jobs, over all workers' },
+  rate: { kind: 'rate', initial: null, about: 'Starts within any such period' },
+  paused: { kind: 'flag', initial: false, about: 'No job starts. Running jobs continue' },
+  keepData: {
+    kind: 'count',
+    initial: 1000,
+    least: 0,
+    about: 'The newest done jobs that keep their data beside their result',
+    since: since.jobRecords,
+  },
+  fair: {
+    kind: 'flag',
+    initial: false,
+    about: 'Groups take turns among jobs of equal priority',
+    since: since.jobRecords,
+  },
+  groupConcurrency: { kind: 'count', initial: 1, about: 'Running jobs of each group', since: since.jobRecords },
+  groupRate: {
+    kind: 'rate',
+    initial: null,
+    about: 'Starts of each group within any such period',
+    since: since.jobRecords,
+  },
+  maxWaiting: {
+    kind: 'count',
+    initial: null,
+    about: 'Waiting and delayed jobs, above which adds from outside an attempt are refused',
+    since: since.jobRecords,
+  },
+  maxBytes: {
+    kind: 'size',
+    initial: null,
+    about: 'Memory of the jobs that have not ended, above which such adds are refused, too',
+    since: since.jobRecords,
+  },
+} as const satisfies Readonly<Record<string, Setting>>
+
+export type SettingName = keyof typeof queueSettings
+type ValueOf<Row extends Setting> =
+  | (Row['kind'] extends 'flag' ? boolean : Row['kind'] extends 'rate' ? Rate : number)
+  | (Row['initial'] extends null ? null : never)
+export type QueueSettings = { readonly [Name in SettingName]: ValueOf<(typeof queueSettings)[Name]> }
+/** A missing setting stays as it is. */
+export type SomeQueueSettings = { readonly [Name in SettingName]?: QueueSettings[Name] | undefined }
+
+export const settingRows = Object.entries(queueSettings) as readonly (readonly [SettingName, Setting])[]
+
+export const defaultSettings = Object.fromEntries(
+  settingRows.map(([name, { initial }]) => [name, initial]),
+) as QueueSettings
+
+export function publicName(name: SettingName): string {
+  return name.replace(/Ms$/, '')
+}
+
+/** The settings that this cluster version knows. */
+export function knownSettings(settings: SomeQueueSettings, version: number): SomeQueueSettings {
+  const known = settingRows.filter(([name, row]) => settings[name] !== undefined && version >= (row.since ?? 0))
+  return Object.fromEntries(known.map(([name]) => [name, settings[name]]))
+}
