@@ -1,10 +1,10 @@
-// The commands that show queues and jobs, and repair them.
+// The commands that show queues and single jobs.
 
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { QueueResponse } from '../../api/jobs/queues.ts'
 import type { Client } from '../../client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
-import { CliFailure, usageError } from '../failure.ts'
+import { CliFailure } from '../failure.ts'
 import { given } from '../input.ts'
 import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
@@ -17,12 +17,7 @@ import { fieldLines, table } from './table.ts'
 type JobState = JobResponse['state']
 
 export const jobStates: readonly JobState[] = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled']
-const endedStates: readonly JobState[] = ['failed', 'done', 'cancelled']
-const emptyHint = 'It has neither jobs nor workers, so check its name with `raft-sidecar queues`'
-
-interface StateOptions extends TimeoutOption {
-  readonly state?: JobState
-}
+export const emptyHint = 'It has neither jobs nor workers, so check its name with `raft-sidecar queues`'
 
 interface QueueOptions extends TimeoutOption {
   readonly pause?: true
@@ -63,25 +58,6 @@ export async function showQueue(client: Client, name: string, options: QueueOpti
   return { json: info, text: [...summary, '', ...fieldLines(Object.fromEntries(flags))].join('\n') }
 }
 
-export async function* listJobs(
-  client: Client,
-  name: string,
-  { state, timeout }: StateOptions,
-): AsyncGenerator<Printed> {
-  const queue = client.queue(name)
-  const hint = isEmpty(await queue.info({ timeoutMs: timeout })) ? `. ${emptyHint}` : ''
-  const none = `The queue ${name} has no ${state === undefined ? '' : `${state} `}jobs${hint}`
-  yield* table(queue.list({ timeoutMs: timeout, ...given({ state }) }), none, {
-    ID: (job) => job.id,
-    STATE: (job) => job.state,
-    AT: (job) => job.at,
-    ATTEMPTS: (job) => job.attempts,
-    GROUP: (job) => job.group,
-    DATA: (job) => (job.data === undefined ? null : oneLine(jsonOf(job.data), 40)),
-    ERROR: (job) => job.error && oneLine(job.error, 120),
-  })
-}
-
 export async function showJob(client: Client, queue: string, id: string, { timeout }: TimeoutOption): Promise<Printed> {
   const job = await client.queue(queue).get(id, { timeoutMs: timeout })
   if (job === null) throw noJob(queue, id)
@@ -103,56 +79,17 @@ export async function showJob(client: Client, queue: string, id: string, { timeo
   return { json: job, text: [...summary, '', ...history].join('\n') }
 }
 
-export async function retry(
-  client: Client,
-  name: string,
-  id: string | undefined,
-  { all = false, timeout }: TimeoutOption & { readonly all?: boolean },
-): Promise<Printed> {
-  if (all === (id !== undefined)) throw usageError('Give either the id of a job or --all')
-  const queue = client.queue(name)
-  const call = { timeoutMs: timeout }
-  const answer = id === undefined ? await queue.retryAll(call) : await queue.retry(id, call)
-  const hint = answer.count === 0 ? '. `raft-sidecar queues` shows which queues have failed or delayed jobs' : ''
-  return { json: answer, text: `${counted(answer.count, 'job')} of ${name} will be tried again${hint}` }
-}
-
-export async function cancel(
-  client: Client,
-  name: string,
-  id: string | undefined,
-  { state, timeout }: StateOptions,
-): Promise<Printed> {
-  const queue = client.queue(name)
-  const call = { timeoutMs: timeout }
-  const verbFor = (was: JobState) => (endedStates.includes(was) ? 'Deleted' : 'Cancelled')
-  if (id === undefined && state !== undefined) {
-    const keptIds = state === 'done' ? ((await queue.info(call)).keptIds ?? 0) : 0
-    const answer = await queue.removeAll(state, call)
-    const jobs = counted(answer.count, `${state} job`)
-    // The count includes the ids that have outlasted their jobs.
-    const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
-    const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
-    return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}` }
-  }
-  if (id === undefined || state !== undefined) throw usageError('Give either the id of a job or --state')
-  const job = await queue.get(id, call)
-  if (job === null) throw noJob(name, id)
-  const answer = await queue.remove(id, call)
-  return { json: answer, text: `${verbFor(job.state)} the ${job.state} job ${oneLine(id)} of ${name}` }
-}
-
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
-function noJob(queue: string, id: string): CliFailure {
+export function noJob(queue: string, id: string): CliFailure {
   const message = `The queue ${queue} has no job ${JSON.stringify(id)}. Ended jobs are kept only for a while`
   return new CliFailure(cliExitCodes.notFound, 'job-not-found', message)
 }
 
 /** Every name is a valid queue, so a misspelt one looks like this. */
-function isEmpty(queue: QueueResponse): boolean {
+export function isEmpty(queue: QueueResponse): boolean {
   return queue.workers === 0 && !queue.keptIds && jobStates.every((state) => queue[state] === 0)
 }
 
