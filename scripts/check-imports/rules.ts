@@ -90,6 +90,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'config/address.ts',
       'store/command.ts',
       'store/coordination-command.ts',
+      'config/roles.ts',
       'config/size.ts',
       'store/jobs/job.ts',
       'store/jobs/settings.ts',

@@ -31,6 +31,7 @@ export function addOpenApi(route: AddRoute, version: string, routes: readonly Ad
     'GET /openapi.json',
     {
       id: 'openapi',
+      role: 'none',
       tag: 'health',
       summary: 'Download this document',
       query: NoQuery,
@@ -81,7 +82,8 @@ function describe(version: string, routes: readonly AddedRoute[]): object {
   return { ...whole, components: { ...whole.components, schemas } }
 }
 
-function operationOf({ url, isGuarded, operation }: AddedRoute): object {
+function operationOf({ url, operation }: AddedRoute): object {
+  const isGuarded = operation.role !== 'none'
   const { id, tag, summary, description, query, params = {}, headers = [], body, problems = [] } = operation
   const { properties = {}, required = [] }: { properties?: object; required?: readonly string[] } = query ?? {}
   const parameters = [

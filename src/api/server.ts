@@ -26,7 +26,7 @@ import { addRaftHeaders } from './http/answer.ts'
 import { apiConnections, boundConnections, type ConnectionBound, statusConnections } from './http/connections.ts'
 import { ErrorLog } from './http/error-log.ts'
 import { refuseGarbage } from './http/garbage.ts'
-import { createSiteCheck, createTokenCheck } from './http/guard.ts'
+import { createGuard, createSiteCheck } from './http/guard.ts'
 import { type Listening, listenOnAll } from './http/listen.ts'
 import { addNotFound } from './http/not-found.ts'
 import { Pace } from './http/pace.ts'
@@ -98,21 +98,9 @@ export function createApi(options: ApiOptions): Api {
   }
   const main = createListener(context, listen, apiConnections, 'There is nothing at this path.', (app) => {
     const added: AddedRoute[] = []
-    // Health checks, the status page and the OpenAPI document hold no secrets, so they need no token. The status page
-    // asks the user for the token.
-    const open = routesOf(app, false, added)
-    addHealth(open, context)
-    addStatusPage(open)
-    addOpenApi(open, version, added)
-    app.register((guarded, _options, done) => {
-      if (token !== null) {
-        const checkToken = createTokenCheck(token)
-        guarded.addHook('onRequest', ({ headers }, _reply, next) => next(checkToken(headers) ?? undefined))
-      }
-      const route = routesOf(guarded, true, added)
-      for (const add of guardedRoutes) add(route, context)
-      done()
-    })
+    const route = routesOf(app, createGuard(token), added)
+    addOpenApi(route, version, added)
+    for (const add of routes) add(route, context)
   })
   const statusHint =
     'STATUS_LISTEN offers only the status page, the health checks, /metrics, /v1/leader, /v1/status and /v1/activity.'
@@ -120,7 +108,7 @@ export function createApi(options: ApiOptions): Api {
     statusListen === null
       ? null
       : createListener(context, statusListen, statusConnections, statusHint, (app) => {
-          const route = routesOf(app, false, [])
+          const route = routesOf(app, createGuard(null), [])
           for (const add of [addHealth, addLeader, addMetrics, addStatus, addActivity]) add(route, context)
           addStatusPage(route)
         })
@@ -167,7 +155,9 @@ export function createApi(options: ApiOptions): Api {
   }
 }
 
-const guardedRoutes = [
+const routes = [
+  addHealth,
+  addStatusPage,
   addCommands,
   addBatch,
   addCommandLog,
@@ -228,6 +218,7 @@ function createListener(
   })
   const sockets = boundConnections(app.server, connections, openFileLimit)
 
+  app.decorateRequest('caller', null)
   const checkSite = createSiteCheck(target)
   app.addHook('onRequest', (request, _reply, done) => {
     const late = closing.aborted ? new Refusal('shutting-down', 'This node is shutting down.') : undefined

@@ -52,6 +52,7 @@ export function addEvents(route: AddRoute, context: ApiContext): void {
     'GET /v1/events',
     {
       id: 'events',
+      role: 'read',
       tag: 'cluster',
       summary: 'Stream the changes of leader, membership, snapshot and health',
       description:

@@ -36,6 +36,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext): void
         `${method} /health/${role}`,
         {
           id: `${method === 'GET' ? 'health' : 'healthOptions'}${role[0]?.toUpperCase()}${role.slice(1)}`,
+          role: 'none',
           tag: 'health',
           summary: `Check whether this node is a healthy ${role}`,
           description:
@@ -59,6 +60,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext): void
     'GET /livez',
     {
       id: 'livez',
+      role: 'none',
       tag: 'health',
       summary: 'Check whether the process runs',
       query: ReadyQuery,
@@ -71,6 +73,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext): void
     'GET /readyz',
     {
       id: 'readyz',
+      role: 'none',
       tag: 'health',
       summary: 'Check whether this node is ready to serve',
       query: ReadyQuery,
@@ -88,6 +91,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext): void
     'GET /readyz/:check',
     {
       id: 'readyzCheck',
+      role: 'none',
       tag: 'health',
       summary: 'Run one of the checks of /readyz',
       query: ReadyQuery,

@@ -36,6 +36,7 @@ export function addLeader(route: AddRoute, { node }: ApiContext): void {
     'GET /v1/leader',
     {
       id: 'leader',
+      role: 'read',
       tag: 'cluster',
       summary: 'Show which node leads',
       query: WaitQuery,
@@ -61,6 +62,7 @@ export function addTransfer(route: AddRoute, context: ApiContext): void {
     'POST /v1/leader/transfer',
     {
       id: 'transferLeadership',
+      role: 'operator',
       tag: 'cluster',
       summary: 'Transfer leadership to another voter',
       description: 'Only the leader accepts this request.',

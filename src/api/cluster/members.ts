@@ -89,6 +89,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     'GET /v1/members',
     {
       id: 'members',
+      role: 'read',
       tag: 'cluster',
       summary: 'List the members as this node sees them, with the progress of their logs',
       query: WaitQuery,
@@ -105,6 +106,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     'POST /v1/members',
     {
       id: 'addMember',
+      role: 'operator',
       tag: 'cluster',
       summary: 'Add a node that waits to join',
       description:
@@ -128,6 +130,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/members/:id',
     {
       id: 'removeMember',
+      role: 'operator',
       summary: 'Remove a member',
       description:
         'The node stops permanently. With an empty data directory, it can join again. The request also succeeds when the cluster has no such member. The leader may then choose the voters again.',
@@ -141,6 +144,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     'POST /v1/members/:id/promote',
     {
       id: 'promoteMember',
+      role: 'operator',
       summary: 'Make a member a voter',
       description:
         'The leader keeps the number of voters odd and within the limit. So another voter may stand by afterwards, or another member may get a vote.',
@@ -154,6 +158,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     'POST /v1/members/:id/demote',
     {
       id: 'demoteMember',
+      role: 'operator',
       summary: 'Make a member a learner',
       description:
         'A learner gets the log, but gets no vote until it is promoted. The leader may then choose the voters again.',
@@ -167,6 +172,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
     'PUT /v1/voters',
     {
       id: 'setMaxVoters',
+      role: 'operator',
       tag: 'cluster',
       summary: 'Set how many members vote at most',
       description:

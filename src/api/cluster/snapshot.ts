@@ -35,6 +35,7 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
     {
       ...common,
       id: 'takeSnapshot',
+      role: 'operator',
       summary: 'Take a snapshot on this node',
       answers: { 200: json('The newest snapshot, which is durable', TakenSnapshotResponse) },
     },
@@ -52,6 +53,7 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
     {
       ...common,
       id: 'downloadSnapshot',
+      role: 'operator',
       summary: 'Download a consistent backup',
       answers: { 200: { description: 'The file of a snapshot that is taken for this request', content } },
       answerHeaders: ['raft-snapshot-index', 'raft-snapshot-term', 'raft-snapshot-warning'],

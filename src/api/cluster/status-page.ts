@@ -56,7 +56,14 @@ export function addStatusPage(route: AddRoute): void {
   const answers = { 200: text('One page that loads nothing else', 'text/html') }
   route(
     'GET /',
-    { id: 'statusPage', tag: 'health', summary: 'Open the status page in a browser', query: NoQuery, answers },
+    {
+      id: 'statusPage',
+      role: 'none',
+      tag: 'health',
+      summary: 'Open the status page in a browser',
+      query: NoQuery,
+      answers,
+    },
     (_request, reply) =>
       reply
         .headers({

@@ -160,6 +160,7 @@ export function addStatus(route: AddRoute, context: ApiContext): void {
     'GET /v1/status',
     {
       id: 'status',
+      role: 'read',
       tag: 'cluster',
       summary: 'Show the status of this node and its members, and everything that is wrong',
       query: WaitQuery,
@@ -178,6 +179,7 @@ export function addActivity(route: AddRoute, { activity }: ApiContext): void {
     'GET /v1/activity',
     {
       id: 'activity',
+      role: 'read',
       tag: 'cluster',
       summary: 'Show what happened on this node in the last minutes',
       query: NoQuery,
@@ -192,6 +194,7 @@ export function addMetrics(route: AddRoute, { metrics }: ApiContext): void {
     'GET /metrics',
     {
       id: 'metrics',
+      role: 'read',
       tag: 'cluster',
       summary: 'Read the metrics for Prometheus',
       // Prometheus can add parameters, such as `name[]`.

@@ -27,6 +27,7 @@ export function addBarrier(route: AddRoute, { node, leaseReads }: ApiContext): v
     'GET /v1/barrier',
     {
       id: 'barrier',
+      role: 'read',
       tag: 'commands',
       summary: 'Wait until the application of this node has applied everything that was committed before the request',
       description: 'After this answer, the application can read its own memory, and that read is linearizable.',

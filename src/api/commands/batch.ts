@@ -43,6 +43,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
     'POST /v1/commands/batch',
     {
       id: 'proposeBatch',
+      role: 'application',
       tag: 'commands',
       summary: 'Propose many commands together',
       description:

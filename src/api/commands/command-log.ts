@@ -84,6 +84,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
     'GET /v1/commands',
     {
       id: 'readCommands',
+      role: 'read',
       tag: 'commands',
       summary: 'Read committed commands in order, or stream them',
       description:

@@ -22,6 +22,7 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
     'POST /v1/commands',
     {
       id: 'propose',
+      role: 'application',
       tag: 'commands',
       summary: 'Propose one command',
       description: 'Every node accepts it. The answer comes when the command is committed and applied on this node.',

@@ -41,6 +41,7 @@ export function addSkip(route: AddRoute, { node }: ApiContext): void {
     'POST /v1/commands/:index/skip',
     {
       id: 'skipCommand',
+      role: 'operator',
       tag: 'commands',
       summary: 'Skip a command that the application rejects',
       description:

@@ -1,11 +1,41 @@
 // Access to a listener. Requests from web pages of other sites are refused, also when DNS rebinding hides them. With
 // API_TOKEN, every request needs the token.
 
+import assert from 'node:assert/strict'
 import { timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
+import type { FastifyRequest, onRequestHookHandler } from 'fastify'
 import { isLoopback } from '../../config/address.ts'
+import { anonymousCaller, apiTokenCaller, type Caller, type Role } from '../../config/roles.ts'
 import type { ListenTarget } from '../options.ts'
 import { Refusal } from './problem.ts'
+
+declare module 'fastify' {
+  interface FastifyRequest {
+    /** Read it with `callerOf`. */
+    caller: Caller | null
+  }
+}
+
+/**
+ * The name and the role of the token that a request was sent with. API_TOKEN is named `API_TOKEN`. On a node without
+ * tokens, every caller is the operator `anonymous`. Only for routes that have a role.
+ */
+export function callerOf(request: FastifyRequest): Caller {
+  assert(request.caller !== null, 'a route without a role has no caller')
+  return request.caller
+}
+
+/** Returns the hook that lets only callers with this role reach a route. */
+export type Guard = (needed: Role) => onRequestHookHandler
+
+export function createGuard(token: string | null): Guard {
+  const checkToken = token === null ? null : createTokenCheck(token)
+  return () => (request, _reply, next) => {
+    request.caller = checkToken === null ? anonymousCaller : apiTokenCaller
+    next(checkToken?.(request.headers) ?? undefined)
+  }
+}
 
 const localNames: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '[::1]'])
 
@@ -43,7 +73,7 @@ export function createSiteCheck(listen: ListenTarget): CheckSite {
 }
 
 /** Compares the Bearer token in constant time, so that the time does not show how much of a guess is right. */
-export function createTokenCheck(token: string): CheckSite {
+function createTokenCheck(token: string): CheckSite {
   const expected = Buffer.from(`Bearer ${token}`)
   const given = Buffer.alloc(expected.length)
   return ({ authorization }) => {

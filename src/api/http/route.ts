@@ -3,7 +3,9 @@
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteHandlerMethod } from 'fastify'
 import { type Static, type TObject, type TSchema, Type } from 'typebox'
+import type { Role } from '../../config/roles.ts'
 import type { Reader } from '../../node/contract.ts'
+import type { Guard } from './guard.ts'
 import type { Code } from './problem.ts'
 
 declare module 'fastify' {
@@ -48,6 +50,8 @@ export const answerHeaders = {
 export interface Operation<Query extends TObject = TObject, Param extends string = string> {
   /** Name of the operation in generated clients. */
   readonly id: string
+  /** The least role that may call it, on a node with tokens. `none`: it needs no token. */
+  readonly role: Role | 'none'
   readonly tag: keyof typeof tags
   readonly summary: string
   readonly description?: string
@@ -92,8 +96,6 @@ export function eventStream(data: Readonly<Record<string, TSchema>>): NonNullabl
 export interface AddedRoute {
   readonly method: string
   readonly url: string
-  /** It requires the API_TOKEN, when there is one. */
-  readonly isGuarded: boolean
   readonly operation: Operation
 }
 
@@ -108,16 +110,17 @@ export type AddRoute = <Query extends TObject, Param extends string = never>(
 ) => void
 
 /** `added` collects the routes for the OpenAPI document. */
-export function routesOf(app: FastifyInstance, isGuarded: boolean, added: AddedRoute[]): AddRoute {
+export function routesOf(app: FastifyInstance, guard: Guard, added: AddedRoute[]): AddRoute {
   return (name, operation, handler) => {
     const [method = '', url = ''] = name.split(' ')
-    added.push({ method, url, isGuarded, operation })
-    const { query, reader = 'store', hasHead = true } = operation
+    added.push({ method, url, operation })
+    const { role, query, reader = 'store', hasHead = true } = operation
     app.route({
       method,
       url,
       schema: query === null ? {} : { querystring: query },
       config: { reader },
+      onRequest: role === 'none' ? [] : guard(role),
       exposeHeadRoute: hasHead,
       handler: handler as RouteHandlerMethod,
     })

@@ -35,6 +35,7 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
     'GET /v1/jobs/:queue/:id/children',
     {
       id: 'listChildren',
+      role: 'read',
       tag: 'jobs',
       summary: 'List the children of a job, by step and position',
       description: 'A job has its children until it is done, cancelled or deleted, or gets new data.',

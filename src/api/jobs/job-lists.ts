@@ -37,6 +37,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
     'GET /v1/jobs/:queue',
     {
       id: 'listJobs',
+      role: 'read',
       tag: 'jobs',
       summary: 'List jobs by their state, oldest first',
       query: Type.Object({ ...PageQuery.properties, state: Type.Optional(State) }, closed),
@@ -63,6 +64,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
     'GET /v1/jobs/:queue/:id',
     {
       id: 'getJob',
+      role: 'read',
       tag: 'jobs',
       summary: 'Read a job, or wait for its end',
       query: Type.Object(
@@ -94,6 +96,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/jobs/:queue/:id',
     {
       id: 'removeJob',
+      role: 'application',
       tag: 'jobs',
       summary: 'Cancel a job, or delete one that has ended',
       description:
@@ -111,6 +114,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
     'POST /v1/jobs/:queue/:id/retry',
     {
       id: 'retryJob',
+      role: 'application',
       tag: 'jobs',
       summary: 'Try a failed job again',
       description:
@@ -128,6 +132,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
     'POST /v1/jobs/:queue/retry',
     {
       id: 'retryJobs',
+      role: 'application',
       tag: 'jobs',
       summary: 'Try all failed jobs again, and end the pauses after failed attempts',
       query: WaitQuery,
@@ -146,6 +151,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/jobs/:queue',
     {
       id: 'removeJobs',
+      role: 'application',
       tag: 'jobs',
       summary: 'Cancel all jobs in one state, or delete them if they have ended',
       description: 'With the state `done`, the ids that have outlasted their jobs are free again, too.',

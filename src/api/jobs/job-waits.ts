@@ -49,6 +49,7 @@ export function addJobWaits(route: AddRoute, context: ApiContext): void {
     'POST /v1/job-waits',
     {
       id: 'openJobWaits',
+      role: 'read',
       tag: 'jobs',
       summary: 'Open a stream that brings the ends of many jobs',
       description: 'It has no waits at first, and its waits end with it.',
@@ -74,6 +75,7 @@ export function addJobWaits(route: AddRoute, context: ApiContext): void {
     'POST /v1/job-waits/:id',
     {
       id: 'changeJobWaits',
+      role: 'read',
       tag: 'jobs',
       summary: 'Add waits to a stream, or remove them',
       description: 'Each wait gets `ended` or `missing`. A wait with a number that is in use replaces the earlier one.',

@@ -66,6 +66,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
     'POST /v1/jobs/:queue',
     {
       id: 'addJob',
+      role: 'application',
       tag: 'jobs',
       summary: 'Add a job, or many',
       description:
@@ -145,6 +146,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
     'POST /v1/jobs/:queue/work',
     {
       id: 'work',
+      role: 'application',
       tag: 'jobs',
       summary: 'Take jobs of a queue',
       description:
@@ -191,6 +193,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
     'POST /v1/jobs/finish',
     {
       id: 'finishJobs',
+      role: 'application',
       tag: 'jobs',
       summary: 'Finish jobs, report their failure, or give them back',
       description:

@@ -52,6 +52,7 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
     'GET /v1/queues',
     {
       id: 'listQueues',
+      role: 'read',
       tag: 'jobs',
       summary: 'List the queues, by name',
       query: ReadQuery,
@@ -68,6 +69,7 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
     'GET /v1/queues/:queue',
     {
       id: 'getQueue',
+      role: 'read',
       tag: 'jobs',
       summary: 'Read the numbers and settings of a queue',
       query: ReadQuery,
@@ -86,6 +88,7 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
     'PUT /v1/queues/:queue',
     {
       id: 'configureQueue',
+      role: 'application',
       tag: 'jobs',
       summary: 'Change settings of a queue, or pause it',
       description: 'Settings that the body does not name stay as they are. They also apply to the jobs that exist.',
@@ -110,6 +113,7 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/queues/:queue',
     {
       id: 'deleteQueue',
+      role: 'application',
       tag: 'jobs',
       summary: 'Delete a queue, with its jobs, ids and settings',
       description:

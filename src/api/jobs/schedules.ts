@@ -81,6 +81,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
     'PUT /v1/schedules/:name',
     {
       id: 'setSchedule',
+      role: 'application',
       tag: 'schedules',
       summary: 'Set a schedule',
       description:
@@ -119,6 +120,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/schedules/:name',
     {
       id: 'deleteSchedule',
+      role: 'application',
       tag: 'schedules',
       summary: 'Delete a schedule',
       query: WaitQuery,
@@ -137,6 +139,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
     'GET /v1/schedules/:name',
     {
       id: 'getSchedule',
+      role: 'read',
       tag: 'schedules',
       summary: 'Read a schedule',
       query: ReadQuery,
@@ -157,6 +160,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
     'GET /v1/schedules',
     {
       id: 'listSchedules',
+      role: 'read',
       tag: 'schedules',
       summary: 'List the schedules, by name',
       query: PageQuery,

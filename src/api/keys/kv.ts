@@ -96,6 +96,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
     'PUT /v1/kv/*',
     {
       id: 'setKey',
+      role: 'application',
       tag: 'kv',
       summary: 'Set a key',
       description:
@@ -134,6 +135,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/kv/*',
     {
       id: 'deleteKey',
+      role: 'application',
       tag: 'kv',
       summary: 'Delete a key',
       query: WaitQuery,
@@ -157,6 +159,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/kv',
     {
       id: 'deletePrefix',
+      role: 'application',
       tag: 'kv',
       summary: 'Delete all keys with a prefix',
       description: `All keys with the prefix are deleted together. If there are more than ${maxDeletedKeys}, none is deleted.`,
@@ -181,6 +184,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
     'GET /v1/kv/*',
     {
       id: 'getKey',
+      role: 'read',
       tag: 'kv',
       summary: 'Read a key',
       query: ReadQuery,
@@ -213,6 +217,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
     'GET /v1/kv',
     {
       id: 'listKeys',
+      role: 'read',
       tag: 'kv',
       summary: 'List keys in order, or watch them',
       description:
@@ -262,6 +267,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
     'POST /v1/reads',
     {
       id: 'getKeys',
+      role: 'read',
       tag: 'kv',
       summary: 'Read many keys at the same index',
       description: 'The answer ends early when its items are large: then ask again for the rest.',

@@ -53,6 +53,7 @@ export function addLocks(route: AddRoute, context: ApiContext): void {
     'POST /v1/locks/*',
     {
       id: 'lock',
+      role: 'application',
       tag: 'sessions',
       summary: 'Wait in line for a lock',
       description:
@@ -101,6 +102,7 @@ export function addLocks(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/locks/*',
     {
       id: 'unlock',
+      role: 'application',
       tag: 'sessions',
       summary: 'Release a lock, or take it from its holder',
       description:
@@ -131,6 +133,7 @@ export function addLocks(route: AddRoute, context: ApiContext): void {
     'GET /v1/locks',
     {
       id: 'listLocks',
+      role: 'read',
       tag: 'sessions',
       summary: 'List the locks that are held, by name',
       query: Type.Object(

@@ -20,6 +20,7 @@ export function addSessions(route: AddRoute, context: ApiContext): void {
     'POST /v1/sessions',
     {
       id: 'openSession',
+      role: 'application',
       tag: 'sessions',
       summary: 'Open a session, or continue one',
       description:
@@ -42,6 +43,7 @@ export function addSessions(route: AddRoute, context: ApiContext): void {
     'POST /v1/sessions/:id/ping',
     {
       id: 'pingSession',
+      role: 'application',
       tag: 'sessions',
       summary: 'Show that a client on another machine is alive',
       description: 'The stream answers with `pong`. The session ends 10 s after the last ping.',
@@ -63,6 +65,7 @@ export function addSessions(route: AddRoute, context: ApiContext): void {
     'DELETE /v1/sessions/:id',
     {
       id: 'closeSession',
+      role: 'application',
       tag: 'sessions',
       summary: 'End a session in an orderly way',
       description: 'Stop the work under its locks first. Its jobs are released, so they lose no attempt.',
@@ -80,6 +83,7 @@ export function addSessions(route: AddRoute, context: ApiContext): void {
     'GET /v1/sessions',
     {
       id: 'listSessions',
+      role: 'read',
       tag: 'sessions',
       summary: 'List the sessions of the cluster',
       query: ReadQuery,

@@ -56,6 +56,7 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
     'POST /v1/transactions',
     {
       id: 'transaction',
+      role: 'application',
       tag: 'kv',
       summary: 'Change several keys and jobs together, if conditions hold',
       description: 'All changes take effect, or none. Each key and each job may be changed once.',
@@ -100,6 +101,7 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
     'POST /v1/transactions/batch',
     {
       id: 'transactionBatch',
+      role: 'application',
       tag: 'kv',
       summary: 'Apply many independent transactions',
       description:

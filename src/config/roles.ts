@@ -1,0 +1,20 @@
+// What a token may do. Each role includes the roles before it.
+
+export const roles = ['read', 'application', 'operator'] as const
+export type Role = (typeof roles)[number]
+
+/** The sender of a request: the name and the role of its token. */
+export interface Caller {
+  readonly name: string
+  readonly role: Role
+}
+
+/** The sender of a request with API_TOKEN. */
+export const apiTokenCaller: Caller = { name: 'API_TOKEN', role: 'operator' }
+
+/** The sender of every request to a node without tokens. */
+export const anonymousCaller: Caller = { name: 'anonymous', role: 'operator' }
+
+export function includesRole(role: Role, needed: Role): boolean {
+  return roles.indexOf(role) >= roles.indexOf(needed)
+}
