@@ -166,8 +166,15 @@ export class Readers implements DeliveryEvents {
         become('done')
         if (this.isCaughtUp) this.#core.guard(() => this.#followStore())
       },
-      // The next turn tries again.
-      () => become('due'),
+      // Too many reads may be waiting. A repeat in the next turn would keep the node busy until one of them ends.
+      () => {
+        const { clock, raft } = this.#core.options
+        if (this.#core.state !== 'running') return
+        clock.after(raft.heartbeatIntervalMs, () => {
+          become('due')
+          this.#core.schedule()
+        })
+      },
     )
   }
 

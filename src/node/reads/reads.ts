@@ -169,7 +169,7 @@ export class Reads {
             'Cannot read: no quorum confirmed the leader in time. `raft-sidecar status` says why',
           )
     })
-    // Delivery repeats a refused read in each turn. So a read must not request a turn that cannot ask a question.
+    // A turn that cannot ask a question would only cost time.
     if (!this.#isPatient) this.#core.schedule()
     await confirmed
     // The answer to a later question may have replaced the first one. Its index is valid too, because this read had

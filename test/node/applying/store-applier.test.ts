@@ -81,6 +81,7 @@ class Bench {
       storeApplied: (entries) => this.applied.push(...entries.map(({ index }) => index)),
       storeInstalled: () => this.installed++,
     }),
+    some({ applied: () => {} }),
   )
 
   get appliedIndex(): number {

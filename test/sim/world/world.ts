@@ -51,6 +51,9 @@ export interface Violation {
   readonly event: number
 }
 
+/** Beyond this, time would stand still for good. On a real machine, the process would take a whole core. */
+const maxEventsAtOnce = 200_000
+
 export class World {
   readonly seed: number
   readonly trace: Trace
@@ -62,6 +65,7 @@ export class World {
    */
   readonly pace: number
   nowMs = 0
+  #lastTimedEvent = 0
   /** Total time for which all machines were suspended. No event ran in that time, but the clocks went on. */
   suspendedMs = 0
   events = 0
@@ -163,6 +167,8 @@ export class World {
 
   #next(untilMs: number): ScheduledEvent | null {
     if (this.#soonHead < this.#soon.length) {
+      if (this.events - this.#lastTimedEvent > maxEventsAtOnce)
+        this.violated('no process spins', `${maxEventsAtOnce} events have followed each other without a pause`)
       const event = this.#soon[this.#soonHead++] as ScheduledEvent
       if (this.#soonHead === this.#soon.length) {
         this.#soon = []
@@ -173,6 +179,7 @@ export class World {
     const first = this.#queue.peek()
     if (first === undefined || first.atMs > untilMs) return null
     this.#queue.pop()
+    this.#lastTimedEvent = this.events
     this.nowMs = first.atMs
     return first
   }

@@ -1,9 +1,10 @@
 // Delivery after an interruption: the cluster may have skipped a command, and this node may not know it yet.
 
 import assert from 'node:assert/strict'
+import { EventEmitter, once } from 'node:events'
 import { test } from 'node:test'
 import { entry } from '../../entries.ts'
-import { follower, leader, otherOrigin, started, timeoutMs } from '../../node/node-kit.ts'
+import { follower, leader, NodeKit, otherOrigin, started, testTimings, timeoutMs } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'
 import { appendEntries, logOf } from '../../raft/kit/entries.ts'
 import { commandOf } from '../../store/store-kit.ts'
@@ -89,4 +90,19 @@ test('elections without a winner do not use up the limit for reads of clients', 
   const read = watch(kit.node.readBarrier('store', timeoutMs))
   await kit.settle()
   assert.equal(read.state, 'pending')
+})
+
+test('a lone leader whose own read finds no room does not ask again in every turn', async () => {
+  const kit = new NodeKit({ voters: ['n1'], log: [1, 1, 1], limits: { maxPendingProposals: 1 } })
+  const disk = new EventEmitter()
+  const read = kit.storage.read.bind(kit.storage)
+  kit.storage.read = (...range) => once(disk, 'ready').then(() => read(...range))
+  await kit.node.start()
+  const client = watch(kit.node.waitApplied('store', 1, timeoutMs))
+  // Each step fails unless the node becomes idle.
+  await kit.advance(testTimings.electionTimeoutMaxMs)
+  assert.deepEqual([kit.node.commitIndex, kit.delivery.commitIndex], [4, 0])
+  disk.emit('ready')
+  await kit.advance(testTimings.heartbeatIntervalMs)
+  assert.deepEqual([client.state, kit.delivery.commitIndex], ['resolved', 4])
 })
