@@ -206,6 +206,14 @@ describe('work', onLinux, () => {
     assert.deepEqual((await jobIn('stop', 'later', 'waiting')).history, [])
   })
 
+  it('signals that arrive while a worker ends do not change its exit code', async (t) => {
+    const worker = start(t, 'work', 'late', '--', 'true')
+    await until(() => worker.stderr.includes('Taking the jobs'))
+    const repeating = setInterval(() => worker.child.kill('SIGTERM'), 1)
+    t.after(() => clearInterval(repeating))
+    assert.equal(await worker.exitCode, 0)
+  })
+
   it('a program that cannot start is reported with the cause, and costs no attempt', async (t) => {
     for (const [program, exitCode, cause] of [
       ['./missing', 127, /no such program/],
