@@ -88,6 +88,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Jobs wait too long in the queue {{ $labels.queue }}. Run `raft-sidecar why`.'
+      - alert: RaftSidecarQueueFull
+        expr: max by (job, cluster, queue) (max_over_time(raft_sidecar_queue_full[2m])) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The queue {{ $labels.queue }} is at its limit, and refuses new jobs. Run `raft-sidecar why`.'
       - alert: RaftSidecarJobsFailed
         expr: max by (job, cluster, queue) (raft_sidecar_queue_jobs{state="failed"}) > 0
         for: 5m

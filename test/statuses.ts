@@ -64,6 +64,7 @@ export function queue(name: string, change: Partial<QueueStatus> = {}): QueueSta
     waiting: 0,
     delayed: 0,
     running: 0,
+    blocked: 0,
     failed: 0,
     keptIds: 0,
     bytes: noBytes,
@@ -75,6 +76,8 @@ export function queue(name: string, change: Partial<QueueStatus> = {}): QueueSta
     isStuck: false,
     hasBlockedGroup: false,
     isFailing: false,
+    fullAt: null,
+    childrenStuckIn: null,
     totals: { added: 90, done: 70, failed: 3, retried: 5 },
     ...change,
   }

@@ -335,8 +335,13 @@ export interface StoreStatus {
 
 export interface SchedulesStatus {
   readonly count: number
-  /** Schedules that are more than a minute late, and the one that is most overdue. */
-  readonly overdue: { readonly count: number; readonly name: string; readonly lateMs: number } | null
+  /** Schedules that are more than a minute late, and the one that is most overdue, with the queue of its job. */
+  readonly overdue: {
+    readonly count: number
+    readonly name: string
+    readonly lateMs: number
+    readonly queue?: string
+  } | null
   /** Schedules whose timing this machine cannot read, and the first of them. */
   readonly unreadable: { readonly count: number; readonly name: string; readonly reason: string } | null
   /** Schedules that skipped due times within the last hour, and the one that did so last. */
@@ -353,6 +358,8 @@ export interface QueueStatus {
   readonly waiting: number
   readonly delayed: number
   readonly running: number
+  /** Parents that wait for their children. */
+  readonly blocked: number
   readonly failed: number
   /** Chosen ids that stay in use after their jobs are gone. */
   readonly keptIds: number
@@ -362,14 +369,18 @@ export interface QueueStatus {
   readonly workers: number
   readonly slots: number
   readonly paused: boolean
-  /** Why the oldest waiting job does not start. */
+  /** Why the oldest stuck job does not start. Without one: the oldest waiting job. */
   readonly waitReason: WaitReason | null
-  /** A job has waited for a minute, or waits while the queue is paused or has no worker that answers. */
+  /** A job has waited for a minute and not by design, or waits while the queue is paused or no worker answers. */
   readonly isStuck: boolean
   /** A job waits for an earlier job of its group that has failed an attempt. */
   readonly hasBlockedGroup: boolean
-  /** The next delayed job, or the oldest running one, has failed several times. */
+  /** The next job that is tried again, or the oldest running one, has failed several times. */
   readonly isFailing: boolean
+  /** The setting that leaves no room for another job of the average size. */
+  readonly fullAt: 'maxWaiting' | 'maxBytes' | null
+  /** A stuck queue in which children of this queue's jobs wait. */
+  readonly childrenStuckIn: string | null
   readonly totals: Readonly<Record<'added' | 'done' | 'failed' | 'retried', number>>
 }
 

@@ -30,6 +30,7 @@ export const problemNames = [
   'member-behind',
   'queue-without-workers',
   'queue-paused',
+  'queue-full',
   'group-blocked',
   'queue-behind',
   'time-ahead',
@@ -57,7 +58,8 @@ export type ProblemName = (typeof problemNames)[number]
 /**
  * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
  * is not due. `attempt-stopping`: an attempt that was cancelled or has timed out still keeps the place. `lost-twice`:
- * the job was lost twice, and every session with a free slot runs another such job.
+ * the job was lost twice, and every session with a free slot runs another such job. `unique-key`: the holder of its key
+ * has not ended. `group-rate`, `fair-turns` and `being-deleted` never make a queue stuck.
  */
 export const waitReasons = [
   'paused',
@@ -70,6 +72,11 @@ export const waitReasons = [
   'slots-busy',
   'lost-twice',
   'rate-limit',
+  'group-concurrency',
+  'group-rate',
+  'fair-turns',
+  'unique-key',
+  'being-deleted',
 ] as const
 export type WaitReason = (typeof waitReasons)[number]
 

@@ -38,7 +38,8 @@ const queueGauges: Readings<QueueStatus> = [
   ['queue_paused', '1 while the queue is paused.', (queue) => Number(queue.paused)],
 ]
 
-const states = ['waiting', 'delayed', 'running', 'failed'] as const
+const states = ['waiting', 'delayed', 'running', 'blocked', 'failed'] as const
+const keptLabels: Readonly<Record<string, string>> = { keptData: 'kept-data', keptIds: 'kept-id' }
 const events = ['added', 'done', 'failed', 'retried'] as const
 
 export function storeMetrics(store: StoreStatus): string {
@@ -47,12 +48,11 @@ export function storeMetrics(store: StoreStatus): string {
     store.queues.flatMap((queue) => samples(queue, `queue="${queue.name}"`))
   const jobs = perQueue((queue, label) => states.map((state) => `{${label},state="${state}"} ${queue[state]}`))
   const bytes = perQueue((queue, label) =>
-    Object.entries(queue.bytes).map(
-      ([kind, taken]) => `{${label},state="${kind === 'keptIds' ? 'kept-id' : kind}"} ${taken}`,
-    ),
+    Object.entries(queue.bytes).map(([kind, taken]) => `{${label},state="${keptLabels[kind] ?? kind}"} ${taken}`),
   )
   const totals = perQueue((queue, label) => events.map((event) => `{${label},event="${event}"} ${queue.totals[event]}`))
   const stuck = perQueue(({ isStuck, waitReason }, label) => (isStuck ? [`{${label},reason="${waitReason}"} 1`] : []))
+  const full = perQueue(({ fullAt }, label) => (fullAt === null ? [] : [`{${label},limit="${fullAt}"} 1`]))
   return [
     ...storeGauges.map(([name, help, read]) => family(name, help, [` ${read(store)}`])),
     ...queueGauges.map(([name, help, read]) =>
@@ -63,8 +63,9 @@ export function storeMetrics(store: StoreStatus): string {
       ),
     ),
     family('queue_jobs', 'Jobs of the queue by state.', jobs),
-    family('queue_bytes', 'Approximate memory of the jobs of the queue by state, and of its kept ids.', bytes),
+    family('queue_bytes', 'Approximate memory of the jobs of the queue by state, and of its kept data and ids.', bytes),
     family('queue_stuck', '1 for each queue that the status shows as stuck.', stuck),
+    family('queue_full', '1 for each queue that refuses jobs because of its maxWaiting or maxBytes.', full),
     family('queue_events_total', 'Jobs that were added, were done, have failed, or were retried.', totals, 'counter'),
   ].join('')
 }

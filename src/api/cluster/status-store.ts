@@ -18,14 +18,15 @@ export const QueueBytes = Type.Object(
     keptData: Type.Optional(Type.Integer({ description: 'The data that done jobs keep beside their results' })),
     keptIds: Type.Integer(),
   },
-  { description: 'Approximate memory of the jobs in each state, and of the kept ids' },
+  { description: 'Approximate memory of the jobs in each state, of the kept data, and of the kept ids' },
 )
 
 const QueueStatus = Type.Object({
   name: Type.String(),
   waiting: Type.Integer(),
-  delayed: Type.Integer({ description: 'Not due yet, or pausing after a failed attempt' }),
+  delayed: Type.Integer({ description: 'Not due yet, sleeping, or pausing after a failed attempt' }),
   running: Type.Integer(),
+  blocked: Type.Optional(Type.Integer({ description: 'Waiting for their children' })),
   failed: Type.Integer({ description: 'Without any attempt left' }),
   keptIds: Type.Optional(KeptIdCount),
   bytes: Type.Optional(QueueBytes),
@@ -33,14 +34,27 @@ const QueueStatus = Type.Object({
   workers: Type.Integer(),
   slots: Type.Integer(),
   paused: Type.Boolean(),
-  waitReason: orNull(Type.Enum(waitReasons), 'Why the oldest waiting job does not start'),
+  waitReason: orNull(
+    Type.Enum(waitReasons),
+    'Why the oldest stuck job does not start. Without one: the oldest waiting job',
+  ),
   isStuck: Type.Boolean({
-    description: 'A job has waited for a minute, or waits while the queue is paused or has no worker that answers',
+    description:
+      'A job has waited for a minute and not by design, or waits while the queue is paused or has no worker that answers',
   }),
   hasBlockedGroup: Type.Optional(
     Type.Boolean({ description: 'A job waits for an earlier job of its group that has failed an attempt' }),
   ),
-  isFailing: Type.Boolean({ description: 'The next delayed job, or the oldest running one, has failed three times' }),
+  isFailing: Type.Boolean({
+    description: 'The next job that is tried again, or the oldest running one, has failed three times',
+  }),
+  fullAt: Type.Optional(
+    orNull(
+      Type.Enum(['maxWaiting', 'maxBytes']),
+      'The setting that leaves no room for another job of the average size',
+    ),
+  ),
+  childrenStuckIn: Type.Optional(orNull(Type.String(), 'A stuck queue in which children of its jobs wait')),
   totals: Type.Object(
     { added: Type.Integer(), done: Type.Integer(), failed: Type.Integer(), retried: Type.Integer() },
     { description: 'Jobs since the queue exists. `retried` counts failed attempts after which another one follows' },
@@ -75,8 +89,13 @@ export const StoreResponse = Type.Object(
     schedules: Type.Object({
       count: Type.Integer(),
       overdue: orNull(
-        Type.Object({ count: Type.Integer(), name: Type.String(), lateMs: Type.Integer() }),
-        'Schedules that are more than a minute late, and the one that is most overdue',
+        Type.Object({
+          count: Type.Integer(),
+          name: Type.String(),
+          lateMs: Type.Integer(),
+          queue: Type.Optional(Type.String()),
+        }),
+        'Schedules that are more than a minute late, and the one that is most overdue, with the queue of its job',
       ),
       unreadable: orNull(
         Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),

@@ -113,20 +113,37 @@ function wrapped(sentence: string, width: number): readonly string[] {
 
 /** The first queues, which are those that need attention. */
 function queueLines(queues: readonly Queue[], maxRows: number): readonly string[] {
+  const ifBlocked = <Cell>(cell: Cell) => (queues.some(({ blocked }) => blocked) ? [cell] : [])
   const rows = queues.slice(0, maxRows).map((queue) => {
-    const { name, waiting, oldestWaitingMs, delayed, running, failed, workers } = queue
+    const { name, waiting, oldestWaitingMs, delayed, running, blocked = 0, failed, workers } = queue
     const oldest = oldestWaitingMs === null ? '-' : duration(Math.floor(oldestWaitingMs / 1000))
-    return [name, queueState(queue), waiting, oldest, delayed, running, failed, workers].map(String)
+    return [name, queueState(queue), waiting, oldest, delayed, running, ...ifBlocked(blocked), failed, workers].map(
+      String,
+    )
   })
-  const heading = ['QUEUE', 'STATE', 'WAITING', 'OLDEST', 'DELAYED', 'RUNNING', 'FAILED', 'WORKERS']
+  const heading = [
+    'QUEUE',
+    'STATE',
+    'WAITING',
+    'OLDEST',
+    'DELAYED',
+    'RUNNING',
+    ...ifBlocked('BLOCKED'),
+    'FAILED',
+    'WORKERS',
+  ]
   const table = rows.length === 0 ? [] : ['', ...columns([heading, ...rows])]
   if (rows.length === queues.length) return table
   return [...table, `${counted(queues.length - rows.length, 'queue')} not shown: run \`raft-sidecar queues\``]
 }
 
-function queueState({ isStuck, waitReason, hasBlockedGroup, isFailing, failed, paused }: Queue): string {
+function queueState(queue: Queue): string {
+  const { isStuck, waitReason, hasBlockedGroup, isFailing, failed, paused, fullAt, childrenStuckIn } = queue
   const reason = paused ? 'paused' : (waitReason?.replace('-', ' ') ?? 'ok')
   if (isStuck) return reason.toUpperCase()
+  if (waitReason === 'being-deleted') return reason
+  if (fullAt) return 'FULL'
+  if (childrenStuckIn) return 'CHILDREN STUCK'
   if (hasBlockedGroup) return 'GROUP FAILING'
   if (isFailing) return 'JOBS FAIL'
   return failed > 0 ? 'FAILED JOBS' : reason
@@ -242,10 +259,10 @@ function storeFacts({ store }: Status): Facts {
 /** The largest parts of the store. A node of an earlier release does not report them. */
 function roomFacts({ store }: Status): Facts {
   const ofQueues = (store?.queues ?? []).flatMap(({ name, keptIds, bytes }) =>
-    Object.entries(bytes ?? {}).map(
-      ([kind, taken]) =>
-        [`${kind === 'keptIds' ? counted(keptIds ?? 0, 'kept id') : `${kind} jobs`} of ${name}`, taken] as const,
-    ),
+    Object.entries(bytes ?? {}).map(([kind, taken]) => {
+      const kept = { keptIds: counted(keptIds ?? 0, 'kept id'), keptData: 'kept data' }[kind]
+      return [`${kept ?? `${kind} jobs`} of ${name}`, taken] as const
+    }),
   )
   return [...Object.entries(store?.bytes ?? {}), ...ofQueues]
     .filter(([, taken]) => taken > 0)

@@ -52,20 +52,21 @@ export class ScheduleWatch {
   }
 
   #check(all: readonly Schedule[], unixMs: number): Omit<Findings, 'skipped'> {
-    const overdue = { count: 0, name: '', lateMs: 0 }
+    let count = 0
+    let latest: Omit<NonNullable<Findings['overdue']>, 'count'> = { name: '', lateMs: 0 }
     const looks = { left: maxLooks }
     this.#rounds.pass(all, looks, (schedule, dueMs = unixMs) => {
-      const { name, timing, startMs } = schedule
+      const { name, timing, startMs, job } = schedule
       if (!this.#ambiguous.has(timing)) this.#ambiguous.set(timing, ambiguityOf(timing))
       if (dueMs === Number.POSITIVE_INFINITY) this.#explainEnd(schedule, looks)
       // A schedule for a time in the past is late only from its start.
       const lateMs = Math.round(unixMs - Math.max(dueMs, startMs))
       if (lateMs <= maxLateMs) return
-      overdue.count++
-      if (lateMs > overdue.lateMs) Object.assign(overdue, { name, lateMs })
+      count++
+      if (lateMs > latest.lateMs) latest = { name, lateMs, ...(job && { queue: job.queue }) }
     })
     return {
-      overdue: overdue.count === 0 ? null : overdue,
+      overdue: count === 0 ? null : { count, ...latest },
       unreadable: withReason(all, this.#unreadable),
       ambiguous: withReason(all, this.#ambiguous),
     }

@@ -119,7 +119,7 @@ test('the page shows which queue is stuck and why, and only counts most of 1,000
   node.status = () => status
   await page.getByText('The cluster accepts writes, but the queue mails is stuck.').waitFor()
   const cells = await page.locator('#queues tbody tr').first().locator('th, td').allTextContents()
-  assert.deepEqual(cells, ['▲ mails', 'stuck: no workers', '17', '4 min', '0', '0', '0', '70', '0', '5.9 KiB'])
+  assert.deepEqual(cells, ['▲ mails', 'stuck: no workers', '17', '4 min', '0', '0', '0', '0', '70', '0', '5.9 KiB'])
   await page.getByText('And 980 more').waitFor()
 })
 

@@ -139,6 +139,8 @@ test('a full store names its largest parts, and advice that deletes something sa
     failed: /retry mails --all.*cancel mails --state failed` deletes them, and their data is lost/,
     done: /cancel mails --state done.*added and run again/,
     cancelled: /cancel mails --state cancelled.*added and run again/,
+    blocked: /jobs mails --state blocked/,
+    keptData: /queue mails --keep-data 0` deletes it/,
     keptIds: /24 hours.*cancel mails --state done` frees all now and deletes the results.*added and run again/,
   }
   for (const [kind, remedy] of Object.entries(remedies)) {
@@ -213,7 +215,11 @@ test('the status names the members that keep the cluster version too low', () =>
     problemsOf({}, { clusterVersion: 5, upgradeWaitsFor }),
     /^upgrade-pending: .*stays at 5, because n2 runs an older release and n3 is not reachable\./,
   )
-  assert.equal(problemsOf({}, { clusterVersion: 7, upgradeWaitsFor }), '')
+  assert.match(
+    problemsOf({}, { clusterVersion: 8, upgradeWaitsFor }),
+    /^upgrade-pending: Names, unique keys, .* need cluster version 9\..*stays at 8, because n2/,
+  )
+  assert.equal(problemsOf({}, { clusterVersion: 8, upgradeWaitsFor: [] }), '')
 })
 
 test('the status says when jobs wait because the clocks were set back', () => {

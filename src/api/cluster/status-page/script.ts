@@ -170,7 +170,7 @@ export const script = `'use strict'
       element('tbody', {}, ...rows))
   }
 
-  const queueColumns = ['Queue', 'State', 'Waiting', 'Oldest', 'Delayed', 'Running', 'Failed', 'Done', 'Workers', 'Memory']
+  const queueColumns = ['Queue', 'State', 'Waiting', 'Oldest', 'Delayed', 'Running', 'Blocked', 'Failed', 'Done', 'Workers', 'Memory']
   const maxQueues = 20
   const waitReasons = {
     paused: 'paused',
@@ -183,14 +183,22 @@ export const script = `'use strict'
     concurrency: 'at its concurrency limit',
     'slots-busy': 'all slots are busy',
     'rate-limit': 'at its rate limit',
+    'group-concurrency': 'a group is at its concurrency limit',
+    'group-rate': 'a group is at its rate limit',
+    'fair-turns': 'groups take turns',
+    'unique-key': 'a job waits for the holder of its unique key',
+    'being-deleted': 'is being deleted',
   }
 
-  function stateOf({ isStuck, hasBlockedGroup, isFailing, waitReason, paused, failed, running }) {
+  function stateOf({ isStuck, hasBlockedGroup, isFailing, waitReason, paused, failed, running, blocked, fullAt, childrenStuckIn }) {
     if (isStuck) return ['warning', 'stuck: ' + waitReasons[waitReason]]
+    if (waitReason === 'being-deleted') return waitReasons[waitReason]
+    if (fullAt) return ['warning', 'full: at its ' + fullAt]
+    if (childrenStuckIn) return ['warning', 'children are stuck in ' + childrenStuckIn]
     if (hasBlockedGroup || waitReason === 'group-failing') return ['warning', waitReasons['group-failing']]
     if (isFailing) return ['warning', 'a job keeps failing']
     if (failed > 0) return ['warning', 'has failed jobs']
-    return paused ? 'paused' : waitReasons[waitReason] ?? (running > 0 ? 'working' : 'idle')
+    return paused ? 'paused' : waitReasons[waitReason] ?? (running > 0 ? 'working' : blocked > 0 ? 'jobs wait for their children' : 'idle')
   }
 
   function queueRow(queue) {
@@ -201,6 +209,7 @@ export const script = `'use strict'
       [queue.isStuck ? 'warning' : '', oldestWaitingMs === null ? '-' : duration(oldestWaitingMs)],
       count(delayed),
       count(running) + (slots === 0 ? '' : ' of ' + count(slots)),
+      count(queue.blocked ?? 0),
       [failed > 0 ? 'warning' : '', count(failed)],
       count(totals.done),
       count(workers),
@@ -224,7 +233,7 @@ export const script = `'use strict'
   /** The largest parts of the store. A node of an earlier release does not report them. */
   function roomOf(bytes, queues) {
     const ofQueues = queues.flatMap((queue) => Object.entries(queue.bytes ?? {}).map(([kind, taken]) =>
-      [(kind === 'keptIds' ? 'kept ids' : kind + ' jobs') + ' of ' + queue.name, taken]))
+      [({ keptIds: 'kept ids', keptData: 'kept data' }[kind] ?? kind + ' jobs') + ' of ' + queue.name, taken]))
     const parts = [...Object.entries(bytes ?? {}), ...ofQueues].filter(([, taken]) => taken > 0)
     return parts.sort(([, a], [, b]) => b - a).slice(0, maxParts).map(([what, taken]) => ['Size of ' + what, size(taken)])
   }

@@ -3,15 +3,18 @@
 
 import { stopWithinMs } from '../../../store/jobs/stopping.ts'
 import type { QueueStatus } from '../../contract.ts'
-import { type FoundProblem, list, type ProblemName, plural, type WaitReason, warning } from '../../problem.ts'
-import { failingAfterAttempts, stuckAfterMs } from '../queue-status.ts'
+import { type FoundProblem, list, type ProblemName, plural, some, type WaitReason, warning } from '../../problem.ts'
+import { stuckAfterMs } from '../job-waits.ts'
+import { failingAfterAttempts } from '../queue-status.ts'
 
 type Describe = (queue: QueueStatus) => FoundProblem
 
 const maxOtherNames = 2
 
-/** A blocked group is a problem at once, whichever job is the oldest. */
-const whenStuck: Readonly<Record<Exclude<WaitReason, 'group-failing'>, Describe>> = {
+/** A blocked group is a problem at once, whichever job is the oldest. The other waits are never one. */
+type StuckReason = Exclude<WaitReason, 'group-failing' | 'group-rate' | 'fair-turns' | 'being-deleted'>
+
+const whenStuck: Readonly<Record<StuckReason, Describe>> = {
   'no-workers': ({ name }) =>
     warning(
       'queue-without-workers',
@@ -51,6 +54,20 @@ const whenStuck: Readonly<Record<Exclude<WaitReason, 'group-failing'>, Describe>
       'an earlier job of their group still runs or is not due yet',
       `To see them, run \`raft-sidecar jobs ${name} --state waiting\`.`,
     ),
+  'group-concurrency': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'as many of their group run as groupConcurrency allows',
+      `Raise that limit, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
+    ),
+  'unique-key': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'an earlier job with their unique key still runs, or is tried again',
+      `To see them, run \`raft-sidecar jobs ${name} --state waiting\`. \`raft-sidecar job ${name} ID\` names the earlier job.`,
+    ),
   'slots-busy': ({ name, slots }) =>
     longWait(
       'queue-behind',
@@ -75,13 +92,20 @@ const whenStuck: Readonly<Record<Exclude<WaitReason, 'group-failing'>, Describe>
 }
 
 export function queueProblems(queues: readonly QueueStatus[]): readonly FoundProblem[] {
+  const withParents = (describe: Describe) => (queue: QueueStatus) => {
+    const problem = describe(queue)
+    const parents = queues.filter(({ childrenStuckIn }) => childrenStuckIn === queue.name).map(({ name }) => name)
+    if (parents.length === 0) return problem
+    return { ...problem, what: `${problem.what} Blocked jobs of ${some(parents)} wait for children among them.` }
+  }
   const stuck = Object.entries(whenStuck).flatMap(([reason, describe]) =>
-    oneProblem(queues, ({ isStuck, waitReason }) => isStuck && waitReason === reason, describe),
+    oneProblem(queues, ({ isStuck, waitReason }) => isStuck && waitReason === reason, withParents(describe)),
   )
   return [
     ...stuck,
-    ...oneProblem(queues, ({ hasBlockedGroup }) => hasBlockedGroup, blockedGroup),
-    ...oneProblem(queues, ({ failed }) => failed > 0, failedJobs),
+    ...oneProblem(queues, ({ fullAt }) => fullAt !== null, fullQueue),
+    ...oneProblem(queues, ({ hasBlockedGroup }) => hasBlockedGroup, withParents(blockedGroup)),
+    ...oneProblem(queues, ({ failed, waitReason }) => failed > 0 && waitReason !== 'being-deleted', failedJobs),
     ...oneProblem(queues, (queue) => queue.isFailing && !queue.hasBlockedGroup, failingJobs),
   ]
 }
@@ -104,6 +128,16 @@ function oneProblem(
 function longWait(name: ProblemName, queue: string, cause: string, next: string): FoundProblem {
   const what = `Jobs in the queue ${queue} have waited for over a minute, because ${cause}.`
   return { ...warning(name, what, next), ageMs: stuckAfterMs }
+}
+
+function fullQueue({ name, fullAt }: QueueStatus): FoundProblem {
+  const [refused, flag] =
+    fullAt === 'maxBytes' ? ['new jobs that do not fit', '--max-bytes SIZE'] : ['new jobs', '--max-waiting COUNT']
+  return warning(
+    'queue-full',
+    `The queue ${name} is at its ${fullAt}, so it refuses ${refused}. Follow-up jobs and children are still added.`,
+    `Start more workers, or raise the limit: \`raft-sidecar queue ${name} ${flag}\`.`,
+  )
 }
 
 function blockedGroup({ name, isStuck, waitReason }: QueueStatus): FoundProblem {

@@ -10,6 +10,10 @@ const nearlyFull = 0.9
 /** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
 const leftoverBytes = { least: 512, most: 1024 * 1024 }
 const maxParts = 3
+const keptParts: Partial<Record<keyof QueueBytes, string>> = {
+  keptData: 'the data of done jobs',
+  keptIds: 'the ids of ended jobs',
+}
 
 interface Part {
   readonly name: string
@@ -51,14 +55,14 @@ export function roomProblems({ store, clusterVersion }: NodeStatus): readonly Fo
 /** The largest one comes first. A part below a twentieth of the store is not worth its words. */
 function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[] {
   const counts = (partBytes: number) => partBytes > 0 && 20 * partBytes >= sizeBytes
-  const ofQueues = [...jobStates, 'keptIds' as const].flatMap((kind): readonly Part[] => {
+  const ofQueues = ([...jobStates, 'keptData', 'keptIds'] as const).flatMap((kind): readonly Part[] => {
     const holders = queues.filter((queue) => queue.bytes[kind] > 0).sort((a, b) => b.bytes[kind] - a.bytes[kind])
     const [first, ...others] = holders
     if (first === undefined) return []
     // Many small queues may fill the store together.
     const where = others.length === 0 ? first.name : `${holders.length} queues, most in ${first.name}`
     const sum = holders.reduce((total, queue) => total + queue.bytes[kind], 0)
-    const what = kind === 'keptIds' ? 'the ids of ended jobs' : `${kind} jobs`
+    const what = keptParts[kind] ?? `${kind} jobs`
     return [{ name: `${what} of ${where}`, bytes: sum, remedy: remedyFor(kind, first.name) }]
   })
   const parts = [
@@ -92,7 +96,7 @@ function remedyFor(kind: keyof QueueBytes, queue: string): string {
     case 'cancelled':
       return `${deleteAll(kind)} deletes them with their results and ids, but ${reuse}.`
     case 'keptData':
-      return 'This data gives way first when the store is crowded.'
+      return `This data gives way first when the store is crowded. \`raft-sidecar queue ${queue} --keep-data 0\` deletes it, and keeps the results.`
     case 'keptIds':
       return `Each id is free 24 hours after its job has ended. ${deleteAll('done')} frees all now and deletes the results, but ${reuse}.`
     default:

@@ -9,11 +9,12 @@ export function scheduleProblems(status: NodeStatus, isCurrent: boolean, isFull:
   const { overdue, skipped, unreadable, ambiguous } = store.schedules
   const problems: FoundProblem[] = []
   if (overdue !== null && isCurrent) {
-    const what = `The schedule ${overdue.name} is more than a minute overdue.${others(overdue.count)}`
-    const next =
-      isFull || store.queues.length >= limits.queues
-        ? 'Make room for its job in the store.'
-        : `The leader runs the schedules: check the load of ${leader?.id}, and run \`raft-sidecar why\` there.`
+    const fullAt = store.queues.find(({ name }) => name === overdue.queue)?.fullAt
+    const cause = fullAt ? `, because the queue ${overdue.queue} is at its ${fullAt}` : ''
+    const what = `The schedule ${overdue.name} is more than a minute overdue${cause}.${others(overdue.count)}`
+    let next = `The leader runs the schedules: check the load of ${leader?.id}, and run \`raft-sidecar why\` there.`
+    if (isFull || store.queues.length >= limits.queues) next = 'Make room for its job in the store.'
+    else if (fullAt) next = 'It continues when that queue has room.'
     problems.push({ ...warning('schedule-overdue', what, next), ageMs: overdue.lateMs })
   }
   if (skipped !== null) {

@@ -67,7 +67,7 @@ function timeProblems(status: NodeStatus): readonly FoundProblem[] {
 /** When no member holds the version back, the leader raises it within a moment. */
 function versionProblems(status: NodeStatus): readonly FoundProblem[] {
   const { clusterVersion, upgradeWaitsFor } = status
-  if (clusterVersion >= since.managedVoters || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
+  if (clusterVersion >= since.jobRecords || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
   const cause = (wanted: string, one: string, many: string) => {
     const ids = upgradeWaitsFor.flatMap(({ id, reason }) => (reason === wanted ? [id] : []))
     return ids.length === 0 ? [] : [`${some(ids)} ${ids.length === 1 ? one : many}`]
@@ -76,13 +76,18 @@ function versionProblems(status: NodeStatus): readonly FoundProblem[] {
     ...cause('older-release', 'runs an older release', 'run an older release'),
     ...cause('unreachable', 'is not reachable', 'are not reachable'),
   ]
-  const need =
-    clusterVersion < since.coordination
-      ? `Jobs, locks, schedules, transactions and expiring keys need cluster version ${since.coordination}.`
-      : `Until cluster version ${since.managedVoters}, every node that joins becomes a voter, and lost voters are not replaced.`
-  const what = `${need} The cluster stays at ${clusterVersion}, because ${list(causes)}.`
+  const what = `${missingAt(clusterVersion)} The cluster stays at ${clusterVersion}, because ${list(causes)}.`
   const next = `Start this release on ${some(upgradeWaitsFor.map(({ id }) => id))}.`
   return [warning('upgrade-pending', what, next)]
+}
+
+/** What users miss most at this cluster version. */
+function missingAt(version: number): string {
+  if (version < since.coordination)
+    return `Jobs, locks, schedules, transactions and expiring keys need cluster version ${since.coordination}.`
+  const ofJobs = `Names, unique keys, own settings, progress, steps and children of jobs need cluster version ${since.jobRecords}. So do fair groups, the limits of groups and queues, editing a job, and deleting a queue.`
+  if (version >= since.managedVoters) return ofJobs
+  return `Until cluster version ${since.managedVoters}, every node that joins becomes a voter, and lost voters are not replaced. ${ofJobs}`
 }
 
 /** Otherwise the store may be outdated, and another problem says so. */

@@ -1,0 +1,154 @@
+// What the status says about groups with limits, unique keys, sleeps, children and the limits of a queue.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { findProblems, sentencesOf } from '../../../src/node/status/diagnosis.ts'
+import { describeQueues } from '../../../src/node/status/queue-status.ts'
+import { ScheduleWatch } from '../../../src/node/status/schedule-watch.ts'
+import { DueTimes } from '../../../src/node/time/due-times.ts'
+import type { SomeQueueSettings } from '../../../src/store/jobs/settings.ts'
+import { storeMetrics } from '../../../src/telemetry/store-metrics.ts'
+import { nodeStatus, settings, store } from '../../statuses.ts'
+import { type DrivenStore, hourMs, newest } from '../../store/driven-store.ts'
+
+const minuteMs = 60_000
+
+function working(slots: number, changed: SomeQueueSettings = {}): DrivenStore {
+  const kit = newest('s')
+  kit.configure({ maxRunMs: 100 * hourMs, ...changed })
+  kit.work('s', slots)
+  return kit
+}
+
+function storeOf({ store: { queues, sessions, schedules }, timestampMs }: DrivenStore) {
+  return {
+    ...store,
+    queues: describeQueues(queues.all(), sessions, timestampMs),
+    schedules: new ScheduleWatch(new DueTimes()).describe(schedules, 0, timestampMs),
+  }
+}
+
+/** The wait reason of the first queue, and all problems. */
+function said(kit: DrivenStore): string {
+  const status = nodeStatus({ store: storeOf(kit) })
+  const problems = findProblems(status, settings).map((problem) => `${problem.name}: ${sentencesOf(problem)}`)
+  assert.doesNotMatch(JSON.stringify(status), /secret/)
+  return [String(status.store.queues[0]?.waitReason), ...problems].join(' ')
+}
+
+function addMany(kit: DrivenStore, count: number, group: string): void {
+  for (let n = 1; n <= count; n++) kit.add(`${group}${n}`, { group: `secret-${group}` })
+}
+
+test('a group at its groupConcurrency is stuck after a minute, and a failing job does not block it', () => {
+  const kit = working(9, { groupConcurrency: 2 })
+  addMany(kit, 4, 'a')
+  kit.finish('a1', 'failed', { retryInMs: hourMs })
+  assert.equal(said(kit), 'group-concurrency')
+  kit.pass(minuteMs)
+  assert.match(said(kit), /^group-concurrency queue-behind: [^:]*groupConcurrency allows/)
+})
+
+test('the backlog of a group with a rate is stuck only when its running job takes long', () => {
+  const kit = working(9, { groupRate: { jobs: 1, perMs: hourMs } })
+  addMany(kit, 3, 'a')
+  kit.finish('a1')
+  kit.pass(hourMs - 1)
+  assert.equal(said(kit), 'group-rate')
+  kit.pass(1)
+  assert.equal(said(kit), 'group-order')
+  kit.pass(minuteMs)
+  assert.match(said(kit), /^group-order queue-behind/)
+})
+
+test('many jobs that wait for the rate of their group do not hide that the only slot hangs', () => {
+  const kit = working(1, { groupRate: { jobs: 1, perMs: hourMs } })
+  addMany(kit, 50, 'a')
+  kit.finish('a1')
+  for (const id of ['hangs', 'waits']) kit.add(id)
+  assert.equal(said(kit), 'group-rate')
+  kit.pass(minuteMs)
+  assert.match(said(kit), /^slots-busy queue-behind/)
+})
+
+test('groups that take turns are not stuck while jobs start', () => {
+  const kit = working(1, { fair: true })
+  for (const group of ['a', 'b', 'c']) addMany(kit, 5, group)
+  const reasons = new Set<string>()
+  for (let turn = 0; turn < 7; turn++) {
+    kit.pass(minuteMs - 1)
+    reasons.add(said(kit))
+    kit.finish(kit.ids('running')[0] as string)
+  }
+  assert.deepEqual([...reasons].sort(), ['fair-turns', 'group-order'])
+  kit.pass(minuteMs)
+  assert.match(said(kit), /queue-behind/)
+})
+
+test('a job that sleeps after failures is not failing, and its successor is stuck only behind a long run', () => {
+  const kit = working(9)
+  kit.add('holder', { unique: 'secret' })
+  for (const retryInMs of [0, 0, 0]) kit.finish('holder', 'failed', { retryInMs })
+  assert.match(said(kit), /jobs-failing/)
+  kit.add('successor', { unique: 'secret' })
+  kit.finish('holder', 'snoozed', { retryInMs: hourMs, leavesGroup: true })
+  kit.pass(hourMs - 1)
+  assert.equal(said(kit), 'unique-key')
+  kit.pass(1)
+  assert.equal(said(kit), 'unique-key')
+  kit.pass(minuteMs)
+  assert.match(said(kit), /^unique-key queue-behind: .*their unique key/)
+})
+
+test('the status names the queue without workers that keeps a parent blocked', () => {
+  const kit = working(1)
+  kit.add('secret')
+  const parent = { queue: 'q', id: 'secret', token: kit.job('secret').runs.token, step: 'secret', position: 0 }
+  kit.add(undefined, { queue: 'parts', parent })
+  kit.finish('secret', 'blocked')
+  assert.match(said(kit), /queue parts, but no worker takes them\. Blocked jobs of q wait for children among them/)
+  assert.equal(storeOf(kit).queues[1]?.childrenStuckIn, 'parts')
+  assert.match(storeMetrics(storeOf(kit)), /queue_jobs\{queue="q",state="blocked"\} 1\n/)
+  kit.run({ op: 'work', queue: 'parts', session: 's', slots: 1 })
+  assert.equal(said(kit), 'null')
+})
+
+test('a queue is full exactly when it refuses a job like its others, and a schedule that it holds back says so', () => {
+  for (const [limit, value] of Object.entries({ maxWaiting: 3, maxBytes: 5000 })) {
+    const kit = working(1, { [limit]: value })
+    const job = { op: 'add', queue: 'q', json: `"${'x'.repeat(1000)}"`, delayMs: hourMs } as const
+    for (let isFull = false; !isFull; ) {
+      isFull = said(kit).includes(`queue-full: The queue q is at its ${limit}`)
+      assert.equal('code' in kit.transact([job]), isFull)
+    }
+    assert.match(storeMetrics(storeOf(kit)), new RegExp(`queue_full\\{queue="q",limit="${limit}"\\} 1\n`))
+    const timing = { kind: 'every', everyMs: minuteMs } as const
+    kit.run({ op: 'schedule', name: 'n', timing, missed: 'run-once', job: { queue: 'q' }, json: '1' })
+    kit.pass(3 * minuteMs)
+    assert.match(said(kit), new RegExp(`overdue, because the queue q is at its ${limit}\\.`))
+  }
+})
+
+test('a queue that is being deleted has no problem', () => {
+  const kit = working(1)
+  for (let n = 0; n < 2500; n++) kit.add()
+  kit.pass(hourMs)
+  kit.run({ op: 'delete-queue', queue: 'q' })
+  assert.equal(said(kit), 'being-deleted')
+})
+
+test('the bytes of a queue add up to the size of the store, with the kept data', () => {
+  const kit = working(5)
+  for (const id of ['done', 'failed', 'snoozed', 'blocked', 'running', 'ü'])
+    kit.add(id, { name: 'größe', unique: id, meta: [['progress', '1']] })
+  kit.finish('done')
+  kit.finish('failed', 'failed', { retryInMs: null, error: 'no', stack: 'here' })
+  kit.finish('snoozed', 'snoozed', { retryInMs: hourMs })
+  kit.finish('blocked', 'blocked')
+  const samples = [...storeMetrics(storeOf(kit)).matchAll(/queue_bytes\{.*state="(.*)"\} (\d+)/g)]
+  assert.ok(samples.some(([, state, bytes]) => state === 'kept-data' && Number(bytes) > 0))
+  assert.equal(
+    samples.reduce((sum, [, , bytes]) => sum + Number(bytes), 0),
+    kit.store.sizeBytes,
+  )
+})
