@@ -33,6 +33,7 @@ describe('Prometheus', { skip }, () => {
       'queue-without-workers',
       'queue-paused',
       'queue-behind',
+      'queue-full',
       'group-blocked',
       'jobs-failed',
       'member-lost',

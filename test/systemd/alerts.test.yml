@@ -199,6 +199,22 @@ tests:
             exp_annotations:
               summary: "The queue bills has failed jobs. Run `raft-sidecar jobs bills --state failed`."
 
+  - name: a queue that is full in most scrapes alerts once, although each finished job makes room for a moment
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_queue_full{job="raft-sidecar",instance="n1",queue="mails",limit="maxWaiting"}
+        values: 1 1 stale 1 1 1 1
+      - series: raft_sidecar_queue_full{job="raft-sidecar",instance="n2",queue="mails",limit="maxWaiting"}
+        values: 1 1 stale 1 1 1 1
+    alert_rule_test:
+      - { eval_time: 4m, alertname: RaftSidecarQueueFull, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: RaftSidecarQueueFull
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, queue: mails, severity: warning }
+            exp_annotations:
+              summary: "The queue mails is at its limit, and refuses new jobs. Run `raft-sidecar why`."
+
   - name: a store beyond its reserve, and a short window of keys, each alert once for a cluster
     interval: 1m
     input_series:

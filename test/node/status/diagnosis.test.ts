@@ -403,7 +403,7 @@ const cases: readonly Case[] = [
   {
     when: 'a member keeps the cluster at version 6',
     change: { clusterVersion: 6, maxVoters: null, upgradeWaitsFor: [{ id: 'n3', reason: 'older-release' }] },
-    says: 'Until cluster version 7, every node that joins becomes a voter, and lost voters are not replaced. The cluster stays at 6, because n3 runs an older release. Start this release on n3.',
+    says: 'Until cluster version 7, every node that joins becomes a voter, and lost voters are not replaced. Names, unique keys, own settings, progress, steps and children of jobs need cluster version 9. So do fair groups, the limits of groups and queues, editing a job, and deleting a queue. The cluster stays at 6, because n3 runs an older release. Start this release on n3.',
   },
   {
     when: 'a clock is behind',

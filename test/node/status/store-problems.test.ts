@@ -10,10 +10,11 @@ import { findProblems, sentencesOf } from '../../../src/node/status/diagnosis.ts
 import { describeQueues } from '../../../src/node/status/queue-status.ts'
 import { ScheduleWatch } from '../../../src/node/status/schedule-watch.ts'
 import { DueTimes } from '../../../src/node/time/due-times.ts'
-import type { SomeQueueSettings, Timing } from '../../../src/store/coordination-command.ts'
+import type { Timing } from '../../../src/store/coordination-command.ts'
+import type { SomeQueueSettings } from '../../../src/store/jobs/settings.ts'
 import { Schedules } from '../../../src/store/schedules.ts'
 import { heapPerCountedByte } from '../../../src/store/size.ts'
-import { reserveShare, Tables } from '../../../src/store/tables.ts'
+import { reserveShare } from '../../../src/store/tables.ts'
 import { noBytes, nodeStatus, queue, settings, sinceMs, store, withoutWorkers } from '../../statuses.ts'
 import { DrivenStore } from '../../store/driven-store.ts'
 
@@ -41,25 +42,18 @@ interface Setup extends SomeQueueSettings {
 
 /** The status of an idle queue and of a queue with two jobs, some time after they were added. */
 function queuesAfter(ms: number, { slots = 9, group, failures = 0, ...changed }: Setup) {
-  const { sessions, queues } = new Tables(0)
-  sessions.add({ id: 'secret', number: 1, member: 'n1', run: 1, beginning: 0, label: null, state: 'open' })
-  queues.change('idle').configure({ paused: true })
-  const mails = queues.change('mails')
-  mails.configure(changed)
-  mails.workers.setSlots('secret', slots)
-  for (const id of ['secret-1', 'secret-2']) queues.add({ queue: 'mails', id, group, json: '"secret"' }, now)
-  mails.advance(now, { left: 100 })
+  const driven = new DrivenStore('secret')
+  driven.run({ op: 'configure', queue: 'idle', settings: { paused: true } })
+  driven.run({ op: 'configure', queue: 'mails', settings: changed })
+  driven.run({ op: 'work', queue: 'mails', session: 'secret', slots })
+  for (const id of ['secret-1', 'secret-2']) driven.add(id, { queue: 'mails', group, json: '"secret"' })
+  const { queues, sessions } = driven.store
   for (let left = failures; left > 0; left--) {
-    const job = mails.jobs.get('secret-1') ?? assert.fail()
+    const { id, runs } = queues.get('mails')?.jobs.get('secret-1') ?? assert.fail()
     const retryInMs = left === 1 ? 10 * minuteMs : 0
-    mails.finish(
-      job,
-      { op: 'finish', id: job.id, token: now.index, outcome: 'failed', error: 'secret', retryInMs },
-      now,
-    )
-    mails.advance(now, { left: 100 })
+    driven.transact([{ op: 'finish', id, token: runs.token, outcome: 'failed', error: 'secret', retryInMs }])
   }
-  return describeQueues(queues.all(), sessions, sinceMs + ms)
+  return describeQueues(queues.all(), sessions, driven.timestampMs + ms)
 }
 
 const troubles: Readonly<Record<string, readonly [Setup, afterMs: number, RegExp]>> = {
