@@ -77,6 +77,10 @@ export class Locks {
     return this.#lines.all()
   }
 
+  copy(): Iterable<Claim> {
+    return this.#lines.copy()
+  }
+
   /** Puts a new claim in line. */
   join({ lock, session, id }: ClaimName, now: Now): void {
     this.add({ lock, session, id, index: now.index, state: 'waiting', token: 0, sinceMs: now.timestampMs })

@@ -12,6 +12,8 @@ const maxChunkLength = 512
 export class Ordered<Value extends Place, Place = Value> {
   /** No chunk is empty. */
   readonly #chunks: Value[][] = []
+  /** For each chunk: whether a copy may still read it. Such a chunk is replaced instead of changed. */
+  readonly #isShared: boolean[] = []
   readonly #compare: (a: Place, b: Place) => number
   #size = 0
   /**
@@ -38,14 +40,23 @@ export class Ordered<Value extends Place, Place = Value> {
     const last = this.#chunks.at(-1)
     // Values that are added in ascending order need no search, and fill whole chunks.
     if (last === undefined || this.#compare(last[last.length - 1] as Value, value) < 0) {
-      if (last === undefined || last.length >= maxChunkLength) this.#chunks.push([value])
-      else last.push(value)
+      if (last === undefined || last.length >= maxChunkLength) this.#insertChunk(this.#chunks.length, [value])
+      else this.#changeable(this.#chunks.length - 1).push(value)
       return
     }
     const at = this.#chunkOf(value)
-    const chunk = this.#chunks[at] as Value[]
+    const chunk = this.#changeable(at)
     chunk.splice(firstFrom(chunk, value, this.#compare), 0, value)
-    if (chunk.length > maxChunkLength) this.#chunks.splice(at + 1, 0, chunk.splice(maxChunkLength / 2))
+    if (chunk.length > maxChunkLength) this.#insertChunk(at + 1, chunk.splice(maxChunkLength / 2))
+  }
+
+  /** Adds a value, or replaces the one at its place. */
+  put(value: Value): void {
+    const at = this.#chunkOf(value)
+    const chunk = this.#chunks[at] ?? []
+    const within = firstFrom(chunk, value, this.#compare)
+    if (within === chunk.length || this.#compare(chunk[within] as Value, value) !== 0) this.add(value)
+    else this.#changeable(at)[within] = value
   }
 
   /** Removes the value at this place, if there is one. */
@@ -60,9 +71,29 @@ export class Ordered<Value extends Place, Place = Value> {
     const within = firstFrom(chunk, place, this.#compare)
     if (this.#compare(chunk[within] as Value, place) !== 0) return
     this.#size--
-    chunk.splice(within, 1)
-    if (chunk.length === 0) this.#chunks.splice(at, 1)
-    else if (!this.#merge(at)) this.#merge(at - 1)
+    if (chunk.length === 1) this.#removeChunk(at)
+    else {
+      this.#changeable(at).splice(within, 1)
+      if (!this.#merge(at)) this.#merge(at - 1)
+    }
+  }
+
+  #changeable(at: number): Value[] {
+    if (this.#isShared[at]) {
+      this.#chunks[at] = (this.#chunks[at] as Value[]).slice()
+      this.#isShared[at] = false
+    }
+    return this.#chunks[at] as Value[]
+  }
+
+  #insertChunk(at: number, chunk: Value[]): void {
+    this.#chunks.splice(at, 0, chunk)
+    this.#isShared.splice(at, 0, false)
+  }
+
+  #removeChunk(at: number): void {
+    this.#chunks.splice(at, 1)
+    this.#isShared.splice(at, 1)
   }
 
   /** Joins this chunk and the next one if both are small. Otherwise each value could end up in a chunk of its own. */
@@ -71,19 +102,22 @@ export class Ordered<Value extends Place, Place = Value> {
     const chunk = this.#chunks[at]
     const next = this.#chunks[at + 1]
     if (chunk === undefined || next === undefined || chunk.length + next.length > maxChunkLength / 2) return false
-    this.#chunks.splice(at, 2, chunk.concat(next))
+    this.#changeable(at).push(...next)
+    this.#removeChunk(at + 1)
     return true
   }
 
   #removeFirst(): void {
-    const chunk = this.#chunks[0] as (Value | undefined)[]
+    const chunk: (Value | undefined)[] = this.#changeable(0)
     this.#size--
     chunk[this.#gap++] = undefined
     if (this.#gap < chunk.length) return
     this.#chunks.shift()
+    this.#isShared.shift()
     this.#gap = 0
   }
 
+  /** A chunk with a gap is never shared, because `copy` closes the gap first. */
   #closeGap(): void {
     if (this.#gap > 0) this.#chunks[0]?.splice(0, this.#gap)
     this.#gap = 0
@@ -105,7 +139,14 @@ export class Ordered<Value extends Place, Place = Value> {
     }
   }
 
-  /** All values, as a copy. It copies only references, so a million take a few milliseconds. */
+  /** The current values, which later changes do not reach. It shares the chunks, so it is quick for any size. */
+  copy(): Iterable<Value> {
+    this.#closeGap()
+    this.#isShared.fill(true)
+    return new OrderedCopy(this.#chunks.slice())
+  }
+
+  /** All values in one array. For a large set, use `copy`: a million values take more than 10 ms here. */
   all(): readonly Value[] {
     this.#closeGap()
     const values = new Array<Value>(this.#size)
@@ -126,6 +167,18 @@ export class Ordered<Value extends Place, Place = Value> {
       else high = middle
     }
     return low
+  }
+}
+
+class OrderedCopy<Value> implements Iterable<Value> {
+  readonly chunks: readonly (readonly Value[])[]
+
+  constructor(chunks: readonly (readonly Value[])[]) {
+    this.chunks = chunks
+  }
+
+  *[Symbol.iterator](): Generator<Value, void, undefined> {
+    for (const chunk of this.chunks) for (let at = 0; at < chunk.length; at++) yield chunk[at] as Value
   }
 }
 

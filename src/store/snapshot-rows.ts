@@ -47,10 +47,10 @@ import type { Tables } from './tables.ts'
 
 export interface RowsCopy {
   readonly sessions: readonly Session[]
-  readonly claims: readonly Claim[]
+  readonly claims: Iterable<Claim>
   readonly schedules: readonly Schedule[]
-  readonly families: readonly Family[]
-  readonly links: readonly Link[]
+  readonly families: Iterable<Family>
+  readonly links: Iterable<Link>
   readonly queues: readonly QueueCopy[]
 }
 
@@ -62,7 +62,7 @@ const JobHead = tuple(...identity, oneOf(...jobStates), isIndex, orNull(Runs))
 export function copyRows({ sessions, locks, schedules, queues }: Tables): RowsCopy {
   return {
     sessions: sessions.all(),
-    claims: locks.all(),
+    claims: locks.copy(),
     schedules: schedules.all(),
     ...queues.families.copy(),
     queues: queues.all().map((queue) => queue.copy()),
@@ -89,7 +89,7 @@ export function* encodeRows(
 }
 
 /** Neighbours usually share their time and their runs, which take most of the time to print. */
-function* jobLines(jobs: readonly Job[], mayShorten: boolean): Generator<string, void, undefined> {
+function* jobLines(jobs: Iterable<Job>, mayShorten: boolean): Generator<string, void, undefined> {
   let last: Job | undefined
   let end = ''
   for (const job of jobs) {

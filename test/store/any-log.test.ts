@@ -108,7 +108,7 @@ test('when workers finish what they get, no job stays open and nothing stays of 
     kit.end('last')
     kit.pass(hourMs)
     const { queues, families, links } = kit.store.copy().rows
-    assert.deepEqual([queues, families, links, kit.store.queues.memory.bytes], [[], [], [], 0])
+    assert.deepEqual([queues, [...families], [...links], kit.store.queues.memory.bytes], [[], [], [], 0])
   }))
 
 test('no command that a leader accepts makes the store throw, or changes in a snapshot', () =>

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Ordered } from '../../src/store/ordered.ts'
+import { Random } from '../random.ts'
 
 const ascending = (a: number, b: number) => a - b
 
@@ -58,4 +59,27 @@ test('a set that was thinned out to one value in each chunk is still copied whol
     ordered.all(),
     Array.from({ length: 300 }, (_, round) => round * 1000),
   )
+})
+
+test('copies keep their values while the set grows, shrinks and replaces values', () => {
+  const random = new Random(7)
+  const ordered = new Ordered<{ readonly at: number }>((a, b) => a.at - b.at)
+  const model = new Map<number, { readonly at: number }>()
+  const sorted = () => [...model.values()].sort((a, b) => a.at - b.at)
+  const copies: (readonly [Iterable<object>, readonly object[]])[] = []
+  for (let step = 0; step < 40_000; step++) {
+    const grows = random.chance(step % 20_000 < 8000 ? 0.9 : 0.1)
+    const value = { at: random.chance(0.2) && grows ? 4000 + step : random.integer(4000), step }
+    if (grows) {
+      ordered.put(value)
+      model.set(value.at, value)
+    } else {
+      const removed = (random.chance(0.2) ? ordered.first : undefined) ?? value
+      ordered.remove(removed)
+      model.delete(removed.at)
+    }
+    if (step % 400 === 0) copies.push([ordered.copy(), sorted()])
+  }
+  for (const [copy, expected] of copies) assert.deepEqual([...copy], expected)
+  assert.deepEqual([ordered.size, ordered.all()], [model.size, sorted()])
 })

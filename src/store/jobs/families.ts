@@ -36,6 +36,8 @@ interface Entry {
 
 export class Families {
   readonly #all = new Ordered<Entry, Pick<Entry, 'number'>>(byNumber)
+  /** The families again, because a copy must not visit each entry. */
+  readonly #families = new Ordered<Family>(byNumber)
   /** Families with a task, or whose blocked parent can continue. */
   readonly #due = new Ordered<Entry>(byNumber)
   readonly #links = new Ordered<Link, LinkPlace>(byPlace)
@@ -61,6 +63,7 @@ export class Families {
       this.#all.add(entry)
     }
     entry.family = family
+    this.#families.put(family)
     this.#refresh(entry)
   }
 
@@ -69,6 +72,7 @@ export class Families {
     const entry = this.#find(number) as Entry
     this.#due.remove(entry)
     this.#all.remove(entry)
+    this.#families.remove(entry.family)
   }
 
   linkAt(place: LinkPlace): Link | undefined {
@@ -104,13 +108,13 @@ export class Families {
     const own = this.#find(old?.details.family ?? next?.details.family)
     if (own === undefined || own.family.task.kind === 'release' || own.family.task.kind === 'cancel') return
     const isOver = next === null || next.state === 'cancelled' || next.details.family !== own.number
-    if (isOver || next.state === 'done') own.family = { ...own.family, task: { kind: isOver ? 'cancel' : 'release' } }
+    if (isOver || next.state === 'done') this.set({ ...own.family, task: { kind: isOver ? 'cancel' : 'release' } })
     own.isBlocked = next?.state === 'blocked'
     this.#refresh(own)
   }
 
-  copy(): { readonly families: readonly Family[]; readonly links: readonly Link[] } {
-    return { families: this.#all.all().map(({ family }) => family), links: this.#links.all() }
+  copy(): { readonly families: Iterable<Family>; readonly links: Iterable<Link> } {
+    return { families: this.#families.copy(), links: this.#links.copy() }
   }
 
   #find(number: number | undefined): Entry | undefined {

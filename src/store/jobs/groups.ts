@@ -41,6 +41,8 @@ type GroupPlace = Pick<Job, 'group' | 'sequence'>
 
 export class Groups {
   readonly #all = new Ordered<Group, Pick<Group, 'name'>>((a, b) => compareTexts(a.name, b.name))
+  /** The records again, because a copy must not visit a million groups. */
+  readonly #records = new Ordered<GroupRecord>((a, b) => compareTexts(a.name, b.name))
   /** The open jobs of all groups that are not away: those that wait, and the others. */
   readonly #waiting = new Ordered<Job, GroupPlace>(byGroup)
   readonly #others = new Ordered<Job, GroupPlace>(byGroup)
@@ -125,10 +127,8 @@ export class Groups {
     return group?.name ?? null
   }
 
-  save(): readonly GroupRecord[] {
-    const records: GroupRecord[] = []
-    for (const { record } of this.#all.all()) if (record !== null) records.push(record)
-    return records
+  copy(): Iterable<GroupRecord> {
+    return this.#records.copy()
   }
 
   /** Call it after the jobs are loaded. */
@@ -151,7 +151,10 @@ export class Groups {
   }
 
   #setRecord(group: Group, turn: number, startsMs: readonly number[]): void {
+    const old = group.record
     group.record = turn === 0 && startsMs.length === 0 ? null : { name: group.name, turn, startsMs }
+    if (group.record !== null) this.#records.put(group.record)
+    else if (old !== null) this.#records.remove(old)
   }
 
   #setOf(job: Job | null): Ordered<Job, GroupPlace> | null {
@@ -187,7 +190,10 @@ export class Groups {
     group.next = null
     if (group.running > 0 && this.#limitOf(group) !== null) return
     const first = this.firstOf(group.name)
-    if (first === undefined && group.wakeMs === 0) this.#all.remove(group)
+    if (first === undefined && group.wakeMs === 0) {
+      this.#setRecord(group, 0, noStarts)
+      this.#all.remove(group)
+    }
     const job = groupConcurrency === 1 || first?.state === 'waiting' ? first : firstIn(this.#waiting, group.name)
     if (job?.state !== 'waiting' || this.#limitOf(group) !== null || this.#stopping.get(job.id) !== undefined) return
     group.next = job

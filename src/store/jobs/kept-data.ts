@@ -53,8 +53,8 @@ export class KeptData {
     this.#remove(this.#all.first)
   }
 
-  all(): readonly DataOfJob[] {
-    return this.#all.all()
+  copy(): Iterable<DataOfJob> {
+    return this.#all.copy()
   }
 
   #find({ sequence, runs: { clusterTimeMs } }: Job): DataOfJob | undefined {

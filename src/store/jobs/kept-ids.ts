@@ -69,9 +69,9 @@ export class KeptIds {
     return true
   }
 
-  /** A copy. `unpackId` reads its values. */
-  all(): readonly string[] {
-    return this.#byId.all()
+  /** `unpackId` reads its values. */
+  copy(): Iterable<string> {
+    return this.#byId.copy()
   }
 
   #find(id: string): string | undefined {

@@ -40,11 +40,11 @@ export type QueueHead = ValueOf<typeof QueueHead>
 
 export interface QueueCopy {
   readonly head: QueueHead
-  readonly jobs: readonly (readonly Job[])[]
+  readonly jobs: readonly Iterable<Job>[]
   readonly stopping: readonly StoppingAttempt[]
-  readonly keptIds: readonly string[]
-  readonly keptData: readonly DataOfJob[]
-  readonly groups: readonly GroupRecord[]
+  readonly keptIds: Iterable<string>
+  readonly keptData: Iterable<DataOfJob>
+  readonly groups: Iterable<GroupRecord>
 }
 
 const never = Number.POSITIVE_INFINITY
@@ -355,14 +355,14 @@ export class Queue implements OpenQueue {
       deletedThrough: deletedThrough || undefined,
       reviewedThrough: this.#reviewedThrough ?? undefined,
     }
-    const jobs = jobStates.map((state) => byState[state].all())
+    const jobs = jobStates.map((state) => byState[state].copy())
     return {
       head,
       jobs,
       stopping: stopping.all(),
-      keptIds: this.keptIds.all(),
-      keptData: keptData.all(),
-      groups: groups.save(),
+      keptIds: this.keptIds.copy(),
+      keptData: keptData.copy(),
+      groups: groups.copy(),
     }
   }
 

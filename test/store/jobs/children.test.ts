@@ -52,7 +52,10 @@ test('a parent resumes once, after its last child, and their results stay until 
   assert.equal(childrenIn(kit, 'done').length, 3)
   kit.finish('p')
   kit.pass(2000)
-  assert.deepEqual([childrenIn(kit, 'done'), kit.store.copy().rows.families, kit.store.copy().rows.links], [[], [], []])
+  assert.deepEqual(
+    [childrenIn(kit, 'done'), [...kit.store.copy().rows.families], [...kit.store.copy().rows.links]],
+    [[], [], []],
+  )
 })
 
 test('no child is added twice after a crash, and none with an old token', () => {
