@@ -1,0 +1,126 @@
+// One number for a whole store, which is equal on all nodes whose stores are equal. It covers all that a snapshot
+// holds. It ignores the order of rows and fields, and fields that are undefined. Only nodes of one release compare it,
+// so it may change with any release.
+//
+// It is the sum of a hash of each row. It guards against bugs, not attackers: its 32 bits miss one difference in four
+// billion. SHA-256 would need each row as sorted text, which takes several times as long.
+
+import type { NextTurn, StoreCopy } from './snapshot.ts'
+
+/** The work of one turn, in characters. It takes less than a millisecond. */
+const workInTurn = 200_000
+/** The work for a value, apart from its characters. */
+const workOfValue = 16
+
+type Table = readonly [name: string, rows: Iterable<unknown>]
+
+/** Reads the copy over many turns. It ends early when `nextTurn` rejects. */
+export async function digestOfStore(copy: StoreCopy, nextTurn: NextTurn): Promise<number> {
+  const hasher = new Hasher()
+  let sum = 0
+  for (const [name, rows] of tablesOf(copy)) {
+    const salt = hasher.of(name)
+    for (const row of rows) {
+      sum = (sum + mix(salt, hasher.of(row))) | 0
+      if (hasher.work < workInTurn) continue
+      hasher.work = 0
+      await nextTurn()
+    }
+  }
+  return sum >>> 0
+}
+
+/** Only the parts that hold other tables are named here. So a new table of the copy counts automatically. */
+function* tablesOf({ head, rows: { queues, ...rows }, numberedKeys, ...others }: StoreCopy): Generator<Table> {
+  yield ['head', [head]]
+  for (const [name, part] of Object.entries({ ...others, ...rows })) yield [name, rowsOf(part)]
+  for (const { commands, ...record } of numberedKeys) {
+    yield ['client', [record]]
+    yield ['numberedKeys', commands]
+  }
+  for (const { head: saved, jobs, ...parts } of queues) {
+    const { workers, ...head } = saved
+    yield ['queue', [head]]
+    for (const ofState of jobs) yield [`${head.name} jobs`, ofState]
+    for (const [name, part] of Object.entries({ ...parts, workers })) yield [`${head.name} ${name}`, rowsOf(part)]
+  }
+}
+
+function rowsOf(part: unknown): Iterable<unknown> {
+  return typeof part === 'object' && part !== null && Symbol.iterator in part ? (part as Iterable<unknown>) : [part]
+}
+
+/** Neighbouring rows share many values, such as their state and their runs. So each field remembers its last one. */
+interface Field {
+  readonly salt: number
+  value: unknown
+  hash: number
+}
+
+/** Keeps values of different types apart. */
+const tags = { null: 1, true: 2, false: 3, number: 4, text: 5, list: 6, object: 7 } as const
+
+/** Hashes values that do not change while it is in use. Values with the same JSON have the same hash. */
+class Hasher {
+  work = 0
+  readonly #fields = new Map<string, Field>()
+
+  of(value: unknown): number {
+    this.work += workOfValue
+    if (typeof value === 'string') return this.#ofText(value)
+    if (typeof value === 'number') return ofNumber(value)
+    if (typeof value === 'boolean') return value ? tags.true : tags.false
+    if (typeof value !== 'object' || value === null) return tags.null
+    let hash: number = tags.object
+    if (Array.isArray(value)) {
+      hash = tags.list
+      for (const item of value) hash = mix(hash, this.of(item))
+    } else if (value instanceof Map) {
+      for (const [name, item] of value) hash = (hash + mix(this.of(name), this.of(item))) | 0
+    } else {
+      for (const name in value) hash = (hash + this.#ofField(name, value[name as keyof object])) | 0
+    }
+    return hash
+  }
+
+  #ofField(name: string, value: unknown): number {
+    if (value === undefined) return 0
+    this.work += workOfValue
+    let field = this.#fields.get(name)
+    if (field === undefined) {
+      field = { salt: this.#ofText(name), value: undefined, hash: 0 }
+      this.#fields.set(name, field)
+    }
+    if (field.value === value) {
+      // Equal texts are compared character by character.
+      if (typeof value === 'string') this.work += value.length >> 4
+    } else {
+      field.hash = mix(field.salt, this.of(value))
+      field.value = value
+    }
+    return field.hash
+  }
+
+  #ofText(text: string): number {
+    const { length } = text
+    this.work += length
+    let hash = mix(tags.text, length)
+    let at = 1
+    for (; at < length; at += 2) hash = mix(hash, text.charCodeAt(at - 1) | (text.charCodeAt(at) << 16))
+    return at === length ? mix(hash, text.charCodeAt(at - 1)) : hash
+  }
+}
+
+/** Unknown fields of a command may hold any number. A snapshot turns -0 into 0, and Infinity into null. */
+function ofNumber(value: number): number {
+  if (!Number.isFinite(value)) return tags.null
+  return mix(mix(tags.number, value | 0), (value / 2 ** 32) | 0)
+}
+
+/** A change of either argument alone always changes the result. The constants are those of MurmurHash3. */
+function mix(hash: number, value: number): number {
+  let mixed = Math.imul(hash, 0xcc9e2d51) ^ value
+  mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b)
+  mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35)
+  return mixed ^ (mixed >>> 16)
+}
