@@ -6,8 +6,7 @@ import { clusterVersions, newestVersion } from '../../src/cluster-version.ts'
 import type { NodeId } from '../../src/raft/entry.ts'
 import type { Random } from './world/random.ts'
 
-// The model does not know the records of jobs yet.
-const next = newestVersion - 1
+const next = newestVersion
 
 export class Rollout {
   readonly #random: Random

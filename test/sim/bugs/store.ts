@@ -107,7 +107,7 @@ export const storeBugs: readonly PlantedBug[] = [
       "if (typeof growth === 'string') return",
       "if (typeof growth === 'string' && at > 0) carryOut(tables, changes[0])\nif (typeof growth === 'string') return",
     ),
-    bug('transaction exceeds the byte limit', 'store/transactions.ts', 'growthBytes += growth', 'growthBytes = growth'),
+    bug('transaction exceeds the byte limit', 'store/transactions.ts', 'growthBytes += typeof', 'growthBytes = typeof'),
     // Numbered keys
     bug('numbered key retired at the floor', 'store/numbered-keys.ts', 'request.number < (', 'request.number <= ('),
     bug(
@@ -128,9 +128,9 @@ export const storeBugs: readonly PlantedBug[] = [
     // Jobs
     bug(
       'job lost with its worker',
-      'store/jobs/queue.ts',
-      'if (isOrderly) this.#release(job, now)',
-      'if (isOrderly) { this.#release(job, now); this.jobs.replace(this.jobs.get(id), null) }',
+      'store/jobs/attempts.ts',
+      "if (isOrderly) this.#tryAgain(job, this.#stopUnspent(job, 'released'), 0, job.details)",
+      "if (isOrderly) { this.stop(job, 'released'); jobs.replace(job, null) }",
     ),
     bug(
       'job result accepted twice',
@@ -138,12 +138,12 @@ export const storeBugs: readonly PlantedBug[] = [
       "if (typeof found === 'string') return found",
       "if (typeof found === 'string') return found === 'job-finished' ? 0 : found",
     ),
-    bug('job finished with an old token', 'store/jobs/queues.ts', ' && job.runs.token === token', ''),
+    bug('job finished with an old token', 'store/jobs/queues.ts', ' && job.runs.token === token) return', ') return'),
     bug(
       'job overtakes a delayed one of its group',
-      'store/jobs/job-table.ts',
-      '!hasEnded(next))',
-      "!hasEnded(next) && next.state !== 'delayed')",
+      'store/jobs/groups.ts',
+      'hasEnded(job) || job.details.isAway',
+      "hasEnded(job) || job.state === 'delayed' || job.details.isAway",
     ),
     bug(
       'job starts before its delay is over',
@@ -167,7 +167,7 @@ export const storeBugs: readonly PlantedBug[] = [
     bug('job rate not taken from the snapshot', 'store/jobs/queue.ts', 'this.#startsMs = [...startsMs]', ''),
     // Blame
     bug('blame: finishes have no reserve', 'store/transactions.ts', 'return mayUseReserve || ', 'return '),
-    bug('blame: failures fill a full store', 'store/jobs/queue.ts', '!this.#around.isFull', 'true'),
+    bug('blame: failures fill a full store', 'store/jobs/attempts.ts', '!this.#around.isFull', 'true'),
     bug(
       'blame: maxRun counts beyond the reserve',
       'store/jobs/queue.ts',
@@ -187,7 +187,7 @@ export const storeBugs: readonly PlantedBug[] = [
       'return',
     ),
     bug('blame: silent sessions get jobs', 'store/jobs/workers.ts', 'isSilent ? 0 : ', ''),
-    bug('blame: place freed at once', 'store/jobs/queue.ts', 'clusterTimeMs + stopWithinMs', 'clusterTimeMs'),
+    bug('blame: place freed at once', 'store/jobs/attempts.ts', 'clusterTimeMs + stopWithinMs', 'clusterTimeMs'),
     bug(
       'blame: chosen id forgotten with its result',
       'store/jobs/retention.ts',

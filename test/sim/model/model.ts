@@ -60,6 +60,10 @@ export class Model {
     return this.sizeBytes > this.maxBytes
   }
 
+  get isCrowded(): boolean {
+    return this.sizeBytes > 0.75 * this.maxBytes
+  }
+
   /** Whether a finish may take more room than the limit leaves. */
   get hasReserve(): boolean {
     return this.isFair && this.sizeBytes <= (1 + reserveShare) * this.maxBytes
@@ -93,7 +97,7 @@ export class Model {
         return { ok: true, transactions: command.list.map((each, at) => this.#transact(each, results[at] ?? [])) }
       }
       case 'sweep':
-        this.#isCrowded = this.sizeBytes > 0.75 * this.maxBytes
+        this.#isCrowded = this.isCrowded
         this.values.sweep()
         return done
       case 'limit-bytes':

@@ -4,7 +4,7 @@
 import type { AddJob, FinishJob, Now } from '../../../src/store/coordination-command.ts'
 import type { Attempt, Job as StoredJob } from '../../../src/store/jobs/job.ts'
 import type { Queue as StoredQueue } from '../../../src/store/jobs/queue.ts'
-import { defaultSettings, type QueueSettings } from '../../../src/store/jobs/settings.ts'
+import type { QueueSettings } from '../../../src/store/jobs/settings.ts'
 import type { Findings } from './findings.ts'
 import { ModelKeptIds } from './kept-ids.ts'
 import { type Counting, jsonBytes, nameBytes } from './texts.ts'
@@ -14,6 +14,7 @@ interface Surroundings extends Counting {
   readonly now: Now
   readonly sessions: ReadonlyMap<string, { readonly isSilent: boolean }>
   readonly isFull: boolean
+  readonly isCrowded: boolean
   readonly runsCountFromMs: number
 }
 
@@ -45,6 +46,8 @@ interface Job {
   readonly priority: number
   state: 'queued' | 'running' | 'done' | 'failed' | 'cancelled'
   json: string
+  /** The data of a done job, while it is kept beside the result. */
+  data?: string | undefined
   /** It must not start before this Unix time. */
   dueMs: number
   /** Cluster time at which it got its state. */
@@ -74,7 +77,6 @@ export class ModelQueue {
   readonly ended: Run[] = []
   readonly keptIds: ModelKeptIds
   settings: QueueSettings = {
-    ...defaultSettings,
     attempts: 10,
     minBackoffMs: 1000,
     maxBackoffMs: hourMs,
@@ -85,6 +87,12 @@ export class ModelQueue {
     concurrency: null,
     rate: null,
     paused: false,
+    keepData: 1000,
+    fair: false,
+    groupConcurrency: 1,
+    groupRate: null,
+    maxWaiting: null,
+    maxBytes: null,
   }
   readonly #findings: Findings
   readonly #now: Now
@@ -111,7 +119,8 @@ export class ModelQueue {
   get sizeBytes(): number {
     const around = this.#around
     let bytes = this.keptIds.sizeBytes
-    for (const { id, group, state, json, history } of this.jobs.values()) {
+    for (const { id, group, state, json, data, history } of this.jobs.values()) {
+      if (data !== undefined) bytes += 96 + jsonBytes(data, around)
       bytes += 256 + nameBytes(id, around) + nameBytes(group ?? '', around) + jsonBytes(json, around)
       if (around.isFair && state === 'running') bytes += 128
       for (const { error, stack } of history) bytes += 192 + nameBytes(error, around) + nameBytes(stack, around)
@@ -172,6 +181,7 @@ export class ModelQueue {
 
   finish({ id, outcome, json = 'null', error, stack, retryInMs }: FinishJob): void {
     const job = this.jobs.get(id) as Job
+    if (outcome === 'done' && this.#around.isFair && !this.#around.isCrowded) job.data = job.json
     this.#endAttempt(job, outcome, retryInMs === undefined ? this.#backoffMs(job) : retryInMs, error, stack)
     if (outcome === 'done') job.json = json
   }
@@ -277,7 +287,10 @@ export class ModelQueue {
     this.keptIds.follow((id) => queue?.keptIds.stateOf(id))
     const starting = this.#inState('queued').filter(({ id }) => stored(id)?.state === 'running')
     for (const job of starting) this.#start(job, stored(job.id) as StoredJob)
-    for (const job of this.jobs.values()) this.#compare(job, stored(job.id) as StoredJob)
+    for (const job of this.jobs.values()) {
+      const found = stored(job.id) as StoredJob
+      this.#compare(job, found, job.state === 'done' ? queue?.jobs.keptData.of(found) : undefined, isCrowded)
+    }
     if (starting.length === 0) return []
     // The store decides the pause after a lost attempt, so its state says which jobs could have started.
     for (const left of this.open) if (stored(left.id)?.state === 'waiting') this.#checkWait(left, starting)
@@ -365,7 +378,9 @@ export class ModelQueue {
     return this.#inState('running').filter(({ run }) => run?.session === session)
   }
 
-  #compare(job: Job, stored: StoredJob): void {
+  #compare(job: Job, stored: StoredJob, data: string | undefined, isCrowded: boolean): void {
+    this.#demand(data === job.data || (data === undefined && isCrowded), 'a done job keeps its data', job)
+    job.data = data
     job.pauseEndMs = stored.state === 'delayed' && job.attempts > 0 ? stored.atMs : null
     const state = stored.state === 'waiting' || stored.state === 'delayed' ? 'queued' : stored.state
     if (state === job.state && stored.json === job.json && stored.runs.attempts === job.attempts) return
