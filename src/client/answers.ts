@@ -51,6 +51,13 @@ export interface Job<Data = unknown> {
   readonly group: string | null
   /** A fencing token: it grows with every attempt of the job. */
   readonly token: number
+  readonly name?: string
+  /** ISO 8601. Only a job with a name has it. */
+  readonly addedAt?: string
+  /** As it was at the start of this attempt. It includes `progress`. */
+  readonly meta?: Readonly<Record<string, unknown>>
+  /** The job that has added this one as a child. */
+  readonly parent?: { readonly queue: string; readonly id: string; readonly step: string; readonly position: number }
 }
 
 type EventOf<All> = { readonly [Type in keyof All]: { readonly type: Type; readonly data: All[Type] } }[keyof All]

@@ -26,7 +26,7 @@ import {
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { call, once, requestOf } from './calls/request.ts'
 import { type Coordination, createCoordination } from './coordination.ts'
-import { CompactedError, ConditionFailedError, JobError, SidecarError } from './error.ts'
+import { ChildrenError, CompactedError, ConditionFailedError, JobError, SidecarError } from './error.ts'
 import { createKeyValue, type KeyValue } from './key-value.ts'
 import { createPropose, type ProposeOptions, proposeBatch } from './proposals.ts'
 import { type Transaction, type TransactionOptions, type TransactionResponse, Transactions } from './transactions.ts'
@@ -36,20 +36,28 @@ export * from './answers.ts'
 export type { Fetch } from './calls/http.ts'
 export type { PageOptions } from './calls/pages.ts'
 export type { OnError } from './calls/reports.ts'
+export type { Condition, Duration, JobOptions, JobSettings, JobUpdate, TransactionChange } from './changes.ts'
 export type { Schedule } from './coordination.ts'
+export type { FailedChild } from './error.ts'
 export type { Json } from './exact-json.ts'
-export type { JobContext, JobHandler } from './jobs/attempt.ts'
-export type { AddedJob, AddOptions, JobInfo, JobState, Queue, QueueSettings } from './jobs/queue.ts'
+export type { ChildInfo, ChildrenOptions } from './jobs/children.ts'
+export type { Around, ChildJob, JobContext, JobHandler, JobHandlers, Saved, StepContext } from './jobs/context.ts'
+export type {
+  AddedJob,
+  AddManyOptions,
+  AddOptions,
+  JobInfo,
+  JobState,
+  NamedQueue,
+  Queue,
+  QueueSettings,
+} from './jobs/queue.ts'
 export type { Worker, WorkOptions } from './jobs/workers.ts'
 export type { KeyValue, ListOptions, ReadOptions, SetOptions, WriteOptions } from './key-value.ts'
 export type { HeldLock, LockOptions } from './session/locks.ts'
 export type { CurrentSession } from './session/session.ts'
 export type {
-  Condition,
-  Duration,
-  JobOptions,
   Transaction,
-  TransactionChange,
   TransactionOptions,
   TransactionResponse,
 } from './transactions.ts'
@@ -63,7 +71,7 @@ export type {
   SnapshotOptions,
   WatchOptions,
 }
-export { CompactedError, ConditionFailedError, JobError, SidecarError }
+export { ChildrenError, CompactedError, ConditionFailedError, JobError, SidecarError }
 
 /** The default of `timeoutMs` is 5,000. */
 export type NowOptions = OnceOptions

@@ -8,15 +8,18 @@ import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { call, jsonOf, once } from './calls/request.ts'
 import { within } from './calls/waiting.ts'
+import { type Duration, durationText, type JobSettings, needsRecords, withTexts } from './changes.ts'
+import { SidecarError } from './error.ts'
 import { createQueues, type Queue } from './jobs/queue.ts'
 import { Workers } from './jobs/workers.ts'
 import type { ReadOptions } from './key-value.ts'
 import { type HeldLock, type LockOptions, Locks, lockPath } from './session/locks.ts'
 import { type CurrentSession, Session } from './session/session.ts'
-import { type Duration, durationText, type Transactions } from './transactions.ts'
+import type { Transactions } from './transactions.ts'
 
 /** Give one of `cron`, `every` and `at`, and one of `command` and `job`. */
-export type Schedule = Omit<ScheduleRequest, 'every' | 'at'> & {
+export type Schedule = Omit<ScheduleRequest, 'every' | 'at' | 'job'> & {
+  readonly job?: Omit<NonNullable<ScheduleRequest['job']>, keyof JobSettings> & JobSettings
   readonly every?: Duration
   readonly at?: Date | string
 }
@@ -40,6 +43,15 @@ export interface Coordination {
     schedule: Schedule,
     options?: CallOptions,
   ): Promise<{ readonly name: string; readonly existed: boolean; readonly next: string | null }>
+  /**
+   * Sets each schedule under the prefix plus its name. Then it deletes all others whose names begin with the prefix,
+   * and resolves with their names. It deletes none if a schedule is refused.
+   */
+  setSchedules(
+    prefix: string,
+    schedules: Readonly<Record<string, Schedule>>,
+    options?: CallOptions,
+  ): Promise<{ readonly removed: readonly string[] }>
   unschedule(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
   schedules(options?: PageOptions): AsyncIterable<ScheduleInfo>
   /** The session of this client. Opens one if necessary. */
@@ -61,7 +73,7 @@ export function createCoordination(
   const { report } = caller
   const session = new Session(caller, options, report)
   const locks = new Locks(session, report)
-  const workers = new Workers(session, transactions, caller.json, report)
+  const workers = new Workers(session, transactions, caller)
   const schedulePath = (name: string) => `/v1/schedules/${encodeURIComponent(name)}`
   let closed: Promise<void> | undefined
 
@@ -90,8 +102,30 @@ export function createCoordination(
     revokeLock: (name, options) => caller.write('revokeLock', `DELETE ${lockPath(name)}`, options, call),
     async schedule(name, { every, ...schedule }, options) {
       refuseNonNumbers('schedule', { every, ...schedule, ...schedule.job })
-      const body = jsonOf(caller.json, every === undefined ? schedule : { ...schedule, every: durationText(every) })
-      return await caller.write('schedule', `PUT ${schedulePath(name)}`, options, call, body)
+      const job = schedule.job && withTexts(schedule.job)
+      const body = jsonOf(caller.json, { ...schedule, job, every: every === undefined ? every : durationText(every) })
+      const answer = caller.write<never, CallOptions>('schedule', `PUT ${schedulePath(name)}`, options, call, body)
+      return await (needsRecords(job) ? transactions.explainEarlier("this option of a schedule's job", answer) : answer)
+    },
+    async setSchedules(prefix, schedules, options) {
+      refuseUnknown('setSchedules', options, call)
+      // A Map or a promise has no entries, so all schedules would be deleted.
+      if (typeof prefix !== 'string' || Object.prototype.toString.call(schedules) !== '[object Object]')
+        throw new TypeError(
+          'Cannot call setSchedules like this: give a prefix, and an object with a schedule for each name',
+        )
+      const wanted = new Map(Object.entries(schedules).map(([name, schedule]) => [prefix + name, schedule]))
+      for (const [name, schedule] of wanted) {
+        await calls.schedule(name, schedule, options).catch((error) => {
+          if (!(error instanceof SidecarError)) throw error
+          throw new SidecarError(`Cannot set the schedule ${name}: ${error.message}`, { ...error, cause: error.cause })
+        })
+      }
+      const removed: string[] = []
+      for await (const { name } of calls.schedules(options))
+        if (name.startsWith(prefix) && !wanted.has(name)) removed.push(name)
+      for (const name of removed) await calls.unschedule(name, options)
+      return { removed }
     },
     unschedule: (name, options) => caller.write('unschedule', `DELETE ${schedulePath(name)}`, options, call),
     schedules: (options) => itemsOf(caller, 'schedules', 'schedules', 'GET /v1/schedules', options, paged),

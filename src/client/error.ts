@@ -78,6 +78,37 @@ export class JobError extends Error {
   }
 }
 
+export interface FailedChild {
+  /** Its place in the list that `children` got, from 0. */
+  readonly position: number
+  readonly queue: string
+  readonly id: string
+  readonly state: 'failed' | 'cancelled' | 'deleted'
+  readonly error: string
+}
+
+/**
+ * `children` rejects with it when all children have ended, and some are not done. If it ends the handler, also as the
+ * cause of another error, the job fails at once. A retry of the job then tries only these children again.
+ */
+export class ChildrenError extends Error {
+  readonly step: string
+  readonly failed: readonly FailedChild[]
+  /** The results of all children, in order. Undefined for those that have failed. */
+  declare readonly results: readonly unknown[]
+
+  constructor(step: string, failed: readonly FailedChild[], results: readonly unknown[]) {
+    const named = failed.slice(0, 3).map(({ position, error }) => `position ${position}: ${error.slice(0, 300)}`)
+    super(`${failed.length} of the ${results.length} children of ${JSON.stringify(step)} failed (${named.join('; ')})`)
+    this.name = 'ChildrenError'
+    this.step = step
+    this.failed = failed
+    // A log that prints the error must not print all results.
+    Object.defineProperty(this, 'results', { value: results })
+  }
+}
+
+shareAcrossCopies(ChildrenError, 'ChildrenError')
 shareAcrossCopies(SidecarError, 'SidecarError')
 shareAcrossCopies(CompactedError, 'CompactedError')
 shareAcrossCopies(ConditionFailedError, 'ConditionFailedError')

@@ -8,8 +8,9 @@ import { type Alone, Gathering, type Together } from './calls/gathering.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { call, jsonOf } from './calls/request.ts'
 import { isTransient } from './calls/retries.ts'
+import { type Duration, durationText } from './changes.ts'
 import { errorOf, SidecarError } from './error.ts'
-import { type Duration, durationText, type TransactionResponse, type Transactions } from './transactions.ts'
+import type { TransactionResponse, Transactions } from './transactions.ts'
 import { type EventsOptions, watchEvents } from './watch.ts'
 
 export interface ReadOptions extends CallOptions {

@@ -9,46 +9,12 @@ import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { call, jsonOf, requestOf } from './calls/request.ts'
 import { isTransient } from './calls/retries.ts'
+import { type Condition, changeOf, needsRecords, type TransactionChange } from './changes.ts'
 import { nowMs } from './clock.ts'
 import { ownError, SidecarError } from './error.ts'
+import { currentTrace, type Trace } from './jobs/trace.ts'
 
 export type { TransactionResponse }
-
-/** Milliseconds, or a text such as `30s`, `10m` or `1h30m`. */
-export type Duration = number | string
-
-export type Condition =
-  /** `modifiedIndex` is 0 for a key that must not exist. */
-  { readonly key: string; readonly modifiedIndex: number } | { readonly lock: string; readonly fencingToken: number }
-
-export interface JobOptions {
-  /** While a job with this id exists, and for 24 hours after its end, adding it again adds nothing. */
-  readonly id?: string
-  readonly delay?: Duration
-  readonly at?: Date | string
-  /** Jobs of one group run one at a time, in the order of adding. */
-  readonly group?: string
-  /** Higher ones start first. Default: 0. */
-  readonly priority?: number
-}
-
-export type TransactionChange =
-  /** `session` is the id of a session. */
-  | { readonly set: string; readonly value: unknown; readonly ttl?: Duration; readonly session?: string }
-  | { readonly delete: string }
-  /** The key lives for at least this long from now on, without a new version. */
-  | { readonly extend: string; readonly ttl: Duration }
-  /** `addJob` is the queue. */
-  | ({ readonly addJob: string; readonly data: unknown } & JobOptions)
-  | {
-      readonly finishJob: string
-      readonly token: number
-      readonly queue?: string
-      readonly result?: unknown
-      readonly error?: string
-      readonly retryIn?: Duration
-      readonly release?: true
-    }
 
 export interface Transaction {
   readonly if?: readonly Condition[]
@@ -64,7 +30,16 @@ export interface TransactionOptions extends CallOptions {
 const places = { ...call, idempotencyKey: 'idempotency-key' } as const
 /** The cluster version that offers transactions. */
 const neededVersion = 6
+/** The cluster version that has brought the records of jobs, and all that is made of them. */
+export const recordsVersion = 9
 const askAgainMs = 1000
+/** How a sidecar of an earlier release refuses a field or a route that it does not know. */
+const unknownCodes: ReadonlySet<string> = new Set([
+  'invalid-command',
+  'invalid-parameter',
+  'not-found',
+  'method-not-allowed',
+])
 
 export class Transactions {
   readonly #caller: Caller
@@ -84,12 +59,50 @@ export class Transactions {
 
   async run(transaction: Transaction, options?: TransactionOptions): Promise<TransactionResponse> {
     refuseUnknown('transaction', options, places)
-    if (Array.isArray(transaction.if))
-      for (const condition of transaction.if) refuseNonNumbers('transaction', condition)
-    return await this.send(
-      jsonOf(this.#caller.json, { ...transaction, then: transaction.then?.map(changeOf) }),
-      options,
-    )
+    const conditions = Array.isArray(transaction.if) ? transaction.if : []
+    for (const condition of conditions) refuseNonNumbers('transaction', condition)
+    const lineOf = (trace?: Trace) =>
+      jsonOf(this.#caller.json, { ...transaction, then: transaction.then?.map((change) => changeOf(change, trace)) })
+    const line = lineOf()
+    const isLater = conditions.some(needsRecords) || transaction.then?.some(needsRecords)
+    // A repeat with the application's own key must have the same bytes, also in another trace.
+    const mayTrace = options?.idempotencyKey === undefined && line.includes('"addJob":')
+    const trace = mayTrace ? currentTrace() : undefined
+    if (trace === undefined) return await this.send(line, options, isLater)
+    const traced = lineOf(trace)
+    return await this.send(this.hasRecords || (await this.hasVersion(recordsVersion)) ? traced : line, options, isLater)
+  }
+
+  /** Whether the cluster is known to keep records of jobs, without a question. */
+  get hasRecords(): boolean {
+    return this.#version >= recordsVersion
+  }
+
+  /** Rejects with `upgrade-pending` if the cluster is known to keep no records of jobs. */
+  async requireRecords(call: string): Promise<void> {
+    if (!(await this.hasVersion(recordsVersion)) && this.#isKnownAsEarlier) throw this.#upgradePending(call)
+  }
+
+  /** For a call that needs records of jobs. An earlier release calls it invalid, which hides the cause. */
+  async explainEarlier<Answer>(call: string, answer: Promise<Answer>): Promise<Answer> {
+    try {
+      return await answer
+    } catch (error) {
+      if (!(error instanceof SidecarError && unknownCodes.has(error.code))) throw error
+      if ((await this.hasVersion(recordsVersion)) || !this.#isKnownAsEarlier) throw error
+      throw this.#upgradePending(call, error)
+    }
+  }
+
+  /** An old answer says nothing, because the upgrade may have ended since. */
+  get #isKnownAsEarlier(): boolean {
+    return this.#version > 0 && nowMs() - this.#answeredMs < 2 * askAgainMs
+  }
+
+  #upgradePending(call: string, cause?: SidecarError): SidecarError {
+    const need = `Cannot use ${call}: it needs cluster version ${recordsVersion}, and the cluster has ${this.#version}`
+    const message = `${need}. Upgrade every member.${cause === undefined ? '' : ` The sidecar said: ${cause.message}`}`
+    return new SidecarError(message, { code: 'upgrade-pending', outcome: 'not_applied', status: 503, cause })
   }
 
   /** Whether the cluster is known to have at least this version. Never rejects. */
@@ -101,13 +114,15 @@ export class Transactions {
     return this.#version >= version
   }
 
-  /** `line` is the JSON of a transaction. */
-  send(line: string, options?: TransactionOptions): Promise<TransactionResponse> {
-    return this.gather(line, options, async (left) => {
+  /** `line` is the JSON of a transaction. `isLater`: it needs records of jobs. */
+  send(line: string, options?: TransactionOptions, isLater = false): Promise<TransactionResponse> {
+    const alone: Alone = async (left) => {
       const own = { ...options, ...left }
       const request = requestOf('transaction', 'POST /v1/transactions', own, places, line)
       return await this.#caller.writeRequest({ ...request, isDirect: true }, own)
-    })
+    }
+    if (!isLater || this.hasRecords) return this.gather(line, options, alone)
+    return this.explainEarlier('this option or change of a job', this.gather(line, options, alone, recordsVersion))
   }
 
   /**
@@ -118,22 +133,30 @@ export class Transactions {
     line: string,
     options: TransactionOptions | undefined,
     alone: Alone,
+    version?: number,
   ): Promise<Answer | TransactionResponse> {
     return options?.idempotencyKey === undefined
-      ? this.#gathering.add(line, options, alone)
+      ? this.#gathering.add(line, options, alone, version)
       : (alone({}) as Promise<Answer>)
   }
 
   async #sendTogether<One extends Call>(calls: readonly One[], timeoutMs: number): Promise<readonly One[]> {
     const deadlineMs = nowMs() + timeoutMs
-    if (this.#version < neededVersion) await this.#askVersion(timeoutMs)
-    if (this.#version < neededVersion) return calls
+    const isTooNew = ({ version = neededVersion }: Call) => this.#version < version
+    if (calls.some(isTooNew)) await this.#askVersion(timeoutMs)
+    if (!calls.some(isTooNew)) return await this.#sendFitting(calls, deadlineMs)
+    const tooNew = calls.filter(isTooNew)
+    const fitting = calls.filter((call) => !isTooNew(call))
+    return fitting.length === 0 ? tooNew : [...(await this.#sendFitting(fitting, deadlineMs)), ...tooNew]
+  }
+
+  async #sendFitting<One extends Call>(calls: readonly One[], deadlineMs: number): Promise<readonly One[]> {
     const refused = await this.#together(calls, deadlineMs - nowMs())
-    // A full disk takes finishes, but not in one entry with transactions that only add data.
-    const finishes = refused.filter(isFinish)
+    // A full disk takes finishes and steps, but not in one entry with transactions that only add data.
+    const finishes = refused.filter(isOfAttempt)
     if (finishes.length < 2 || finishes.length === calls.length) return refused
     const rest = await this.#together(finishes, deadlineMs - nowMs())
-    return [...rest, ...refused.filter((call) => !isFinish(call))]
+    return [...rest, ...refused.filter((call) => !isOfAttempt(call))]
   }
 
   /**
@@ -161,20 +184,6 @@ export class Transactions {
 }
 
 /** A match within the data of a job does no harm: what is refused again travels alone. */
-function isFinish({ line }: Call): boolean {
-  return line.includes('"finishJob":')
-}
-
-export function durationText(duration: Duration): string {
-  return typeof duration === 'number' ? `${Math.ceil(duration)}ms` : duration
-}
-
-/** The change as the API takes it. */
-export function changeOf(change: TransactionChange): object {
-  refuseNonNumbers('transaction or onFinish', change)
-  if ('ttl' in change && typeof change.ttl === 'number') return { ...change, ttl: durationText(change.ttl) }
-  if ('delay' in change && typeof change.delay === 'number') return { ...change, delay: durationText(change.delay) }
-  if ('retryIn' in change && typeof change.retryIn === 'number')
-    return { ...change, retryIn: durationText(change.retryIn) }
-  return change
+function isOfAttempt({ line }: Call): boolean {
+  return line.includes('"finishJob":') || (line.startsWith('{"if":[{"job":') && line.includes('"token":'))
 }

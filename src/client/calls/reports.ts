@@ -2,7 +2,7 @@
 
 import { format } from 'node:util'
 import type { Job } from '../answers.ts'
-import { JobError, SidecarError } from '../error.ts'
+import { ChildrenError, JobError, SidecarError } from '../error.ts'
 
 /** `job` is missing when the error is not about one job. */
 export type OnError<Data = unknown> = (error: unknown, job?: Job<Data>) => void
@@ -19,7 +19,7 @@ export function reporterOf(onError: OnError = print): OnError {
 
 function print(error: unknown, job?: Job): void {
   const about = job === undefined ? '' : ` attempt ${job.attempt} of job ${JSON.stringify(job.id)} in ${job.queue}:`
-  const isExpected = error instanceof SidecarError || error instanceof JobError
+  const isExpected = error instanceof SidecarError || error instanceof JobError || error instanceof ChildrenError
   const text = format('raft-sidecar:%s', about, isExpected ? error.message : error)
   // The text may quote the data of a job, which must not control a terminal.
   console.error(text.replace(/[^\P{Cc}\n\t]/gu, '\uFFFD'))

@@ -2,52 +2,35 @@
 // never gets another attempt from here: its outcome is kept until it is accepted, or it fails the job for good.
 
 import type { SessionEvents } from '../../api/sessions/session-stream.ts'
-import type { Job } from '../answers.ts'
 import type { OnError } from '../calls/reports.ts'
 import { jsonOf } from '../calls/request.ts'
 import { pause } from '../calls/waiting.ts'
-import { hasCode, JobError, ownError, SidecarError } from '../error.ts'
-import { exactJson, type Json } from '../exact-json.ts'
-import { changeOf, durationText, type TransactionChange, type Transactions } from '../transactions.ts'
-import { type ErrorText, errorTextOf, maxErrorLength } from './error-text.ts'
-
-export interface JobContext {
-  /** Aborts when the job is cancelled, has timed out, or goes to another worker. Its outcome no longer counts then. */
-  readonly signal: AbortSignal
-  /** Adds changes that take effect in one step with the result, and not at all if the attempt fails. */
-  readonly onFinish: (...changes: readonly TransactionChange[]) => void
-}
-
-export type JobHandler<Data = unknown, Result = unknown> = (
-  job: Job<Data>,
-  context: JobContext,
-) => Result | Promise<Result>
+import type { TransactionChange } from '../changes.ts'
+import { hasCode, ownError, type SidecarError } from '../error.ts'
+import { exactJson } from '../exact-json.ts'
+import { recordsVersion, type Transactions } from '../transactions.ts'
+import type { JobContext, JobHandler } from './context.ts'
+import { errorTextOf } from './error-text.ts'
+import {
+  Changes,
+  type Failure,
+  failureOf,
+  firstPauseMs,
+  isFinal,
+  type JobToken,
+  keptBecause,
+  lineOf,
+  longestPauseMs,
+  type Outcome,
+  replacementOf,
+  type Suspension,
+  unstorable,
+} from './outcomes.ts'
+import { Steps, type Surroundings } from './steps.ts'
+import { inTrace } from './trace.ts'
 
 /** The handler of a worker that is stopping throws it to release its job, which costs no attempt. */
 export class GiveBack extends Error {}
-
-type Failure = ErrorText & { readonly kind: 'failed'; readonly retryIn: string | undefined }
-/** `line` is the transaction. */
-type Outcome = { readonly kind: 'done'; readonly line: string } | Failure | { readonly kind: 'released' }
-
-/** The cluster version whose nodes take the field `stack`. */
-const stackVersion = 9
-const firstPauseMs = 250
-/** A refusal by the store is an entry in the log, so repeats slow down. */
-const longestPauseMs = 2000
-/** For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error. */
-const shortErrorLength = 100
-
-/** Refusals that no repeat of the same outcome can change. */
-const finalCodes: ReadonlySet<string> = new Set([
-  'invalid-command',
-  'invalid-parameter',
-  'key-not-found',
-  'session-ended',
-  // A queue may become free, but `maxRun` would run the job again meanwhile.
-  'too-many-queues',
-  'job-ambiguous',
-])
 
 export class Attempt implements JobContext {
   readonly job: SessionEvents['job']
@@ -58,7 +41,10 @@ export class Attempt implements JobContext {
    */
   state: 'open' | 'aborted' | 'finishing' | 'cancelled' | 'over' = 'open'
   readonly #text: string
-  readonly #changes: TransactionChange[] = []
+  #around: Surroundings | undefined
+  #hasReturned = false
+  #changes: Changes | undefined
+  #steps: Steps | undefined
   #abort: AbortController | undefined
 
   constructor(job: SessionEvents['job'], text: string) {
@@ -76,32 +62,91 @@ export class Attempt implements JobContext {
     return this.#addChanges.bind(this)
   }
 
+  get progress(): JobContext['progress'] {
+    return (value) => handled(this.#ownSteps().progress(value))
+  }
+
+  get snooze(): JobContext['snooze'] {
+    return (duration) => handled(this.#ownSteps().snooze(duration))
+  }
+
+  get step(): JobContext['step'] {
+    return (name, work) => handled(this.#ownSteps().step(name, work)) as Promise<never>
+  }
+
+  get sleep(): JobContext['sleep'] {
+    return (name, duration) => handled(this.#ownSteps().sleep(name, duration))
+  }
+
+  get children(): JobContext['children'] {
+    return (name, jobs) => handled(this.#ownSteps().children(name, jobs)) as Promise<never>
+  }
+
   abort(reason: SidecarError): void {
     this.#abort ??= new AbortController()
     this.#abort.abort(reason)
   }
 
   /** Resolves with null when the handler gives the job back. Never rejects. */
-  async run(handler: JobHandler, json: Json, report: OnError): Promise<Outcome | null> {
+  run(handler: JobHandler, around: Surroundings): Promise<Outcome | null> {
+    this.#around = around
+    if (this.job.meta?.traceparent === undefined) return this.#run(handler, around)
+    const errorOf = (outcome: Outcome | null) => (outcome?.kind === 'failed' ? outcome.error : undefined)
+    return inTrace(this.job, () => this.#run(handler, around), errorOf)
+  }
+
+  async #run(handler: JobHandler, { caller: { json }, transactions, report }: Surroundings): Promise<Outcome | null> {
     let result: unknown
+    let thrown: { readonly error: unknown } | undefined
     try {
-      if (json !== exactJson) this.job.data = (json.parse(this.#text) as Job).data
+      if (json !== exactJson) {
+        const { data, meta } = json.parse(this.#text) as SessionEvents['job']
+        Object.assign(this.job, { data }, meta && { meta })
+      }
       result = await handler(this.job, this)
     } catch (error) {
-      if (this.state !== 'open' || error instanceof GiveBack) return null
-      report(error, this.job)
-      return { kind: 'failed', ...errorTextOf(error), retryIn: retryInOf(error) }
+      thrown = { error }
     }
+    this.#hasReturned = true
+    if (this.#steps !== undefined) await this.#steps.close()
     if (this.state !== 'open') return null
+    if (this.#steps?.suspension) return await this.#suspended(this.#steps.suspension, transactions, report)
+    if (thrown !== undefined) {
+      if (thrown.error instanceof GiveBack) return null
+      report(thrown.error, this.job)
+      return failureOf(thrown.error, this.#steps?.failedStepOf(thrown.error))
+    }
     try {
       const fields = result === undefined ? '' : `,"result":${jsonOf(json, result)}`
-      const changes = this.#changes.map((change) => `,${jsonOf(json, changeOf(change))}`).join('')
-      return { kind: 'done', line: lineOf(this.job, fields, changes) }
+      const changes = this.#changes === undefined ? '' : await this.#changes.text(transactions, json)
+      return {
+        kind: 'done',
+        line: lineOf(this.job, fields, changes),
+        needsRecords: this.#changes?.needRecords ?? false,
+      }
     } catch (error) {
       const failure = unstorable(`its result or a change of onFinish is not JSON: ${errorTextOf(error).error}`)
       report(new TypeError(failure.error, { cause: error }), this.job)
       return failure
     }
+  }
+
+  /** A snooze ends the attempt at once, so only now is there time to ask for the version of the cluster. */
+  async #suspended(suspension: Suspension, transactions: Transactions, report: OnError): Promise<Outcome> {
+    try {
+      await transactions.requireRecords(suspension.what)
+      return suspension
+    } catch (error) {
+      report(error, this.job)
+      return failureOf(error)
+    }
+  }
+
+  #ownSteps(): Steps {
+    if (this.#steps !== undefined) return this.#steps
+    this.#steps = new Steps(this, this.#around as Surroundings)
+    if (this.#hasReturned) void this.#steps.close()
+    return this.#steps
   }
 
   /** Sends the outcome until the cluster has it, or no longer wants it. Never rejects. */
@@ -110,7 +155,8 @@ export class Attempt implements JobContext {
     let isReported = false
     for (let pauseMs = firstPauseMs; this.state === 'finishing'; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
       try {
-        await transactions.send(outcome.kind === 'done' ? outcome.line : await this.#lineOf(outcome, transactions))
+        if (outcome.kind === 'done') await transactions.send(outcome.line, undefined, outcome.needsRecords)
+        else await transactions.send(await this.#lineOf(outcome, transactions), undefined, outcome.kind === 'suspended')
         return this.#accepted(outcome, report)
       } catch (error) {
         if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
@@ -131,7 +177,7 @@ export class Attempt implements JobContext {
           outcome = replacement
           continue
         }
-        if (!isReported) report(keptBecause(error), this.job)
+        if (!isReported) report(keptBecause('the outcome', error), this.job)
         isReported = true
         await pause(pauseMs)
       }
@@ -141,7 +187,7 @@ export class Attempt implements JobContext {
   #accepted({ kind }: Outcome, report: OnError): void {
     this.state = 'over'
     const { queue, id } = this.job
-    if (kind !== 'done' || !this.#changes.some((one) => 'addJob' in one && one.addJob === queue && one.id === id))
+    if (kind !== 'done' || !this.#changes?.list.some((one) => 'addJob' in one && one.addJob === queue && one.id === id))
       return
     const message = 'The follow-up job was not added, because it has the id of this job: give it another id, or none'
     report(ownError('follow-up-dropped', message), this.job)
@@ -149,25 +195,27 @@ export class Attempt implements JobContext {
 
   #mayBeAboutOtherJob(error: unknown): boolean {
     const isAboutJob = hasCode(error, 'job-finished') || hasCode(error, 'job-passed-on')
-    return isAboutJob && this.#changes.some((change) => 'finishJob' in change)
+    return isAboutJob && this.#changes?.list.some((change) => 'finishJob' in change) === true
   }
 
   #addChanges(...changes: readonly TransactionChange[]): void {
-    if (this.state !== 'open' && !this.signal.aborted)
+    const ofStep = this.#steps?.changesOfStep
+    if (ofStep === undefined && this.#hasReturned && !this.signal.aborted)
       throw new TypeError('Cannot add changes to a job that is finished: call onFinish before the handler returns')
-    this.#changes.push(...changes)
+    this.#changes ??= new Changes()
+    const collected = ofStep ?? this.#changes
+    collected.add(changes)
   }
 
   async #lineOf(outcome: Exclude<Outcome, { readonly kind: 'done' }>, transactions: Transactions): Promise<string> {
     if (outcome.kind === 'released') return lineOf(this.job, releaseField)
-    const { error, retryIn } = outcome
+    if (outcome.kind === 'suspended') return lineOf(this.job, `,${JSON.stringify(outcome.fields).slice(1, -1)}`)
+    const { error, retryIn, failedStep } = outcome
     const stack =
-      outcome.stack !== undefined && (await transactions.hasVersion(stackVersion)) ? outcome.stack : undefined
-    return lineOf(this.job, `,${JSON.stringify({ error, stack, retryIn }).slice(1, -1)}`)
+      outcome.stack !== undefined && (await transactions.hasVersion(recordsVersion)) ? outcome.stack : undefined
+    return lineOf(this.job, `,${JSON.stringify({ error, stack, retryIn, failedStep }).slice(1, -1)}`)
   }
 }
-
-type JobToken = Pick<Job, 'id' | 'queue' | 'token'>
 
 const releaseField = ',"release":true'
 
@@ -179,46 +227,8 @@ export async function freePlace(transactions: Transactions, job: JobToken): Prom
   await transactions.send(lineOf(job, releaseField)).catch(() => {})
 }
 
-/** The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed. */
-function lineOf({ id, queue, token }: JobToken, fields: string, changes = ''): string {
-  return `{"then":[{"finishJob":${JSON.stringify(id)},"queue":"${queue}","token":${token}${fields}}${changes}]}`
-}
-
-/** The sidecar checks the text. */
-function retryInOf(error: unknown): string | undefined {
-  const retryIn = error instanceof JobError ? (error.retryIn ?? undefined) : undefined
-  if (retryIn === undefined) return undefined
-  return typeof retryIn === 'number' ? durationText(retryIn) : errorTextOf(retryIn).error
-}
-
-/** A proxy also answers with 413. */
-function isFinal(error: unknown): boolean {
-  return error instanceof SidecarError && (finalCodes.has(error.code) || error.status === 413)
-}
-
-/** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */
-function replacementOf(outcome: Outcome, refusal: unknown): Failure | null {
-  const { message } = refusal as SidecarError
-  if (outcome.kind === 'released') return null
-  if (outcome.kind === 'done') return unstorable(`the sidecar refused its outcome (change 1 is the result): ${message}`)
-  if (outcome.retryIn !== undefined && message.includes('`retryIn`')) {
-    const note = `\nThe pause that the handler asked for was ignored: ${message}`.slice(0, maxErrorLength / 2)
-    return { ...outcome, error: outcome.error.slice(0, maxErrorLength - note.length) + note, retryIn: undefined }
-  }
-  if (outcome.stack !== undefined) return { ...outcome, stack: undefined }
-  return outcome.error.length > shortErrorLength
-    ? { ...outcome, error: outcome.error.slice(0, shortErrorLength) }
-    : null
-}
-
-/** Another attempt would repeat work that has succeeded, and most likely end the same way. */
-function unstorable(reason: string): Failure {
-  const error = `The handler has succeeded, but ${reason}`.slice(0, maxErrorLength)
-  return { kind: 'failed', error, stack: undefined, retryIn: 'never' }
-}
-
-function keptBecause(error: unknown): unknown {
-  if (!(error instanceof SidecarError)) return error
-  const message = `The worker keeps the outcome, and sends it until it is accepted. ${error.message}`
-  return new SidecarError(message, { ...error, cause: error.cause })
+/** A handler may never await the promise, because another has rejected first. That must not end the process. */
+function handled<Value>(promise: Promise<Value>): Promise<Value> {
+  promise.catch(() => {})
+  return promise
 }

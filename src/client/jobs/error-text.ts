@@ -32,6 +32,15 @@ export function errorTextOf(thrown: unknown): ErrorText {
   }
 }
 
+/** The value, and all errors that it holds as causes or as parts of an AggregateError. Never throws. */
+export function causesOf(thrown: unknown): readonly unknown[] {
+  const all = new Set([thrown])
+  try {
+    for (const one of all) if (isError(one)) for (const inner of [one.cause, ...innerErrorsOf(one)]) all.add(inner)
+  } catch {}
+  return [...all]
+}
+
 /** Includes the causes, because messages such as "fetch failed" say little, and an AggregateError often has none. */
 function messageOf(error: unknown, depth: number): string {
   if (!isError(error)) return typeof error === 'string' && error !== '' ? error : inspect(error)

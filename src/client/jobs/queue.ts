@@ -9,18 +9,25 @@ import { refuseNonNumbers } from '../calls/refuse-non-numbers.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'
 import { call, jsonOf, once, requestOf } from '../calls/request.ts'
 import { Retries } from '../calls/retries.ts'
+import {
+  changeOf,
+  type Duration,
+  type JobOptions,
+  type JobUpdate,
+  jobOptions,
+  needsRecords,
+  partsOf,
+  withTexts,
+} from '../changes.ts'
 import { nowMs } from '../clock.ts'
 import { hasCode, ownError, SidecarError } from '../error.ts'
 import type { ReadOptions } from '../key-value.ts'
-import {
-  type Duration,
-  durationText,
-  type JobOptions,
-  type TransactionResponse,
-  type Transactions,
-} from '../transactions.ts'
-import type { JobHandler } from './attempt.ts'
+import { recordsVersion, type TransactionResponse, type Transactions } from '../transactions.ts'
+import { type ChildInfo, type ChildrenOptions, listChildren } from './children.ts'
+import type { JobHandler, JobHandlers } from './context.ts'
+import type { Handlers } from './handlers.ts'
 import { JobWaits } from './job-waits.ts'
+import { currentTrace, type Trace } from './trace.ts'
 import type { Worker, Workers, WorkOptions } from './workers.ts'
 
 export type JobState = JobResponse['state']
@@ -31,9 +38,14 @@ export type QueueSettings = Omit<QueueSettingsRequest, DurationSetting> & { [Nam
 
 export interface AddOptions extends JobOptions, CallOptions {}
 
+export interface AddManyOptions<Data = unknown> extends Omit<AddOptions, 'id'> {
+  /** Returns the options of one job. They replace those for all jobs. */
+  readonly each?: (data: Data, index: number) => JobOptions | undefined
+}
+
 export interface AddedJob {
   readonly id: string
-  /** The id was in use, so nothing was added. */
+  /** The id or the unique key had a job, so nothing was added. `id` is that job. */
   readonly existed: boolean
 }
 
@@ -42,9 +54,17 @@ export interface Queue<Data = unknown, Result = unknown> {
   /** Adds the job exactly once, however often the request is sent. */
   add(data: Data, options?: AddOptions): Promise<AddedJob>
   /** Adds the jobs in this order, up to 128 in each step. After an error, the jobs of earlier steps stay. */
-  addMany(data: readonly Data[], options?: Omit<AddOptions, 'id'>): Promise<readonly AddedJob[]>
-  /** Runs the handler for each job. What it returns is the result, and what it throws fails the attempt. */
-  work(handler: JobHandler<Data, Result>, options?: WorkOptions<Data>): Worker
+  addMany(data: readonly Data[], options?: AddManyOptions<Data>): Promise<readonly AddedJob[]>
+  /**
+   * Runs the handler for each job. What it returns is the result, and what it throws fails the attempt.
+   *
+   * An object has a handler for each name. A job with another name is snoozed for 30 s, because a newer release may
+   * know it. From an hour after its add, it spends attempts.
+   */
+  work<Jobs extends Record<keyof Jobs, Data>>(
+    handler: JobHandler<Data, Result> | JobHandlers<Jobs, Result>,
+    options?: WorkOptions<Data>,
+  ): Worker
   /** Null when the queue has no such job. */
   get(id: string, options?: ReadOptions): Promise<JobInfo<Data, Result> | null>
   /**
@@ -54,6 +74,10 @@ export interface Queue<Data = unknown, Result = unknown> {
   result(id: string, options?: OnceOptions): Promise<Result>
   /** By state, oldest first. */
   list(options?: PageOptions & { readonly state?: JobState }): AsyncIterable<JobInfo<Data, Result>>
+  /** The children of a job, by step and position, until that job is done. */
+  children(id: string, options?: ChildrenOptions): AsyncIterable<ChildInfo>
+  /** Changes what is given. Rejects with `job-not-found`, or with a code that names the state that forbids it. */
+  update(id: string, update: JobUpdate<Data>, options?: CallOptions): Promise<void>
   /** Cancels the job, or deletes it if it has ended. */
   remove(id: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
   /** Like `remove`, for all jobs in this state. It is not repeated when its outcome is unknown. */
@@ -68,14 +92,32 @@ export interface Queue<Data = unknown, Result = unknown> {
   /** No job starts until `resume`. Running jobs continue. */
   pause(options?: CallOptions): Promise<QueueResponse>
   resume(options?: CallOptions): Promise<QueueResponse>
+  /** Deletes the queue with its jobs, ids and settings. Running jobs are cancelled. Workers and schedules stay. */
+  delete(options?: CallOptions): Promise<{ readonly existed: boolean }>
 }
 
-const forMany = { ...call, delay: '', at: '', group: '', priority: '' } as const
-const forOne = { ...forMany, id: '' } as const
-const durationSettings: readonly DurationSetting[] = ['minBackoff', 'maxBackoff', 'maxRun', 'keepResults']
-/** Limits for one transaction of `addMany`. */
-const maxChanges = 128
-const maxLength = 64 * 1024
+/**
+ * A queue whose jobs have a type for each name:
+ * `const hooks: NamedQueue<{ paid: Payment; refunded: Refund }> = raft.queue('hooks')`.
+ */
+export interface NamedQueue<Jobs, Result = unknown>
+  extends Omit<Queue<Jobs[keyof Jobs], Result>, 'add' | 'addMany' | 'work'> {
+  add<Name extends keyof Jobs & string>(
+    data: Jobs[Name],
+    options: AddOptions & { readonly name: Name },
+  ): Promise<AddedJob>
+  addMany<Name extends keyof Jobs & string>(
+    data: readonly Jobs[Name][],
+    options: AddManyOptions<Jobs[Name]> & { readonly name: Name },
+  ): Promise<readonly AddedJob[]>
+  work(handlers: JobHandlers<Jobs, Result>, options?: WorkOptions<Jobs[keyof Jobs]>): Worker
+}
+
+const forOne = { ...call, ...jobOptions } as const
+const { id: _id, ...forMany } = { ...forOne, each: '' } as const
+const updateFields = { data: '', meta: '', deleteMeta: '', priority: '', delay: '', at: '', retry: '' } as const
+/** Earlier releases do not know these. */
+const laterSettings = ['keepData', 'fair', 'groupConcurrency', 'groupRate', 'maxWaiting', 'maxBytes'] as const
 /** Without a stream of waits, further calls of `result` poll. Otherwise they would take every connection. */
 const maxWaitingRequests = 32
 
@@ -123,39 +165,77 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
     return answer as { readonly count: number }
   }
 
-  function add(changes: string, options?: AddOptions): Promise<TransactionResponse> {
+  function add(changes: string, options: CallOptions | undefined, isLater: boolean): Promise<TransactionResponse> {
     const own = options && { timeoutMs: options.timeoutMs, signal: options.signal, minIndex: options.minIndex }
-    return transactions.send(`{"then":[${changes}]}`, own as CallOptions)
+    return transactions.send(`{"then":[${changes}]}`, own as CallOptions, isLater)
+  }
+
+  /** The JSON of a change that adds a job, up to its data. */
+  function headOf(addJob: string, options: AddManyOptions<never> = {}, trace?: Trace): string {
+    const { timeoutMs: _timeoutMs, signal: _signal, minIndex: _minIndex, each: _each, ...own } = options
+    const text = jsonOf(caller.json, changeOf({ addJob, data: undefined, ...own }, trace))
+    return `${text.trimEnd().slice(0, -1)},"data":`
   }
 
   return (name) => {
     const jobs = `/v1/jobs/${segmentOf('name of a queue', name)}`
     const settingsPath = `/v1/queues/${encodeURIComponent(name)}`
     const pathOf = (id: string) => `${jobs}/${segmentOf('id of a job', id)}`
-    const plainHead = headOf(name, {})
+    const plainHead = `{"addJob":${JSON.stringify(name)},"data":`
 
     async function configure(settings: QueueSettings, options?: CallOptions): Promise<QueueResponse> {
       refuseNonNumbers('configure', settings)
-      const body = { ...settings }
-      for (const key of durationSettings) if (body[key] !== undefined) body[key] = durationText(body[key])
-      return await caller.write('configure', `PUT ${settingsPath}`, options, call, JSON.stringify(body))
+      const body = JSON.stringify(withTexts({ ...settings }))
+      const answer = caller.write<QueueResponse, CallOptions>('configure', `PUT ${settingsPath}`, options, call, body)
+      const later = laterSettings.find((setting) => settings?.[setting] !== undefined)
+      return await (later === undefined ? answer : transactions.explainEarlier(`the setting ${later}`, answer))
     }
 
     return {
       name,
       async add(data, options) {
-        const head = options === undefined ? plainHead : headOf(name, refuseUnknown('add', options, forOne))
-        return (await add(`${head}${jsonOf(caller.json, data ?? null)}}`, options)).results[0] as AddedJob
+        if (options !== undefined) refuseUnknown('add', options, forOne)
+        const text = jsonOf(caller.json, data ?? null)
+        let trace = currentTrace()
+        // A cluster without records of jobs would refuse the trace, and the job with it.
+        if (trace !== undefined && !transactions.hasRecords && !(await transactions.hasVersion(recordsVersion)))
+          trace = undefined
+        const head = (options ?? trace) === undefined ? plainHead : headOf(name, options ?? {}, trace)
+        return (await add(`${head}${text}}`, options, needsRecords(options))).results[0] as AddedJob
       },
       async addMany(data, options) {
-        const head = headOf(name, refuseUnknown('addMany', options, forMany))
+        const shared = refuseUnknown('addMany', options, forMany)
+        const jobs = data.map((one, index) => {
+          const own = shared.each && refuseUnknown('addMany', eachOf(shared.each(one, index)), jobOptions)
+          return { own, text: jsonOf(caller.json, one ?? null) }
+        })
+        let trace = currentTrace()
+        if (trace !== undefined && !transactions.hasRecords && !(await transactions.hasVersion(recordsVersion)))
+          trace = undefined
+        const head = headOf(name, shared, trace)
+        const adds = jobs.map(({ own, text }) => ({
+          id: own?.id,
+          text: `${own === undefined ? head : headOf(name, { ...shared, ...own }, trace)}${text}}`,
+        }))
+        const isLater = needsRecords(shared) || jobs.some(({ own }) => needsRecords(own))
         const added: AddedJob[] = []
-        for (const step of stepsOf(data.map((one) => `${head}${jsonOf(caller.json, one ?? null)}}`))) {
-          added.push(...((await add(step.join(','), options)).results as AddedJob[]))
+        for (const part of partsOf(adds)) {
+          const { results } = await add(part.map(({ text }) => text).join(','), options, isLater)
+          added.push(...(results as AddedJob[]))
         }
         return added
       },
-      work: (handler, options) => workers.start(name, handler, options),
+      work: (handlers, options) => workers.start(name, handlers as Handlers, options),
+      async *children(id, options) {
+        await transactions.requireRecords('children')
+        yield* listChildren(caller, pathOf(id), options)
+      },
+      async update(id, update, options) {
+        const change = { updateJob: id, queue: name, ...refuseUnknown('update', update, updateFields) }
+        await transactions.run({ then: [change] }, refuseUnknown('update', options, call))
+      },
+      delete: (options) =>
+        transactions.explainEarlier('delete', caller.write('delete', `DELETE ${settingsPath}`, options, call)),
       async get(id, options) {
         try {
           return await caller.call('get', `GET ${pathOf(id)}`, options, read)
@@ -184,33 +264,8 @@ function segmentOf(what: string, text: string): string {
   throw new TypeError(`Cannot use ${JSON.stringify(text)} as the ${what}: give a string that is not empty`)
 }
 
-/** The JSON of a change that adds a job, up to its data. */
-function headOf(addJob: string, { id, delay, at, group, priority }: JobOptions): string {
-  const fields = {
-    addJob,
-    id: textOf(id),
-    delay: delay === undefined ? undefined : durationText(delay),
-    at,
-    group: textOf(group),
-    priority,
-  }
-  return `${JSON.stringify(fields).slice(0, -1)},"data":`
-}
-
-function textOf(name?: string | number): string | undefined {
-  return typeof name === 'number' ? String(name) : name
-}
-
-function* stepsOf(changes: readonly string[]): Generator<readonly string[], void, undefined> {
-  const step: string[] = []
-  let length = 0
-  for (const change of changes) {
-    if (step.length === maxChanges || (step.length > 0 && length + change.length > maxLength)) {
-      yield step.splice(0)
-      length = 0
-    }
-    step.push(change)
-    length += change.length
-  }
-  if (step.length > 0) yield step
+/** A promise or a text would otherwise pass as no options. */
+function eachOf(options: JobOptions | undefined): JobOptions | undefined {
+  if (options === undefined || (typeof options === 'object' && !(options instanceof Promise))) return options
+  throw new TypeError('Cannot call addMany with this `each`: let it return an object of options, without a promise')
 }

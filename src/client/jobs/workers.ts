@@ -5,16 +5,19 @@ import { randomUUID } from 'node:crypto'
 import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import type { Job } from '../answers.ts'
 import { currentContext, type InContext } from '../async-context.ts'
+import type { Caller } from '../calls/caller.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'
 import { type OnError, reporterOf } from '../calls/reports.ts'
 import { type Deferred, deferred, within } from '../calls/waiting.ts'
 import { inBackgroundAfter, nextTurn } from '../clock.ts'
 import { closedError, ownError, type SidecarError } from '../error.ts'
-import type { Json } from '../exact-json.ts'
 import type { Session } from '../session/session.ts'
 import type { Transactions } from '../transactions.ts'
-import { Attempt, freePlace, type JobHandler } from './attempt.ts'
+import { Attempt, freePlace } from './attempt.ts'
+import type { Around, JobHandler } from './context.ts'
 import { stopBeforeExit } from './exit-signals.ts'
+import { type Handlers, handlerOf } from './handlers.ts'
+import type { Surroundings } from './steps.ts'
 
 export interface WorkOptions<Data = unknown> {
   /** Number of jobs at a time. Default: 1. */
@@ -25,6 +28,8 @@ export interface WorkOptions<Data = unknown> {
   readonly stopOnSignals?: boolean
   /** Time for running jobs when the worker stops. Default: 20,000. */
   readonly graceMs?: number
+  /** Wraps each attempt, for logs, metrics and context. */
+  readonly around?: Around<Data>
 }
 
 export interface Worker {
@@ -37,12 +42,11 @@ export interface Worker {
   stop(options?: { readonly graceMs?: number }): Promise<void>
 }
 
-interface LocalWorker {
+interface LocalWorker extends Surroundings {
   readonly queue: LocalQueue
   readonly handler: JobHandler
   /** Runs a function in the async context of the call of `work`. */
   readonly inContext: InContext
-  readonly report: OnError
   readonly slots: number
   readonly ready: Deferred<void>
   /** Resolves when the worker is stopping, and has no attempt left. */
@@ -76,7 +80,7 @@ const renewAfterJobs = 500
 export class Workers {
   readonly #session: Session
   readonly #transactions: Transactions
-  readonly #json: Json
+  readonly #caller: Caller
   readonly #report: OnError
   readonly #queues = new Map<string, LocalQueue>()
   #attempts = new Map<string, Attempt>()
@@ -86,11 +90,11 @@ export class Workers {
   #known = new Set<string>()
   #isClosed = false
 
-  constructor(session: Session, transactions: Transactions, json: Json, report: OnError) {
+  constructor(session: Session, transactions: Transactions, caller: Caller) {
     this.#session = session
     this.#transactions = transactions
-    this.#json = json
-    this.#report = report
+    this.#caller = caller
+    this.#report = caller.report
     session.listen({
       job: (job, text) => this.#take(job, text),
       cancelled: (job) => {
@@ -115,10 +119,16 @@ export class Workers {
     })
   }
 
-  start(name: string, handler: JobHandler, options?: WorkOptions): Worker {
-    const given = refuseUnknown('work', options, { slots: true, onError: true, stopOnSignals: true, graceMs: true })
+  start(name: string, handlers: Handlers, options?: WorkOptions): Worker {
+    const given = refuseUnknown('work', options, {
+      slots: true,
+      onError: true,
+      stopOnSignals: true,
+      graceMs: true,
+      around: true,
+    })
     const { slots = 1, onError, stopOnSignals = true, graceMs = defaultGraceMs } = given
-    if (typeof handler !== 'function') throw new TypeError('Cannot call work without a handler: give a function')
+    const handler = handlerOf(handlers, given.around)
     if (!Number.isInteger(slots) || slots < 1 || slots > maxSlots)
       throw new TypeError(`Cannot work with ${slots} slots: give a whole number from 1 to ${maxSlots}`)
     if (this.#isClosed) throw closedError()
@@ -129,6 +139,8 @@ export class Workers {
       queue: this.#queueOf(name),
       handler,
       inContext,
+      caller: this.#caller,
+      transactions: this.#transactions,
       report: (error, job) => inContext(() => report(error, job)),
       slots,
       ready: deferred(),
@@ -199,7 +211,7 @@ export class Workers {
     // The events that arrived together come first, because one of them may end the job. This also gives each handler a
     // context of its own, so that `enterWith` does not reach the next one.
     await undefined
-    const outcome = attempt.state === 'open' ? await attempt.run(handler, this.#json, report) : null
+    const outcome = attempt.state === 'open' ? await attempt.run(handler, worker) : null
     worker.running.delete(attempt)
     if (attempt.state === 'open' && outcome !== null) await attempt.finish(this.#transactions, report, outcome)
     else if (worker.state !== 'stopping') this.#offer(worker.queue)

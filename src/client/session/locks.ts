@@ -3,8 +3,8 @@
 import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'
 import { type Deferred, deferred, within } from '../calls/waiting.ts'
+import type { Duration } from '../changes.ts'
 import { closedError, ownError, type SidecarError } from '../error.ts'
-import type { Duration } from '../transactions.ts'
 import type { Session } from './session.ts'
 
 export interface HeldLock {

@@ -1,0 +1,66 @@
+// Makes one handler of what `work` takes: a function or a handler for each name, and `around`.
+
+import type { Job } from '../answers.ts'
+import { hasCode, JobError } from '../error.ts'
+import type { Around, JobHandler, JobHandlers } from './context.ts'
+
+export type Handlers = JobHandler | JobHandlers<Record<string, unknown>>
+
+const unknownSnooze = '30s'
+/** A deployment that brings the handler of a new name is over by then. */
+const unknownPatienceMs = 3_600_000
+
+export function handlerOf(handlers: Handlers, around: Around | undefined): JobHandler {
+  const handler = typeof handlers === 'function' ? handlers : byName(handlers)
+  if (around === undefined) return handler
+  if (typeof around !== 'function') throw new TypeError('Cannot call work with this `around`: give a function')
+  return wrapped(handler, around)
+}
+
+function byName(handlers: JobHandlers<Record<string, unknown>>): JobHandler {
+  const all = new Map(typeof handlers === 'object' && !Array.isArray(handlers) ? Object.entries(handlers ?? {}) : [])
+  if (all.size === 0)
+    throw new TypeError('Cannot call work without a handler: give a function, or an object with one for each name')
+  for (const [name, handler] of all) {
+    if (typeof handler !== 'function')
+      throw new TypeError(`Cannot call work with this handler for ${JSON.stringify(name)}: give a function`)
+  }
+  return (job, context) => {
+    const handler = job.name === undefined ? undefined : all.get(job.name)
+    if (handler !== undefined) return handler.call(handlers, job, context)
+    if (mayBeOfNewerRelease(job)) return context.snooze(unknownSnooze)
+    const what = job.name === undefined ? 'a job without a name' : `the name ${JSON.stringify(job.name)}`
+    throw new JobError(`The worker has no handler for ${what}: it has ${[...all.keys()].join(', ')}`)
+  }
+}
+
+function mayBeOfNewerRelease({ addedAt }: Job): boolean {
+  return addedAt !== undefined && Date.now() - Date.parse(addedAt) < unknownPatienceMs
+}
+
+function wrapped(handler: JobHandler, around: Around): JobHandler {
+  return async (job, context) => {
+    let running: Promise<unknown> | undefined
+    async function run(): Promise<unknown> {
+      try {
+        return await handler(job, context)
+      } catch (error) {
+        // Logs and metrics must not count a sleep as a failure.
+        if (!hasCode(context.signal.reason, 'job-suspended')) throw error
+        return undefined
+      }
+    }
+    try {
+      await around(job, () => {
+        running ??= run()
+        running.catch(() => {})
+        return running
+      })
+    } finally {
+      // The job keeps its slot while the handler runs, even if `around` has not waited for it.
+      await running?.catch(() => {})
+    }
+    if (running === undefined) throw new TypeError('Cannot run the job, because `around` has not called `run`: call it')
+    return await running
+  }
+}

@@ -1,0 +1,148 @@
+// What an attempt sends to the cluster, and what it does when the sidecar refuses that.
+
+import type { Job } from '../answers.ts'
+import { jsonOf } from '../calls/request.ts'
+import { changeOf, durationText, needsRecords, type TransactionChange } from '../changes.ts'
+import { JobError, SidecarError } from '../error.ts'
+import type { Json } from '../exact-json.ts'
+import { recordsVersion, type Transactions } from '../transactions.ts'
+import { type ErrorText, errorTextOf, maxErrorLength } from './error-text.ts'
+import { currentTrace, type Trace } from './trace.ts'
+
+export type JobToken = Pick<Job, 'id' | 'queue' | 'token'>
+
+export type Failure = ErrorText & {
+  readonly kind: 'failed'
+  readonly retryIn: string | undefined
+  /** The children of this step are the cause. */
+  readonly failedStep?: string | undefined
+}
+
+/** The attempt ends without being spent. `fields` belong to the finish, and `what` names the call in messages. */
+export interface Suspension {
+  readonly kind: 'suspended'
+  readonly what: string
+  readonly fields: object
+}
+
+/** `line` is the transaction. */
+export type Outcome =
+  | { readonly kind: 'done'; readonly line: string; readonly needsRecords: boolean }
+  | Failure
+  | Suspension
+  | { readonly kind: 'released' }
+
+export const firstPauseMs = 250
+/** A refusal by the store is an entry in the log, so repeats slow down. */
+export const longestPauseMs = 2000
+/** For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error. */
+const shortErrorLength = 100
+
+/** Refusals that no repeat of the same transaction can change. */
+const finalCodes: ReadonlySet<string> = new Set([
+  'invalid-command',
+  'invalid-parameter',
+  'key-not-found',
+  'session-ended',
+  'meta-too-large',
+  // These may pass, but `maxRun` would run the job again meanwhile.
+  'too-many-queues',
+  'job-ambiguous',
+  'job-not-found',
+  'job-not-failed',
+  'job-not-waiting',
+  'job-running',
+  'job-ended',
+  'unique-in-use',
+])
+
+/** The changes that `onFinish` has collected for a job or a step. */
+export class Changes {
+  readonly list: TransactionChange[] = []
+  /** For each change: the trace in which it was made. */
+  readonly #traces: (Trace | undefined)[] = []
+
+  get needRecords(): boolean {
+    return this.list.some(needsRecords)
+  }
+
+  add(changes: readonly TransactionChange[]): void {
+    const trace = currentTrace()
+    for (const change of changes) {
+      this.list.push(change)
+      this.#traces.push('addJob' in Object(change) ? trace : undefined)
+    }
+  }
+
+  /** Each change follows a comma. */
+  async text(transactions: Transactions, json: Json): Promise<string> {
+    const isTraced = this.#traces.some(Boolean) && (await transactions.hasVersion(recordsVersion))
+    const textOf = (change: TransactionChange, at: number) =>
+      `,${jsonOf(json, changeOf(change, isTraced ? this.#traces[at] : undefined))}`
+    return this.list.map(textOf).join('')
+  }
+}
+
+/** The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed. */
+export function lineOf({ id, queue, token }: JobToken, fields: string, changes = ''): string {
+  return `{"then":[{"finishJob":${JSON.stringify(id)},"queue":"${queue}","token":${token}${fields}}${changes}]}`
+}
+
+/** The condition that the attempt still runs. */
+export function runningText({ id, queue, token }: JobToken): string {
+  return JSON.stringify({ job: id, queue, token })
+}
+
+/** A transaction that sets one entry of the meta. Further conditions and changes each follow a comma. */
+export function metaLineOf(job: JobToken, name: string, value: string, conditions = '', changes = ''): string {
+  const update = `{"updateJob":${JSON.stringify(job.id)},"queue":"${job.queue}","meta":{${JSON.stringify(name)}:${value}}}`
+  return `{"if":[${runningText(job)}${conditions}],"then":[${update}${changes}]}`
+}
+
+export function failureOf(error: unknown, failedStep?: string): Failure {
+  return { kind: 'failed', ...errorTextOf(error), retryIn: retryInOf(error), failedStep }
+}
+
+/** The sidecar checks the text. */
+function retryInOf(error: unknown): string | undefined {
+  const retryIn = error instanceof JobError ? (error.retryIn ?? undefined) : undefined
+  if (retryIn === undefined) return undefined
+  return typeof retryIn === 'number' ? durationText(retryIn) : errorTextOf(retryIn).error
+}
+
+/** A proxy also answers with 413. */
+export function isFinal(error: unknown): error is SidecarError {
+  return error instanceof SidecarError && (finalCodes.has(error.code) || error.status === 413)
+}
+
+/** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */
+export function replacementOf(outcome: Outcome, refusal: unknown): Failure | null {
+  const { message } = refusal as SidecarError
+  if (outcome.kind === 'released') return null
+  if (outcome.kind === 'done') return unstorable(`the sidecar refused its outcome (change 1 is the result): ${message}`)
+  if (outcome.kind === 'suspended') return forGood(`The sidecar refused ${outcome.what}: ${message}`)
+  if (outcome.retryIn !== undefined && message.includes('`retryIn`')) {
+    const note = `\nThe pause that the handler asked for was ignored: ${message}`.slice(0, maxErrorLength / 2)
+    return { ...outcome, error: outcome.error.slice(0, maxErrorLength - note.length) + note, retryIn: undefined }
+  }
+  if (outcome.stack !== undefined) return { ...outcome, stack: undefined }
+  return outcome.error.length > shortErrorLength
+    ? { ...outcome, error: outcome.error.slice(0, shortErrorLength) }
+    : null
+}
+
+/** Another attempt would repeat work that has succeeded, and most likely end the same way. */
+export function unstorable(reason: string): Failure {
+  return forGood(`The handler has succeeded, but ${reason}`)
+}
+
+function forGood(error: string): Failure {
+  return { kind: 'failed', error: error.slice(0, maxErrorLength), stack: undefined, retryIn: 'never' }
+}
+
+/** `what` is the thing that could not be stored. */
+export function keptBecause(what: string, error: unknown): unknown {
+  if (!(error instanceof SidecarError)) return error
+  const message = `The worker keeps ${what}, and sends it until it is accepted. ${error.message}`
+  return new SidecarError(message, { ...error, cause: error.cause })
+}
