@@ -9,6 +9,7 @@ import type { ErrorLog } from './http/error-log.ts'
 import type { Pace } from './http/pace.ts'
 import type { StreamSlots } from './http/stream-slots.ts'
 import type { JobEnds } from './jobs/job-ends.ts'
+import type { JobSearches } from './jobs/job-searches.ts'
 
 export type ListenTarget = { readonly host: string; readonly port: number } | { readonly path: string }
 
@@ -52,6 +53,7 @@ export interface ApiContext extends ApiOptions {
   /** Sessions have their own limit, so that watches never crowd them out. */
   readonly sessionStreams: StreamSlots
   readonly jobEnds: JobEnds
+  readonly jobSearches: JobSearches
   readonly errors: ErrorLog
   /** Aborted when the API begins to close. From then on, every answer tells the client to close its connection. */
   readonly closing: AbortSignal

@@ -36,8 +36,11 @@ import { StreamSlots } from './http/stream-slots.ts'
 import { addChildren } from './jobs/children.ts'
 import { JobEnds } from './jobs/job-ends.ts'
 import { addJobLists } from './jobs/job-lists.ts'
+import { JobSearches } from './jobs/job-searches.ts'
 import { addJobWaits } from './jobs/job-waits.ts'
 import { addJobs } from './jobs/jobs.ts'
+import { addManyJobs } from './jobs/many-jobs.ts'
+import { addOneJob } from './jobs/one-job.ts'
 import { addQueues } from './jobs/queues.ts'
 import { addSchedules } from './jobs/schedules.ts'
 import { addKv } from './keys/kv.ts'
@@ -85,15 +88,17 @@ export function createApi(options: ApiOptions): Api {
   const closing = new AbortController()
   // Each stream adds a listener.
   setMaxListeners(0, closing.signal)
+  const streams = new StreamSlots(options.maxStreams ?? 2048)
   const context: ApiContext = {
     ...options,
     closing: closing.signal,
     streamIdleTimeoutMs: options.streamIdleTimeoutMs ?? 60_000,
     bodies: new BodyBudget(options.maxPendingBytes),
     pace: new Pace(),
-    streams: new StreamSlots(options.maxStreams ?? 2048),
+    streams,
     sessionStreams: new StreamSlots(4096, 'too-many-sessions'),
     jobEnds: new JobEnds(options.node),
+    jobSearches: new JobSearches(options.node, streams, closing.signal),
     errors: new ErrorLog(logger),
   }
   const main = createListener(context, listen, apiConnections, 'There is nothing at this path.', (app) => {
@@ -170,6 +175,8 @@ const routes = [
   addSchedules,
   addJobs,
   addJobLists,
+  addOneJob,
+  addManyJobs,
   addChildren,
   addJobWaits,
   addQueues,

@@ -139,6 +139,25 @@ export class Ordered<Value extends Place, Place = Value> {
     }
   }
 
+  /** The values before this place, the last one first. The set must not change during the iteration. */
+  *before(place: Place): Generator<Value, void, undefined> {
+    let at = this.#chunkOf(place)
+    let within = firstFrom(this.#chunks[at] ?? [], place, this.#compare)
+    for (; at >= 0; within = this.#chunks[--at]?.length ?? 0) {
+      const chunk = this.#chunks[at] as Value[]
+      while (within > 0) yield chunk[--within] as Value
+    }
+  }
+
+  /** Like `copy`, for a reader that begins in the middle or goes backwards. */
+  frozen(): Pick<Ordered<Value, Place>, 'from' | 'before'> {
+    const frozen = new Ordered<Value, Place>(this.#compare)
+    this.#closeGap()
+    this.#isShared.fill(true)
+    for (const chunk of this.#chunks) frozen.#chunks.push(chunk)
+    return frozen
+  }
+
   /** The current values, which later changes do not reach. It shares the chunks, so it is quick for any size. */
   copy(): Iterable<Value> {
     this.#closeGap()

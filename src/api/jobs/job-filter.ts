@@ -1,0 +1,69 @@
+// Which jobs a request means. Lists and changes take the same filter, so a list shows what a change would reach.
+
+import { type Static, Type } from 'typebox'
+import { type JobState, jobStates, limits } from '../../store/coordination-command.ts'
+import { quoted } from '../bodies/exact-body.ts'
+import { nameOf, Time, timeOf } from '../http/fields.ts'
+import { Refusal } from '../http/problem.ts'
+import { State } from './job-response.ts'
+import { TextSearch } from './text-search.ts'
+
+export const FilterQuery = Type.Object({
+  state: Type.Optional(State),
+  name: Type.Optional(Type.String({ description: 'Only jobs with this name' })),
+  group: Type.Optional(Type.String({ description: 'Only jobs of this group' })),
+  unique: Type.Optional(Type.String({ description: 'Only jobs with this unique key' })),
+  from: Type.Optional(Time('Only jobs whose `at` is this time or later')),
+  to: Type.Optional(Time('Only jobs whose `at` is before this time')),
+  search: Type.Optional(
+    Type.String({
+      description: `Only jobs with this text in their data, result or error. Case, accents and the escapes of JSON do not matter. At most ${limits.nameLength} characters`,
+    }),
+  ),
+})
+export type FilterQuery = Static<typeof FilterQuery>
+
+export interface JobFilter {
+  readonly states: readonly JobState[]
+  readonly name: string | null
+  readonly group: string | null
+  readonly unique: string | null
+  /** `fromMs <= atMs < toMs` */
+  readonly fromMs: number
+  readonly toMs: number
+  readonly search: TextSearch | null
+}
+
+/** The parameters of the filter that the query has. */
+export function givenFilters(query: FilterQuery): readonly string[] {
+  return Object.keys(FilterQuery.properties).filter((name) => name in query)
+}
+
+/**
+ * `possible`: the states that the request can concern. An empty value is refused, because it is mostly a variable that
+ * was not set, and ignoring it would widen a change.
+ */
+export function filterOf(query: FilterQuery, possible: readonly JobState[] = jobStates): JobFilter {
+  const { state, name, group, unique, from, to, search } = query
+  if (state !== undefined && !possible.includes(state))
+    throw new Refusal('invalid-parameter', `\`state\` is "${state}": this request takes ${possible.join(' or ')}.`)
+  const fromMs = from === undefined ? 0 : timeOf('from', from)
+  const toMs = to === undefined ? Number.MAX_SAFE_INTEGER : timeOf('to', to)
+  if (fromMs > toMs) throw new Refusal('invalid-parameter', '`from` is later than `to`: swap them.')
+  return {
+    states: state === undefined ? possible : [state],
+    name: name === undefined ? null : nameOf('name', name),
+    group: group === undefined ? null : nameOf('group', group),
+    unique: unique === undefined ? null : nameOf('unique', unique),
+    fromMs,
+    toMs,
+    search: search === undefined ? null : searchOf(search),
+  }
+}
+
+function searchOf(text: string): TextSearch {
+  const search = text.length <= limits.nameLength ? TextSearch.of(text) : null
+  if (search !== null) return search
+  const wanted = `give a text of 1 to ${limits.nameLength} characters that is not only spaces`
+  throw new Refusal('invalid-parameter', `\`search\` is ${quoted(text)}: ${wanted}.`)
+}

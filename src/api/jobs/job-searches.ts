@@ -1,0 +1,112 @@
+// Finds the jobs that match a filter, without blocking the node. However many searches run, only one works in each turn
+// of the event loop, and only for a short time. Each sees its queue as it was when the search began.
+
+import type { Node } from '../../node/contract.ts'
+import type { Job } from '../../store/jobs/job.ts'
+import type { JobTable } from '../../store/jobs/job-table.ts'
+import { Refusal } from '../http/problem.ts'
+import type { StreamSlots } from '../http/stream-slots.ts'
+import type { JobFilter } from './job-filter.ts'
+import { errorOf } from './job-response.ts'
+import { type JobOrder, type ScanPlace, scanOf } from './job-scan.ts'
+import type { TextSearch } from './text-search.ts'
+
+const turnMs = 2
+/** Each search that runs keeps the jobs of its beginning in memory. Further ones wait until they can begin. */
+const maxLongSearches = 8
+
+export interface Search {
+  readonly queue: string
+  readonly filter: JobFilter
+  readonly order: JobOrder
+  readonly after: ScanPlace | null
+  /** Whether it may pass more than one page of jobs. A short one does not wait for the end of others. */
+  readonly isLong: boolean
+  /** Aborted when the client leaves, or when the API closes. */
+  readonly signal: AbortSignal
+}
+
+export class JobSearches {
+  readonly #node: Pick<Node, 'store'>
+  readonly #slots: StreamSlots
+  readonly #closing: AbortSignal
+  readonly #waitingForTurn: (() => void)[] = []
+  readonly #waitingToBegin: (() => void)[] = []
+  #longSearches = 0
+
+  /** A long search takes one of the `slots`, also while it waits. */
+  constructor(node: Pick<Node, 'store'>, slots: StreamSlots, closing: AbortSignal) {
+    this.#closing = closing
+    this.#slots = slots
+    this.#node = node
+  }
+
+  /** What the caller does with a job counts as time of the search. Rejects when the signal aborts. */
+  async *find({ queue, filter, order, after, isLong, signal }: Search): AsyncGenerator<Job, void, undefined> {
+    const freeSlot = isLong ? this.#slots.take() : undefined
+    if (isLong) await this.#beginLong()
+    try {
+      let untilMs = await this.#turn(signal)
+      const jobs = this.#node.store.queues.get(queue)?.jobs
+      if (jobs === undefined) return
+      const { deletedThrough } = jobs
+      for (const job of scanOf(jobs, filter, order, after)) {
+        if (performance.now() > untilMs) untilMs = await this.#turn(signal)
+        if (job.sequence <= deletedThrough || !hasFields(job, filter)) continue
+        for (const isMatch of filter.search === null ? [true] : piecesOf(jobs, job, filter.search)) {
+          if (isMatch) {
+            yield job
+            break
+          }
+          if (performance.now() > untilMs) untilMs = await this.#turn(signal)
+        }
+      }
+    } finally {
+      freeSlot?.()
+      if (isLong) this.#endLong()
+    }
+  }
+
+  /** Resolves with the time at which the turn ends. */
+  async #turn(signal: AbortSignal): Promise<number> {
+    await new Promise<void>((resolve) => {
+      if (this.#waitingForTurn.push(resolve) === 1) setImmediate(() => this.#giveTurn())
+    })
+    if (this.#closing.aborted) throw new Refusal('shutting-down', 'This node is shutting down.')
+    if (signal.aborted) throw new Refusal('invalid-request', 'The client has closed its connection.')
+    return performance.now() + turnMs
+  }
+
+  #giveTurn(): void {
+    this.#waitingForTurn.shift()?.()
+    if (this.#waitingForTurn.length > 0) setImmediate(() => this.#giveTurn())
+  }
+
+  async #beginLong(): Promise<void> {
+    if (this.#longSearches < maxLongSearches) this.#longSearches++
+    else await new Promise<void>((resolve) => this.#waitingToBegin.push(resolve))
+  }
+
+  #endLong(): void {
+    const next = this.#waitingToBegin.shift()
+    if (next === undefined) this.#longSearches--
+    else next()
+  }
+}
+
+function hasFields(job: Job, { name, group, unique }: JobFilter): boolean {
+  return (
+    (name === null || job.details.name === name) &&
+    (group === null || job.group === group) &&
+    (unique === null || job.details.unique === unique)
+  )
+}
+
+/** It searches what `jobJson` shows as data, result and error. */
+function* piecesOf({ keptData }: JobTable, job: Job, search: TextSearch): Generator<boolean, void, undefined> {
+  const data = job.state === 'done' ? keptData.of(job) : undefined
+  const error = job.runs.history.length === 0 ? null : errorOf(job)
+  if (error !== null) yield* search.within(error, false)
+  if (job.state !== 'cancelled') yield* search.within(job.json, true)
+  if (data !== undefined) yield* search.within(data, true)
+}

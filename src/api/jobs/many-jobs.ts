@@ -1,0 +1,213 @@
+// Changes of many jobs of a queue. With a filter, this node searches them, and proposes each change on the condition
+// that the job still has the version that matched. Without one, the store takes the oldest jobs of a state. Either way,
+// only jobs that were there at the beginning count, so jobs that fail again at once cannot keep a request going.
+
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { Type } from 'typebox'
+import { since } from '../../cluster-version.ts'
+import { ProposalError } from '../../errors.ts'
+import {
+  type JobState,
+  limits,
+  type Transaction,
+  type TransactionChange,
+  versionOf,
+} from '../../store/coordination-command.ts'
+import { hasEnded, isPausing, type Job, jobVersion } from '../../store/jobs/job.ts'
+import { refuseBody } from '../bodies/body.ts'
+import { endOf } from '../http/event-stream.ts'
+import { queueNameOf } from '../http/fields.ts'
+import { problemOf, Refusal } from '../http/problem.ts'
+import { type AddRoute, json } from '../http/route.ts'
+import { closed, Timeout } from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+import { changeProblems, changeStore, readStore, requireCoordination, transactMany } from '../store/store-calls.ts'
+import { JobCount } from './job-count.ts'
+import { FilterQuery, filterOf, givenFilters, type JobFilter } from './job-filter.ts'
+import { queueParams } from './job-response.ts'
+
+const ChangeQuery = Type.Object({ timeout: Timeout, ...FilterQuery.properties }, closed)
+type Request = FastifyRequest<{ Querystring: FilterQuery; Params: { readonly queue: string } }>
+
+/** Null: the job is not concerned. */
+type ChangeOf = (queue: string, job: Job) => TransactionChange | null
+
+const run: ChangeOf = (queue, { id }) => ({ op: 'update-job', queue, id, delayMs: 0 })
+const cancel: ChangeOf = (queue, { id }) => ({ op: 'cancel-job', queue, id })
+const remove: ChangeOf = (queue, job) => ({ op: hasEnded(job) ? 'delete-job' : 'cancel-job', queue, id: job.id })
+const retry: ChangeOf = (queue, job) => {
+  if (job.state === 'failed') return { op: 'update-job', queue, id: job.id, retry: true }
+  return isPausing(job) ? run(queue, job) : null
+}
+
+/** Running jobs come last. Otherwise their slots would start the waiting jobs that are about to be cancelled. */
+const openStates: readonly JobState[] = ['waiting', 'delayed', 'blocked', 'running']
+/** Proposing and applying this many takes a few milliseconds. */
+const jobsPerEntry = 200
+
+export function addManyJobs(route: AddRoute, context: ApiContext): void {
+  const shared = {
+    role: 'application',
+    tag: 'jobs',
+    query: ChangeQuery,
+    params: queueParams,
+    answers: { 200: json('The jobs are changed', JobCount) },
+    problems: [...changeProblems, 'too-many-streams'],
+  } as const
+  const handler = (work: (change: ManyJobs, query: FilterQuery) => Promise<void>) => {
+    return (request: Request, reply: FastifyReply) => new ManyJobs(context, request, reply).answer(work)
+  }
+
+  route(
+    'POST /v1/jobs/:queue/retry',
+    {
+      ...shared,
+      id: 'retryJobs',
+      summary: 'Try failed jobs again, and end the pauses after failed attempts',
+      description: 'Without a filter, it concerns all of them. A filter needs cluster version 9.',
+    },
+    handler((change, query) =>
+      givenFilters(query).length === 0
+        ? change.retryAll()
+        : change.matching(filterOf(query, ['delayed', 'failed']), retry),
+    ),
+  )
+
+  route(
+    'POST /v1/jobs/:queue/run',
+    {
+      ...shared,
+      id: 'runJobs',
+      summary: 'Make the delayed jobs that match a filter due now',
+      description: 'It needs a filter, and cluster version 9. For all of them, give `state=delayed`.',
+    },
+    handler((change, query) => change.matching(requiredFilterOf(query, ['delayed']), run)),
+  )
+
+  route(
+    'POST /v1/jobs/:queue/cancel',
+    {
+      ...shared,
+      id: 'cancelJobs',
+      summary: 'Cancel the jobs that match a filter',
+      description: 'Jobs that have ended stay. It needs a filter, and cluster version 9.',
+    },
+    handler((change, query) => change.matching(requiredFilterOf(query, openStates), cancel)),
+  )
+
+  route(
+    'DELETE /v1/jobs/:queue',
+    {
+      ...shared,
+      id: 'removeJobs',
+      summary: 'Cancel the jobs that match a filter, or delete them if they have ended',
+      description:
+        'It needs a filter. More than `state` needs cluster version 9. With only `state=done`, the ids that have outlasted their jobs are free again, too.',
+    },
+    handler((change, query) =>
+      query.state !== undefined && givenFilters(query).length === 1
+        ? change.removeAll(query.state)
+        : change.matching(requiredFilterOf(query, ['failed', 'done', 'cancelled', ...openStates]), remove),
+    ),
+  )
+}
+
+function requiredFilterOf(query: FilterQuery, possible: readonly JobState[]): JobFilter {
+  if (givenFilters(query).length > 0) return filterOf(query, possible)
+  throw new Refusal(
+    'invalid-parameter',
+    'The query parameter `state` is missing. Say which jobs you mean with it, or with name, group, unique, from, to or search.',
+  )
+}
+
+type OldestCommand =
+  | { readonly op: 'retry-jobs' | 'end-pauses' | 'free-ids' }
+  | { readonly op: 'remove-jobs'; readonly state: JobState }
+
+/** One request, and what it has changed so far. */
+class ManyJobs {
+  readonly #context: ApiContext
+  readonly #request: Request
+  readonly #reply: FastifyReply
+  readonly #queue: string
+  #count = 0
+  #skipped = 0
+  /** Null with a filter, which tells the number only at its end. */
+  #total: number | null = null
+
+  constructor(context: ApiContext, request: Request, reply: FastifyReply) {
+    this.#context = context
+    this.#request = request
+    this.#reply = reply
+    this.#queue = queueNameOf(request.params.queue)
+    refuseBody(request.headers)
+  }
+
+  async answer(work: (change: ManyJobs, query: FilterQuery) => Promise<void>): Promise<JobCount> {
+    try {
+      await work(this, this.#request.query)
+    } catch (error) {
+      const problem = this.#count === 0 ? null : problemOf(error, this.#request)
+      if (problem === null) throw error
+      const changed = `Only ${this.#count} of ${this.#total ?? 'the'} jobs were changed.`
+      throw new Refusal(problem.code, `${changed} ${problem.detail}`, { outcome: 'unknown' })
+    }
+    return { count: this.#count, ...(this.#skipped > 0 && { skipped: this.#skipped }) }
+  }
+
+  async removeAll(state: JobState): Promise<void> {
+    const queue = (await readStore(this.#context, this.#request)).queues.get(this.#queue)
+    const jobs = queue?.jobs.byState[state].size ?? 0
+    const ids = state === 'done' ? (queue?.keptIds.size ?? 0) : 0
+    this.#total = jobs + ids
+    await this.#oldest({ op: 'remove-jobs', state }, jobs)
+    await this.#oldest({ op: 'free-ids' }, ids)
+  }
+
+  async retryAll(): Promise<void> {
+    const jobs = (await readStore(this.#context, this.#request)).queues.get(this.#queue)?.jobs
+    const [newest] = jobs?.byState.failed.before({ atMs: Number.MAX_SAFE_INTEGER, sequence: 0 }) ?? []
+    const [pausing, failed] = [jobs?.pausing.size ?? 0, jobs?.byState.failed.size ?? 0]
+    this.#total = pausing + failed
+    await this.#oldest({ op: 'end-pauses' }, pausing)
+    const missed = await this.#oldest({ op: 'retry-jobs' }, failed)
+    // Jobs whose unique key is in use stay the oldest ones, so the store may never have reached those after them.
+    if (missed > 0 && newest !== undefined && this.#context.node.store.version >= since.jobRecords)
+      await this.matching({ ...filterOf({ state: 'failed' }), toMs: newest.atMs + 1 }, retry)
+  }
+
+  async matching(filter: JobFilter, changeOf: ChangeOf): Promise<void> {
+    const [context, queue] = [this.#context, this.#queue]
+    await readStore(context, this.#request)
+    await requireCoordination(context, this.#request, since.jobRecords)
+    const signal = endOf(context, this.#reply.raw)
+    const search = { queue, filter, order: 'by-state', after: null, isLong: true, signal } as const
+    const transactions: Transaction[] = []
+    for await (const job of context.jobSearches.find(search)) {
+      const change = changeOf(queue, job)
+      if (change === null) continue
+      transactions.push({ conditions: [{ op: 'job', queue, id: job.id, version: jobVersion(job) }], changes: [change] })
+      if (transactions.length === jobsPerEntry) await this.#propose(transactions.splice(0))
+    }
+    if (transactions.length > 0) await this.#propose(transactions)
+  }
+
+  async #propose(transactions: readonly Transaction[]): Promise<void> {
+    for (const answer of await transactMany(this.#context, this.#request, transactions)) {
+      if (answer instanceof ProposalError) throw answer
+      if ('code' in answer.result) this.#skipped++
+      else this.#count++
+    }
+  }
+
+  /** Changes this many jobs, a part with each entry. Returns how many of them the store has not changed. */
+  async #oldest(command: OldestCommand, all: number): Promise<number> {
+    if (this.#context.node.store.version < versionOf(command)) return 0
+    const before = this.#count
+    for (let left = all; left > 0; left -= limits.itemsPerEntry) {
+      const part = { ...command, queue: this.#queue, count: Math.min(left, limits.itemsPerEntry) }
+      this.#count += (await changeStore(this.#context, this.#request, part)).count ?? 0
+    }
+    return all - (this.#count - before)
+  }
+}
