@@ -37,6 +37,7 @@ import { addChildren } from './jobs/children.ts'
 import { JobEnds } from './jobs/job-ends.ts'
 import { addJobLists } from './jobs/job-lists.ts'
 import { JobSearches } from './jobs/job-searches.ts'
+import { addJobStream } from './jobs/job-stream.ts'
 import { addJobWaits } from './jobs/job-waits.ts'
 import { addJobs } from './jobs/jobs.ts'
 import { addManyJobs } from './jobs/many-jobs.ts'
@@ -180,6 +181,7 @@ const routes = [
   addChildren,
   addJobWaits,
   addQueues,
+  addJobStream,
   addLeader,
   addTransfer,
   addMembers,

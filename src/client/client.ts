@@ -42,6 +42,8 @@ export type { FailedChild } from './error.ts'
 export type { Json } from './exact-json.ts'
 export type { ChildInfo, ChildrenOptions } from './jobs/children.ts'
 export type { Around, ChildJob, JobContext, JobHandler, JobHandlers, Saved, StepContext } from './jobs/context.ts'
+export type { JobEvent, JobEventsOptions } from './jobs/job-events.ts'
+export type { ChangeJobsOptions, JobCount, JobFilter, ListJobsOptions } from './jobs/many-jobs.ts'
 export type {
   AddedJob,
   AddManyOptions,

@@ -32,7 +32,7 @@ export const eventHeaders = {
 }
 
 /** `data` is JSON without line breaks. */
-export function eventText(event: string, data: string, id: number | null = null): string {
+export function eventText(event: string, data: string, id: number | string | null = null): string {
   return `${id === null ? '' : `id: ${id}\n`}event: ${event}\ndata: ${data}\n\n`
 }
 

@@ -14,4 +14,3 @@ export const JobCount = Type.Object(
   { $id: 'JobCount' },
 )
 export type JobCount = Static<typeof JobCount>
-

@@ -12,8 +12,8 @@ import { type AddRoute, json } from '../http/route.ts'
 import { closed, Existed, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { changeProblems, changeStore, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
-import { JobResponse, jobJson, jobNotFound, queueParams } from './job-response.ts'
 import { JobCount } from './job-count.ts'
+import { JobResponse, jobJson, jobNotFound, queueParams } from './job-response.ts'
 
 const params = { ...queueParams, id: 'Id of the job' }
 

@@ -4,7 +4,7 @@ import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { QueueSettingsRequest } from '../../api/jobs/queue-settings.ts'
 import type { QueueResponse } from '../../api/jobs/queues.ts'
 import type { Caller, CallOptions, OnceOptions } from '../calls/caller.ts'
-import { itemsOf, type PageOptions, paged, read } from '../calls/pages.ts'
+import { read } from '../calls/pages.ts'
 import { refuseNonNumbers } from '../calls/refuse-non-numbers.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'
 import { call, jsonOf, once, requestOf } from '../calls/request.ts'
@@ -20,18 +20,19 @@ import {
   withTexts,
 } from '../changes.ts'
 import { nowMs } from '../clock.ts'
-import { hasCode, ownError, SidecarError } from '../error.ts'
+import { hasCode, ownError } from '../error.ts'
 import type { ReadOptions } from '../key-value.ts'
 import { recordsVersion, type TransactionResponse, type Transactions } from '../transactions.ts'
 import { type ChildInfo, type ChildrenOptions, listChildren } from './children.ts'
 import type { JobHandler, JobHandlers } from './context.ts'
 import type { Handlers } from './handlers.ts'
+import { type JobEvent, type JobEventsOptions, jobEvents } from './job-events.ts'
 import { JobWaits } from './job-waits.ts'
+import { type JobInfo, type JobState, type ManyJobs, manyJobsOf } from './many-jobs.ts'
 import { currentTrace, type Trace } from './trace.ts'
 import type { Worker, Workers, WorkOptions } from './workers.ts'
 
-export type JobState = JobResponse['state']
-export type JobInfo<Data = unknown, Result = unknown> = JobResponse & { readonly data?: Data; readonly result?: Result }
+export type { JobInfo, JobState }
 
 type DurationSetting = 'minBackoff' | 'maxBackoff' | 'maxRun' | 'keepResults'
 export type QueueSettings = Omit<QueueSettingsRequest, DurationSetting> & { [Name in DurationSetting]?: Duration }
@@ -49,7 +50,7 @@ export interface AddedJob {
   readonly existed: boolean
 }
 
-export interface Queue<Data = unknown, Result = unknown> {
+export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, Result> {
   readonly name: string
   /** Adds the job exactly once, however often the request is sent. */
   add(data: Data, options?: AddOptions): Promise<AddedJob>
@@ -72,20 +73,16 @@ export interface Queue<Data = unknown, Result = unknown> {
    * after `timeoutMs`. By default, the wait has no end.
    */
   result(id: string, options?: OnceOptions): Promise<Result>
-  /** By state, oldest first. */
-  list(options?: PageOptions & { readonly state?: JobState }): AsyncIterable<JobInfo<Data, Result>>
+  /** Continues over restarts of the sidecar. After `reset`, events may be missing, and the stream begins again. */
+  events(options?: JobEventsOptions): AsyncGenerator<JobEvent<Result>, void, undefined>
   /** The children of a job, by step and position, until that job is done. */
   children(id: string, options?: ChildrenOptions): AsyncIterable<ChildInfo>
   /** Changes what is given. Rejects with `job-not-found`, or with a code that names the state that forbids it. */
   update(id: string, update: JobUpdate<Data>, options?: CallOptions): Promise<void>
   /** Cancels the job, or deletes it if it has ended. */
   remove(id: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
-  /** Like `remove`, for all jobs in this state. It is not repeated when its outcome is unknown. */
-  removeAll(state: JobState, options?: CallOptions): Promise<{ readonly count: number }>
   /** Gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now. */
   retry(id: string, options?: CallOptions): Promise<{ readonly count: number }>
-  /** Like `retry`, for all jobs in the state `failed`. It is not repeated when its outcome is unknown. */
-  retryAll(options?: CallOptions): Promise<{ readonly count: number }>
   info(options?: ReadOptions): Promise<QueueResponse>
   /** Settings that are not named stay as they are. */
   configure(settings: QueueSettings, options?: CallOptions): Promise<QueueResponse>
@@ -149,20 +146,6 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
       if (job.state === 'cancelled') throw ownError('job-cancelled', `${subject} was cancelled`)
       if (!(await retries.again(null))) throw ownError('job-pending', `${subject} is still ${job.state}: wait longer`)
     }
-  }
-
-  /** These requests take no idempotency key. A repeat could hit jobs that came after the first one. */
-  async function changeAll(name: string, target: string, query: Record<string, string>, options?: CallOptions) {
-    const request = { ...requestOf(name, target, options, call), query }
-    const attemptMs = Math.min(Math.max(Math.round(options?.timeoutMs ?? 30_000), 100), 60_000)
-    const answer = await caller.repeat(options, () =>
-      caller.attempt(request, attemptMs, options?.signal).catch((error) => {
-        if (error instanceof SidecarError && (error.outcome ?? 'not_applied') !== 'not_applied') return error
-        throw error
-      }),
-    )
-    if (answer instanceof SidecarError) throw answer
-    return answer as { readonly count: number }
   }
 
   function add(changes: string, options: CallOptions | undefined, isLater: boolean): Promise<TransactionResponse> {
@@ -245,11 +228,10 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
         }
       },
       result: async (id, options) => await result(name, id, `GET ${pathOf(id)}`, options),
-      list: (options) => itemsOf(caller, 'jobs', 'list', `GET ${jobs}`, options, { ...paged, state: '?state' }),
+      ...manyJobsOf(caller, transactions, jobs),
+      events: (options) => jobEvents(caller, settingsPath, options),
       remove: async (id, options) => await caller.write('remove', `DELETE ${pathOf(id)}`, options, call),
-      removeAll: (state, options) => changeAll('removeAll', `DELETE ${jobs}`, { state }, options),
       retry: async (id, options) => await caller.write('retry', `POST ${pathOf(id)}/retry`, options, call),
-      retryAll: (options) => changeAll('retryAll', `POST ${jobs}/retry`, {}, options),
       info: (options) => caller.call('info', `GET ${settingsPath}`, options, read),
       configure,
       pause: (options) => configure({ paused: true }, options),

@@ -1,0 +1,116 @@
+// The events of a job, derived from its changes. A change that only the store cares about gives none.
+
+import { type Static, Type } from 'typebox'
+import type { Job } from '../../store/jobs/job.ts'
+import type { JobChange } from '../../store/jobs/queues.ts'
+import { timeText } from '../http/fields.ts'
+import { errorOf, JobResponse } from './job-response.ts'
+
+/** A larger progress or result would push the events of other jobs out of the memory. */
+const maxValueLength = 64 * 1024
+
+const JobEvent = Type.Object(
+  {
+    ...Type.Pick(JobResponse, ['queue', 'id', 'name', 'group', 'state', 'at', 'attempts', 'error']).properties,
+    progress: JobResponse.properties.progress,
+    result: JobResponse.properties.result,
+    tooLarge: Type.Optional(
+      Type.Literal(true, {
+        description: 'Its progress or result has more than 65,536 characters: read the job for it',
+      }),
+    ),
+  },
+  { $id: 'JobEvent' },
+)
+
+const changeEvents = {
+  added: JobEvent,
+  /** Its delay, pause or sleep is over, or its children have ended. */
+  due: JobEvent,
+  started: JobEvent,
+  progress: JobEvent,
+  /** Its data, priority, due time or other meta has changed. */
+  updated: JobEvent,
+  /** Another attempt follows. */
+  'attempt-failed': JobEvent,
+  released: JobEvent,
+  snoozed: JobEvent,
+  blocked: JobEvent,
+  done: JobEvent,
+  failed: JobEvent,
+  cancelled: JobEvent,
+  /** A failed job got all its attempts again. */
+  retried: JobEvent,
+  /** By a request, or because it is no longer kept. The event shows its last state. */
+  deleted: JobEvent,
+}
+type ChangeEvent = keyof typeof changeEvents
+
+export const JobEvents = Type.Object({
+  ...changeEvents,
+  /** Begins the stream of a queue: every later change follows. */
+  synced: Type.Object({}),
+  /** One of these two begins the stream of a job. */
+  state: JobEvent,
+  missing: Type.Object({ queue: Type.String(), id: Type.String() }),
+  /** Events may have been missed. The stream begins again. */
+  reset: Type.Object({}),
+})
+export type JobEvents = Static<typeof JobEvents>
+
+export function eventsOf({ old, next }: Pick<JobChange, 'old' | 'next'>): readonly ChangeEvent[] {
+  if (old === null) return ['added']
+  if (next === null) return ['deleted']
+  const events: ChangeEvent[] = []
+  if (progressOf(old) !== progressOf(next)) events.push('progress')
+  if (isUpdated(old, next)) events.push('updated')
+  const moved = old.state === next.state ? null : moveOf(old, next)
+  return moved === null ? events : [...events, moved]
+}
+
+function moveOf(old: Job, { state, runs }: Job): ChangeEvent | null {
+  if (state === 'done' || state === 'failed' || state === 'cancelled') return state
+  if (state === 'running') return 'started'
+  if (old.state === 'failed') return 'retried'
+  if (state === 'blocked') return 'blocked'
+  if (old.state !== 'running') return state === 'waiting' ? 'due' : null
+  // A full store records neither a failed nor a released attempt, so the history cannot tell these two apart.
+  if (runs.attempts === old.runs.attempts) return 'attempt-failed'
+  const last = runs.history.at(-1)
+  return last?.token === old.runs.token && last.outcome === 'snoozed' ? 'snoozed' : 'released'
+}
+
+function isUpdated(old: Job, next: Job): boolean {
+  if (old.details.edits === next.details.edits) return false
+  if (old.json !== next.json || old.priority !== next.priority) return true
+  if (next.state === 'delayed' && (old.state !== 'delayed' || old.atMs !== next.atMs)) return true
+  return hasOtherMeta(old, next) || hasOtherMeta(next, old)
+}
+
+function hasOtherMeta(job: Job, than: Job): boolean {
+  for (const [name, json] of job.details.meta?.entries ?? [])
+    if (name !== 'progress' && than.details.meta?.entries.get(name) !== json) return true
+  return false
+}
+
+function progressOf({ details }: Job): string | undefined {
+  return details.meta?.entries.get('progress')
+}
+
+export function jobEventJson(queue: string, job: Job): string {
+  const { id, group, state, atMs, runs, json, details } = job
+  const values = Object.entries({ progress: progressOf(job), result: state === 'done' ? json : undefined })
+  const head = JSON.stringify({
+    queue,
+    id,
+    name: details.name ?? null,
+    group,
+    state,
+    at: timeText(atMs),
+    attempts: runs.attempts,
+    error: errorOf(job),
+    ...(values.some(([, text = '']) => text.length > maxValueLength) && { tooLarge: true }),
+  } satisfies Static<typeof JobEvent>)
+  const fields = values.map(([name, text]) => (text && text.length <= maxValueLength ? `,"${name}":${text}` : ''))
+  return `${head.slice(0, -1)}${fields.join('')}}`
+}

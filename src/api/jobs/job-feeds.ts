@@ -1,0 +1,194 @@
+// Keeps the recent events of the queues and jobs that have listeners. All listeners of one subject read the same feed,
+// each at its own position, so a slow one holds no events of its own. Without listeners, nothing is watched or kept.
+
+import { randomBytes } from 'node:crypto'
+import type { Node } from '../../node/contract.ts'
+import type { Job } from '../../store/jobs/job.ts'
+import type { JobChange } from '../../store/jobs/queues.ts'
+import type { StoreView } from '../../store/store.ts'
+import { eventText, portionBytes } from '../http/event-stream.ts'
+import { eventsOf, jobEventJson } from './job-events.ts'
+
+/** A client that connects again within this time misses nothing. */
+const lingerMs = 60_000
+/** For the events of all feeds together. */
+const maxKeptBytes = 16 * 1024 * 1024
+const eventOverheadBytes = 128
+/** Clients that come and go quickly, each for another job, must not fill the memory with feeds. */
+const maxLingering = 2048
+/** The node reports no changes when a snapshot replaces its store. */
+const checkStoreMs = 500
+
+/** The events of one queue, or of one job. A position is the feed's name and the number of events before it. */
+export class Feed {
+  listeners = 0
+  sizeBytes = 0
+  /** Random, so that a position counts on no other node, in no other run, and not across a gap. */
+  #name = newName()
+  #dropped = 0
+  #events: string[] = []
+  readonly #waiting = new Set<() => void>()
+
+  /** The position after the last event. */
+  get end(): string {
+    return this.#positionAt(this.#events.length)
+  }
+
+  /** The next portion, and the position after it. Null when the position is not known. */
+  after(position: string): { readonly text: string; readonly position: string } | null {
+    const [, name, count] = /^(\w+)-(\d{1,15})$/.exec(position) ?? []
+    let at = Number(count) - this.#dropped
+    if (name !== this.#name || at < 0 || at > this.#events.length) return null
+    let text = ''
+    while (at < this.#events.length && text.length < portionBytes) text += this.#events[at++]
+    return { text, position: this.#positionAt(at) }
+  }
+
+  /** Resolves when the end has moved, the time is over, or the signal aborts. */
+  changed(waitMs: number, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        clearTimeout(timer)
+        signal.removeEventListener('abort', wake)
+        this.#waiting.delete(wake)
+        resolve()
+      }
+      const timer = setTimeout(wake, waitMs)
+      signal.addEventListener('abort', wake)
+      this.#waiting.add(wake)
+    })
+  }
+
+  add(type: string, json: string): void {
+    const event = eventText(type, json, this.#positionAt(this.#events.length + 1))
+    this.#events.push(event)
+    this.sizeBytes += bytesOf(event)
+    for (const wake of this.#waiting) wake()
+  }
+
+  dropOlderHalf(): void {
+    const dropped = this.#events.splice(0, Math.ceil(this.#events.length / 2))
+    this.#dropped += dropped.length
+    for (const event of dropped) this.sizeBytes -= bytesOf(event)
+  }
+
+  /** Forgets all events and positions. */
+  restart(): void {
+    this.#name = newName()
+    this.#events = []
+    this.sizeBytes = 0
+    for (const wake of this.#waiting) wake()
+  }
+
+  #positionAt(at: number): string {
+    return `${this.#name}-${this.#dropped + at}`
+  }
+}
+
+interface WatchedQueue {
+  /** By the id of the job. Null is the feed of the whole queue. */
+  readonly feeds: Map<string | null, Feed>
+  readonly stop: () => void
+}
+
+export class JobFeeds {
+  readonly #node: Pick<Node, 'store' | 'watchJobs'>
+  readonly #queues = new Map<string, WatchedQueue>()
+  /** Feeds without listeners, oldest first. */
+  readonly #lingering = new Map<Feed, { readonly timer: NodeJS.Timeout; readonly close: () => void }>()
+  #sizeBytes = 0
+  /** The store whose changes the feeds hold. Null without feeds. */
+  #watched: { store: StoreView; readonly timer: NodeJS.Timeout } | null = null
+
+  constructor(node: Pick<Node, 'store' | 'watchJobs'>) {
+    this.#node = node
+  }
+
+  /** The feed has a listener until `left` aborts, which it must not have done yet. */
+  join(queue: string, job: string | null, left: AbortSignal): Feed {
+    this.#checkStore()
+    const { feeds } = this.#queues.get(queue) ?? this.#watch(queue)
+    const feed = feeds.get(job) ?? new Feed()
+    feeds.set(job, feed)
+    feed.listeners++
+    this.#endLingering(feed)
+    left.addEventListener('abort', () => {
+      if (--feed.listeners > 0) return
+      const close = () => this.#close(queue, job, feed)
+      this.#lingering.set(feed, { timer: setTimeout(close, lingerMs).unref(), close })
+      if (this.#lingering.size > maxLingering) this.#lingering.values().next().value?.close()
+    })
+    return feed
+  }
+
+  #watch(queue: string): WatchedQueue {
+    const feeds: WatchedQueue['feeds'] = new Map()
+    const watched = { feeds, stop: this.#node.watchJobs(queue, (job, change) => this.#record(feeds, job, change)) }
+    this.#queues.set(queue, watched)
+    this.#watched ??= { store: this.#node.store, timer: setInterval(() => this.#checkStore(), checkStoreMs).unref() }
+    return watched
+  }
+
+  #record(feeds: WatchedQueue['feeds'], job: Job, change: JobChange): void {
+    this.#checkStore()
+    const concerned = [feeds.get(null), feeds.get(job.id)].filter((feed) => feed !== undefined)
+    const events = concerned.length === 0 ? [] : eventsOf(change)
+    if (events.length === 0) return
+    const json = jobEventJson(change.queue, job)
+    for (const feed of concerned) {
+      this.#resize(feed, () => {
+        for (const type of events) feed.add(type, json)
+      })
+    }
+    // The busiest feed gives way, so that it takes no events from the others.
+    while (this.#sizeBytes > maxKeptBytes) {
+      const largest = this.#allFeeds().reduce((a, b) => (b.sizeBytes > a.sizeBytes ? b : a))
+      this.#resize(largest, () => largest.dropOlderHalf())
+    }
+  }
+
+  #checkStore(): void {
+    if (this.#watched === null || this.#watched.store === this.#node.store) return
+    this.#watched.store = this.#node.store
+    for (const feed of this.#allFeeds()) this.#resize(feed, () => feed.restart())
+  }
+
+  #close(queue: string, job: string | null, feed: Feed): void {
+    const { feeds, stop } = this.#queues.get(queue) as WatchedQueue
+    this.#endLingering(feed)
+    this.#sizeBytes -= feed.sizeBytes
+    feeds.delete(job)
+    if (feeds.size > 0) return
+    stop()
+    this.#queues.delete(queue)
+    if (this.#queues.size > 0) return
+    clearInterval(this.#watched?.timer)
+    this.#watched = null
+  }
+
+  #endLingering(feed: Feed): void {
+    clearTimeout(this.#lingering.get(feed)?.timer)
+    this.#lingering.delete(feed)
+  }
+
+  #resize(feed: Feed, change: () => void): void {
+    this.#sizeBytes -= feed.sizeBytes
+    change()
+    this.#sizeBytes += feed.sizeBytes
+  }
+
+  #allFeeds(): readonly Feed[] {
+    const all: Feed[] = []
+    for (const { feeds } of this.#queues.values()) all.push(...feeds.values())
+    return all
+  }
+}
+
+function newName(): string {
+  return randomBytes(6).toString('hex')
+}
+
+/** A character takes up to two bytes. */
+function bytesOf(event: string): number {
+  return eventOverheadBytes + 2 * event.length
+}

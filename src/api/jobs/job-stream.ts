@@ -1,0 +1,97 @@
+// The events of a queue or a job as a stream. It begins with the present state and a position, which are read in the
+// same turn. So no change falls between them.
+
+import { Type } from 'typebox'
+import type { Node } from '../../node/contract.ts'
+import {
+  eventText,
+  heartbeat,
+  heartbeatMs,
+  type NextEvents,
+  sendEvents,
+  streamOf,
+  whenConfirmed,
+} from '../http/event-stream.ts'
+import { nameOf, queueNameOf } from '../http/fields.ts'
+import { beginCall } from '../http/min-index.ts'
+import { type AddRoute, eventStream } from '../http/route.ts'
+import { closed } from '../http/schemas.ts'
+import { FanOut } from '../keys/fan-out.ts'
+import type { ApiContext } from '../options.ts'
+import { ReadQuery } from '../store/store-calls.ts'
+import { JobEvents, jobEventJson } from './job-events.ts'
+import { type Feed, JobFeeds } from './job-feeds.ts'
+import { queueParams } from './job-response.ts'
+
+/** Up to this many listeners of one feed get each event at once, also on a busy node. */
+const maxUnpacedListeners = 4
+
+const StreamQuery = Type.Object(
+  {
+    ...ReadQuery.properties,
+    job: Type.Optional(Type.String({ description: 'Only the events of the job with this id' })),
+    after: Type.Optional(Type.String({ description: 'The id of the last event. Last-Event-ID overrides it' })),
+  },
+  closed,
+)
+
+export function addJobStream(route: AddRoute, context: ApiContext): void {
+  const { node, logger } = context
+  const feeds = new JobFeeds(node)
+  const fanOut = new FanOut()
+
+  function open(queue: string, job: string | null, lastId: string | null): NextEvents {
+    let feed: Feed | undefined
+    let position = lastId
+    return async (signal) => {
+      if (signal.aborted) return heartbeat
+      feed ??= feeds.join(queue, job, signal)
+      const isBehind = position !== feed.end
+      if (!isBehind) await feed.changed(heartbeatMs, signal)
+      if (position === feed.end) return heartbeat
+      // Many listeners take turns. So does one that is behind, or a fast connection would get all portions in one turn.
+      if (isBehind || feed.listeners > maxUnpacedListeners) await fanOut.turn(`${queue}/${job ?? ''}`, isBehind)
+      const portion = position === null ? null : feed.after(position)
+      const reset = position === null ? '' : eventText('reset', '{}')
+      position = portion?.position ?? feed.end
+      return portion?.text ?? reset + beginning(node, queue, job, position)
+    }
+  }
+
+  route(
+    'GET /v1/queues/:queue/events',
+    {
+      id: 'watchJobs',
+      role: 'read',
+      tag: 'jobs',
+      summary: 'Follow the events of a queue, or of one job',
+      description:
+        'The stream of a queue begins with `synced`, and that of a job with `state` or `missing`. A node keeps events while it has listeners and for a minute after, in at most 16 MiB. After a position that it does not know, the stream begins again with `reset`. That includes the positions of other nodes.',
+      query: StreamQuery,
+      params: queueParams,
+      headers: ['raft-min-index', 'Last-Event-ID'],
+      answers: { 200: { description: 'The events', content: eventStream(JobEvents.properties) } },
+      problems: ['too-many-streams'],
+      hasHead: false,
+    },
+    async (request, reply) => {
+      const { job, after, consistency } = request.query
+      const queue = queueNameOf(request.params.queue)
+      const id = job === undefined ? null : nameOf('job', job)
+      const begin = () => open(queue, id, String(request.headers['last-event-id'] ?? after ?? '') || null)
+      await beginCall(node, request)
+      return sendEvents(
+        reply,
+        streamOf(consistency === 'local' ? begin() : whenConfirmed(node, begin), logger),
+        context,
+      )
+    },
+  )
+}
+
+function beginning({ store }: Node, queue: string, id: string | null, position: string): string {
+  if (id === null) return eventText('synced', '{}', position)
+  const job = store.queues.get(queue)?.jobs.get(id)
+  if (job === undefined) return eventText('missing', JSON.stringify({ queue, id }), position)
+  return eventText('state', jobEventJson(queue, job), position)
+}
