@@ -3,10 +3,9 @@
 import { type Command, Option } from 'commander'
 import type { Client } from '../client/client.ts'
 import { type EnqueueOptions, enqueue } from './commands/enqueue.ts'
-import { cancel, listJobs, retry } from './commands/job-lists.ts'
 import { listLocks, listSessions, runLocked, unlock } from './commands/locks.ts'
 import { withSettings } from './commands/queue-settings.ts'
-import { jobStates, listQueues, showJob, showQueue } from './commands/queues.ts'
+import { listQueues, showJob, showQueue } from './commands/queues.ts'
 import { listSchedules, setSchedule, unschedule } from './commands/schedules.ts'
 import { type WorkOptions, work } from './commands/work.ts'
 import type { CliEnvironment } from './environment.ts'
@@ -112,35 +111,10 @@ ${examples(
     .addHelpText('after', examples('queue mails --attempts 3 --rate 100/1m', 'queue mails --pause'))
     .action(call(showQueue))
 
-  timed('jobs', 'show the jobs of a queue, with their attempts and errors')
-    .argument('<queue>', 'name of the queue', parseName)
-    .addOption(new Option('--state <state>', 'only jobs in this state').choices(jobStates))
-    .addHelpText('after', examples('jobs mails --state failed'))
-    .action(call(listJobs))
-
   timed('job', 'show one job, with its data or result and the whole error of each attempt')
     .argument('<queue>', 'name of the queue', parseName)
     .argument('<id>', 'id of the job', parseName)
     .action(call(showJob))
-
-  timed('retry', 'give a failed job all its attempts again, or end its pause after a failed attempt', 30)
-    .argument('<queue>', 'name of the queue', parseName)
-    .argument('[id]', 'id of the job', parseName)
-    .option('--all', 'all failed jobs of the queue, and all that pause after a failed attempt')
-    .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all'))
-    .action(call(retry))
-
-  timed('cancel', 'cancel a job, or delete one that has ended', 30)
-    .argument('<queue>', 'name of the queue', parseName)
-    .argument('[id]', 'id of the job', parseName)
-    .addOption(
-      new Option(
-        '--state <state>',
-        'all jobs in this state; with done, the kept ids of ended jobs are free again, too',
-      ).choices(jobStates),
-    )
-    .addHelpText('after', examples('cancel mails welcome-7', 'cancel mails --state waiting'))
-    .action(call(cancel))
 }
 
 export function addScheduleCommands({ timed, call }: Builders): void {

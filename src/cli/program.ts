@@ -31,6 +31,7 @@ import { addJobCommands, addLockCommands, addScheduleCommands, examples } from '
 import type { CliEnvironment } from './environment.ts'
 import { cliExitCodes, exitCodeHelp } from './exit-codes.ts'
 import { usageError } from './failure.ts'
+import { addFindingCommands } from './finding-program.ts'
 import {
   parseAfter,
   parseApi,
@@ -203,6 +204,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
   const builders = { command, timed, call }
   program.commandsGroup('Jobs and schedules:')
   addJobCommands(builders, environment)
+  addFindingCommands(builders)
   addScheduleCommands(builders)
 
   program.commandsGroup('Locks:')

@@ -43,6 +43,7 @@ test('the set behaves like a sorted array', () => {
       const later = sorted.filter((value) => value >= start)
       assert.deepEqual([ordered.size, ordered.first, ordered.firstFrom(start)], [sorted.length, sorted[0], later[0]])
       assert.deepEqual([ordered.all(), [...ordered.from(start)]], [sorted, later])
+      assert.deepEqual([...ordered.before(start)], sorted.filter((value) => value < start).reverse())
     }
   })
   fc.assert(property, { numRuns: 40 })

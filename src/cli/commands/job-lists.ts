@@ -1,76 +1,139 @@
-// The commands that find jobs, and repair them.
+// The commands that find jobs, follow them, and repair them.
 
-import type { Client } from '../../client/client.ts'
-import type { JobState } from '../../client/jobs/queue.ts'
+import type { Client, JobCount, JobEvent, JobFilter, JobState } from '../../client/client.ts'
 import { usageError } from '../failure.ts'
-import { given } from '../input.ts'
 import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
+import { filterOf } from './job-filters.ts'
 import { counted, emptyHint, isEmpty, noJob } from './queues.ts'
 import { table } from './table.ts'
 
 const endedStates: readonly JobState[] = ['failed', 'done', 'cancelled']
 
-interface StateOptions extends TimeoutOption {
-  readonly state?: JobState
+interface FilterOptions extends JobFilter, TimeoutOption {}
+
+interface ListOptions extends FilterOptions {
+  readonly order?: 'oldest' | 'newest'
+  readonly limit?: number
+  readonly count?: true
 }
 
-export async function* listJobs(
-  client: Client,
-  name: string,
-  { state, timeout }: StateOptions,
-): AsyncGenerator<Printed> {
+interface AllOptions extends FilterOptions {
+  readonly all?: true
+}
+
+export async function* listJobs(client: Client, name: string, options: ListOptions): AsyncGenerator<Printed> {
+  const { state, order, limit = Number.POSITIVE_INFINITY, timeout: timeoutMs } = options
   const queue = client.queue(name)
-  const hint = isEmpty(await queue.info({ timeoutMs: timeout })) ? `. ${emptyHint}` : ''
-  const none = `The queue ${name} has no ${state === undefined ? '' : `${state} `}jobs${hint}`
-  yield* table(queue.list({ timeoutMs: timeout, ...given({ state }) }), none, {
+  const filter = { ...filterOf(options), timeoutMs }
+  if (options.count) {
+    const count = await queue.count(filter)
+    return yield { json: { count }, text: String(count) }
+  }
+  const hint = isEmpty(await queue.info({ timeoutMs })) ? `. ${emptyHint}` : ''
+  const jobs = `${state === undefined ? '' : `${state} `}jobs${hasMoreThanState(options) ? ' that match' : ''}`
+  const found = queue.list({ ...filter, ...(order && { order }), pageSize: Math.min(limit, 100) })
+  yield* table(firstOf(found, limit), `The queue ${name} has no ${jobs}${hint}`, {
     ID: (job) => job.id,
     STATE: (job) => job.state,
     AT: (job) => job.at,
     ATTEMPTS: (job) => job.attempts,
+    NAME: (job) => job.name,
     GROUP: (job) => job.group,
     DATA: (job) => (job.data === undefined ? null : oneLine(jsonOf(job.data), 40)),
     ERROR: (job) => job.error && oneLine(job.error, 120),
   })
 }
 
-export async function retry(
-  client: Client,
-  name: string,
-  id: string | undefined,
-  { all = false, timeout }: TimeoutOption & { readonly all?: boolean },
-): Promise<Printed> {
-  if (all === (id !== undefined)) throw usageError('Give either the id of a job or --all')
+export async function retry(client: Client, name: string, id: string | undefined, options: AllOptions) {
+  requireOneChoice(id, options, '--all')
   const queue = client.queue(name)
-  const call = { timeoutMs: timeout }
-  const answer = id === undefined ? await queue.retryAll(call) : await queue.retry(id, call)
+  const call = { timeoutMs: options.timeout }
+  const answer = await (id === undefined ? queue.retryAll({ ...filterOf(options), ...call }) : queue.retry(id, call))
   const hint = answer.count === 0 ? '. `raft-sidecar queues` shows which queues have failed or delayed jobs' : ''
-  return { json: answer, text: `${counted(answer.count, 'job')} of ${name} will be tried again${hint}` }
+  const text = `${counted(answer.count, 'job')} of ${name} will be tried again`
+  return { json: answer, text: text + (skippedOf(answer, 'changed meanwhile, or unique key in use') || hint) }
 }
 
-export async function cancel(
-  client: Client,
-  name: string,
-  id: string | undefined,
-  { state, timeout }: StateOptions,
-): Promise<Printed> {
+export async function runNow(client: Client, name: string, id: string | undefined, options: AllOptions) {
+  requireOneChoice(id, options, '--all')
   const queue = client.queue(name)
-  const call = { timeoutMs: timeout }
+  const call = { timeoutMs: options.timeout }
+  const answer = await (id === undefined
+    ? queue.runAllNow({ ...filterOf(options), state: 'delayed', ...call })
+    : queue.update(id, { delay: '0s' }, call).then(() => ({ count: 1 })))
+  return { json: answer, text: `Made ${counted(answer.count, 'job')} of ${name} due now${skippedOf(answer)}` }
+}
+
+export async function cancel(client: Client, name: string, id: string | undefined, options: FilterOptions) {
+  requireOneChoice(id, options, '--state')
+  const { state } = options
+  const queue = client.queue(name)
+  const call = { timeoutMs: options.timeout }
   const verbFor = (was: JobState) => (endedStates.includes(was) ? 'Deleted' : 'Cancelled')
-  if (id === undefined && state !== undefined) {
-    const keptIds = state === 'done' ? ((await queue.info(call)).keptIds ?? 0) : 0
-    const answer = await queue.removeAll(state, call)
-    const jobs = counted(answer.count, `${state} job`)
-    // The count includes the ids that have outlasted their jobs.
-    const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
-    const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
-    return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}` }
+  if (id !== undefined) {
+    const job = await queue.get(id, call)
+    if (job === null) throw noJob(name, id)
+    const answer = await queue.remove(id, call)
+    return { json: answer, text: `${verbFor(job.state)} the ${job.state} job ${oneLine(id)} of ${name}` }
   }
-  if (id === undefined || state !== undefined) throw usageError('Give either the id of a job or --state')
-  const job = await queue.get(id, call)
-  if (job === null) throw noJob(name, id)
-  const answer = await queue.remove(id, call)
-  return { json: answer, text: `${verbFor(job.state)} the ${job.state} job ${oneLine(id)} of ${name}` }
+  const filter = { ...filterOf(options), ...call }
+  if (state === undefined) {
+    const answer = await queue.cancelAll(filter)
+    return { json: answer, text: `Cancelled ${counted(answer.count, 'job')} of ${name}${skippedOf(answer)}` }
+  }
+  const keptIds = state === 'done' && !hasMoreThanState(options) ? ((await queue.info(call)).keptIds ?? 0) : 0
+  const answer = await queue.removeAll(filter)
+  const jobs = counted(answer.count, `${state} job`)
+  // The count includes the ids that have outlasted their jobs.
+  const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
+  const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
+  return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}${skippedOf(answer)}` }
+}
+
+/** The events of one job end with the job. */
+export async function* follow(client: Client, name: string, id: string | undefined): AsyncGenerator<Printed> {
+  for await (const event of client.queue(name).events(id === undefined ? {} : { job: id })) {
+    if (event.type === 'missing') throw noJob(name, event.data.id)
+    yield { json: event, text: eventLine(name, event) }
+    const kind = event.type === 'state' ? event.data.state : event.type
+    if (id !== undefined && [...endedStates, 'deleted'].includes(kind)) return
+  }
+}
+
+function eventLine(queue: string, event: Exclude<JobEvent, { type: 'missing' }>): string {
+  if (event.type === 'synced') return `Following ${queue}`
+  if (event.type === 'reset') return 'Some events may be missing here'
+  const { type, data } = event
+  const kind = type === 'state' ? data.state : type
+  const value = kind === 'done' ? data.result : type === 'progress' || type === 'state' ? data.progress : undefined
+  const detail =
+    kind === 'failed' || kind === 'attempt-failed' ? data.error : value === undefined ? null : jsonOf(value)
+  const cells = [kind.padEnd('attempt-failed'.length), data.id, data.name, detail]
+  return cells.flatMap((cell) => (cell === null ? [] : oneLine(cell, 200))).join('  ')
+}
+
+/** `flag` is the command's way to name many jobs without another filter. */
+function requireOneChoice(id: string | undefined, options: AllOptions, flag: string): void {
+  const meansMany = options.all === true || Object.keys(filterOf(options)).length > 0
+  if (meansMany === (id !== undefined))
+    throw usageError(`Give either the id of a job or ${flag}, or filters such as --group and --search`)
+}
+
+function hasMoreThanState(filter: JobFilter): boolean {
+  return Object.keys(filterOf(filter)).some((name) => name !== 'state')
+}
+
+function skippedOf({ skipped }: JobCount, cause = 'changed meanwhile'): string {
+  return skipped === undefined ? '' : `. Left alone: ${counted(skipped, 'job')} (${cause})`
+}
+
+async function* firstOf<Item>(items: AsyncIterable<Item>, count: number): AsyncGenerator<Item, void, undefined> {
+  let left = count
+  for await (const item of items) {
+    yield item
+    if (--left === 0) return
+  }
 }

@@ -1,0 +1,28 @@
+// The options that say which jobs a command means.
+
+import { type Command, Option } from 'commander'
+import type { JobFilter } from '../../client/client.ts'
+import { given, parseDurationMs, parseName } from '../input.ts'
+
+export function withFilters(command: Command): Command {
+  const option = (flags: string, help: string, parse = parseName) => new Option(flags, help).argParser(parse)
+  return command
+    .addOption(option('--name <name>', 'only jobs with this name'))
+    .addOption(option('--group <name>', 'only jobs of this group'))
+    .addOption(option('--unique <key>', 'only jobs with this unique key'))
+    .addOption(option('--search <text>', 'only jobs with this text in their data, result or error'))
+    .addOption(option('--from <time>', 'only jobs that got their state, or are due, at this time or later', parseTime))
+    .addOption(
+      option('--to <time>', 'or before this time; such as 2027-01-31T03:00Z, or 2h for two hours ago', parseTime),
+    )
+}
+
+export function filterOf({ state, name, group, unique, search, from, to }: JobFilter): JobFilter {
+  return given({ state, name, group, unique, search, from, to })
+}
+
+/** A duration is that long ago. The sidecar checks a time. */
+function parseTime(text: string): string {
+  if (!/^[\d.]+ ?(ms|s|m|h|d)/.test(parseName(text))) return text
+  return new Date(Date.now() - parseDurationMs(text)).toISOString()
+}

@@ -1,0 +1,62 @@
+// The options and the help of the commands that find jobs, follow them, and repair them.
+
+import { Option } from 'commander'
+import { withFilters } from './commands/job-filters.ts'
+import { cancel, follow, listJobs, retry, runNow } from './commands/job-lists.ts'
+import { jobStates } from './commands/queues.ts'
+import { type Builders, examples } from './coordination-program.ts'
+import { parseCount, parseName } from './input.ts'
+
+export function addFindingCommands({ command, timed, call }: Builders): void {
+  /** A command for one job, or for all that match. */
+  const repairing = (name: string, description: string) =>
+    withFilters(timed(name, description, 30))
+      .argument('<queue>', 'name of the queue', parseName)
+      .argument('[id]', 'id of the job', parseName)
+
+  withFilters(timed('jobs', 'show, search or count the jobs of a queue', 30))
+    .argument('<queue>', 'name of the queue', parseName)
+    .addOption(new Option('--state <state>', 'only jobs in this state').choices(jobStates))
+    .addOption(new Option('--order <order>', 'by time, and not state by state').choices(['oldest', 'newest']))
+    .option('--limit <count>', 'at most this many jobs', parseCount)
+    .addOption(new Option('--count', 'print only their number').conflicts(['order', 'limit']))
+    .addHelpText(
+      'after',
+      examples(
+        'jobs mails --state failed --from 2h',
+        'jobs mails --search user@example.com --order newest --limit 10',
+        'jobs mails --group customer-7 --count',
+      ),
+    )
+    .action(call(listJobs))
+
+  repairing('retry', 'give failed jobs all their attempts again, or end their pause after a failed attempt')
+    .option('--all', 'all failed jobs of the queue, and all that pause after a failed attempt')
+    .addOption(new Option('--state <state>', 'only jobs in this state').choices(['failed', 'delayed']))
+    .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all', 'retry mails --search ETIMEDOUT'))
+    .action(call(retry))
+
+  repairing('run-now', 'make delayed jobs due now')
+    .option('--all', 'all delayed jobs of the queue')
+    .addHelpText('after', examples('run-now mails welcome-7', 'run-now mails --group customer-7'))
+    .action(call(runNow))
+
+  repairing('cancel', 'cancel jobs, or delete those that have ended')
+    .addOption(
+      new Option(
+        '--state <state>',
+        'jobs in this state; without it, filters leave ended jobs alone; with only done, the kept ids of ended jobs are free again, too',
+      ).choices(jobStates),
+    )
+    .addHelpText(
+      'after',
+      examples('cancel mails welcome-7', 'cancel mails --state waiting', 'cancel mails --group customer-7'),
+    )
+    .action(call(cancel))
+
+  command('follow', 'print the events of a queue until you interrupt it, or those of one job until it has ended')
+    .argument('<queue>', 'name of the queue', parseName)
+    .argument('[id]', 'id of the job', parseName)
+    .addHelpText('after', examples('follow mails', 'follow videos upload-7'))
+    .action(call(follow, true))
+}

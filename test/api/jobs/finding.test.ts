@@ -1,0 +1,167 @@
+// Lists with filters, and changes of all jobs that match.
+
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { StreamSlots } from '../../../src/api/http/stream-slots.ts'
+import { filterOf } from '../../../src/api/jobs/job-filter.ts'
+import { JobSearches } from '../../../src/api/jobs/job-searches.ts'
+import { since } from '../../../src/cluster-version.ts'
+import { newStore } from '../../store/store-kit.ts'
+import { linesType, startStoreApi, startTime } from '../store-api.ts'
+
+async function start(t: TestContext, setup = {}) {
+  const api = await startStoreApi(t, setup)
+  const { ok, kit } = api
+  const jobs = () => kit.node.store.queues.get('q')?.jobs
+  const change = (...changes: readonly object[]) =>
+    ok('POST /v1/transactions/batch', changes.map((one) => JSON.stringify({ then: [one] })).join('\n'), linesType)
+  const add = (...all: readonly object[]) => change(...all.map((job) => ({ addJob: 'q', data: null, ...job })))
+
+  /** Starts all waiting jobs, and ends each with the fields that `outcomeOf` gives. */
+  async function finishAll(outcomeOf: (id: string) => object): Promise<void> {
+    const worker = await api.open()
+    await ok(`POST /v1/jobs/q/work?slots=5000&session=${worker.id}`)
+    await api.pass(100)
+    await ok(`POST /v1/jobs/q/work?slots=0&session=${worker.id}`)
+    const running = jobs()?.byState.running.all() ?? []
+    await change(...running.map(({ id, runs }) => ({ finishJob: id, token: runs.token, ...outcomeOf(id) })))
+  }
+
+  /** Reads all pages. */
+  async function ids(query: string): Promise<string> {
+    let found = ''
+    for (let after = ''; ; ) {
+      const page = await ok(`GET /v1/jobs/q?limit=2&count=true&${query}${after}`)
+      found += page.jobs.map(({ id }: { id: string }) => id).join('')
+      if (!page.more) return `${found} ${page.count}`
+      after = `&after=${page.next}`
+    }
+  }
+  return { ...api, jobs, change, add, finishAll, ids }
+}
+
+function numbered(count: number, fields: (at: number) => object = () => ({})) {
+  return Array.from({ length: count }, (_, at) => ({ id: `j${at}`, ...fields(at) }))
+}
+
+test('a list takes each filter and each order, over pages and with a count', async (t) => {
+  const { add, finishAll, pass, ids } = await start(t)
+  await add({ id: 'a', name: 'x', data: 'Müller' }, { id: 'b', group: 'g' }, { id: 'c', unique: 'u' })
+  await finishAll((id) => (id === 'b' ? { error: 'No MÜLLER', retryIn: 'never' } : { result: id === 'c' && 'müller' }))
+  await pass(1000)
+  await add({ id: 'd', name: 'x', group: 'g' }, { id: 'e', delay: '1h', data: 'Müller' }, { id: 'f' })
+  const later = new Date(Date.parse(startTime) + 1100).toISOString()
+  for (const [query, expected] of Object.entries({
+    '': 'dfebac 6',
+    'order=oldest': 'abcdfe 6',
+    'order=newest': 'efdcba 6',
+    'state=done&order=newest': 'ca 2',
+    'name=x': 'da 2',
+    'name=x&group=g': 'd 1',
+    'unique=u': 'c 1',
+    'search=mueller': 'ebac 4',
+    'search=mueller&order=newest': 'ecba 4',
+    'search=null': 'dfbc 4',
+    [`from=${later}`]: 'dfe 3',
+    [`from=${later}&order=newest`]: 'efd 3',
+    [`to=${later}`]: 'bac 3',
+    [`to=${later}&order=newest`]: 'cba 3',
+    'group=other': ' 0',
+  }))
+    assert.equal(await ids(query), expected, query)
+})
+
+test('a change without a filter, or with an empty or impossible one, is refused', async (t) => {
+  const { add, refuses, ids } = await start(t)
+  await add({ id: 'a', delay: '1h' })
+  for (const route of ['POST /v1/jobs/q/cancel', 'POST /v1/jobs/q/run', 'DELETE /v1/jobs/q']) {
+    await refuses(/^400 .*Say which jobs/, `${route}?timeout=1s`)
+    for (const query of ['group=', 'search=+', 'name=', 'from=', 'to=today', 'grup=g', 'limit=1'])
+      await refuses(/^400 invalid-parameter/, `${route}?state=delayed&${query}`)
+    await refuses(/^400 .*takes no body/, `${route}?state=delayed`, { group: 'g' })
+  }
+  await refuses(/takes delayed or failed/, 'POST /v1/jobs/q/retry?state=done')
+  await refuses(/swap them/, 'GET /v1/jobs/q?from=2027-01-02T00:00Z&to=2027-01-01T00:00Z')
+  assert.equal(await ids('state=delayed'), 'a 1')
+})
+
+test('each change reaches only the jobs that match and that it concerns', async (t) => {
+  const { add, finishAll, ok, ids } = await start(t)
+  await add(...['a', 'b', 'c', 'd'].map((id) => ({ id, name: id === 'd' ? 'y' : 'x' })))
+  await finishAll((id) => (id === 'c' ? { result: 1 } : { error: 'no', retryIn: id === 'b' ? '1h' : 'never' }))
+  await add({ id: 'e', name: 'x', delay: '1h' }, { id: 'f', name: 'y', delay: '1h' })
+  assert.deepEqual([await ok('POST /v1/jobs/q/retry?name=x'), await ids('state=waiting')], [{ count: 2 }, 'ba 2'])
+  assert.deepEqual([await ok('POST /v1/jobs/q/run?name=x'), await ids('state=delayed')], [{ count: 1 }, 'f 1'])
+  assert.deepEqual([await ok('POST /v1/jobs/q/cancel?name=x'), await ids('state=done')], [{ count: 3 }, 'c 1'])
+  assert.deepEqual([await ok('DELETE /v1/jobs/q?name=y'), await ids('name=y&state=cancelled')], [{ count: 2 }, 'f 1'])
+  assert.deepEqual([await ok('DELETE /v1/jobs/q?name=x'), await ids('')], [{ count: 4 }, 'f 1'])
+})
+
+test('a job that changes between the search and the entry is left alone', async (t) => {
+  const { add, change, ok, kit, ids } = await start(t)
+  await add({ id: 'a', data: 'old' }, { id: 'b', data: 'old' })
+  const proposeBatch = kit.node.proposeBatch.bind(kit.node)
+  const mocked = t.mock.method(kit.node, 'proposeBatch', async (...given: Parameters<typeof proposeBatch>) => {
+    mocked.mock.restore()
+    await change({ updateJob: 'a', queue: 'q', data: 'new' })
+    return await proposeBatch(...given)
+  })
+  assert.deepEqual(await ok('POST /v1/jobs/q/cancel?search=old'), { count: 1, skipped: 1 })
+  assert.equal(await ids('state=waiting'), 'a 1')
+})
+
+test('a retry of all reaches the jobs after a whole entry of jobs whose unique key is in use', async (t) => {
+  const { add, finishAll, ok, jobs } = await start(t)
+  await add(...numbered(1300, (at) => (at < 1100 ? { unique: `u${at}` } : {})))
+  await finishAll(() => ({ error: 'no', retryIn: 'never' }))
+  await add(...numbered(1100, (at) => ({ id: `k${at}`, unique: `u${at}` })))
+  assert.equal(jobs()?.byState.failed.size, 1300)
+  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 200, skipped: 1100 })
+})
+
+test('before the upgrade, searches and changes without a filter work, and the others say why not', async (t) => {
+  const { add, finishAll, ok, refuses, ids } = await start(t, { version: since.jobRecords - 1 })
+  await add({ id: 'a', data: 'x' })
+  await finishAll(() => ({ error: 'no', retryIn: 'never' }))
+  assert.equal(await ids('search=x'), 'a 1')
+  await refuses(/^503 upgrade-pending/, 'POST /v1/jobs/q/retry?search=other')
+  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 1 })
+  assert.deepEqual(await ok('DELETE /v1/jobs/q?state=waiting'), { count: 1 })
+})
+
+const never = new AbortController().signal
+const everything = { queue: 'q', filter: filterOf({}), after: null, isLong: true, signal: never }
+
+for (const order of ['by-state', 'oldest', 'newest'] as const) {
+  test(`a search in the order ${order} meets each job once, while jobs change and the store is replaced`, async (t) => {
+    const { add, change, finishAll, kit, pass } = await start(t)
+    const added = numbered(1500, (at) => (at % 3 === 0 ? { delay: '1h' } : {}))
+    await add(...added)
+    const node = { store: kit.node.store }
+    const found: string[] = []
+    for await (const { id } of new JobSearches(node, new StreamSlots(1), never).find({ ...everything, order })) {
+      found.push(id)
+      if (found.length === 300) await finishAll(() => ({ result: 1 }))
+      if (found.length === 600) await pass(1000).then(() => add({ id: 'new' }))
+      if (found.length === 700) await change(...added.map((job) => ({ deleteJob: job.id, queue: 'q' })))
+      if (found.length === 1000) node.store = newStore()
+    }
+    assert.deepEqual(found.sort(), added.map(({ id }) => id).sort())
+  })
+}
+
+test('searches pause inside a large job, stop when their clients leave, and pass their places on', async (t) => {
+  const { add, kit } = await start(t)
+  await add({ id: 'a', data: `${'x'.repeat(60_000)} end` })
+  let nowMs = 0
+  t.mock.method(performance, 'now', () => nowMs++)
+  const searches = new JobSearches(kit.node, new StreamSlots(20), never)
+  const search = { ...everything, order: 'oldest', filter: filterOf({ search: 'end' }) } as const
+  const left = new AbortController()
+  const leaving = Array.from({ length: 19 }, () => searches.find({ ...search, signal: left.signal }).next())
+  const staying = searches.find(search).next()
+  await assert.rejects(searches.find(search).next(), { code: 'too-many-streams' })
+  setImmediate(() => left.abort())
+  await Promise.all(leaving.map((next) => assert.rejects(next, /closed its connection/)))
+  assert.equal((await staying).value?.id, 'a')
+})
