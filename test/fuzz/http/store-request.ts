@@ -34,7 +34,15 @@ function examples(random: Random, session: string): readonly Example[] {
     '9999-12-31T23:59:59.999Z',
     '2027-02-30T24:00Z',
   ])
-  const state = random.pick(['waiting', 'delayed', 'running', 'failed', 'cancelled'])
+  const state = random.pick(['waiting', 'delayed', 'running', 'failed', 'cancelled', 'blocked'])
+  const some = (fields: object) => Object.fromEntries(Object.entries(fields).filter(() => random.chance(0.25)))
+  const token = random.integer(100)
+  const meta = { [random.pick([id, 'step:a', '__proto__'])]: random.pick([null, { result: id }]) }
+  const patch = some({ meta, deleteMeta: [random.pick(['progress', id])] })
+  const own = some({ name: id, unique: id, attempts: 2, minBackoff: duration, maxRun: duration, keep: duration })
+  const debounce = 'unique' in own ? some({ replace: true, maxDelay: duration }) : {}
+  const parent = { job: id, queue, token, step: id, position: random.pick([0, 1, 99_999]) }
+  const filter = some({ name: id, group: id, unique: id, from: at, to: at, search: id })
   const cron = Array.from({ length: 5 + random.integer(3) }, () =>
     random.chance(0.6) ? '*' : random.pick(['0', '2', '31', 'L', '5#5', '15W', '?', '*/0', '5-1']),
   ).join(' ')
@@ -44,21 +52,35 @@ function examples(random: Random, session: string): readonly Example[] {
     { cron, timezone: random.pick(['UTC', 'Pacific/Apia', '+01:00']) },
   ])
   const finish = {
-    token: random.integer(100),
+    token,
     queue,
-    ...random.pick<object>([{ result: id }, { error: id, retryIn: duration }, { release: true }]),
+    ...patch,
+    ...random.pick<object>([
+      { result: id },
+      { error: id, retryIn: duration },
+      { release: true },
+      { snooze: duration, ...some({ leaveGroup: true }) },
+      { waitForChildren: true },
+      { error: id, failedStep: id },
+    ]),
   }
   const transaction = {
     if: [
       { key: id, modifiedIndex: 0 },
       { lock: id, fencingToken: 1 },
+      { job: id, queue, ...some({ token, state, version: id, lacksMeta: id }) },
     ].filter(() => random.chance(0.2)),
     then: [
       { set: id, value: [1], ttl: duration, session },
       { delete: 'a' },
       { extend: 'b', ttl: duration },
-      { addJob: queue, data: id, at, priority: 1 },
-      { finishJob: id, ...finish },
+      { addJob: queue, data: id, at, priority: 1, ...own, ...debounce, ...some({ meta, parent }) },
+      random.pick<object>([
+        { finishJob: id, ...finish },
+        { updateJob: id, queue, ...patch, ...some({ data: id, priority: -1, delay: duration, retry: true }) },
+        { cancelJob: id, queue },
+        { deleteJob: id, queue },
+      ]),
     ].filter(() => random.chance(0.4)),
   }
   return [
@@ -74,10 +96,14 @@ function examples(random: Random, session: string): readonly Example[] {
       { id, delay: duration, ...(random.chance(0.2) && { wait: 'finished', timeout: '100ms' }) },
       1,
     ],
-    [`POST /v1/jobs/${queue}`, { group: id }, [1, 2]],
+    [`POST /v1/jobs/${queue}`, { group: id, ...own, ...debounce }, [1, 2]],
     [`POST /v1/jobs/${queue}/work`, { session, slots: random.pick(['0', '2', '10000']) }],
     ['POST /v1/jobs/finish', {}, [{ id, ...finish }]],
-    [`${random.pick(['GET', 'DELETE'])} /v1/jobs/${queue}`, { state }],
+    [`${random.pick(['GET', 'DELETE'])} /v1/jobs/${queue}`, { state, ...filter }],
+    [`GET /v1/jobs/${queue}`, { state, ...filter, ...some({ order: 'newest', count: 'true', after: id }) }],
+    [`POST /v1/jobs/${queue}/${random.pick(['retry', 'cancel', 'run'])}`, filter],
+    [`GET /v1/jobs/${queue}/${name}/children`, some({ step: id, limit: '1', after: id })],
+    [`${random.pick(['GET', 'DELETE'])} /v1/queues/${queue}`],
     [`${random.pick(['GET', 'DELETE'])} /v1/jobs/${queue}/${name}`],
     [`POST /v1/jobs/${queue}/${random.pick(['', `${name}/`])}retry`],
     [
@@ -86,9 +112,21 @@ function examples(random: Random, session: string): readonly Example[] {
       { attempts: 2, maxFailed: 5, maxRun: duration, minBackoff: duration, rate: `9/${duration}` },
     ],
     [
+      `PUT /v1/queues/${queue}`,
+      {},
+      some({
+        keepData: 0,
+        fair: true,
+        groupConcurrency: 2,
+        groupRate: `1/${duration}`,
+        maxWaiting: 3,
+        maxBytes: '2KiB',
+      }),
+    ],
+    [
       `PUT /v1/schedules/${queue}`,
       {},
-      { ...timing, ...random.pick<object>([{ command: id }, { job: { queue, data: 1, group: id } }]) },
+      { ...timing, ...random.pick<object>([{ command: id }, { job: { queue, data: 1, group: id, ...own } }]) },
     ],
   ]
 }

@@ -6,6 +6,7 @@
 import type { PlantedBug } from './bug.ts'
 import { deliveryBugs } from './delivery.ts'
 import { foundingBugs } from './founding.ts'
+import { jobBugs } from './jobs.ts'
 import { nodeApplyingBugs } from './node/applying.ts'
 import { nodeDiskBugs } from './node/disk.ts'
 import { nodeLoopBugs } from './node/loop.ts'
@@ -36,4 +37,5 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...raftBugs,
   ...storageBugs,
   ...storeBugs,
+  ...jobBugs,
 ]

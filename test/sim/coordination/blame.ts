@@ -1,8 +1,9 @@
 // Checks who pays. The model knows the rules of the store, and this knows what they are for: a job whose handler always
-// succeeds spends an attempt only when its worker is lost or out of reach, and handlers of one group take turns.
+// succeeds spends an attempt only when its worker is lost or out of reach, and handlers of one group or unique key
+// take turns.
 
+import type { Run } from '../model/jobs/job.ts'
 import type { Model } from '../model/model.ts'
-import type { Run } from '../model/queue.ts'
 import type { Owner, World } from '../world/world.ts'
 
 /** What the handler of a job does: it always succeeds, it always ends its process, or it sometimes fails. */
@@ -92,10 +93,7 @@ export class Blame {
   handlerStarts(queue: string, run: Run, owner: Owner): () => void {
     for (const other of this.#handlers) {
       if (!other.owner.isAlive) this.#handlers.delete(other)
-      else if (
-        other.queue === queue &&
-        (other.run.id === run.id || (run.group !== null && other.run.group === run.group))
-      )
+      else if (other.queue === queue)
         this.#checkOverlap(other.run.token < run.token ? other.run : run, other.run.token < run.token ? run : other.run)
     }
     const handler = { queue, run, owner }
@@ -104,6 +102,9 @@ export class Blame {
   }
 
   #checkOverlap(earlier: Run, later: Run): void {
+    const sharesKey = later.unique !== undefined && earlier.unique === later.unique
+    const sharesGroup = later.isAlone && later.group !== null && earlier.group === later.group
+    if (!sharesKey && !sharesGroup && earlier.id !== later.id) return
     // The handlers of a session that has ended count as stopped.
     if (!earlier.isFair || !this.#model().sessions.has(earlier.session)) return
     const endIndex = earlier.end?.index ?? Number.POSITIVE_INFINITY
@@ -113,6 +114,9 @@ export class Blame {
     )
     if (this.#world.trueMs - endedMs >= placeMs) return
     const message = `${JSON.stringify(later)} runs beside ${JSON.stringify(earlier)}, which ended after ${endedMs}`
-    this.#world.violated('handlers of one group take turns', message)
+    this.#world.violated(
+      sharesKey ? 'handlers of one unique key take turns' : 'handlers of one group take turns',
+      message,
+    )
   }
 }

@@ -4,12 +4,14 @@
 import { since } from '../../../src/cluster-version.ts'
 import type { CoordinationCommand } from '../../../src/store/coordination-command.ts'
 import type { Member } from '../member.ts'
+import { exceededLimit } from '../model/jobs/adding.ts'
 import { type Profile, sessionFaultKinds } from '../profile.ts'
 import { epochMs } from '../world/clock.ts'
 import type { Network } from '../world/network.ts'
 import { Applications } from './applications.ts'
 import { Beliefs } from './beliefs.ts'
 import { SessionFaults } from './faults.ts'
+import { JobProducer } from './job-producer.ts'
 import { Producer } from './producer.ts'
 import { lockNames, queueNames, type Stage, storeCommand } from './stage.ts'
 
@@ -17,6 +19,8 @@ import { lockNames, queueNames, type Stage, storeCommand } from './stage.ts'
 const boundMs = 60_000
 /** A queue with a rate starts one job per second. */
 const perJobMs = 2000
+/** A job with steps has up to four attempts, three children and two pauses. */
+const perFlowMs = 20_000
 
 export class Coordination {
   readonly beliefs: Beliefs
@@ -36,6 +40,7 @@ export class Coordination {
   start({ faults }: Profile): void {
     void this.#applications.supervise()
     void this.#producer.run()
+    void new JobProducer(this.#stage).run()
     for (const kind of sessionFaultKinds) if (faults.has(kind)) void this.faults.inject(kind)
     const { world } = this.#stage
     if (faults.has('mixed-versions'))
@@ -72,12 +77,15 @@ export class Coordination {
       return wanted.map((lock) => model.locks.holderOf(lock) ?? lock)
     })
     this.#await('every due time runs', boundMs, () => {
+      const hasRoom = (queue: string) =>
+        model.hasRoom(1) && exceededLimit(model.queue(queue), { jobs: 1, bytes: 1 }) === null
       for (const { name, nextMs, job } of model.schedules.all.values())
-        if (nextMs > timestampMs || (job !== null && !model.hasRoom(1))) send({ op: 'unschedule', name })
+        if (nextMs > timestampMs || (job !== null && !hasRoom(job.queue))) send({ op: 'unschedule', name })
       return [...model.schedules.all.values()]
     })
     const openJobs = () => queueNames.flatMap((queue) => model.queue(queue).open)
-    this.#await('every job runs', boundMs + perJobMs * openJobs().length, () => {
+    const workMs = openJobs().reduce((sum, { json }) => sum + (json.startsWith('"flow') ? perFlowMs : perJobMs), 0)
+    this.#await('every job runs', boundMs + workMs, () => {
       for (const queue of queueNames)
         if (model.queue(queue).settings.paused) send({ op: 'configure', queue, settings: { paused: false } })
       const spare = this.#spareJob()
@@ -93,9 +101,9 @@ export class Coordination {
    */
   #spareJob(): { readonly queue: string; readonly id: string } | undefined {
     const { model } = this.#stage
-    const jobs = queueNames.flatMap((queue) => [...model.queue(queue).jobs.values()].map((job) => ({ ...job, queue })))
+    const jobs = queueNames.flatMap((queue) => [...model.queue(queue).jobs.values()])
     if (model.hasReserve || jobs.every(({ run }) => (run?.refusedMs ?? null) === null)) return undefined
-    const [spare] = ['failed', 'done', 'cancelled', 'queued', 'running'].flatMap((wanted) =>
+    const [spare] = ['failed', 'done', 'cancelled', 'queued', 'blocked', 'running'].flatMap((wanted) =>
       jobs.filter(({ state }) => state === wanted),
     )
     return spare && { queue: spare.queue, id: spare.id }

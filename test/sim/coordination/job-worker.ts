@@ -3,13 +3,13 @@
 // so the store must refuse its old tokens.
 
 import type { SessionEvent } from '../../../src/node/contract.ts'
-import type { FinishJob, TransactionChange } from '../../../src/store/coordination-command.ts'
+import type { Transaction, TransactionChange } from '../../../src/store/coordination-command.ts'
 import { kindOf } from './blame.ts'
+import { Flow, type Outcome } from './flow.ts'
 import type { Session } from './session.ts'
-import { isRefused, queueNames } from './stage.ts'
+import { type Answer, isRefused, queueNames } from './stage.ts'
 
 type Event<Type> = Extract<SessionEvent, { readonly type: Type }>
-type Outcome = Pick<FinishJob, 'outcome' | 'json' | 'error' | 'stack' | 'retryInMs'>
 
 /** A finish with this text still fits into the smallest limit of pending bytes. */
 const longText = 'ü'.repeat(700)
@@ -46,22 +46,30 @@ export class JobWorker {
     this.#seen.add(name)
     const kind = stage.isHealed ? 'sound' : kindOf(dataJson)
     const stopped = stage.blame.handlerStarts(queue, run, owner)
-    await session.sleep(stage.isHealed ? 10 : random.pick(kind === 'crash' ? [100] : [10, 10, 500, 3000, 12_000]))
+    const isFlow = dataJson.startsWith('"flow')
+    const early = isFlow ? await new Flow(session, attempt, run, (step) => this.#deliver(step)).run() : null
+    const workMs =
+      kind === 'crash' ? [100] : isFlow || attempt.details.parent ? [10, 10, 500] : [10, 10, 500, 3000, 12_000]
+    await session.sleep(stage.isHealed ? 10 : random.pick(workMs))
     stopped()
     if (kind === 'crash') return owner.die()
     const finish = { op: 'finish', queue, id, token } as const
     if (this.#cancelled.has(name) && random.chance(0.7))
-      return void (await this.#send([{ ...finish, outcome: 'released' }]))
-    const outcome = kind === 'sound' || random.chance(0.5) ? this.#success() : this.#failure()
-    await this.#deliver([{ ...finish, ...outcome }, ...(outcome.outcome === 'done' ? this.#followUp() : [])])
+      return void (await this.#send({ changes: [{ ...finish, outcome: 'released' }] }))
+    const outcome = early ?? (kind === 'sound' || random.chance(0.5) ? this.#success() : this.#failure())
+    const changes = [{ ...finish, ...outcome }, ...(outcome.outcome === 'done' ? this.#followUp(attempt) : [])]
+    await this.#deliver({ changes: random.chance(0.5) ? changes : changes.toReversed() })
   }
 
-  async #deliver(changes: readonly TransactionChange[]): Promise<void> {
+  async #deliver(transaction: Transaction): Promise<Answer> {
     const session = this.#session
-    const ordered = session.process.random.chance(0.5) ? changes : changes.toReversed()
-    for (let pauseMs = 250; isRefused(await this.#send(ordered), 'store-full'); pauseMs = Math.min(2 * pauseMs, 2000))
+    let answer = await this.#send(transaction)
+    for (let pauseMs = 250; isRefused(answer, 'store-full'); pauseMs = Math.min(2 * pauseMs, 2000)) {
       await session.sleep(pauseMs)
-    if (session.process.random.chance(0.15)) await this.#send(ordered)
+      answer = await this.#send(transaction)
+    }
+    if (session.process.random.chance(0.15)) await this.#send(transaction)
+    return answer
   }
 
   #success(): Outcome {
@@ -81,7 +89,7 @@ export class JobWorker {
   }
 
   /** On a small store, most successes bring a long follow-up job, so that they use up the reserve. */
-  #followUp(): readonly TransactionChange[] {
+  #followUp({ queue, details: { unique } }: Event<'job'>): readonly TransactionChange[] {
     const { stage, process } = this.#session
     const share = stage.model.maxBytes < smallStoreBytes ? 0.8 : 0.2
     if (stage.isHealed || !process.random.chance(share)) return []
@@ -89,12 +97,13 @@ export class JobWorker {
     const json = `"${name}${process.random.chance(share) ? longText : ''}"`
     return [
       { op: 'set', key: 'last-result', json: `"${name}"` },
-      { op: 'add', queue: process.random.pick(queueNames), json },
+      // A job with a unique key plans itself again.
+      { op: 'add', queue: unique === undefined ? process.random.pick(queueNames) : queue, json, unique },
     ]
   }
 
-  #send(changes: readonly TransactionChange[]) {
-    return this.#session.insist({ op: 'transactions', list: [{ changes }] }, () => true)
+  #send(transaction: Transaction) {
+    return this.#session.insist({ op: 'transactions', list: [transaction] }, () => true)
   }
 
   async #offerSlots(queue: string): Promise<void> {

@@ -178,7 +178,9 @@ export class Producer {
 
   #schedule(name: string, queue: string): CoordinationCommand {
     const random = this.#random
-    const job = random.chance(0.4) ? { queue } : null
+    const job = random.chance(0.4)
+      ? { queue, ...(this.#stage.model.isFair && random.pick([{}, { name, unique: 'k' }])) }
+      : null
     const timing = random.pick<Timing>([
       { kind: 'every', everyMs: job === null ? 700 : 4000 },
       { kind: 'every', everyMs: 4000 },

@@ -14,6 +14,7 @@ import { Blame } from './blame.ts'
 
 export const lockNames = ['report', 'import']
 export const queueNames = ['mails', 'chores']
+export const groupNames = ['a', 'ß', 'c']
 export const requestTimeoutMs = 3000
 
 /** Null: the node is down, or has died before its answer. */

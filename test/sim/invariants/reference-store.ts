@@ -8,6 +8,7 @@ import { crc32 } from 'node:zlib'
 import { since } from '../../../src/cluster-version.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import type { CoordinationCommand, Transaction } from '../../../src/store/coordination-command.ts'
+import { jobVersion } from '../../../src/store/jobs/job.ts'
 import { copyRows, encodeRows } from '../../../src/store/snapshot-rows.ts'
 import { Store, type StoreResult } from '../../../src/store/store.ts'
 import { Tables } from '../../../src/store/tables.ts'
@@ -41,7 +42,7 @@ interface Fields {
 
 const dayMs = 24 * 60 * 60 * 1000
 const minuteMs = 60 * 1000
-const fairBlameOps = ['silence', 'disk-full', 'end-pauses', 'free-ids']
+const fairBlameOps = ['silence', 'disk-full', 'end-pauses', 'free-ids', 'delete-queue']
 
 /** Identifies a command. The simulated nodes use the same digest. */
 export function digestOf(kind: string, payload: Uint8Array): string {
@@ -72,7 +73,7 @@ export class ReferenceStore {
       violated: (invariant, message) => findings.violated(invariant, `entry ${this.model.now.index}: ${message}`),
       reached: (situation) => findings.reached(situation),
     }
-    this.model = new Model(this.#findings)
+    this.model = new Model(this.#findings, jobVersion)
     this.#numberedKeys = new ModelNumberedKeys(this.#findings)
   }
 

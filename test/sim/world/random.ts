@@ -48,9 +48,8 @@ export class Random {
   }
 
   pick<T>(items: readonly T[]): T {
-    const item = items[this.below(items.length)]
-    if (item === undefined) throw new Error('Cannot pick from nothing')
-    return item
+    if (items.length === 0) throw new Error('Cannot pick from nothing')
+    return items[this.below(items.length)] as T
   }
 
   shuffled<T>(items: readonly T[]): T[] {

@@ -1,8 +1,8 @@
 // The chosen ids of one queue that stay in use for a day after the end of their jobs, although the jobs are gone.
 
-import type { Now } from '../../../src/store/coordination-command.ts'
-import type { Findings } from './findings.ts'
-import { nameBytes } from './texts.ts'
+import type { Now } from '../../../../src/store/coordination-command.ts'
+import type { Findings } from '../findings.ts'
+import { nameBytes } from '../texts.ts'
 
 const dayMs = 24 * 3_600_000
 
@@ -27,9 +27,9 @@ export class ModelKeptIds {
     return this.#byId.has(id)
   }
 
-  keep(id: string, state: string, endedMs: number): void {
-    if (endedMs + dayMs > this.#now.clusterTimeMs)
-      this.#byId.set(id, { state, untilS: Math.ceil((endedMs + dayMs) / 1000) })
+  keep(id: string, state: string, endedMs: number, keepMs = dayMs): void {
+    if (endedMs + keepMs > this.#now.clusterTimeMs)
+      this.#byId.set(id, { state, untilS: Math.ceil((endedMs + keepMs) / 1000) })
   }
 
   /** Returns whether the id was kept. */

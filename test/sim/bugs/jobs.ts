@@ -1,0 +1,72 @@
+// The planted bugs of unique keys, groups, steps, children and the limits of queues. See planted-bugs.ts.
+
+import { bug, type PlantedBug, withSessions } from './bug.ts'
+
+export const jobBugs: readonly PlantedBug[] = withSessions([
+  bug(
+    'steps: worker gets no saved steps',
+    'node/sessions/local-session.ts',
+    'dataJson, details, addedMs })',
+    'dataJson, details: { ...details, meta: null }, addedMs })',
+  ),
+  bug('steps: not taken from the snapshot', 'store/snapshot-rows.ts', 'this.#meta.push([head, json])', 'void 0'),
+  bug('steps: copy of a saved step accepted', 'store/jobs/editing.ts', 'lacksMeta !== undefined &&', 'false &&'),
+  bug('steps: kept with new data', 'store/jobs/editing.ts', 'withoutSteps(details.meta)', 'details.meta'),
+  bug('steps: sleeper stays in its group', 'store/jobs/attempts.ts', 'leavesGroup || undefined', 'undefined'),
+
+  bug('children: parent resumes before the last one', 'store/jobs/families.ts', 'entry.open === 0', 'entry.open <= 1'),
+  bug(
+    'children: parent waits for a cancelled one',
+    'store/jobs/families.ts',
+    '=== true && !hasEnded(job)',
+    "=== true && (!hasEnded(job) || job.state === 'cancelled')",
+  ),
+  bug(
+    'children: added twice',
+    'store/jobs/adding.ts',
+    'queues.families.linkAt({ ...parent, family })?.id',
+    'undefined',
+  ),
+  bug('children: result deleted early', 'store/jobs/job-table.ts', 'if (details.parent?.isPinned) return null', ''),
+  bug('children: not cancelled with their parent', 'store/jobs/cascades.ts', 'cancels && !hasEnded(free)', 'false'),
+
+  bug(
+    'unique: successor runs beside the holder',
+    'store/jobs/unique-keys.ts',
+    'return this.holderOf(key) !== undefined || ',
+    'return ',
+  ),
+  bug(
+    'unique: successor runs beside a cancelled handler',
+    'store/jobs/unique-keys.ts',
+    ' || this.#stopping.withKey(key) !== undefined',
+    '',
+  ),
+  bug(
+    'unique: add joins a job that has started',
+    'store/jobs/adding.ts',
+    'queue?.jobs.uniqueKeys.unstartedOf(unique)',
+    '(queue?.jobs.uniqueKeys.unstartedOf(unique) ?? queue?.jobs.uniqueKeys.holderOf(unique))',
+  ),
+  bug(
+    'unique: successor forgotten when the handler stops',
+    'store/jobs/job-table.ts',
+    'this.uniqueKeys.refresh(attempt.unique)',
+    'void 0',
+  ),
+
+  bug(
+    'groups: turn ignored',
+    'store/jobs/groups.ts',
+    '(next as Job).sequence, record?.turn ?? 0',
+    '(next as Job).sequence',
+  ),
+  bug('groups: turn not taken from the snapshot', 'store/snapshot-rows.ts', 'queue.jobs.groups.load(head)', 'void 0'),
+  bug('groups: concurrency exceeded', 'store/jobs/groups.ts', '>= groupConcurrency', '> groupConcurrency'),
+  bug('groups: rate exceeded', 'store/jobs/groups.ts', '>= groupRate.jobs', '> groupRate.jobs'),
+  bug('groups: never woken from their rate', 'store/jobs/groups.ts', '(groupRate?.perMs ?? 1)', '3_600_000'),
+
+  bug('room: maxWaiting exceeded', 'store/jobs/queue.ts', '+ count > maxWaiting', '> maxWaiting'),
+  bug('room: maxBytes exceeded', 'store/jobs/queue.ts', '+ bytes <= maxBytes', '<= maxBytes'),
+  bug('room: full queue stops an attempt', 'store/transactions.ts', "'number' || isOfAttempt ?", "'number' ?"),
+])

@@ -1,0 +1,93 @@
+// Adds a job, unless one stands for it already: by its id, by its position among the children of its parent, or by its
+// unique key.
+
+import type { AddJob } from '../../../../src/store/coordination-command.ts'
+import { jsonBytes } from '../texts.ts'
+import type { ModelFamilies } from './families.ts'
+import { bytesOf, type Extras, extraBytes, isOpen, type Job, patched } from './job.ts'
+import type { ModelQueue } from './queue.ts'
+
+type Added = Omit<AddJob, 'op'>
+
+export interface Growth {
+  readonly jobs: number
+  readonly bytes: number
+}
+
+export function growthOfAdd(queue: ModelQueue, families: ModelFamilies, added: Added): Growth {
+  if (takenId(queue, families, added) !== undefined) return { jobs: 0, bytes: 0 }
+  const bytes = jsonBytes(added.json, queue.around)
+  const twin = unstartedTwin(queue, added)
+  if (twin !== undefined) return { jobs: 0, bytes: added.replace ? bytes - jsonBytes(twin.json, queue.around) : 0 }
+  return { jobs: 1, bytes: 256 + bytes + extraBytes(extrasOf(added)) }
+}
+
+/** The limit of the queue that this growth would exceed. */
+export function exceededLimit(queue: ModelQueue, { jobs, bytes }: Growth): 'maxWaiting' | 'maxBytes' | null {
+  const { maxWaiting, maxBytes } = queue.settings
+  if (maxWaiting !== null && jobs > 0 && queue.where(({ state }) => state === 'queued').length + jobs > maxWaiting)
+    return 'maxWaiting'
+  if (maxBytes === null || bytes <= 0) return null
+  return queue.open.reduce((sum, job) => sum + bytesOf(job, queue.around), bytes) > maxBytes ? 'maxBytes' : null
+}
+
+/** `drawnId` is the id that the store has given to a job without one. The id of a schedule's job is not `isNamed`. */
+export function add(
+  queue: ModelQueue,
+  families: ModelFamilies,
+  added: Added,
+  drawnId = '',
+  isNamed = added.id !== undefined,
+): { readonly id: string; readonly existed: boolean } {
+  const { id = drawnId, group = null, priority = 0, json, delayMs = 0, atMs = 0, unique, parent } = added
+  const { findings } = queue
+  const { timestampMs } = queue.around.now
+  const taken = takenId(queue, families, added)
+  if (taken !== undefined) {
+    if (parent !== undefined) findings.reached('child added again')
+    else if (queue.keptIds.has(id)) findings.reached('kept id added again')
+    return { id: taken, existed: true }
+  }
+  const twin = unstartedTwin(queue, added)
+  const wantedMs = Math.max(atMs, timestampMs + delayMs)
+  const dueMs = Math.min(wantedMs, (twin?.addedMs ?? timestampMs) + (added.maxDelayMs ?? Number.POSITIVE_INFINITY))
+  if (twin !== undefined) {
+    findings.reached(added.replace ? 'waiting job replaced' : 'add joined a waiting job')
+    if (added.replace && dueMs < wantedMs) findings.reached('maxDelay ended a debounce')
+    if (added.replace) queue.wait(Object.assign(twin, { json }), dueMs)
+    return { id: twin.id, existed: true }
+  }
+  const remains = added.id === undefined ? undefined : queue.jobs.get(id)
+  if (remains !== undefined) queue.erase(remains)
+  const isSuccessor = unique !== undefined && queue.isHeld(unique)
+  if (isSuccessor) findings.reached('successor added')
+  const job: Job = {
+    ...extrasOf(added),
+    ...{ queue: queue.name, id, isNamed, group, priority, json, addedMs: timestampMs, dueMs, latestDueMs: dueMs },
+    ...{ state: 'queued', away: isSuccessor ? 'succeeds' : null, place: queue.nextPlace(), sinceMs: 0, attempts: 0 },
+    ...{ hasStarted: false, isPinned: parent !== undefined, failedStep: undefined, data: undefined },
+    ...{ pauseEndMs: null, run: null, history: [], seen: null },
+  }
+  queue.jobs.set(id, job)
+  if (parent !== undefined) families.adopt(parent, job)
+  return { id, existed: false }
+}
+
+function extrasOf({ name, unique, settings, parent, meta }: Added): Extras {
+  return { name, unique, settings, step: parent?.step, meta: patched({}, meta) }
+}
+
+function takenId(queue: ModelQueue, families: ModelFamilies, { id, parent }: Added): string | undefined {
+  if (parent !== undefined) return families.childAt(parent)?.id
+  if (id === undefined) return undefined
+  const job = queue.jobs.get(id)
+  if (job === undefined) return queue.keptIds.has(id) ? id : undefined
+  // With its own `keep`, a result frees its id after that time.
+  const ageMs = queue.around.now.clusterTimeMs - job.sinceMs
+  return isOpen(job) || job.state === 'failed' || ageMs < (job.settings?.keepMs ?? ageMs + 1) ? id : undefined
+}
+
+/** A job that has started may have read old data, so it cannot stand for a later add. */
+function unstartedTwin(queue: ModelQueue, { unique }: Added): Job | undefined {
+  return unique === undefined ? undefined : queue.open.find((job) => job.unique === unique && !job.hasStarted)
+}

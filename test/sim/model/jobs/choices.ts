@@ -1,0 +1,153 @@
+// What the production store has done by its own choice in one entry: time-outs, deletions, returns to a group, and
+// starts. The model checks that each choice is allowed, and follows it. After that, all jobs must be equal.
+
+import type { Job as StoredJob } from '../../../../src/store/jobs/job.ts'
+import type { Queue as StoredQueue } from '../../../../src/store/jobs/queue.ts'
+import type { ModelFamilies } from './families.ts'
+import { isOpen, isSuspect, type Job, type Run } from './job.ts'
+import { hourMs, type ModelQueue } from './queue.ts'
+import { checkOrder, checkWorker, isReady, start } from './starts.ts'
+
+export interface Occasion {
+  readonly families: ModelFamilies
+  /** The entry is a sweep, so the store has done all that is due. */
+  readonly isSweep: boolean
+  /** Room was short at the last sweep, so results may be deleted early. */
+  readonly isCrowded: boolean
+  versionOf(job: StoredJob): string
+}
+
+const readResultMs = 1000
+
+/** Call it for all queues before `followStarts`, because the deletion of a parent dooms its children. */
+export function followEnds(queue: ModelQueue, stored: StoredQueue | undefined, occasion: Occasion): void {
+  const { clusterTimeMs } = queue.around.now
+  queue.wasStored = stored !== undefined
+  if (queue.places.length > 0) {
+    const isKept = ({ id, token }: Run) => !occasion.isSweep && stored?.jobs.stopping.get(id)?.token === token
+    queue.places = queue.places.filter(({ run, untilMs }) => untilMs > clusterTimeMs || isKept(run))
+  }
+  for (const job of queue.jobs.values()) {
+    const found = stored?.jobs.get(job.id)
+    const { seen } = job
+    job.seen = found ?? null
+    if (job.run !== null) followRun(queue, job)
+    if (
+      found !== undefined &&
+      seen !== null &&
+      (['json', 'state', 'priority'] as const).some((field) => seen[field] !== found[field])
+    )
+      queue.demand(occasion.versionOf(seen) !== occasion.versionOf(found), 'a changed job has a new version', job)
+  }
+  for (const job of queue.jobs.values())
+    if (job.seen === null || (job.seen.state === 'cancelled' && job.state === 'failed')) drop(queue, job, occasion)
+  queue.keptIds.follow((id) => stored?.keptIds.stateOf(id))
+}
+
+function followRun(queue: ModelQueue, job: Job): void {
+  const { now, runsCountFromMs } = queue.around
+  const ownMs = job.settings?.maxRunMs
+  const isOverdue = now.clusterTimeMs - job.sinceMs >= (ownMs ?? queue.settings.maxRunMs)
+  // The queue's time begins again after refusals. A job's own time only waits until its worker could resend.
+  const isExcused = now.clusterTimeMs - runsCountFromMs < (ownMs === undefined ? queue.settings.maxRunMs : 0)
+  if (isOverdue && isExcused) queue.findings.reached('maxRun did not count')
+  if (job.seen?.runs.token === job.run?.token) return
+  queue.demand(isOverdue, 'a worker keeps its job', job)
+  queue.demand(!isExcused, 'maxRun does not count while finishes may be refused', job)
+  if (ownMs !== undefined) queue.findings.reached('own maxRun used up')
+  queue.endAttempt(job, 'timed-out', queue.backoffOf(job))
+}
+
+function drop(queue: ModelQueue, job: Job, { isCrowded }: Occasion): void {
+  queue.demand(!job.isPinned, 'a child stays until its parent has ended', job)
+  queue.demand(mayDrop(queue, job, isCrowded), 'no job is lost', job)
+  if (queue.around.isFair && job.isNamed) queue.keptIds.keep(job.id, job.state, job.sinceMs, job.settings?.keepMs)
+  if (job.seen === null) queue.erase(job)
+  else queue.cancel(job)
+}
+
+function mayDrop(queue: ModelQueue, job: Job, isCrowded: boolean): boolean {
+  const { keepResultsMs, maxResults, maxFailed } = queue.settings
+  const { isFair, now } = queue.around
+  const ageMs = now.clusterTimeMs - job.sinceMs
+  const losesId = job.seen === null
+  if (isOpen(job)) return false
+  // Earlier versions keep a chosen id by keeping its job. A failed one becomes a cancelled one for that.
+  if (isFair ? !losesId || ageMs < readResultMs : job.isNamed && losesId && ageMs < 24 * hourMs) return false
+  if (job.state === 'failed')
+    return queue.where(({ state, isPinned }) => state === 'failed' && !isPinned).length > maxFailed
+  if ((isCrowded && ageMs >= readResultMs) || ageMs >= (job.settings?.keepMs ?? keepResultsMs)) return true
+  const isCounted = ({ state, isNamed, isPinned, settings }: Job) =>
+    (state === 'done' || state === 'cancelled') && (isFair || !isNamed) && !isPinned && settings?.keepMs === undefined
+  return isCounted(job) && queue.where(isCounted).length > maxResults
+}
+
+/** Returns the sessions that have just got a job that was lost twice. */
+export function followStarts(
+  queue: ModelQueue,
+  stored: StoredQueue | undefined,
+  occasion: Occasion,
+): readonly string[] {
+  const doomed = queue.where(
+    (job) => job.state === 'queued' && job.seen?.state === 'cancelled' && occasion.families.isDoomed(job),
+  )
+  for (const job of doomed) queue.cancel(job)
+  followReturns(queue, occasion)
+  const starting = queue.where(({ state, seen }) => state === 'queued' && seen?.state === 'running')
+  for (const job of starting) start(queue, job)
+  for (const job of queue.jobs.values()) compare(queue, job, stored as StoredQueue, occasion)
+  if ((stored?.jobs.size ?? 0) !== queue.jobs.size)
+    queue.findings.violated(
+      'a deleted job is gone',
+      `${queue.name} has ${stored?.jobs.size} jobs, not ${queue.jobs.size}`,
+    )
+  if (starting.length === 0) return []
+  // The store decides when a pause ends, so its state says which jobs could have started. A doomed job may have been
+  // ahead of them.
+  const ready = queue.where((job) => job.seen?.state === 'waiting' && job.away === null && isReady(queue, job))
+  checkOrder(queue, starting, doomed.length === 0 ? ready : [])
+  if (!queue.around.isFair) return []
+  for (const job of starting) checkWorker(queue, job)
+  return starting.filter(isSuspect).map(({ run }) => (run as Run).session)
+}
+
+function followReturns(queue: ModelQueue, { isSweep }: Occasion): void {
+  const { timestampMs } = queue.around.now
+  for (const job of queue.where(({ state, away }) => state === 'queued' && away !== null)) {
+    const sleeps = job.away === 'sleeps'
+    const mayReturn = sleeps ? job.dueMs <= timestampMs : !queue.isHeld(job.unique)
+    if (!sleeps && queue.places.some(({ run }) => run.unique === job.unique))
+      queue.findings.reached('successor waited for a handler to stop')
+    if (job.seen?.details.isAway) queue.demand(!mayReturn || !isSweep, 'no job waits indefinitely', job)
+    else {
+      const rule = sleeps ? 'a job that sleeps leaves its group' : 'two jobs with one unique key never run together'
+      queue.demand(mayReturn, rule, job)
+      queue.findings.reached(sleeps ? 'sleep ended' : 'successor followed its holder')
+      queue.rejoin(job, Number.POSITIVE_INFINITY)
+    }
+  }
+  const returned = queue.where(({ place }) => place === Number.POSITIVE_INFINITY)
+  for (const job of returned.sort((a, b) => (a.seen?.sequence ?? 0) - (b.seen?.sequence ?? 0)))
+    job.place = queue.nextPlace()
+}
+
+function compare(queue: ModelQueue, job: Job, { jobs }: StoredQueue, { isCrowded }: Occasion): void {
+  const { seen } = job
+  if (seen === null) return
+  const { state, atMs, json, priority, runs, details } = seen
+  const isPausing = state === 'delayed' && job.attempts > 0 && job.history.at(-1)?.outcome !== 'snoozed'
+  job.pauseEndMs = isPausing ? atMs : null
+  const isBlocked = job.state === 'blocked'
+  queue.demand(isBlocked === (state === 'blocked'), 'a parent resumes once, after all its children', job)
+  queue.demand(!isBlocked || details.isAway === true, 'a blocked job leaves its group', job)
+  const isSame = job.state === (state === 'waiting' || state === 'delayed' ? 'queued' : state) && job.json === json
+  const hasSameRest = job.attempts === runs.attempts && job.priority === priority && job.name === details.name
+  queue.demand(isSame && hasSameRest, 'jobs follow their commands', job)
+  if (state === 'delayed') queue.demand(job.dueMs <= atMs && atMs <= job.latestDueMs, 'a job is due at its time', job)
+  const meta = Object.entries(job.meta)
+  const hasSameMeta = meta.every(([name, value]) => details.meta?.entries.get(name) === value)
+  queue.demand(hasSameMeta && meta.length === (details.meta?.entries.size ?? 0), 'a job keeps its steps', job)
+  const data = state === 'done' ? jobs.keptData.of(seen) : undefined
+  queue.demand(data === job.data || (data === undefined && isCrowded), 'a done job keeps its data', job)
+  job.data = data
+}

@@ -1,0 +1,53 @@
+// What `update-job` may change, and what follows from it.
+
+import type { UpdateJob } from '../../../../src/store/coordination-command.ts'
+import { jsonBytes } from '../texts.ts'
+import type { ModelFamilies } from './families.ts'
+import { type Job, type Meta, metaBytes, patched } from './job.ts'
+import type { ModelQueue } from './queue.ts'
+
+/** `isOwn`: the transaction has the token of the job. */
+export function refusalOfUpdate(queue: ModelQueue, change: UpdateJob, isOwn: boolean): string | null {
+  const { id, json, priority, retry, delayMs, atMs } = change
+  const job = queue.jobs.get(id)
+  if (job === undefined) return 'job-not-found'
+  const { state } = job
+  if (retry && state !== 'failed') return 'job-not-failed'
+  if (retry && !queue.mayRetry(job)) return 'unique-in-use'
+  if ((state === 'done' || state === 'cancelled') && (json ?? priority) !== undefined) return 'job-ended'
+  if (state === 'running' && json !== undefined && !isOwn) return 'job-running'
+  return state !== 'queued' && (delayMs ?? atMs) !== undefined ? 'job-not-waiting' : null
+}
+
+export function growthOfUpdate({ jobs, around }: ModelQueue, change: UpdateJob): number {
+  const job = jobs.get(change.id) as Job
+  const ofData = jsonBytes(change.json ?? job.json, around) - jsonBytes(job.json, around)
+  return ofData + metaBytes(metaAfter(job, change)) - metaBytes(job.meta)
+}
+
+export function update(queue: ModelQueue, families: ModelFamilies, change: UpdateJob): void {
+  const { json, priority, retry, delayMs, atMs } = change
+  const job = queue.jobs.get(change.id) as Job
+  const meta = metaAfter(job, change)
+  if (Object.keys(job.meta).some((name) => isStep(name) && !(name in meta)))
+    queue.findings.reached('edit cleared steps')
+  Object.assign(job, { meta, json: json ?? job.json, priority: priority ?? job.priority })
+  // With new data, the job begins again: without its children, and without the rest of a sleep.
+  if (json !== undefined) {
+    families.disown(job)
+    job.failedStep = undefined
+    if (job.state === 'blocked') job.away = 'sleeps'
+  }
+  if ((delayMs ?? atMs) !== undefined || (json !== undefined && job.away === 'sleeps'))
+    queue.wait(job, Math.max(atMs ?? 0, queue.around.now.timestampMs + (delayMs ?? 0)))
+  if (retry) queue.retry(job)
+}
+
+function metaAfter({ meta }: Job, change: UpdateJob): Meta {
+  const kept = Object.entries(meta).filter(([name]) => change.json === undefined || !isStep(name))
+  return patched(Object.fromEntries(kept), change.meta)
+}
+
+function isStep(name: string): boolean {
+  return name.startsWith('step:')
+}

@@ -1,0 +1,120 @@
+// Parents and their children, over all queues. What a command does to one of them reaches the others in the same
+// entry. What time does, and the deletion of a queue, reaches them after the next command.
+
+import type { AddJob } from '../../../../src/store/coordination-command.ts'
+import type { Findings } from '../findings.ts'
+import { isOpen, type Job } from './job.ts'
+import type { ModelQueue } from './queue.ts'
+
+type Position = Omit<NonNullable<AddJob['parent']>, 'token'>
+
+interface Family {
+  readonly parent: Job
+  /** By position and step. A deleted child stays here. */
+  readonly children: Map<string, Job>
+  /** The step whose failed children must be tried again. */
+  retriedStep: string | null
+}
+
+/** The store chooses the order of the jobs that return in one entry. */
+const undecided = Number.POSITIVE_INFINITY
+
+export class ModelFamilies {
+  readonly #findings: Findings
+  readonly #queue: (name: string) => ModelQueue
+  /** Oldest first, so a family comes before those of its children. */
+  readonly #all = new Set<Family>()
+  readonly #byParent = new Map<Job, Family>()
+
+  constructor(findings: Findings, queue: (name: string) => ModelQueue) {
+    this.#findings = findings
+    this.#queue = queue
+  }
+
+  has(parent: Job): boolean {
+    return this.#byParent.has(parent)
+  }
+
+  childAt({ queue, id, step, position }: Position): Job | undefined {
+    return this.#byParent.get(this.#queue(queue).jobs.get(id) as Job)?.children.get(`${position} ${step}`)
+  }
+
+  /** Whether the cancel of a job above this one has yet to reach it. */
+  isDoomed(job: Job): boolean {
+    const family = [...this.#all].find(({ children }) => [...children.values()].includes(job))
+    return family !== undefined && (this.#isAbandoned(family) || this.isDoomed(family.parent))
+  }
+
+  /** Returns the family of the parent, which may be a new one. */
+  found(parent: Job): Family {
+    const family = this.#byParent.get(parent) ?? { parent, children: new Map(), retriedStep: null }
+    this.#byParent.set(parent, family)
+    this.#all.add(family)
+    return family
+  }
+
+  adopt({ queue, id, step, position }: Position, child: Job): void {
+    const parent = this.#queue(queue).jobs.get(id) as Job
+    if (parent.step !== undefined) this.#findings.reached('child got children')
+    this.found(parent).children.set(`${position} ${step}`, child)
+  }
+
+  /** Its present children are cancelled, and later ones form a new family. */
+  disown(parent: Job): void {
+    this.#byParent.delete(parent)
+  }
+
+  retry(parent: Job, step: string): void {
+    this.found(parent).retriedStep = step
+  }
+
+  /** Call it after each command. */
+  settle(): void {
+    for (const family of this.#all) {
+      const { parent, children, retriedStep } = family
+      if (retriedStep !== null && !this.#isAbandoned(family)) this.#retryChildren(family, retriedStep)
+      const mayResume = parent.state === 'blocked' && ![...children.values()].some(isOpen)
+      if (this.#isAbandoned(family) || (mayResume && this.#queue(parent.queue).isDeleted)) this.#dissolve(family, true)
+      else if (parent.state === 'done') this.#dissolve(family, false)
+      else if (mayResume) this.#resume(family)
+    }
+  }
+
+  #isAbandoned(family: Family): boolean {
+    const { parent } = family
+    return parent.state === 'cancelled' || parent.state === 'gone' || this.#byParent.get(parent) !== family
+  }
+
+  #resume({ parent, children }: Family): void {
+    const queue = this.#queue(parent.queue)
+    queue.rejoin(parent, undecided)
+    queue.wait(parent, queue.around.now.timestampMs)
+    if (children.size > 1) this.#findings.reached('parent resumed')
+  }
+
+  /** A cancelled or deleted child has lost its data, so the parent must add it again. */
+  #retryChildren(family: Family, step: string): void {
+    family.retriedStep = null
+    for (const [position, child] of family.children) {
+      if (child.step !== step) continue
+      if (child.state === 'failed') {
+        this.#queue(child.queue).retry(child, undecided)
+        this.#findings.reached('failed child tried again')
+      } else if (child.state === 'cancelled' || child.state === 'gone') {
+        child.isPinned = false
+        family.children.delete(position)
+      }
+    }
+  }
+
+  #dissolve(family: Family, cancels: boolean): void {
+    this.#all.delete(family)
+    if (this.#byParent.get(family.parent) === family) this.#byParent.delete(family.parent)
+    for (const child of family.children.values()) {
+      child.isPinned = false
+      if (!cancels || !isOpen(child)) continue
+      this.#queue(child.queue).cancel(child)
+      this.#findings.reached('child cancelled with its parent')
+    }
+  }
+}

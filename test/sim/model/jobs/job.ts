@@ -1,0 +1,121 @@
+// A job as the model sees it, and the room that it takes.
+
+import type { JobSettings, MetaPatch, Now } from '../../../../src/store/coordination-command.ts'
+import type { Attempt, Job as StoredJob } from '../../../../src/store/jobs/job.ts'
+import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
+
+export type Meta = Readonly<Record<string, string>>
+
+/** One attempt. */
+export interface Run {
+  readonly id: string
+  readonly token: number
+  readonly session: string
+  readonly group: string | null
+  readonly unique: string | undefined
+  /** The data and the meta of the job at the start. */
+  readonly json: string
+  readonly meta: Meta
+  /** Whether it has started under the rules of `since.fairBlame`. */
+  readonly isFair: boolean
+  /** Whether its group could run only one job at its start. */
+  readonly isAlone: boolean
+  /** Cluster time at which the store last had no room for its outcome or its step. */
+  refusedMs: number | null
+  end: (Pick<Now, 'index' | 'clusterTimeMs'> & { readonly outcome: Attempt['outcome'] }) | null
+}
+
+/** What a job keeps of an attempt. Earlier versions do not note the session. */
+interface Trace extends Pick<Attempt, 'token' | 'outcome'> {
+  readonly session: string | null
+  readonly error: string
+  readonly stack: string
+}
+
+/** What only some jobs have. */
+export interface Extras {
+  readonly name?: string | undefined
+  readonly unique?: string | undefined
+  readonly settings?: JobSettings | undefined
+  /** The step of its parent that has added it. */
+  readonly step?: string | undefined
+  meta: Meta
+}
+
+export interface Job extends Extras {
+  readonly queue: string
+  readonly id: string
+  readonly isNamed: boolean
+  readonly group: string | null
+  readonly addedMs: number
+  priority: number
+  /** `gone`: it was deleted, and only its parent or its children still know it. */
+  state: 'queued' | 'running' | 'blocked' | 'done' | 'failed' | 'cancelled' | 'gone'
+  /** Why a queued job is not in its group. */
+  away: 'sleeps' | 'succeeds' | null
+  /** Lower ones have joined the queue or the group earlier. Infinity until the store has chosen it. */
+  place: number
+  json: string
+  /** The data of a done job, while it is kept beside the result. */
+  data: string | undefined
+  /** It is due at a Unix time between these two. */
+  dueMs: number
+  latestDueMs: number
+  /** Cluster time at which it got its state. */
+  sinceMs: number
+  attempts: number
+  hasStarted: boolean
+  /** Its parent may still read it. */
+  isPinned: boolean
+  /** The step whose children have failed it. */
+  failedStep: string | undefined
+  /** The Unix time until which the store lets it pause after a failed attempt. */
+  pauseEndMs: number | null
+  run: Run | null
+  history: Trace[]
+  /** The job in the production store after the last entry. */
+  seen: StoredJob | null
+}
+
+export function isOpen({ state }: Job): boolean {
+  return state === 'queued' || state === 'running' || state === 'blocked'
+}
+
+/** A job that was lost twice may be what crashes its workers. */
+export function isSuspect({ history }: Job): boolean {
+  return history.filter(({ outcome }) => outcome === 'lost').length >= 2
+}
+
+export function patched(meta: Meta, patch: MetaPatch = []): Meta {
+  if (patch.length === 0) return meta
+  const entries = Object.entries({ ...meta, ...Object.fromEntries(patch) })
+  return Object.fromEntries(entries.filter(([, json]) => json !== null)) as Meta
+}
+
+export function bytesOf(job: Job, counting: Counting): number {
+  const { id, group, state, json, data, history } = job
+  let bytes = 256 + nameBytes(id, counting) + nameBytes(group ?? '', counting) + jsonBytes(json, counting)
+  if (counting.isFair && state === 'running') bytes += 128
+  if (data !== undefined) bytes += 96 + jsonBytes(data, counting)
+  for (const { error, stack } of history) bytes += 192 + nameBytes(error, counting) + nameBytes(stack, counting)
+  return bytes + extraBytes(job)
+}
+
+export function extraBytes({ name, unique, settings, step, meta }: Extras): number {
+  let bytes = metaBytes(meta)
+  if (name !== undefined) bytes += textBytes(name)
+  if (unique !== undefined) bytes += 64 + textBytes(unique)
+  if (settings !== undefined) bytes += 96
+  if (step !== undefined) bytes += 256 + textBytes(step)
+  return bytes === 0 ? 0 : 128 + bytes
+}
+
+export function metaBytes(meta: Meta): number {
+  let bytes = 0
+  for (const name in meta) bytes += 96 + textBytes(name) + textBytes(meta[name] as string)
+  return bytes === 0 ? 0 : 256 + bytes
+}
+
+function textBytes(text: string): number {
+  return jsonBytes(text, { isFair: true })
+}

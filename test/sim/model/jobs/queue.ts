@@ -1,0 +1,314 @@
+// The jobs of one queue, and what commands do to them. The model carries out the commands itself. The production store
+// chooses when jobs start, time out and are deleted: choices.ts checks each such choice, and then follows it.
+
+import type { FinishJob, Now } from '../../../../src/store/coordination-command.ts'
+import type { Attempt } from '../../../../src/store/jobs/job.ts'
+import type { QueueSettings } from '../../../../src/store/jobs/settings.ts'
+import type { Findings } from '../findings.ts'
+import { type Counting, jsonBytes } from '../texts.ts'
+import { bytesOf, isOpen, isSuspect, type Job, metaBytes, patched, type Run } from './job.ts'
+import { ModelKeptIds } from './kept-ids.ts'
+
+/** What a queue needs to know of the rest of the model. */
+interface Surroundings extends Counting {
+  readonly now: Now
+  readonly sessions: ReadonlyMap<string, { readonly isSilent: boolean }>
+  readonly isFull: boolean
+  readonly isCrowded: boolean
+  readonly runsCountFromMs: number
+  readonly families: {
+    has(parent: Job): boolean
+    found(parent: Job): void
+    retry(parent: Job, step: string): void
+  }
+}
+
+/** The pause before the next attempt is at least the first of these, and at most the second. */
+type Pause = readonly [leastMs: number, mostMs: number]
+
+interface Start {
+  readonly index: number
+  readonly clusterTimeMs: number
+}
+
+export const hourMs = 3_600_000
+/** How long a cancelled or timed-out attempt keeps its place, unless its worker reports that it has stopped. */
+const placeMs = 10_000
+const noPause: Pause = [0, 0]
+
+const initialSettings: QueueSettings = {
+  attempts: 10,
+  minBackoffMs: 1000,
+  maxBackoffMs: hourMs,
+  maxRunMs: hourMs,
+  keepResultsMs: hourMs,
+  maxResults: 100_000,
+  maxFailed: 10_000,
+  concurrency: null,
+  rate: null,
+  paused: false,
+  keepData: 1000,
+  fair: false,
+  groupConcurrency: 1,
+  groupRate: null,
+  maxWaiting: null,
+  maxBytes: null,
+}
+
+export class ModelQueue {
+  readonly name: string
+  readonly findings: Findings
+  readonly around: Surroundings
+  readonly jobs = new Map<string, Job>()
+  /** Slots by session. */
+  readonly slots = new Map<string, number>()
+  /** Every attempt that has started, by `id token`. */
+  readonly started = new Map<string, Run>()
+  /** The same attempts, in the order in which they have ended. */
+  readonly ended: Run[] = []
+  /** Cluster time of the last failure or time-out of each session. */
+  readonly failedMs = new Map<string, number>()
+  /** When each group last had its turn, counted like the places of jobs. Null stands for the jobs without a group. */
+  readonly turns = new Map<string | null, number>()
+  /** All starts of each group. Those from the entry `groupRateIndex` on count for the present rate. */
+  readonly groupStarts = new Map<string, Start[]>()
+  groupRateIndex = 0
+  /** Cluster times of the starts under the current rate. */
+  startsMs: number[] = []
+  /** Attempts that were taken from a worker whose handler may still run. */
+  places: { readonly run: Run; readonly untilMs: number }[] = []
+  keptIds: ModelKeptIds
+  settings = initialSettings
+  /** Whether the production store had the queue after the last entry. It forgets a queue that holds nothing. */
+  wasStored = false
+  /** The current entry deletes the queue. */
+  isDeleted = false
+  #lastPlace = 0
+
+  constructor(name: string, findings: Findings, around: Surroundings) {
+    this.name = name
+    this.findings = findings
+    this.around = around
+    this.keptIds = new ModelKeptIds(findings, around.now)
+  }
+
+  /** The jobs that have not ended. */
+  get open(): readonly Job[] {
+    return this.where(isOpen)
+  }
+
+  get sizeBytes(): number {
+    let bytes = this.keptIds.sizeBytes
+    for (const job of this.jobs.values()) bytes += bytesOf(job, this.around)
+    return bytes
+  }
+
+  where(test: (job: Job) => boolean): Job[] {
+    const found: Job[] = []
+    for (const job of this.jobs.values()) if (test(job)) found.push(job)
+    return found
+  }
+
+  runningOn(session: string): Job[] {
+    return this.where(({ run }) => run?.session === session)
+  }
+
+  /** The ids of the jobs that were lost twice, and that this session runs. */
+  suspectsOf(session: string): readonly string[] {
+    return this.runningOn(session).flatMap((job) => (isSuspect(job) ? job.id : []))
+  }
+
+  /** Whether a job with this unique key has started and not ended, or the handler of such a job may still run. */
+  isHeld(key: string | undefined): boolean {
+    const holders = this.where((job) => job.unique === key && job.hasStarted && isOpen(job))
+    return holders.length > 0 || this.places.some(({ run }) => run.unique === key)
+  }
+
+  nextPlace(): number {
+    return ++this.#lastPlace
+  }
+
+  demand(holds: boolean, invariant: string, job: Job): void {
+    if (!holds) this.findings.violated(invariant, `${JSON.stringify(job)} with ${JSON.stringify(this.settings)}`)
+  }
+
+  // The whole queue
+
+  configure(changed: object): void {
+    const before = this.settings
+    this.settings = { ...before, ...changed }
+    const differs = (name: 'rate' | 'groupRate') => JSON.stringify(this.settings[name]) !== JSON.stringify(before[name])
+    if (differs('rate')) this.startsMs = []
+    if (differs('groupRate')) this.groupRateIndex = this.around.now.index
+    if (!this.settings.fair) this.turns.clear()
+    this.#trimData()
+  }
+
+  /** Its workers stay. */
+  delete(): void {
+    if (this.open.length > 0) this.findings.reached('queue deleted with open jobs')
+    for (const job of this.jobs.values()) this.erase(job)
+    this.keptIds = new ModelKeptIds(this.findings, this.around.now)
+    this.configure(initialSettings)
+    this.isDeleted = false
+  }
+
+  dismiss(session: string, isOrderly: boolean): void {
+    this.slots.delete(session)
+    this.places = this.places.filter(({ run }) => run.session !== session)
+    // The store decides the pause after a lost attempt.
+    for (const job of this.runningOn(session).sort((a, b) => (a.id < b.id ? -1 : 1)))
+      this.endAttempt(job, isOrderly ? 'released' : 'lost', isOrderly ? noPause : [0, this.backoffOf(job)[1]])
+  }
+
+  /** Returns the number of jobs. Those whose pauses end first are the first. */
+  endPauses(count: number): number {
+    const pausing = this.where(({ pauseEndMs }) => pauseEndMs !== null)
+    const jobs = pausing.sort((a, b) => (a.pauseEndMs ?? 0) - (b.pauseEndMs ?? 0) || a.place - b.place).slice(0, count)
+    for (const job of jobs) this.wait(job, this.around.now.timestampMs)
+    if (jobs.length > 0) this.findings.reached('pauses of a queue ended')
+    return jobs.length
+  }
+
+  // One job
+
+  /** A sleep ends when the job is due. */
+  wait(job: Job, dueMs: number, latestDueMs = dueMs): void {
+    Object.assign(job, { state: 'queued', dueMs, latestDueMs })
+    if (job.away === 'sleeps' && dueMs <= this.around.now.timestampMs) this.rejoin(job, this.nextPlace())
+  }
+
+  /** The job returns to the end of its group. Without a group, it keeps its place. */
+  rejoin(job: Job, place: number): void {
+    job.away = null
+    if (job.group !== null) job.place = place
+  }
+
+  /** A failed job must not return beside another job with its unique key, or beside the handler of one. */
+  mayRetry({ id, unique }: Job): boolean {
+    if (unique === undefined) return true
+    const isInUse =
+      this.open.some((job) => job.unique === unique) ||
+      this.places.some(({ run }) => run.unique === unique && run.id !== id)
+    if (isInUse) this.findings.reached('retry refused for its unique key')
+    return !isInUse
+  }
+
+  retry(job: Job, place = this.nextPlace()): void {
+    const { failedStep } = job
+    Object.assign(job, { place, attempts: 0, failedStep: undefined })
+    this.findings.reached('job retried by hand')
+    this.wait(job, this.around.now.timestampMs)
+    if (failedStep === undefined) return
+    job.state = 'blocked'
+    this.around.families.retry(job, failedStep)
+  }
+
+  cancel(job: Job): void {
+    if (job.run !== null) this.endAttempt(job, 'cancelled', null)
+    Object.assign(job, { state: 'cancelled', json: 'null', sinceMs: this.around.now.clusterTimeMs })
+  }
+
+  erase(job: Job): void {
+    if (job.run !== null) this.cancel(job)
+    job.state = 'gone'
+    this.jobs.delete(job.id)
+  }
+
+  /** Cancels an open job, and deletes one that has ended. Returns whether the id was in use. */
+  remove(id: string): boolean {
+    const job = this.jobs.get(id)
+    if (job === undefined) return this.keptIds.delete(id)
+    if (isOpen(job)) this.cancel(job)
+    else this.erase(job)
+    return true
+  }
+
+  // The end of an attempt
+
+  refusalOf({ id, token, outcome }: FinishJob): 'job-finished' | 'job-passed-on' | null {
+    const job = this.jobs.get(id)
+    if (job?.run?.token === token) return null
+    const isRepeat = job?.history.some((ended) => ended.token === token && ended.outcome === outcome)
+    this.findings.reached(isRepeat ? 'finish repeated' : 'stale finish refused')
+    return isRepeat ? 'job-finished' : 'job-passed-on'
+  }
+
+  /** A job that is done will soon leave the store, so only its result counts. */
+  growthOf({ id, outcome, json = '', meta }: FinishJob): number {
+    const { around } = this
+    const job = this.jobs.get(id) as Job
+    const growth = metaBytes(patched(job.meta, meta)) - metaBytes(job.meta)
+    if (!around.isFair || outcome !== 'done') return growth
+    return growth + jsonBytes(json, around) - 256 - jsonBytes(job.json, around)
+  }
+
+  /** A finish shows that its handler has stopped, even if it is refused. */
+  freePlace({ id, token }: FinishJob): void {
+    const run = this.started.get(`${id} ${token}`)
+    if (this.places.some((place) => place.run === run)) this.findings.reached('place freed by its worker')
+    this.places = this.places.filter((place) => place.run !== run)
+  }
+
+  finish({ id, outcome, json = 'null', error, stack, retryInMs, leavesGroup, failedStep, meta }: FinishJob): void {
+    const job = this.jobs.get(id) as Job
+    const { around } = this
+    const keepsData = outcome === 'done' && around.isFair && !around.isCrowded
+    if (outcome === 'failed' && around.families.has(job)) job.failedStep = failedStep
+    if (outcome === 'snoozed' && leavesGroup) job.away = 'sleeps'
+    if (outcome === 'blocked') around.families.found(job)
+    const asked: Pause | null = retryInMs === null ? null : [retryInMs ?? 0, retryInMs ?? 0]
+    const pause = outcome === 'failed' && retryInMs === undefined ? this.backoffOf(job) : asked
+    this.endAttempt(job, outcome, job.failedStep === undefined ? pause : null, error, stack)
+    job.meta = patched(job.meta, meta)
+    if (outcome !== 'done') return
+    Object.assign(job, { json, data: keepsData ? job.json : undefined })
+    this.#trimData()
+  }
+
+  /** `pause` is null when no attempt may follow. */
+  endAttempt(job: Job, outcome: Attempt['outcome'], pause: Pause | null, error = '', stack = ''): void {
+    const { isFair, now } = this.around
+    const { index, clusterTimeMs, timestampMs } = now
+    const run = job.run as Run
+    const { token, session } = run
+    this.findings.reached(`job ${outcome}`)
+    run.end = { index, clusterTimeMs, outcome }
+    this.ended.push(run)
+    if (outcome === 'failed' || outcome === 'timed-out') this.failedMs.set(session, clusterTimeMs)
+    if (isFair && (outcome === 'cancelled' || outcome === 'timed-out'))
+      this.places.push({ run, untilMs: clusterTimeMs + placeMs })
+    const isSpent = outcome !== 'released' && outcome !== 'snoozed' && outcome !== 'blocked'
+    const isLast = isSpent && (pause === null || job.attempts >= (job.settings?.attempts ?? this.settings.attempts))
+    const isHandedBack = outcome === 'released' || (outcome === 'failed' && !isLast)
+    const trace = { token, outcome, error, session: isFair ? session : null, stack: isFair ? stack : '' }
+    if (isFair && isHandedBack && this.around.isFull) this.findings.reached('failure left no record on a full store')
+    else job.history = [...job.history, trace].slice(-10)
+    job.run = null
+    job.sinceMs = clusterTimeMs
+    if (!isSpent) job.attempts--
+    const [leastMs, mostMs] = pause ?? noPause
+    if (outcome === 'done' || outcome === 'blocked') job.state = outcome
+    else if (isLast) job.state = 'failed'
+    else this.wait(job, timestampMs + leastMs, timestampMs + mostMs)
+  }
+
+  /** The pause doubles with each attempt. The jitter adds up to a quarter. */
+  backoffOf({ attempts, settings: own }: Job): Pause {
+    const firstMs = own?.minBackoffMs ?? this.settings.minBackoffMs
+    const longestMs = Math.max(firstMs, own?.maxBackoffMs ?? this.settings.maxBackoffMs)
+    const pauseMs = firstMs * 2 ** (attempts - 1)
+    return [Math.min(pauseMs, longestMs), Math.min(this.around.isFair ? 1.25 * pauseMs : pauseMs, longestMs)]
+  }
+
+  /** Only the newest done jobs keep their data. */
+  #trimData(): void {
+    const keeping = this.where(({ data }) => data !== undefined)
+    for (const job of keeping
+      .sort((a, b) => b.sinceMs - a.sinceMs || b.place - a.place)
+      .slice(this.settings.keepData)) {
+      job.data = undefined
+      this.findings.reached('data of an older result forgotten')
+    }
+  }
+}

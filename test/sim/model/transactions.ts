@@ -1,0 +1,193 @@
+// A transaction takes effect completely or not at all. The production store must give the same result as the model.
+
+import type {
+  Condition,
+  JobCondition,
+  Transaction,
+  TransactionChange,
+} from '../../../src/store/coordination-command.ts'
+import type { TransactionResult } from '../../../src/store/transactions.ts'
+import { add, exceededLimit, type Growth, growthOfAdd } from './jobs/adding.ts'
+import { growthOfUpdate, refusalOfUpdate, update } from './jobs/editing.ts'
+import { isOpen } from './jobs/job.ts'
+import type { Model } from './model.ts'
+
+interface Refusal {
+  readonly code: string
+  readonly at: number
+  readonly modifiedIndex?: number
+}
+
+type Attempt = Pick<JobCondition, 'id' | 'token'> & { readonly queue?: string | undefined }
+
+/** The rule that is broken when the store accepts what the model refuses with this code. */
+const rules: Readonly<Record<string, string>> = {
+  'job-finished': 'a result is accepted once',
+  'job-passed-on': 'a job has one valid token',
+  'store-full': 'the byte limit holds',
+  'queue-full': 'the limits of a queue hold',
+  'unique-in-use': 'two jobs with one unique key never run together',
+}
+
+/** Returns the expected result. `found` is that of the production store, which chooses the ids of jobs. */
+export function transact(model: Model, transaction: Transaction, found: TransactionResult): object {
+  const { conditions = [], changes } = transaction
+  const refusal = failedCondition(model, conditions) ?? refusedChange(model, transaction)
+  const ids = 'code' in found ? [] : found.map((result) => ('id' in result ? result.id : ''))
+  const expected = refusal ?? changes.map((change, at) => carryOut(model, change, ids[at]))
+  if (refusal === null) model.findings.reached('transaction applied')
+  else for (const change of changes) if (change.op === 'finish') model.queue(change.queue ?? '').freePlace(change)
+  if (refusal?.code === 'store-full') {
+    for (const { queue = '', id, token } of attemptsOf(transaction)) {
+      const run = model.queue(queue).started.get(`${id} ${token}`)
+      if (run !== undefined) run.refusedMs = model.now.clusterTimeMs
+    }
+  }
+  if (JSON.stringify(found) !== JSON.stringify(expected)) {
+    const message = `${JSON.stringify(transaction)} gives ${JSON.stringify(found)}, not ${JSON.stringify(expected)}`
+    model.findings.violated(brokenRule(transaction, refusal, found) ?? 'transactions are sequential', message)
+  }
+  return expected
+}
+
+function brokenRule(transaction: Transaction, refusal: Refusal | null, found: TransactionResult): string | undefined {
+  const { conditions = [], changes } = transaction
+  const failed = refusal?.code === 'condition-failed' ? conditions[refusal.at] : undefined
+  if (failed?.op === 'job' && failed.lacksMeta !== undefined) return 'the changes of a step happen once'
+  if (refusal !== null) return rules[refusal.code]
+  if ('code' in found) {
+    const isRoomDenied = found.code.endsWith('-full') && attemptsOf(transaction).length > 0
+    return isRoomDenied ? 'a full store drains' : undefined
+  }
+  if (changes.some((change) => change.op === 'add' && change.parent)) return 'no child is added twice'
+  return changes.some((change) => change.op === 'add' && change.unique) ? 'no add is missed' : undefined
+}
+
+/** The running attempts without which the transaction has no effect. */
+function attemptsOf({ conditions = [], changes }: Transaction): readonly Attempt[] {
+  return [
+    ...conditions.flatMap((condition) => (condition.op === 'job' && condition.token !== undefined ? condition : [])),
+    ...changes.flatMap<Attempt>((change) =>
+      change.op === 'finish' ? change : (change.op === 'add' && change.parent) || [],
+    ),
+  ]
+}
+
+function failedCondition(model: Model, conditions: readonly Condition[]): Refusal | null {
+  for (const [at, condition] of conditions.entries()) {
+    const failed = { code: 'condition-failed', at }
+    if (condition.op === 'key') {
+      const modifiedIndex = model.values.versionOf(condition.key)
+      if (modifiedIndex === condition.modifiedIndex) continue
+      model.findings.reached('condition failed')
+      return { ...failed, modifiedIndex }
+    }
+    if (condition.op === 'job') {
+      if (holds(model, condition)) continue
+      return failed
+    }
+    const holder = model.locks.holderOf(condition.lock)
+    if (holder?.state === 'held' && holder.token === condition.token) continue
+    model.findings.reached('stale fencing token refused')
+    return failed
+  }
+  return null
+}
+
+/** The store decides the version, and when a delayed job waits. So both are those from before the entry. */
+function holds(model: Model, { queue, id, token, state, version, lacksMeta }: JobCondition): boolean {
+  const job = model.queue(queue).jobs.get(id)
+  if (!job?.seen || (state ?? job.seen.state) !== job.seen.state) return false
+  if (token !== undefined && token !== job.run?.token) model.findings.reached('step of an old attempt refused')
+  else if (lacksMeta !== undefined && lacksMeta in job.meta) model.findings.reached('copy of a saved step refused')
+  else if (version !== undefined && version !== model.versionOf(job.seen))
+    model.findings.reached('old version of a job refused')
+  else return true
+  return false
+}
+
+function refusedChange(model: Model, transaction: Transaction): Refusal | null {
+  const attempts = attemptsOf(transaction)
+  const growths = new Map<string, Growth>()
+  let bytes = 0
+  for (const [at, change] of transaction.changes.entries()) {
+    const code = obstacleOf(model, change, attempts)
+    if (code !== null) return { code, at }
+    if (change.op !== 'add') {
+      bytes += growthOf(model, change)
+      continue
+    }
+    const queue = model.queue(change.queue)
+    const own = growthOfAdd(queue, model.families, change)
+    const before = growths.get(queue.name) ?? { jobs: 0, bytes: 0 }
+    const growth = { jobs: before.jobs + own.jobs, bytes: before.bytes + own.bytes }
+    growths.set(queue.name, growth)
+    bytes += own.bytes
+    const limit = exceededLimit(queue, growth)
+    if (limit === null) continue
+    model.findings.reached(attempts.length > 0 ? 'attempt added to a full queue' : `${limit} refused an add`)
+    if (attempts.length === 0) return { code: 'queue-full', at }
+  }
+  if (model.hasRoom(bytes)) return null
+  if (attempts.length > 0 && model.hasReserve) {
+    model.findings.reached('finish used the reserve')
+    return null
+  }
+  model.findings.reached(attempts.length > 0 && model.isFair ? 'finish refused beyond the reserve' : 'store full')
+  return { code: 'store-full', at: 0 }
+}
+
+function obstacleOf(model: Model, change: TransactionChange, attempts: readonly Attempt[]): string | null {
+  if (change.op === 'finish') return model.queue(change.queue ?? '').refusalOf(change)
+  if (change.op === 'update-job') {
+    const isOwn = attempts.some(({ queue, id }) => queue === change.queue && id === change.id)
+    return refusalOfUpdate(model.queue(change.queue), change, isOwn)
+  }
+  if (change.op === 'add' && change.parent !== undefined) {
+    const { queue, id, token } = change.parent
+    return model.queue(queue).jobs.get(id)?.run?.token === token ? null : 'job-passed-on'
+  }
+  if (change.op === 'extend' && model.values.get(change.key) === undefined) return 'key-not-found'
+  return change.op === 'set' && change.session && !model.sessions.has(change.session) ? 'session-ended' : null
+}
+
+function growthOf(model: Model, change: TransactionChange): number {
+  if (change.op === 'set') return model.values.growthOf(change.key, change.json)
+  if (change.op === 'delete') return model.values.growthOf(change.key)
+  if (change.op === 'finish') return model.queue(change.queue ?? '').growthOf(change)
+  return change.op === 'update-job' ? growthOfUpdate(model.queue(change.queue), change) : 0
+}
+
+function carryOut(model: Model, change: TransactionChange, drawnId: string | undefined): object {
+  switch (change.op) {
+    case 'set':
+      return model.values.set(change.key, change.json, change.ttlMs, change.session)
+    case 'delete':
+      return { existed: model.values.delete(change.key) }
+    case 'extend':
+      return model.values.extend(change.key, change.ttlMs)
+    case 'add':
+      return add(model.queue(change.queue), model.families, change, drawnId)
+    case 'finish':
+      model.queue(change.queue ?? '').finish(change)
+      return { id: change.id }
+    case 'update-job':
+      update(model.queue(change.queue), model.families, change)
+      return { id: change.id }
+    case 'cancel-job': {
+      const queue = model.queue(change.queue)
+      const job = queue.jobs.get(change.id)
+      const existed = job !== undefined && isOpen(job)
+      if (existed) queue.cancel(job)
+      return { id: change.id, existed }
+    }
+    case 'delete-job': {
+      const queue = model.queue(change.queue)
+      const job = queue.jobs.get(change.id)
+      if (job !== undefined) queue.erase(job)
+      return { id: change.id, existed: job !== undefined || queue.keptIds.delete(change.id) }
+    }
+    default:
+      return change satisfies never
+  }
+}
