@@ -3,9 +3,11 @@
 import { type Command, Option } from 'commander'
 import type { Client } from '../client/client.ts'
 import { type EnqueueOptions, enqueue } from './commands/enqueue.ts'
+import { jobFlagNames, priorityHelp, withJobFlags } from './commands/job-options.ts'
+import { type EditOptions, editJob, showJob } from './commands/job-record.ts'
 import { listLocks, listSessions, runLocked, unlock } from './commands/locks.ts'
 import { withSettings } from './commands/queue-settings.ts'
-import { listQueues, showJob, showQueue } from './commands/queues.ts'
+import { deleteQueue, listQueues, showQueue } from './commands/queues.ts'
 import { listSchedules, setSchedule, unschedule } from './commands/schedules.ts'
 import { type WorkOptions, work } from './commands/work.ts'
 import type { CliEnvironment } from './environment.ts'
@@ -23,8 +25,6 @@ export interface Builders {
   ): (...given: unknown[]) => Promise<void>
 }
 
-const groupHelp = 'jobs of one group run one at a time, in the order of adding'
-const priorityHelp = 'jobs with a higher number start first (default: 0)'
 const timeHelp = 'with its zone, such as 2027-01-31T03:00:00Z'
 const dashesHint = '(--help lists the options; put -- before the program, so that it gets its own options)'
 
@@ -33,7 +33,7 @@ export function examples(...lines: readonly string[]): string {
 }
 
 export function addJobCommands({ command, timed, call }: Builders, environment: CliEnvironment): void {
-  timed('enqueue', 'add a job to a queue, or many, and print the id of each', 30)
+  withJobFlags(timed('enqueue', 'add a job to a queue, or many, and print the id of each', 30))
     .argument('<queue>', 'name of the queue', parseName)
     .argument('[data]', 'a JSON value; any other text is a string; - is standard input')
     .addOption(
@@ -45,14 +45,15 @@ export function addJobCommands({ command, timed, call }: Builders, environment: 
     .option('--id <id>', 'add nothing if a job with this id exists, or has ended within 24 hours')
     .option('--delay <duration>', 'start after this time, such as 10m')
     .addOption(new Option('--at <time>', `start at this time, ${timeHelp}`).conflicts('delay'))
-    .option('--group <name>', groupHelp)
-    .option('--priority <number>', priorityHelp, parsePriority)
+    .option('--replace', 'with --unique: the job that has not started gets this data and this due time')
+    .option('--max-delay <duration>', 'with --replace: the job is due at most this long after its first add')
     .option('--wait', 'wait until the job has ended, and print its result; exit code 10 if it failed or was cancelled')
     .addHelpText(
       'after',
       examples(
         `enqueue mails '{"to":"user@example.com"}' --delay 10m --group customer-7`,
         'enqueue thumbnails photo.jpg --wait',
+        'enqueue pages 7 --unique index/7 --replace --delay 5s --max-delay 1m',
         'enqueue mails --lines mails.ndjson',
       ),
     )
@@ -81,13 +82,17 @@ export function addJobCommands({ command, timed, call }: Builders, environment: 
       'after',
       `
 The program gets the data as one line of JSON on standard input, and the variables
-RAFT_JOB_ID, RAFT_JOB_QUEUE, RAFT_JOB_ATTEMPT, RAFT_JOB_GROUP and RAFT_JOB_TOKEN.
+RAFT_JOB_ID, _QUEUE, _NAME, _ATTEMPT, _GROUP and _TOKEN.
 Exit code 0 finishes the job, and standard output is its result. Any other code
-fails the attempt, and the end of standard error is its error.
+fails the attempt, and the end of standard error is its error. File descriptor 3
+takes reports. After a snooze, the job runs again later, and no attempt is spent:
+  echo progress 50 >&3
+  echo snooze 10m >&3; exit 0
 
 The URL gets the data as a JSON body, and headers such as raft-job-id. A status of
 2xx finishes the job, and the body is its result. Any other status fails the
-attempt, and Retry-After sets the pause before the next one.
+attempt, and Retry-After sets the pause before the next one. The answer may have
+the headers raft-job-snooze and raft-job-progress; a 102 or 103 may have the latter.
 ${examples(
   'work mails --slots 4 -- ./send-mail.sh',
   `work archives --raw -- sh -c 'read -r file && gzip -- "$file"'`,
@@ -111,14 +116,38 @@ ${examples(
     .addHelpText('after', examples('queue mails --attempts 3 --rate 100/1m', 'queue mails --pause'))
     .action(call(showQueue))
 
-  timed('job', 'show one job, with its data or result and the whole error of each attempt')
+  timed('delete-queue', 'delete a queue, with all its jobs and its settings', 30)
+    .argument('<name>', 'name of the queue', parseName)
+    .option('--confirm <name>', 'the name again; without it, the command only says what would be lost')
+    .addHelpText('after', examples('delete-queue mails --confirm mails'))
+    .action(call(deleteQueue))
+
+  timed('job', 'show one job, with its data, progress, steps and result, and each attempt')
     .argument('<queue>', 'name of the queue', parseName)
     .argument('<id>', 'id of the job', parseName)
+    .option('--children', 'list its children instead')
     .action(call(showJob))
+
+  timed('edit', 'change the data, the priority or the due time of a job that does not run', 30)
+    .argument('<queue>', 'name of the queue', parseName)
+    .argument('<id>', 'id of the job', parseName)
+    .option('--data <data>', 'as for enqueue; this deletes the saved steps of the job, and cancels its children')
+    .option('--priority <number>', priorityHelp, parsePriority)
+    .option('--delay <duration>', 'start after this time; 0s is now')
+    .addOption(new Option('--at <time>', `start at this time, ${timeHelp}`).conflicts('delay'))
+    .addHelpText(
+      'after',
+      examples(`edit mails welcome-7 --data '{"to":"new@example.com"}'`, 'edit mails welcome-7 --delay 0s'),
+    )
+    .action(
+      call((client, queue: string, id: string, options: EditOptions) =>
+        editJob(client, queue, id, options, environment),
+      ),
+    )
 }
 
 export function addScheduleCommands({ timed, call }: Builders): void {
-  timed('schedule', 'add a job, or propose a command, once for each due time')
+  withJobFlags(timed('schedule', 'add a job, or propose a command, once for each due time'))
     .argument('<name>', 'a schedule of this name is replaced', parseName)
     .option('--cron <fields>', 'minute, hour, day, month and weekday, in quotes; seconds may come first')
     .addOption(new Option('--timezone <zone>', 'time zone of --cron (default: UTC)').conflicts(['every', 'at']))
@@ -131,14 +160,11 @@ export function addScheduleCommands({ timed, call }: Builders): void {
     )
     .option('--queue <name>', 'add a job to this queue')
     .option('--data <data>', 'data of the job: a JSON value; any other text is a string (default: null)')
-    .option('--group <name>', groupHelp)
-    .option('--priority <number>', priorityHelp, parsePriority)
     .addOption(
       new Option('--propose <json>', 'propose this command to the application').conflicts([
         'queue',
         'data',
-        'group',
-        'priority',
+        ...jobFlagNames,
       ]),
     )
     .addHelpText(

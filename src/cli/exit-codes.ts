@@ -27,7 +27,7 @@ Exit codes:
   1   the sidecar refused the request, and nothing was changed (status: writes fail, or the node is not ready in time)
   2   the command line is wrong
   3   unknown outcome: the command may still be committed
-  4   the key, job or schedule does not exist, or the lock is not held
+  4   the key, job, queue or schedule does not exist, or the lock is not held
   5   the sidecar cannot be reached
   6   the command is committed, but this node has not applied it yet, or its result is lost
   7   --if-match, --if-none-match or a condition of a transaction did not hold, and nothing was changed

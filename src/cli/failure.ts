@@ -80,13 +80,18 @@ const finalErrors: Readonly<Record<string, CliExitCode>> = {
   'condition-failed': cliExitCodes.conditionFailed,
   'job-ambiguous': cliExitCodes.refused,
   'job-cancelled': cliExitCodes.jobFailed,
+  'job-ended': cliExitCodes.refused,
   'job-failed': cliExitCodes.jobFailed,
   'job-finished': cliExitCodes.refused,
   'job-not-failed': cliExitCodes.refused,
   'job-not-found': cliExitCodes.notFound,
+  'job-not-waiting': cliExitCodes.refused,
   'job-passed-on': cliExitCodes.refused,
+  'job-running': cliExitCodes.refused,
   'key-not-found': cliExitCodes.notFound,
   'lock-held': cliExitCodes.lockHeld,
+  'meta-too-large': cliExitCodes.refused,
+  'queue-full': cliExitCodes.refused,
   'session-ended': cliExitCodes.refused,
   'store-full': cliExitCodes.refused,
   'too-many-locks': cliExitCodes.refused,
@@ -94,6 +99,7 @@ const finalErrors: Readonly<Record<string, CliExitCode>> = {
   'too-many-queues': cliExitCodes.refused,
   'too-many-schedules': cliExitCodes.refused,
   'too-many-sessions': cliExitCodes.refused,
+  'unique-in-use': cliExitCodes.refused,
 }
 
 function exitCodeOf({ code, outcome, status }: SidecarError): CliExitCode {

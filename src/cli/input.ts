@@ -118,6 +118,11 @@ export const parseDurationMs = duration(
   24 * unitsMs.d,
   'Give a number with ms, s, m, h or d, such as 30s; at most 24d.',
 )
+export const parseSnoozeMs = duration(
+  0,
+  365 * unitsMs.d,
+  'Give a number with ms, s, m, h or d, such as 10m; at most 365d.',
+)
 export const parseIndex = wholeNumber(1, 'Give the index of an entry, from 1 on.')
 /** An index after which to begin. 0 begins with the first entry. */
 export const parseAfter = wholeNumber(0, 'Give the index of an entry, or 0.')

@@ -1,6 +1,6 @@
 // `enqueue`: adds one job, or one for each line of a file.
 
-import type { Client, JobOptions, Queue } from '../../client/client.ts'
+import type { Client, Queue } from '../../client/client.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { given, parseData, parseJson, readLines, readText } from '../input.ts'
@@ -8,8 +8,14 @@ import { jsonOf } from '../number-text.ts'
 import type { OutputOptions, Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
+import { givenJobFlags, type JobFlags } from './job-options.ts'
 
-export interface EnqueueOptions extends TimeoutOption, OutputOptions, JobOptions {
+export interface EnqueueOptions extends TimeoutOption, OutputOptions, JobFlags {
+  readonly id?: string
+  readonly delay?: string
+  readonly at?: string
+  readonly replace?: true
+  readonly maxDelay?: string
   readonly lines?: string
   readonly wait?: boolean
 }
@@ -34,7 +40,7 @@ export async function* enqueue(
   if (data === undefined || lines !== undefined) throw usageError('Give either the data of one job or --lines')
   const text = data === '-' ? (await readText(data, stdin)).replace(/\r?\n$/, '') : data
   const added = await queue.add(parseData(text, 'The data'), addOptions(options))
-  if (added.existed && !json) stderr('Nothing was added, because a job with this id exists\n')
+  if (added.existed && !json) stderr(`${whyExisted(options, added.id)}\n`)
   if (!wait) return yield { json: added, text: oneLine(added.id) }
   const result = await queue.result(added.id, { timeoutMs: Number.POSITIVE_INFINITY })
   yield { json: { ...added, result }, text: jsonOf(result) }
@@ -99,6 +105,13 @@ function stepsOf(lengths: readonly number[]): readonly (readonly number[])[] {
   return steps
 }
 
-function addOptions({ id, delay, at, group, priority, timeout }: EnqueueOptions) {
-  return given({ id, delay, at, group, priority, timeoutMs: timeout })
+function whyExisted({ id, replace }: EnqueueOptions, existing: string): string {
+  if (id === existing) return 'Nothing was added, because a job with this id exists'
+  if (replace) return 'The job that waits with this unique key has got the new data and due time'
+  return 'Nothing was added, because a job with this unique key has not started yet'
+}
+
+function addOptions(options: EnqueueOptions) {
+  const { id, delay, at, replace, maxDelay, timeout } = options
+  return { ...givenJobFlags(options), ...given({ id, delay, at, replace, maxDelay, timeoutMs: timeout }) }
 }

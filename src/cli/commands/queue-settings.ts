@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { publicName, settingRows } from '../../store/jobs/settings.ts'
 import { parseCount, parseLimit } from '../input.ts'
+import { columns } from '../terminal.ts'
 
 /** `--pause` and `--resume` stand for this one. */
 const rows = settingRows.filter(([name]) => name !== 'paused')
@@ -32,4 +33,16 @@ export function givenSettings(options: object): Record<string, unknown> {
   const values = options as Readonly<Record<string, unknown>>
   const givenFor = (name: string) => (values[name] === 'none' ? null : values[name])
   return Object.fromEntries(rows.map(([name]) => [publicName(name), givenFor(publicName(name))]))
+}
+
+/** One line for each setting that the node knows, as the flag that sets it. */
+export function settingLines(settings: Readonly<Record<string, unknown>>): readonly string[] {
+  const flags = rows.flatMap(([name]) => {
+    const flag = flagOf(publicName(name))
+    const value = settings[publicName(name)]
+    if (value === undefined) return []
+    if (typeof value === 'boolean') return [[value ? flag : flag.replace('--', '--no-')]]
+    return [[flag, String(value ?? 'none')]]
+  })
+  return columns(flags)
 }

@@ -1,22 +1,28 @@
-// The commands that show queues and single jobs.
+// The commands that show, change and delete queues.
 
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { QueueResponse } from '../../api/jobs/queues.ts'
 import type { Client } from '../../client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
-import { CliFailure } from '../failure.ts'
+import { CliFailure, usageError } from '../failure.ts'
 import { given } from '../input.ts'
-import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
-import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
-import { flagOf, givenSettings } from './queue-settings.ts'
+import { givenSettings, settingLines } from './queue-settings.ts'
 import { size } from './status-screen.ts'
 import { fieldLines, table } from './table.ts'
 
 type JobState = JobResponse['state']
 
-export const jobStates: readonly JobState[] = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled']
+export const jobStates: readonly JobState[] = [
+  'waiting',
+  'delayed',
+  'running',
+  'blocked',
+  'failed',
+  'done',
+  'cancelled',
+]
 export const emptyHint = 'It has neither jobs nor workers, so check its name with `raft-sidecar queues`'
 
 interface QueueOptions extends TimeoutOption {
@@ -30,6 +36,7 @@ export async function* listQueues(client: Client, { timeout }: TimeoutOption): A
     WAITING: (queue) => queue.waiting,
     DELAYED: (queue) => queue.delayed,
     RUNNING: (queue) => queue.running,
+    BLOCKED: (queue) => queue.blocked ?? 0,
     FAILED: (queue) => queue.failed,
     DONE: (queue) => queue.done,
     OLDEST: oldestOf,
@@ -44,39 +51,32 @@ export async function showQueue(client: Client, name: string, options: QueueOpti
   const call = { timeoutMs: options.timeout }
   const queue = client.queue(name)
   const info = Object.keys(changes).length === 0 ? await queue.info(call) : await queue.configure(changes, call)
-  const { paused: _, ...settings } = info.settings
-  const flags = Object.entries(settings).map(([setting, value]) => [flagOf(setting), value ?? 'none'])
   const summary = fieldLines({
     Queue: `${name}, ${stateOf(info)}`,
-    Jobs: jobStates.map((state) => `${info[state]} ${state}`).join(', '),
+    Jobs: jobCounts(info),
     'Kept ids': info.keptIds || null,
     Memory: memoryOf(info),
     Oldest: oldestOf(info),
     Workers: `${info.workers}, with ${counted(info.slots, 'slot')}`,
     Note: isEmpty(info) ? emptyHint : null,
   })
-  return { json: info, text: [...summary, '', ...fieldLines(Object.fromEntries(flags))].join('\n') }
+  return { json: info, text: [...summary, '', ...settingLines(info.settings)].join('\n') }
 }
 
-export async function showJob(client: Client, queue: string, id: string, { timeout }: TimeoutOption): Promise<Printed> {
-  const job = await client.queue(queue).get(id, { timeoutMs: timeout })
-  if (job === null) throw noJob(queue, id)
-  const { state, worker, waitsFor } = job
-  const summary = fieldLines({
-    Job: `${id} of ${queue}`,
-    State: `${state} ${state === 'delayed' ? 'until' : 'since'} ${job.at}`,
-    Group: waitsFor === null ? job.group : `${job.group}, after the job ${waitsFor}`,
-    Priority: job.priority || null,
-    Worker: worker && `${worker.label ?? `session ${worker.session}`} on ${worker.member}`,
-    Attempts: job.attempts,
-    Data: job.data === undefined ? null : jsonOf(job.data),
-    Result: job.result === undefined ? null : jsonOf(job.result),
-  })
-  const history = job.history.flatMap(({ endedAt, outcome, error }) => [
-    `${endedAt}  ${outcome}`,
-    ...(error?.split(/\r?\n/) ?? []).map((line) => `    ${oneLine(line.replaceAll('\t', '  '))}`),
-  ])
-  return { json: job, text: [...summary, '', ...history].join('\n') }
+/** The name must be typed twice, because nothing brings the jobs back. */
+export async function deleteQueue(
+  client: Client,
+  name: string,
+  { confirm, timeout }: TimeoutOption & { readonly confirm?: string },
+): Promise<Printed> {
+  const queue = client.queue(name)
+  if (confirm !== name) {
+    const lost = `its settings, its kept ids and its jobs: ${jobCounts(await queue.info({ timeoutMs: timeout }))}`
+    throw usageError(`Deleting the queue ${name} deletes ${lost}. To do so, add --confirm ${name}`)
+  }
+  const answer = await queue.delete({ timeoutMs: timeout })
+  if (answer.existed) return { json: answer, text: `Deleted the queue ${name}. Its workers and schedules stay` }
+  throw new CliFailure(cliExitCodes.notFound, 'queue-not-found', `The queue ${name} does not exist`)
 }
 
 export function counted(count: number, noun: string): string {
@@ -90,15 +90,21 @@ export function noJob(queue: string, id: string): CliFailure {
 
 /** Every name is a valid queue, so a misspelt one looks like this. */
 export function isEmpty(queue: QueueResponse): boolean {
-  return queue.workers === 0 && !queue.keptIds && jobStates.every((state) => queue[state] === 0)
+  return queue.workers === 0 && !queue.keptIds && jobStates.every((state) => !queue[state])
+}
+
+/** A node of an earlier release has no blocked jobs. */
+function jobCounts(queue: QueueResponse): string {
+  return jobStates.map((state) => `${queue[state] ?? 0} ${state}`).join(', ')
 }
 
 function memoryOf({ bytes }: QueueResponse): string | null {
   const parts = Object.entries(bytes ?? {}).filter(([, taken]) => taken > 0)
-  return parts.map(([kind, taken]) => `${size(taken)} ${kind === 'keptIds' ? 'kept ids' : kind}`).join(', ') || null
+  return parts.map(([kind, taken]) => `${size(taken)} ${kind.replace(/[A-Z]/, ' $&').toLowerCase()}`).join(', ') || null
 }
 
-function stateOf({ settings, slots }: QueueResponse): string {
+function stateOf({ settings, slots, isBeingDeleted }: QueueResponse): string {
+  if (isBeingDeleted) return 'being deleted'
   if (settings.paused) return 'paused'
   return slots === 0 ? 'no worker' : 'active'
 }

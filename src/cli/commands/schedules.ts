@@ -9,14 +9,13 @@ import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
+import { givenJobFlags, type JobFlags } from './job-options.ts'
 import { table } from './table.ts'
 
-interface ScheduleOptions extends TimeoutOption, Omit<ScheduleRequest, 'command' | 'job'> {
+interface ScheduleOptions extends TimeoutOption, JobFlags, Omit<ScheduleRequest, 'command' | 'job'> {
   readonly propose?: string
   readonly queue?: string
   readonly data?: string
-  readonly group?: string
-  readonly priority?: number
 }
 
 export async function setSchedule(client: Client, name: string, options: ScheduleOptions): Promise<Printed> {
@@ -33,7 +32,7 @@ export function listSchedules(client: Client, { timeout }: TimeoutOption) {
     NEXT: (schedule) => schedule.next,
     LAST: (schedule) => schedule.last,
     ACTION: ({ job, command }) =>
-      `${job ? `enqueue ${job.queue}` : 'propose'} ${oneLine(jsonOf(job ? job.data : command), 60)}`,
+      `${job ? `enqueue ${job.queue}${job.name === undefined ? '' : ` --name ${job.name}`}` : 'propose'} ${oneLine(jsonOf(job ? job.data : command), 60)}`,
   })
 }
 
@@ -51,9 +50,10 @@ function timingOf({ cron, timezone, every, at }: ScheduleOptions) {
   throw usageError('Say when the schedule is due: give --cron, --every or --at')
 }
 
-function targetOf({ propose, queue, data = 'null', group, priority }: ScheduleOptions) {
+function targetOf(options: ScheduleOptions) {
+  const { propose, queue, data = 'null' } = options
   if (propose !== undefined) return { command: parseDocument(propose, 'The command') }
-  if (queue !== undefined) return { job: { queue, data: parseData(data, 'The data'), ...given({ group, priority }) } }
+  if (queue !== undefined) return { job: { queue, data: parseData(data, 'The data'), ...givenJobFlags(options) } }
   throw usageError('Say what the schedule does: give --queue or --propose')
 }
 

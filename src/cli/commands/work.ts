@@ -10,6 +10,7 @@ import { CliFailure, usageError } from '../failure.ts'
 import { programFailure } from '../programs/find-program.ts'
 import { Guard } from '../programs/guard.ts'
 import { type Handler, postHandler, programHandler } from '../programs/job-handlers.ts'
+import { Reports, Snooze } from '../programs/job-reports.ts'
 import { onSignals } from '../programs/signals.ts'
 import { type OutputOptions, type Printed, printFailure } from '../sidecar-call.ts'
 import { oneLine, printable, printableJson } from '../terminal.ts'
@@ -75,20 +76,21 @@ async function takeJobs(
     await environment.stdout(`${json ? printableJson(JSON.stringify({ at, id, attempt, outcome, error })) : text}\n`)
   }
 
-  async function run(job: Job, { signal }: JobContext): Promise<unknown> {
+  async function run(job: Job, { signal, progress, snooze }: JobContext): Promise<unknown> {
     const abort = new AbortController()
     signal.addEventListener('abort', () => abort.abort(signal.reason))
-    running.set(abort, handler(job, abort.signal))
+    running.set(abort, handler(job, abort.signal, new Reports(progress)))
+    let result: unknown
     try {
-      const result = await running.get(abort)?.finally(() => running.delete(abort))
-      print(job, 'done', null).catch(fail)
-      return result
+      result = await running.get(abort)?.finally(() => running.delete(abort))
     } catch (error) {
       const hasFailed = !(error instanceof CliFailure || abort.signal.aborted)
       print(job, hasFailed ? 'failed' : 'stopped', messageOf(error)).catch(fail)
       if (error instanceof CliFailure) fail(error)
       throw hasFailed ? error : new GiveBack()
     }
+    print(job, result instanceof Snooze ? 'snoozed' : 'done', null).catch(fail)
+    return result instanceof Snooze ? await snooze(result.forMs) : result
   }
 
   let isReady = false

@@ -66,12 +66,20 @@ function readable(kind: LogEntry['kind'], payload: Uint8Array): string {
 
 function readableJson(value: unknown, name = ''): string {
   if (typeof value === 'string' && name === 'json' && isJson(value)) return value
-  if (typeof value === 'string' && name === 'session')
+  if (typeof value === 'string' && (name === 'session' || name === 'sessions'))
     return `"#${createHash('sha256').update(value).digest('hex').slice(0, 8)}"`
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
-  if (Array.isArray(value)) return `[${value.map((item) => readableJson(item)).join(',')}]`
+  if (Array.isArray(value) && name === 'meta') return `[${value.map(readableMetaEntry).join(',')}]`
+  if (Array.isArray(value)) return `[${value.map((item) => readableJson(item, name)).join(',')}]`
   const fields = Object.entries(value).map(([key, field]) => `${JSON.stringify(key)}:${readableJson(field, key)}`)
   return `{${fields.join(',')}}`
+}
+
+/** A name and its value. A deleted entry has only its name, because null is a value. */
+function readableMetaEntry(entry: unknown): string {
+  if (!Array.isArray(entry)) return readableJson(entry)
+  const [name, json] = entry
+  return `[${readableJson(name)}${json === null ? '' : `,${readableJson(json, 'json')}`}]`
 }
 
 function utf8(payload: Uint8Array): string {

@@ -12,6 +12,7 @@ import { cannotRun } from './find-program.ts'
 import type { Guard } from './guard.ts'
 
 export interface ProgramOptions {
+  /** With `pipe`, the program can also write to its file descriptor 3. */
   readonly streams: 'inherit' | 'pipe'
   /** Additions to the environment. */
   readonly variables: Readonly<Record<string, string>>
@@ -30,7 +31,7 @@ export interface Ending {
 const gate = `read -r _ <&3 || exit
 while [ "$1" != -- ]; do export "$1"; shift; done
 shift
-exec "$@" 3<&-`
+exec "$@"`
 /** Times from the exit of the program to the signals for its children. One such as `tee` ends before the first. */
 const orphanTermMs = 1000
 const orphanKillMs = 5000
@@ -47,7 +48,8 @@ export class GuardedProgram {
     const { streams, variables, signal } = options
     signal.throwIfAborted()
     const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`)
-    this.child = spawn('/bin/sh', ['-c', gate, 'raft-sidecar', ...assignments, '--', ...command], {
+    const script = streams === 'pipe' ? gate : `${gate} 3<&-`
+    this.child = spawn('/bin/sh', ['-c', script, 'raft-sidecar', ...assignments, '--', ...command], {
       stdio: [streams, streams, streams, 'pipe'],
       detached: true,
     })

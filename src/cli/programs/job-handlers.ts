@@ -1,8 +1,9 @@
 // The two ways in which `work` does a job: it runs a program, or it calls a URL. Both keep a bounded part of the
 // output.
 
-import { request as httpRequest, type IncomingMessage } from 'node:http'
+import { request as httpRequest, type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
+import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { StringDecoder } from 'node:string_decoder'
 import { type Job, JobError } from '../../client/client.ts'
@@ -13,9 +14,10 @@ import { jsonOf } from '../number-text.ts'
 import { programFailure } from './find-program.ts'
 import type { Guard } from './guard.ts'
 import { GuardedProgram } from './guarded-program.ts'
+import type { Reports } from './job-reports.ts'
 
-/** Resolves with the result. Rejects with CliFailure when no job can succeed on this worker. */
-export type Handler = (job: Job, signal: AbortSignal) => Promise<unknown>
+/** Resolves with the result, or a Snooze. Rejects with CliFailure when no job can succeed on this worker. */
+export type Handler = (job: Job, signal: AbortSignal, reports: Reports) => Promise<unknown>
 
 /** Fits the default of MAX_COMMAND_BYTES even if each byte needs an escape. */
 const maxResultBytes = 128 * 1024
@@ -34,7 +36,7 @@ export function programHandler(
   isRaw: boolean,
   log: (text: string) => void,
 ): Handler {
-  return async (job, signal) => {
+  return async (job, signal, reports) => {
     const variables = Object.fromEntries(
       factsOf(job).map(([name, value]) => [`RAFT_JOB_${name.toUpperCase()}`, value.replaceAll('\0', '\uFFFD')]),
     )
@@ -48,13 +50,17 @@ export function programHandler(
       errors = (errors + text).slice(-maxErrorLength)
       log(text)
     })
+    const reported = child.stdio?.[3] as Readable | undefined
+    reported?.setEncoding('utf8').on('data', (text: string) => reports.read(text))
     const ending = await ended
     const drain = { signal: AbortSignal.timeout(drainMs) }
-    await Promise.allSettled([child.stdout, child.stderr].map((pipe) => pipe && finished(pipe, drain)))
+    await Promise.allSettled([child.stdout, child.stderr, reported].map((pipe) => pipe && finished(pipe, drain)))
     for (const pipe of child.stdio) pipe?.destroy()
+    // The last line may lack its end.
+    reports.read('\n')
     // A program may answer SIGTERM with exit code 0, although its work is not done.
     signal.throwIfAborted()
-    if (ending.exitCode === 0) return output.result
+    if (ending.exitCode === 0) return outcomeOf(reports, output)
     const cause = ending.signal === null ? `Exit code ${ending.exitCode}` : `Ended by ${ending.signal}`
     const mayBeMissing = ending.exitCode === cliExitCodes.cannotRun || ending.exitCode === cliExitCodes.programNotFound
     throw (mayBeMissing && programFailure(command[0] ?? '')) || failure(withText(cause, errors))
@@ -64,7 +70,7 @@ export function programHandler(
 /** Does not use `fetch`, which gives up after five minutes without an answer. */
 export function postHandler(url: URL): Handler {
   const request = url.protocol === 'https:' ? httpsRequest : httpRequest
-  return async (job, signal) => {
+  return async (job, signal, reports) => {
     const facts = factsOf(job).map(([name, value]) => [
       `raft-job-${name}`,
       value.replace(/[^!-~]|%/gu, encodeURIComponent),
@@ -77,6 +83,7 @@ export function postHandler(url: URL): Handler {
         // A reused connection that the server has just closed would cost the job an attempt.
         request(url, { method: 'POST', headers, signal, agent: false }, resolve)
           .on('error', reject)
+          .on('information', (early) => readProgress(early.headers, reports))
           .end(jsonOf(job.data))
       })
       for await (const chunk of response) output.add(chunk)
@@ -86,11 +93,25 @@ export function postHandler(url: URL): Handler {
       throw failure(`No complete answer from ${url.origin}: ${messageOf(error) || Object(error).code}`)
     }
     const { statusCode = 0 } = response
-    if (statusCode >= 200 && statusCode < 300) return output.result
+    const snooze = response.headers['raft-job-snooze']
+    if (snooze !== undefined) reports.setSnooze(String(snooze))
+    readProgress(response.headers, reports)
+    if (snooze !== undefined || (statusCode >= 200 && statusCode < 300)) return outcomeOf(reports, output)
     const retryIn = retryAfterMs(response.headers['retry-after'] ?? '')
     const message = withText(`HTTP ${statusCode}`, output.text.slice(0, maxErrorLength))
     throw failure(message, retryIn === null ? {} : { retryIn })
   }
+}
+
+function outcomeOf({ mistake, snooze }: Reports, output: Output): unknown {
+  if (mistake !== null) throw failure(mistake)
+  return snooze ?? output.result
+}
+
+/** Node reads the bytes of a header as Latin-1. */
+function readProgress(headers: IncomingHttpHeaders, reports: Reports): void {
+  const progress = headers['raft-job-progress']
+  if (progress !== undefined) reports.setProgress(Buffer.from(String(progress), 'latin1').toString())
 }
 
 /** The stack would show only this file, and nothing of the user's program. */
@@ -98,8 +119,15 @@ function failure(message: string, options?: { readonly retryIn?: number }): JobE
   return Object.assign(new JobError(message, options), { stack: '' })
 }
 
-function factsOf({ queue, id, attempt, group, token }: Job): readonly (readonly [string, string])[] {
-  return Object.entries({ queue, id, attempt: String(attempt), group: group ?? '', token: String(token) })
+function factsOf({ queue, id, name, attempt, group, token }: Job): readonly (readonly [string, string])[] {
+  return Object.entries({
+    queue,
+    id,
+    name: name ?? '',
+    attempt: String(attempt),
+    group: group ?? '',
+    token: String(token),
+  })
 }
 
 function withText(cause: string, text: string): string {

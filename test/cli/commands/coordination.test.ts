@@ -31,9 +31,10 @@ it('`enqueue` adds a job with its options, and only once for an id', async () =>
   assert.equal(await ok(...args), 'a\n')
   assert.match((await run(...args)).stderr, /Nothing was added/)
   assert.equal(
-    await ok('job', 'one', 'a'),
+    (await ok('job', 'one', 'a')).replace(/^(Added +)2\S+Z$/m, '$1TIME'),
     `Job       a of one
 State     delayed until 2099-01-01T00:00:00.000Z
+Added     TIME
 Group     x\\ny
 Priority  -2
 Attempts  0

@@ -197,6 +197,30 @@ test('`log dump` shows transactions in the short form like the others, and hides
   }
 })
 
+test('`log dump` shows the meta of a job without escapes, and hides the ids of silent sessions', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-log-'))
+  t.after(() => rm(directory, { recursive: true }))
+  const { storage, save } = await open(nodeDisk, { directory })
+  const meta = [
+    ['progress', '{"n":1.10}'],
+    ['empty', 'null'],
+    ['deleted', null],
+  ] as const
+  const payloads = [
+    encodeLines([{ changes: [{ op: 'update-job', queue: 'q', id: 'a', meta }] }]),
+    encodeStoreCommand({ op: 'delete-queue', queue: 'q' }),
+    encodeStoreCommand({ op: 'silence', sessions: ['secret'], isSilent: true }),
+  ]
+  const entries = payloads.map((payload, at) => entry({ term: 1, index: at + 1, kind: 'store', payload }))
+  await save(entries, { currentTerm: 1, votedFor: null })
+  await storage.close()
+  for (const flags of [[], ['--json']]) {
+    const { stdout } = await look(directory, 'dump', ...flags)
+    assert.ok(stdout.includes('"meta":[["progress",{"n":1.10}],["empty",null],["deleted"]]'), stdout)
+    assert.match(stdout, /"op":"delete-queue","queue":"q".*\n.*"sessions":\["#\w{8}"\]/)
+  }
+})
+
 test('`log dump --json` has the idempotency key, trace context and store command of each entry that has them', async (t) => {
   const directory = await keyedDirectory(t)
   const { stdout } = await look(directory, 'dump', '--json')

@@ -199,11 +199,52 @@ describe('work', onLinux, () => {
     script('quick', '')
     assert.equal((await jobIn('stop', 'quick', 'done')).attempts, 1)
     // A signal right after the first one counts as its copy.
-    await until(() => worker.child.kill('SIGTERM') && worker.stdout.includes('stopped'))
+    await until(() => {
+      worker.child.kill('SIGTERM')
+      return worker.stdout.includes('stopped')
+    })
     assert.equal((await jobIn('stop', 'slow', 'waiting')).attempts, 0)
     assert.deepEqual(pids.filter(isAlive), [])
     assert.equal(await worker.exitCode, 0)
     assert.deepEqual((await jobIn('stop', 'later', 'waiting')).history, [])
+  })
+
+  it('a program learns the name of its job, reports progress, and snoozes without spending an attempt', async (t) => {
+    const program = `case $RAFT_JOB_NAME in
+      slow) seq -f 'progress %g' 500 >&3; until [ -e reported ]; do sleep 0.1; done; printf 'progress {"n":1.10}' >&3 ;;
+      early) echo snooze 2h >&3 ;;
+      broken) echo snooze 2h >&3; exit 3 ;;
+      mistyped) echo snoze 2h >&3 ;;
+      vague) echo snooze soon >&3 ;;
+    esac`
+    for (const name of ['early', 'broken', 'mistyped', 'vague', 'slow'])
+      await ok('enqueue', 'reports', '0', '--id', name, '--name', name, '--attempts', '1')
+    const worker = start(t, 'work', 'reports', '--slots', '5', '--', 'sh', '-c', program)
+    await until(async () => (await jobIn('reports', 'slow', 'running')).progress === 500)
+    script('reported', '')
+    await jobIn('reports', 'slow', 'done')
+    assert.match(await ok('job', 'reports', 'slow'), /^Progress +\{"n":1\.10\}$/m)
+    const { attempts, at, history } = await jobIn('reports', 'early', 'delayed')
+    assert.deepEqual([attempts, Date.parse(at) - Date.parse(history[0].endedAt)], [0, 7_200_000])
+    await until(() => worker.stdout.includes('early  attempt 1  snoozed'))
+    assert.match((await jobIn('reports', 'broken', 'failed')).error, /^Exit code 3/)
+    assert.match((await jobIn('reports', 'mistyped', 'failed')).error, /"snoze 2h".*"snooze DURATION"/)
+    assert.match((await jobIn('reports', 'vague', 'failed')).error, /Cannot snooze for "soon"/)
+  })
+
+  it('--post sends the name, and takes progress and a snooze from headers', async (t) => {
+    let finish = () => {}
+    const server = await startFakeSidecar(() => (response) => {
+      response.writeEarlyHints({ link: '</>; rel=help', 'raft-job-progress': '40' })
+      finish = () => response.writeHead(429, { 'raft-job-snooze': '2h', 'raft-job-progress': '60' }).end()
+    })
+    t.after(() => server.close())
+    await ok('enqueue', 'hints', '0', '--id', 'a', '--name', 'paid')
+    start(t, 'work', 'hints', '--post', server.url)
+    await until(async () => (await jobIn('hints', 'a', 'running')).progress === 40)
+    finish()
+    const { attempts, progress } = await jobIn('hints', 'a', 'delayed')
+    assert.deepEqual([attempts, progress, server.requests[0]?.headers['raft-job-name']], [0, 60, 'paid'])
   })
 
   it('signals that arrive while a worker ends do not change its exit code', async (t) => {

@@ -1,0 +1,115 @@
+// `job` shows the whole record of one job, and `edit` changes it.
+
+import type { JobResponse } from '../../api/jobs/job-response.ts'
+import type { Client } from '../../client/client.ts'
+import type { CliEnvironment } from '../environment.ts'
+import { usageError } from '../failure.ts'
+import { given, parseData, readText } from '../input.ts'
+import { jsonOf } from '../number-text.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { columns, oneLine } from '../terminal.ts'
+import type { TimeoutOption } from './commands.ts'
+import { flagOf } from './queue-settings.ts'
+import { noJob } from './queues.ts'
+import { fieldLines, table } from './table.ts'
+
+export interface EditOptions extends TimeoutOption {
+  readonly data?: string
+  readonly priority?: number
+  readonly delay?: string
+  readonly at?: string
+}
+
+const stepPrefix = 'step:'
+/** A step may have megabytes. --json shows all of it. */
+const maxValueLength = 200
+
+export async function* showJob(
+  client: Client,
+  name: string,
+  id: string,
+  { timeout, children }: TimeoutOption & { readonly children?: true },
+): AsyncGenerator<Printed> {
+  const queue = client.queue(name)
+  const job = await queue.get(id, { timeoutMs: timeout })
+  if (job === null) throw noJob(name, id)
+  if (!children) return yield { json: job, text: recordOf(job) }
+  yield* table(queue.children(id, { timeoutMs: timeout }), 'The job has no children, or has released them at its end', {
+    STEP: (child) => child.step,
+    POSITION: (child) => child.position,
+    QUEUE: (child) => child.queue,
+    ID: (child) => child.id,
+    STATE: (child) => child.state,
+    OUTCOME: ({ result, error }) => oneLine(error ?? (result === undefined ? '-' : jsonOf(result)), 120),
+  })
+}
+
+export async function editJob(
+  client: Client,
+  queue: string,
+  id: string,
+  { data, priority, delay, at, timeout }: EditOptions,
+  { stdin }: CliEnvironment,
+): Promise<Printed> {
+  const text = data === '-' ? (await readText(data, stdin)).replace(/\r?\n$/, '') : data
+  const changes = given({ data: text === undefined ? undefined : parseData(text, 'The data'), priority, delay, at })
+  if (Object.keys(changes).length === 0)
+    throw usageError('Say what to change: give --data, --priority, --delay or --at')
+  await client.queue(queue).update(id, changes, { timeoutMs: timeout })
+  return { json: { queue, id }, text: `Changed the job ${oneLine(id)} of ${queue}` }
+}
+
+/** A node of an earlier release leaves out the fields that it does not know. */
+function recordOf(job: JobResponse): string {
+  const { state, worker, parent, openChildren, settings = {} } = job
+  const summary = fieldLines({
+    Job: `${job.id} of ${job.queue}`,
+    Name: job.name ?? null,
+    State: `${state} ${state === 'delayed' ? 'until' : 'since'} ${job.at}`,
+    Added: job.addedAt ?? null,
+    Group: job.group,
+    Unique: job.unique ?? null,
+    After: job.waitsFor === null ? null : `the job ${job.waitsFor}`,
+    Priority: job.priority || null,
+    Settings:
+      Object.entries(settings)
+        .flatMap(([name, value]) => [flagOf(name), value])
+        .join(' ') || null,
+    Parent: parent ? `${parent.id} of ${parent.queue}, step ${parent.step}, position ${parent.position}` : null,
+    Children: openChildren === undefined ? null : `${openChildren} open; --children lists them`,
+    Worker: worker && `${worker.label ?? `session ${worker.session}`} on ${worker.member}`,
+    Attempts: job.attempts,
+    Progress: job.progress === undefined ? null : jsonOf(job.progress),
+    Data: job.data === undefined ? null : jsonOf(job.data),
+    Result: job.result === undefined ? null : jsonOf(job.result),
+  })
+  const parts = [summary, metaLines(job.meta ?? {}), job.history.flatMap(attemptLines)]
+  return parts.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n')
+}
+
+function metaLines({ progress: _, ...meta }: Readonly<Record<string, unknown>>): readonly string[] {
+  const rows = Object.entries(meta).map(([name, value]) =>
+    name.startsWith(stepPrefix)
+      ? ['Step', name.slice(stepPrefix.length), stepText(value)]
+      : ['Meta', name, jsonOf(value)],
+  )
+  return columns(rows.map((row) => row.map((cell) => oneLine(cell, maxValueLength))))
+}
+
+function stepText(saved: unknown): string {
+  const { result, until } = Object(saved)
+  if (typeof until === 'string') return `sleep until ${until}`
+  if (result !== undefined) return jsonOf(result)
+  return jsonOf(saved) === '{}' ? 'done' : jsonOf(saved)
+}
+
+function attemptLines({ startedAt, endedAt, outcome, worker, error, stack }: JobResponse['history'][number]): string[] {
+  const time = startedAt === undefined ? endedAt : `${startedAt} to ${endedAt}`
+  // A stack usually begins with the message.
+  const texts = error !== null && stack?.includes(error) ? [stack] : [error, stack]
+  const lines = texts.flatMap((text) => text?.split(/\r?\n/) ?? [])
+  return [
+    `${time}  ${outcome}${worker === undefined ? '' : `  on ${oneLine(worker)}`}`,
+    ...lines.map((line) => `    ${oneLine(line.replaceAll('\t', '  '))}`),
+  ]
+}
