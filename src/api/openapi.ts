@@ -63,12 +63,19 @@ function describe(version: string, routes: readonly AddedRoute[]): object {
     },
     servers: [{ url: '/', description: 'The sidecar that served this document' }],
     tags: Object.entries(tags).map(([name, description]) => ({ name, description })),
-    // The empty object means that no token is needed, which is true without API_TOKEN.
+    // The empty object means that no token is needed, which is true on a node without tokens.
     security: [{}, { token: [] }],
     paths,
     webhooks,
     components: {
-      securitySchemes: { token: { type: 'http', scheme: 'bearer', description: 'API_TOKEN, when it is set' } },
+      securitySchemes: {
+        token: {
+          type: 'http',
+          scheme: 'bearer',
+          description:
+            'A token of API_TOKENS_FILE, or API_TOKEN, which is an operator. `x-role` of each operation is the least role that may call it: read, application or operator. A node without tokens requires none.',
+        },
+      },
       headers: mapValues(answerHeaders, (description) => ({ description, schema: Type.String() })),
     },
   }
@@ -83,7 +90,7 @@ function describe(version: string, routes: readonly AddedRoute[]): object {
 }
 
 function operationOf({ url, operation }: AddedRoute): object {
-  const isGuarded = operation.role !== 'none'
+  const { role } = operation
   const { id, tag, summary, description, query, params = {}, headers = [], body, problems = [] } = operation
   const { properties = {}, required = [] }: { properties?: object; required?: readonly string[] } = query ?? {}
   const parameters = [
@@ -98,7 +105,8 @@ function operationOf({ url, operation }: AddedRoute): object {
   ]
   const codes = [
     ...commonProblems,
-    ...(isGuarded ? (['unauthorized'] as const) : []),
+    ...(role === 'none' ? [] : (['unauthorized'] as const)),
+    ...(role === 'none' || role === 'read' ? [] : (['forbidden-role'] as const)),
     ...(headers.includes('raft-min-index') ? (['index-not-reached'] as const) : []),
     ...problems,
   ]
@@ -107,7 +115,8 @@ function operationOf({ url, operation }: AddedRoute): object {
     tags: [tag],
     summary,
     description,
-    ...(isGuarded ? {} : { security: [] }),
+    'x-role': role,
+    security: role === 'none' ? [] : [{}, { token: [role] }],
     parameters,
     ...(body === undefined ? {} : { requestBody: { content: contentOf(body) } }),
     responses: responsesOf(operation, codes),

@@ -1,6 +1,7 @@
 // What the API needs from outside: the node, its settings and its logger.
 
 import type { Logger } from 'pino'
+import type { Token } from '../config/roles.ts'
 import type { Node } from '../node/contract.ts'
 import type { KnownProblem } from '../node/status/diagnosis.ts'
 import type { ActivityView } from '../telemetry/activity.ts'
@@ -33,7 +34,10 @@ export interface ApiOptions {
   readonly listen: ListenTarget
   /** A second, read-only listener for other machines; null: none. */
   readonly statusListen: { readonly host: string; readonly port: number } | null
+  /** API_TOKEN. */
   readonly token: string | null
+  /** Those of API_TOKENS_FILE. Without these and without `token`, the API requires no token. */
+  readonly tokens?: readonly Token[]
   /** How long `close` waits for requests in flight before it closes their connections. */
   readonly closeTimeoutMs?: number
   /** How many descriptors the process may have open now: connections must leave enough for the log. */

@@ -6,10 +6,12 @@ import type { Socket } from 'node:net'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { TSchema } from 'typebox'
 import { isLoopback } from '../config/address.ts'
+import type { Token } from '../config/roles.ts'
 import { exitCodes, FatalError } from '../errors.ts'
 import { validatorOf } from '../schema.ts'
 import { keepBodiesUnread } from './bodies/body.ts'
 import { BodyBudget } from './bodies/body-budget.ts'
+import { addCaller } from './cluster/caller.ts'
 import { addEvents } from './cluster/events.ts'
 import { addHealth } from './cluster/health.ts'
 import { addLeader, addTransfer } from './cluster/leader.ts'
@@ -26,12 +28,13 @@ import { addRaftHeaders } from './http/answer.ts'
 import { apiConnections, boundConnections, type ConnectionBound, statusConnections } from './http/connections.ts'
 import { ErrorLog } from './http/error-log.ts'
 import { refuseGarbage } from './http/garbage.ts'
-import { createGuard, createSiteCheck } from './http/guard.ts'
+import { noGuard, readOnlyGuard, TokenGuard } from './http/guard.ts'
 import { type Listening, listenOnAll } from './http/listen.ts'
 import { addNotFound } from './http/not-found.ts'
 import { Pace } from './http/pace.ts'
 import { internalProblem, problemOf, Refusal, sendProblem } from './http/problem.ts'
 import { type AddedRoute, routesOf } from './http/route.ts'
+import { type CheckSite, createSiteCheck } from './http/site-check.ts'
 import { StreamSlots } from './http/stream-slots.ts'
 import { addChildren } from './jobs/children.ts'
 import { JobEnds } from './jobs/job-ends.ts'
@@ -46,7 +49,7 @@ import { addQueues } from './jobs/queues.ts'
 import { addSchedules } from './jobs/schedules.ts'
 import { addKv } from './keys/kv.ts'
 import { addOpenApi } from './openapi.ts'
-import type { ApiContext, ApiOptions, ListenTarget } from './options.ts'
+import type { ApiContext, ApiOptions } from './options.ts'
 import { addLocks } from './sessions/locks.ts'
 import { addSessions } from './sessions/sessions.ts'
 import { addTransactions } from './store/transactions.ts'
@@ -75,15 +78,18 @@ const maxKeyLength = 16_384
 export interface Api {
   /** Throws FatalError when an address cannot be bound. */
   listen(): Promise<Listening>
+  /** Replaces the tokens of API_TOKENS_FILE, on an API that was created with some. */
+  renewTokens(tokens: readonly Token[]): void
   close(): Promise<void>
 }
 
 export function createApi(options: ApiOptions): Api {
-  const { listen, statusListen, token, logger, version, closeTimeoutMs = 5_000 } = options
-  if ('host' in listen && !isLoopback(listen.host) && token === null) {
+  const { listen, statusListen, token, tokens = [], logger, version, closeTimeoutMs = 5_000 } = options
+  const guard = token === null && tokens.length === 0 ? null : new TokenGuard(token, tokens)
+  if ('host' in listen && !isLoopback(listen.host) && guard === null) {
     throw new FatalError(
       exitCodes.configuration,
-      `API_LISTEN=${listen.host}:${listen.port} is open to other machines: set API_TOKEN, or listen on 127.0.0.1.`,
+      `API_LISTEN=${listen.host}:${listen.port} is open to other machines: set API_TOKENS_FILE or API_TOKEN, or listen on 127.0.0.1.`,
     )
   }
   const closing = new AbortController()
@@ -102,9 +108,10 @@ export function createApi(options: ApiOptions): Api {
     jobSearches: new JobSearches(options.node, streams, closing.signal),
     errors: new ErrorLog(logger),
   }
-  const main = createListener(context, listen, apiConnections, 'There is nothing at this path.', (app) => {
+  const checkSite = createSiteCheck(listen, guard !== null)
+  const main = createListener(context, checkSite, apiConnections, 'There is nothing at this path.', (app) => {
     const added: AddedRoute[] = []
-    const route = routesOf(app, createGuard(token), added)
+    const route = routesOf(app, guard ?? noGuard, added)
     addOpenApi(route, version, added)
     for (const add of routes) add(route, context)
   })
@@ -113,8 +120,8 @@ export function createApi(options: ApiOptions): Api {
   const status =
     statusListen === null
       ? null
-      : createListener(context, statusListen, statusConnections, statusHint, (app) => {
-          const route = routesOf(app, createGuard(null), [])
+      : createListener(context, createSiteCheck(statusListen, false), statusConnections, statusHint, (app) => {
+          const route = routesOf(app, readOnlyGuard, [])
           for (const add of [addHealth, addLeader, addMetrics, addStatus, addActivity]) add(route, context)
           addStatusPage(route)
         })
@@ -157,6 +164,7 @@ export function createApi(options: ApiOptions): Api {
         throw error
       }
     },
+    renewTokens: (renewed) => guard?.renew(renewed),
     close,
   }
 }
@@ -164,6 +172,7 @@ export function createApi(options: ApiOptions): Api {
 const routes = [
   addHealth,
   addStatusPage,
+  addCaller,
   addCommands,
   addBatch,
   addCommandLog,
@@ -200,7 +209,7 @@ interface Listener {
 /** `hint` answers requests for paths that do not exist. */
 function createListener(
   context: ApiContext,
-  target: ListenTarget,
+  checkSite: CheckSite,
   connections: ConnectionBound,
   hint: string,
   addRoutes: (app: FastifyInstance) => void,
@@ -228,10 +237,9 @@ function createListener(
   const sockets = boundConnections(app.server, connections, openFileLimit)
 
   app.decorateRequest('caller', null)
-  const checkSite = createSiteCheck(target)
   app.addHook('onRequest', (request, _reply, done) => {
     const late = closing.aborted ? new Refusal('shutting-down', 'This node is shutting down.') : undefined
-    done(checkSite(request.raw.headers) ?? late)
+    done(checkSite(request) ?? late)
   })
   // Answers to writes do not come here: answerWrite sets the same headers.
   app.addHook('onSend', (_request, reply, payload, done) => {

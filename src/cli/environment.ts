@@ -9,6 +9,7 @@ import {
   loadDirectoryConfig,
   loadInstanceConfig,
   loadInstanceDirectoryConfig,
+  tokenOfServiceAt,
 } from '../config/config.ts'
 import type { Asked } from '../founding/others.ts'
 import { version } from '../version.ts'
@@ -33,7 +34,7 @@ export interface CliEnvironment {
   makeOutputPrivate(): void
   readonly stdin: AsyncIterable<Uint8Array>
   /** Called only for settings that the command line does not give. `instance` is a systemd service, or null. */
-  clientConfig(instance: string | null): ClientConfig
+  clientConfig(instance: string | null, api?: string): ClientConfig
   /** Settings of `run`, for `restore` and `recover`. `instance` is a systemd service, or null. */
   directoryConfig(instance: string | null): DirectoryConfig
   readonly askNodes: AskNodes
@@ -54,7 +55,11 @@ export function terminalEnvironment(askNodes: AskNodes): CliEnvironment {
       if (fstatSync(process.stdout.fd).isFile()) fchmodSync(process.stdout.fd, 0o600)
     },
     stdin: process.stdin,
-    clientConfig: (instance) => (instance === null ? loadClientConfig() : loadInstanceConfig(instance)),
+    clientConfig(instance, api) {
+      if (instance !== null) return loadInstanceConfig(instance)
+      const config = loadClientConfig()
+      return { ...config, apiToken: config.apiToken ?? tokenOfServiceAt(api ?? config.api) }
+    },
     directoryConfig: (instance) => (instance === null ? loadDirectoryConfig() : loadInstanceDirectoryConfig(instance)),
     askNodes,
     hasFailed: (instance) =>

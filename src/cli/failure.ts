@@ -133,7 +133,9 @@ function messageOf(error: SidecarError, { api, instance }: Place): string {
   if (error instanceof CompactedError)
     return `${text}; use --after ${error.firstIndex - 1} to begin with the first command that this node still holds`
   // Another service may have its address.
-  if (code === 'unauthorized' && instance !== null) return `${text}; ${serviceAdvice(instance)}`
-  if (code === 'unauthorized') return `${text}; give the token with --token-file or API_TOKEN`
+  if (code === 'unauthorized' && instance !== null)
+    return `${text}; run the command as root, or give --token-file; ${serviceAdvice(instance)}`
+  if (code === 'unauthorized' || code === 'forbidden-role')
+    return `${text}; give the token with --token-file or API_TOKEN`
   return text
 }

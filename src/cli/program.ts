@@ -4,6 +4,7 @@
 import { Command, CommanderError, Option } from 'commander'
 import type { Client } from '../client/client.ts'
 import { newPeerSecret } from '../config/config.ts'
+import { addTokenCommands, showCaller } from './commands/access.ts'
 import { addBackup, downloadBackup, takeSnapshot } from './commands/backup.ts'
 import {
   deleteKeys,
@@ -26,6 +27,7 @@ import {
   watchKeys,
 } from './commands/commands.ts'
 import { addMember, changeRole, removeMembers, voters } from './commands/membership.ts'
+import { showSafeToStop } from './commands/safe-to-stop.ts'
 import { bashCompletion } from './completion.ts'
 import { addJobCommands, addLockCommands, addScheduleCommands, examples } from './coordination-program.ts'
 import type { CliEnvironment } from './environment.ts'
@@ -155,16 +157,26 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       'first wait until the node is ready, at most this long (default: 60s); exit code 1 when it is not',
       parseWaitMs,
     )
+    .addOption(
+      new Option(
+        '--safe-to-stop',
+        'only say whether writes continue without this node; exit code 0 only when that is known',
+      ).conflicts(['watch', 'wait']),
+    )
     .action(
-      call((client, options: StatusOptions & CommonOptions) =>
-        showStatus(client, options, {
-          tell: (reason) => environment.stderr(`Waiting until the node is ready: ${printable(reason)}\n`),
-          hasFailed: () => options.instance !== undefined && environment.hasFailed(options.instance),
-        }),
+      call((client, options: StatusOptions & CommonOptions & { readonly safeToStop?: boolean }) =>
+        options.safeToStop
+          ? showSafeToStop(client)
+          : showStatus(client, options, {
+              tell: (reason) => environment.stderr(`Waiting until the node is ready: ${printable(reason)}\n`),
+              hasFailed: () => options.instance !== undefined && environment.hasFailed(options.instance),
+            }),
       ),
     )
 
   command('why', 'show every problem with what to do, and the evidence').action(call(showWhy))
+
+  command('whoami', 'show the name and the role of the token in use').action(call(showCaller))
 
   command('leader', 'show the leader').action(call(showLeader))
 
@@ -320,6 +332,8 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       await environment.stdout(`${newPeerSecret()}\n`)
       done(cliExitCodes.ok)
     })
+
+  addTokenCommands(program, environment, done)
 
   program
     .command('restore')

@@ -159,7 +159,7 @@ export function printFailure(
 async function targetOf(environment: CliEnvironment, { api, tokenFile, instance }: CommonOptions): Promise<Target> {
   const token = tokenFile === undefined ? null : await readToken(tokenFile, environment.stdin)
   if (api !== undefined && token !== null) return { api, token }
-  const config = environment.clientConfig(instance ?? null)
+  const config = environment.clientConfig(instance ?? null, api)
   const target = { api: api ?? config.api, token: token ?? config.apiToken }
   // With --api, the user chooses the node.
   return api === undefined ? { ...target, node: config.node } : target

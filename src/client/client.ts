@@ -1,5 +1,6 @@
 // What a TypeScript application imports as `raft-sidecar/client`: the client that calls its sidecar.
 
+import type { CallerResponse } from '../api/cluster/caller.ts'
 import type {
   Applied,
   BarrierResponse,
@@ -151,6 +152,8 @@ export interface Client extends Coordination {
    */
   events(options?: EventsOptions): AsyncIterable<ClusterEvent>
   status(options?: NowOptions): Promise<Status>
+  /** The name and the role of this client's token. */
+  caller(options?: NowOptions): Promise<CallerResponse>
   members(options?: NowOptions): Promise<readonly Member[]>
   /**
    * Adds the node that waits at this address (`host:port`). Its role is `joining` until it has caught up. Then it votes
@@ -228,6 +231,7 @@ export function createClient(options: ClientOptions = {}): Client {
     watch: (options) => watchCommands(caller, options),
     events: (options) => watchEvents(caller, 'events', '/v1/events', options, { signal: '' }, clusterEvents),
     status: (options) => caller.callOnce('status', 'GET /v1/status', options),
+    caller: (options) => caller.callOnce('caller', 'GET /v1/caller', options),
     members: async (options) =>
       (await caller.callOnce<{ readonly members: readonly Member[] }>('members', 'GET /v1/members', options)).members,
     addMember(peerAddress, options) {

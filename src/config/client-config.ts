@@ -1,7 +1,7 @@
 // Settings with which the command line finds the API of a sidecar on this machine. The sidecar uses the same variables.
 
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { Type } from 'typebox'
 import { exitCodes, FatalError, messageOf } from '../errors.ts'
 import { type Address, formatAddress, parseListen } from './address.ts'
@@ -9,6 +9,7 @@ import { type Environment, readEnvironment, readSettings } from './environment.t
 import { Problems } from './problems.ts'
 import { type SettingName, settings, wanted } from './settings.ts'
 import { readSettingsFile } from './settings-file.ts'
+import { readTokens, strongestToken } from './tokens.ts'
 
 export interface ClientConfig {
   /** http://host:port, or unix:/path. */
@@ -21,7 +22,7 @@ export interface ClientConfig {
   readonly node?: { readonly cluster: string | undefined; readonly id: string | undefined }
 }
 
-const clientSettings = Type.Pick(settings, ['API_LISTEN', 'API_TOKEN'])
+const clientSettings = Type.Pick(settings, ['API_LISTEN', 'API_TOKEN', 'API_TOKENS_FILE'])
 
 /** Throws FatalError `configuration`, like loadConfig. */
 export function loadClientConfig(env: Environment = process.env, workingDirectory = process.cwd()): ClientConfig {
@@ -38,18 +39,61 @@ export function loadClientConfig(env: Environment = process.env, workingDirector
     throw problems.error()
   }
   const api = listen.kind === 'unix' ? `unix:${listen.path}` : `http://${formatAddress(dialable(listen))}`
-  return Object.freeze({ api, apiToken: given.API_TOKEN ?? null })
+  const file = given.API_TOKENS_FILE && resolve(workingDirectory, given.API_TOKENS_FILE)
+  return Object.freeze({ api, apiToken: given.API_TOKEN ?? (file ? tokenIn(file) : null) })
+}
+
+/** A user that may read the tokens of a node may use them. Null for other users. */
+function tokenIn(file: string): string | null {
+  try {
+    accessSync(file, constants.R_OK)
+  } catch {
+    return null
+  }
+  return strongestToken(readTokens(file))
 }
 
 export const instanceDirectory = '/etc/raft-sidecar'
 
-/** Like `loadClientConfig`, for the service raft-sidecar@NAME. */
-export function loadInstanceConfig(name: string, directory = instanceDirectory): ClientConfig {
+/** Like `loadClientConfig`, for the service raft-sidecar@NAME. A user that may not read its tokens has those of `env`. */
+export function loadInstanceConfig(
+  name: string,
+  directory = instanceDirectory,
+  env: Environment = process.env,
+): ClientConfig {
   const given = readInstance(name, directory)
   const token =
     given.API_TOKEN || given.API_TOKEN_FILE ? {} : credentialFile('API_TOKEN', join(directory, `${name}.token`))
   const node = { cluster: given.CLUSTER || undefined, id: given.NODE_ID || undefined }
-  return { ...loadClientConfig({ ...given, ...token }, directory), node }
+  const tokens = { API_TOKENS_FILE: given.API_TOKENS_FILE || join(directory, 'private', name, 'tokens') }
+  const { api, apiToken } = loadClientConfig({ ...given, ...token, ...tokens }, directory)
+  if (apiToken !== null) return { api, apiToken, node }
+  const { API_TOKEN, API_TOKEN_FILE, CREDENTIALS_DIRECTORY } = env
+  return {
+    api,
+    apiToken: loadClientConfig({ API_TOKEN, API_TOKEN_FILE, CREDENTIALS_DIRECTORY }, directory).apiToken,
+    node,
+  }
+}
+
+/**
+ * The token of the service of this machine that listens at `api`, so that root needs no --instance. Null when there is
+ * no such service, or when this user may not read its tokens. A token never goes to another address.
+ */
+export function tokenOfServiceAt(api: string, directory = instanceDirectory): string | null {
+  const uniform = (url: string) => url.replace('//localhost:', '//127.0.0.1:').replace(/\/+$/, '')
+  const services = orNull(() => readdirSync(join(directory, 'private'))) ?? []
+  // One service with wrong settings must not keep the command line from the others.
+  const configs = services.map((name) => orNull(() => loadInstanceConfig(name, directory, {})))
+  return configs.find((config) => config !== null && uniform(config.api) === uniform(api))?.apiToken ?? null
+}
+
+function orNull<T>(read: () => T): T | null {
+  try {
+    return read()
+  } catch {
+    return null
+  }
 }
 
 /** Sets the file of a secret that systemd passes to the service, if it exists. */

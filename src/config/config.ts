@@ -15,7 +15,7 @@ import { numbersOf, type SettingName, type Settings, settings, sharedSettings, w
 import { formatSize, parseSizeBytes } from './size.ts'
 
 export { type Address, formatAddress, type Listen } from './address.ts'
-export { type ClientConfig, loadClientConfig, loadInstanceConfig } from './client-config.ts'
+export { type ClientConfig, loadClientConfig, loadInstanceConfig, tokenOfServiceAt } from './client-config.ts'
 export { newPeerSecret, parsePeerSecrets } from './peer-secret.ts'
 
 /** Where a node finds the credentials that prove its membership. */
@@ -149,6 +149,7 @@ function parse(
     dataDir: resolve(workingDirectory, given.DATA_DIR ?? stateDirectory(env) ?? 'data'),
     apiListen: parseListen(given.API_LISTEN) ?? unfit('API_LISTEN') ?? ({ kind: 'tcp', ...nowhere } as const),
     apiToken: given.API_TOKEN ?? null,
+    apiTokensFile: given.API_TOKENS_FILE === undefined ? null : resolve(workingDirectory, given.API_TOKENS_FILE),
     statusListen: address('STATUS_LISTEN'),
     appUrl: url('APP_URL'),
     /** Secrets that sign requests to the application. Without any, requests are not signed. */
@@ -260,11 +261,12 @@ function checkCombinations(config: Config, problems: Problems): void {
       'is open to other machines: run `raft-sidecar secret > peer.secret`, copy the file to every node, and set PEER_SECRET_FILE to its path',
     )
   }
-  if (config.apiListen.kind === 'tcp' && !isLoopback(config.apiListen.host) && config.apiToken === null) {
+  const hasTokens = config.apiToken !== null || config.apiTokensFile !== null
+  if (config.apiListen.kind === 'tcp' && !isLoopback(config.apiListen.host) && !hasTokens) {
     problems.add(
       'API_LISTEN',
       formatAddress(config.apiListen),
-      'is open to other machines: set API_TOKEN, or listen on 127.0.0.1',
+      'is open to other machines: set API_TOKENS_FILE or API_TOKEN, or listen on 127.0.0.1',
     )
   }
   if (config.appHealth !== null && config.appUrl === null) {

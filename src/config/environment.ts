@@ -8,6 +8,7 @@ import type { Static, TObject, TSchema } from 'typebox'
 import { exitCodes, FatalError, hasCode, messageOf } from '../errors.ts'
 import { resembledSetting } from './misspelled.ts'
 import type { Problems } from './problems.ts'
+import { roles } from './roles.ts'
 import { knownNames, type SettingName, secretNames, wanted } from './settings.ts'
 import { readSettingsFile, type SettingsFile } from './settings-file.ts'
 
@@ -28,11 +29,19 @@ export function readEnvironment(env: Environment, workingDirectory: string, prob
     for (const line of ignoredLines) problems.warn(`Line ${line} of ${path} is ignored, because it is not NAME=VALUE`)
   }
   const given = Object.fromEntries(Object.entries(merged).filter(([, value]) => value !== undefined && value !== ''))
+  // Without this, the node would start open although it was meant to be closed.
+  if (given.API_TOKENS !== undefined && given.API_TOKENS_FILE === undefined && isTokenLine(given.API_TOKENS))
+    problems.add('API_TOKENS', undefined, 'is not a setting: write the tokens into a file, and set API_TOKENS_FILE')
   for (const name of Object.keys(given)) {
     const meant = knownNames.includes(name) ? null : resembledSetting(name)
     if (meant !== null && given[meant] === undefined) problems.warn(`${name} is not a setting: did you mean ${meant}?`)
   }
   return given
+}
+
+/** Another program may have a variable of the same name. */
+function isTokenLine(text: string): boolean {
+  return roles.some((role) => text.includes(` ${role} `))
 }
 
 /**

@@ -18,3 +18,8 @@ export const anonymousCaller: Caller = { name: 'anonymous', role: 'operator' }
 export function includesRole(role: Role, needed: Role): boolean {
   return roles.indexOf(role) >= roles.indexOf(needed)
 }
+
+/** One line of API_TOKENS_FILE. */
+export interface Token extends Caller {
+  readonly token: string
+}

@@ -91,6 +91,7 @@ export const settings = Type.Object({
       description: '16 to 512 visible ASCII characters without spaces',
     }),
   ),
+  API_TOKENS_FILE: path('a file with a line NAME ROLE TOKEN for each token'),
   STATUS_LISTEN: text('an address such as 0.0.0.0:4002'),
   APP_URL: text('a URL such as http://127.0.0.1:8080/raft'),
   APP_SECRET: Type.Optional(

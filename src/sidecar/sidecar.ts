@@ -7,6 +7,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { type Api, createApi } from '../api/server.ts'
 import { type Config, formatAddress, loadConfig } from '../config/config.ts'
 import { withReachableListeners } from '../config/own-name.ts'
+import { readTokens } from '../config/tokens.ts'
 import type { Application } from '../delivery/application.ts'
 import { exitCodes, FatalError } from '../errors.ts'
 import { answerAsMember } from '../founding/member.ts'
@@ -39,6 +40,7 @@ import { setEngineFlags } from './engine-flags.ts'
 import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { openFileLimit } from './open-file-limit.ts'
 import { CredentialFiles, readCredentials } from './peer-credentials.ts'
+import { TokenFile } from './token-file.ts'
 
 const mebibyte = 1024 * 1024
 const heapLimitBytes = getHeapStatistics().heap_size_limit
@@ -149,6 +151,8 @@ async function assemble(
   try {
     const isNew = !(await isFounded(nodeDisk, config.dataDir))
     const credentials = await openCredentials(config, logger)
+    const { apiTokensFile } = config
+    const tokens = apiTokensFile === null ? [] : readTokens(apiTokensFile)
     const firstStart = isNew ? await findCluster(config, credentials, logger, notifier) : null
     const storage = await open(config, firstStart?.identity ?? knownIdentity(config), logger, onFatal)
     firstStart?.announce(storage.identity)
@@ -218,8 +222,10 @@ async function assemble(
       listen: config.apiListen.kind === 'unix' ? { path: config.apiListen.path } : config.apiListen,
       statusListen: config.statusListen,
       token: config.apiToken,
+      tokens,
       openFileLimit,
     })
+    if (apiTokensFile !== null) await new TokenFile(apiTokensFile, tokens, api.renewTokens, logger).follow()
     const sample = () => {
       const status = node.status()
       activity.sample(status)

@@ -124,11 +124,11 @@ describe('an invalid variable gives one line with its name, its value and the fi
     ],
     [
       { API_LISTEN: '0.0.0.0:4001' },
-      'API_LISTEN="0.0.0.0:4001" is open to other machines: set API_TOKEN, or listen on 127.0.0.1',
+      'API_LISTEN="0.0.0.0:4001" is open to other machines: set API_TOKENS_FILE or API_TOKEN, or listen on 127.0.0.1',
     ],
     [
       { API_LISTEN: '[fd00::1]:4001' },
-      'API_LISTEN="[fd00::1]:4001" is open to other machines: set API_TOKEN, or listen on 127.0.0.1',
+      'API_LISTEN="[fd00::1]:4001" is open to other machines: set API_TOKENS_FILE or API_TOKEN, or listen on 127.0.0.1',
     ],
     [
       { API_TOKEN: 'short' },

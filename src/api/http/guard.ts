@@ -1,13 +1,19 @@
-// Access to a listener. Requests from web pages of other sites are refused, also when DNS rebinding hides them. With
-// API_TOKEN, every request needs the token.
+// Who may call a route. On a node with tokens, a request needs a token with the role of its route, for as long as its
+// answer lasts. A node without tokens accepts every request.
 
 import assert from 'node:assert/strict'
-import { timingSafeEqual } from 'node:crypto'
-import type { IncomingHttpHeaders } from 'node:http'
+import { hash } from 'node:crypto'
+import type { ServerResponse } from 'node:http'
 import type { FastifyRequest, onRequestHookHandler } from 'fastify'
-import { isLoopback } from '../../config/address.ts'
-import { anonymousCaller, apiTokenCaller, type Caller, type Role } from '../../config/roles.ts'
-import type { ListenTarget } from '../options.ts'
+import {
+  anonymousCaller,
+  apiTokenCaller,
+  type Caller,
+  includesRole,
+  type Role,
+  roles,
+  type Token,
+} from '../../config/roles.ts'
 import { Refusal } from './problem.ts'
 
 declare module 'fastify' {
@@ -26,71 +32,90 @@ export function callerOf(request: FastifyRequest): Caller {
   return request.caller
 }
 
-/** Returns the hook that lets only callers with this role reach a route. */
-export type Guard = (needed: Role) => onRequestHookHandler
+const revoked = new WeakSet<ServerResponse>()
 
-export function createGuard(token: string | null): Guard {
-  const checkToken = token === null ? null : createTokenCheck(token)
-  return () => (request, _reply, next) => {
-    request.caller = checkToken === null ? anonymousCaller : apiTokenCaller
-    next(checkToken?.(request.headers) ?? undefined)
-  }
+/** Whether this node has closed the connection, because the token lost its role. The client may still be alive. */
+export function wasRevoked(response: ServerResponse): boolean {
+  return revoked.has(response)
 }
 
-const localNames: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '[::1]'])
+export interface Guard {
+  /** Returns the hook that lets only callers with this role reach a route. */
+  require(needed: Role): onRequestHookHandler
+}
 
-/** Null when the request may pass. */
-export type CheckSite = (headers: IncomingHttpHeaders) => Refusal | null
+/** For a node without tokens. */
+export const noGuard = admitAll(anonymousCaller)
 
-export function createSiteCheck(listen: ListenTarget): CheckSite {
-  const loopback = 'host' in listen && isLoopback(listen.host)
-  const own = 'host' in listen ? listen.host : ''
-  const isLocal = (authority: string) => {
-    const name = withoutPort(authority)
-    return localNames.has(name) || name === own
-  }
-  // Caches the last accepted Host, because nearly every request has the same one.
-  let lastPassed: string | null = null
-  return ({ host, origin, 'sec-fetch-site': site }) => {
-    // Browsers send this header also with images and links, which have no Origin.
-    if (site === 'cross-site') {
-      return forbidden(
-        'A page of another site may not call this API: open the address directly, or call it from a program.',
-      )
-    }
-    // Load balancers may check with HTTP/1.0 and without Host. Browsers always send one.
-    if (loopback && host !== undefined && host !== lastPassed) {
-      if (!isLocal(host)) {
-        return forbidden(`The Host header ${JSON.stringify(host)} is not this machine: use localhost or 127.0.0.1.`)
+/** For STATUS_LISTEN, which asks for no token, and so must offer nothing that changes anything. */
+export const readOnlyGuard = admitAll({ ...anonymousCaller, role: 'read' })
+
+function admitAll(caller: Caller): Guard {
+  return {
+    require(needed) {
+      assert(includesRole(caller.role, needed), `this listener cannot offer a route for the role ${needed}`)
+      return (request, _reply, next) => {
+        request.caller = caller
+        next()
       }
-      lastPassed = host
-    }
-    if (origin === undefined) return null
-    const authority = /^https?:\/\/([^/]+)$/i.exec(origin)?.[1]
-    if (authority !== undefined && (isLocal(authority) || authority.toLowerCase() === host?.toLowerCase())) return null
-    return forbidden(`A page of ${JSON.stringify(origin)} may not call this API: only pages of this machine may.`)
+    },
   }
 }
 
-/** Compares the Bearer token in constant time, so that the time does not show how much of a guess is right. */
-function createTokenCheck(token: string): CheckSite {
-  const expected = Buffer.from(`Bearer ${token}`)
-  const given = Buffer.alloc(expected.length)
-  return ({ authorization }) => {
-    if (authorization !== undefined) {
-      given.fill(0)
-      given.write(authorization.slice(0, 7).toLowerCase() === 'bearer ' ? `Bearer ${authorization.slice(7)}` : '')
-      const same = timingSafeEqual(given, expected)
-      if (same && Buffer.byteLength(authorization) === expected.length) return null
+export class TokenGuard implements Guard {
+  readonly #apiToken: readonly Token[]
+  /** By the digest of the token, so that the time of a lookup does not show how much of a guess is right. */
+  #callers: ReadonlyMap<string, Caller> = new Map()
+  /** Requests whose answer has not ended. */
+  readonly #open = new Map<ServerResponse, { readonly digest: string; readonly needed: Role }>()
+
+  constructor(apiToken: string | null, tokens: readonly Token[]) {
+    this.#apiToken = apiToken === null ? [] : [{ ...apiTokenCaller, token: apiToken }]
+    this.renew(tokens)
+  }
+
+  /** Replaces all tokens but API_TOKEN. Closes the streams and waiting requests that would now be refused. */
+  renew(tokens: readonly Token[]): void {
+    // A line of the file wins, so that it can give API_TOKEN a name and a lower role.
+    const all = [...this.#apiToken, ...tokens]
+    this.#callers = new Map(all.map(({ name, role, token }) => [digestOf(token), { name, role }]))
+    for (const [response, { digest, needed }] of this.#open) {
+      const caller = this.#callers.get(digest)
+      if (caller !== undefined && includesRole(caller.role, needed)) continue
+      revoked.add(response)
+      response.destroy()
     }
-    return new Refusal('unauthorized', 'Send the header `Authorization: Bearer <API_TOKEN>`.')
+  }
+
+  require(needed: Role): onRequestHookHandler {
+    const sufficient = roles.slice(roles.indexOf(needed)).join(' or ')
+    const refuse = (code: 'unauthorized' | 'forbidden-role', why: string) =>
+      new Refusal(code, `This request needs a token with the role ${sufficient}, and ${why}.`, { neededRole: needed })
+    return (request, { raw: response }, next) => {
+      const token = /^bearer +(.+)$/i.exec(request.headers.authorization ?? '')?.[1]
+      if (token === undefined) return next(refuse('unauthorized', 'has no header `Authorization: Bearer TOKEN`'))
+      const digest = digestOf(token)
+      const caller = this.#callers.get(digest)
+      if (caller === undefined) return next(refuse('unauthorized', 'this node does not know the token that it has'))
+      if (!includesRole(caller.role, needed))
+        return next(refuse('forbidden-role', `the token of ${caller.name} has the role ${caller.role}`))
+      request.caller = caller
+      this.#remember(response, request, digest, needed)
+      next()
+    }
+  }
+
+  #remember(response: ServerResponse, { socket }: FastifyRequest, digest: string, needed: Role): void {
+    const forget = () => this.#open.delete(response)
+    this.#open.set(response, { digest, needed })
+    response.on('close', forget)
+    if (response.socket !== null) return
+    // An answer that waits for an earlier one on its connection gets no `close` when the connection ends.
+    socket.setMaxListeners(0).once('close', forget)
+    response.once('socket', () => socket.off('close', forget))
   }
 }
 
-function withoutPort(authority: string): string {
-  return authority.replace(/:[0-9]*$/, '').toLowerCase()
-}
-
-function forbidden(detail: string): Refusal {
-  return new Refusal('forbidden-host', detail)
+function digestOf(token: string): string {
+  return hash('sha256', token, 'base64')
 }

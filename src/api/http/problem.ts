@@ -4,6 +4,7 @@
 import { STATUS_CODES } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
+import { roles } from '../../config/roles.ts'
 import {
   CodedError,
   CompactedError,
@@ -30,7 +31,8 @@ export const codes = {
   'commit-timeout': [504, 'The command was not committed in time. It may still be committed'],
   compacted: [410, 'The log no longer holds these commands. Continue from `firstIndex`, or from a snapshot'],
   'condition-failed': [412, 'The key was modified at `modifiedIndex`, so the condition does not hold. Nothing changed'],
-  'forbidden-host': [403, 'The header Host or Origin names another machine'],
+  'forbidden-host': [403, 'The request comes from a page of another origin, or Host names another machine'],
+  'forbidden-role': [403, 'The role of the token is lower than `neededRole`'],
   'headers-too-large': [431, 'The headers are too large'],
   'idempotency-key-reused': [422, 'Another command was proposed with this key'],
   'index-not-reached': [412, 'This node has not applied the index of raft-min-index in time'],
@@ -80,7 +82,7 @@ export const codes = {
   'too-many-sessions': [429, 'This node or the cluster has too many sessions', 1],
   'too-many-streams': [429, 'Too many streams and waiting reads are open', 1],
   'transfer-failed': [503, 'The other node did not take over leadership in time', 5],
-  unauthorized: [401, 'The request lacks the API_TOKEN'],
+  unauthorized: [401, 'The request has no token that this node knows'],
   'unique-in-use': [409, 'Another job has the unique key of the failed job'],
   'unknown-member': [422, 'The cluster has no member with this id, or the member is not a voter'],
   'unsupported-media-type': [415, 'The content type or encoding of the body is not supported'],
@@ -111,6 +113,9 @@ export const ProblemResponse = Type.Object(
     firstIndex: Type.Optional(Type.Integer({ description: 'With compacted: the first entry that the log holds' })),
     modifiedIndex: Type.Optional(
       Type.Integer({ description: 'With condition-failed: version of the key; 0 when the key does not exist' }),
+    ),
+    neededRole: Type.Optional(
+      Type.Enum([...roles], { description: 'With unauthorized and forbidden-role: the least role that may do this' }),
     ),
     holder: Type.Optional(
       Type.Object(

@@ -12,6 +12,7 @@ declare module 'fastify' {
   interface FastifyContextConfig {
     /** The reader whose applied index is the `raft-index` of the answer. `raft-min-index` waits for the same reader. */
     reader?: Reader
+    role?: Role | 'none'
   }
 }
 
@@ -119,8 +120,8 @@ export function routesOf(app: FastifyInstance, guard: Guard, added: AddedRoute[]
       method,
       url,
       schema: query === null ? {} : { querystring: query },
-      config: { reader },
-      onRequest: role === 'none' ? [] : guard(role),
+      config: { reader, role },
+      onRequest: role === 'none' ? [] : guard.require(role),
       exposeHeadRoute: hasHead,
       handler: handler as RouteHandlerMethod,
     })

@@ -14,6 +14,7 @@ import { refuseBody } from '../bodies/body.ts'
 import { addRaftHeaders } from '../http/answer.ts'
 import { eventHeaders, eventText, opening, portionBytes } from '../http/event-stream.ts'
 import { nameOf, timeText } from '../http/fields.ts'
+import { wasRevoked } from '../http/guard.ts'
 import { listPieces } from '../http/long-list.ts'
 import { beginCall } from '../http/min-index.ts'
 import type { Code } from '../http/problem.ts'
@@ -152,6 +153,8 @@ export class SessionStream implements SessionListener {
       this.#stopPinging()
       // A client that never learned the id holds nothing that it knows of, so its session need not wait for pings.
       if (!this.#hasBegun && continued === undefined) node.sessions.attach(this.#id, this, false)
+      // The client of a revoked token may not have noticed yet, so its locks last as if it had stopped sending pings.
+      else if (wasRevoked(this.#response) && !this.#isOver) node.sessions.attach(this.#id, this, true)
       // A restart of the sidecar ends no session.
       if (!closing.aborted) node.sessions.detach(this.#id, this)
     }

@@ -5,6 +5,7 @@ import { setMaxListeners } from 'node:events'
 import type { ProblemResponse } from '../../api/http/problem.ts'
 import type { Outcome } from '../../errors.ts'
 import { nowMs } from '../clock.ts'
+import { tokenOfService } from '../credential.ts'
 import { afterEarlier, errorOf, isFromProxy, parse, SidecarError } from '../error.ts'
 import { exactJson, type Json } from '../exact-json.ts'
 import { type Fetch, type Send, sendOver, type Use } from './http.ts'
@@ -17,7 +18,7 @@ import { isTransient, Retries } from './retries.ts'
 export interface ClientOptions {
   /** `http://host:port` or `unix:/path`; http://127.0.0.1:4001 by default. */
   readonly url?: string
-  /** The sidecar's API_TOKEN. */
+  /** A token of the sidecar. By default, the credential API_TOKEN of a systemd service. */
   readonly token?: string
   /**
    * Replaces the client's own connections. It cannot reach unix sockets. Node's own fetch waits at most 300 s for the
@@ -103,7 +104,7 @@ export class Caller {
   #hasMetProxy = false
 
   constructor(options: ClientOptions) {
-    const { url = 'http://127.0.0.1:4001', token, fetch, retryUnreachable = true, json = exactJson } = options
+    const { url = 'http://127.0.0.1:4001', fetch, retryUnreachable = true, json = exactJson } = options
     if (fetch !== undefined && url.startsWith('unix:'))
       throw new TypeError('Cannot reach a unix socket with `fetch`: leave out one of them')
     const base = url.replace(/\/+$/, '')
@@ -112,6 +113,8 @@ export class Caller {
         ? sendOver(url, this.#closing.signal)
         : (path, init, { signal }) => fetch(base + path, { ...init, signal })
     this.#address = base.replace(/\/\/[^/]*@/, '//')
+    // A password in the URL needs the same header.
+    const token = options.token ?? (this.#address === base ? tokenOfService() : undefined)
     this.#authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
     this.#retryUnreachable = retryUnreachable
     this.json = json

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { test } from 'node:test'
-import { createSiteCheck } from '../../../src/api/http/guard.ts'
+import { createSiteCheck } from '../../../src/api/http/site-check.ts'
 import { createApi } from '../../../src/api/server.ts'
 import { isLoopback } from '../../../src/config/address.ts'
 import { FatalError } from '../../../src/errors.ts'

@@ -1,7 +1,7 @@
 // Copy this file. Sidecar offers jobs, locks, schedules, keys and commands.
 // App also keeps the state of an application in memory, the same on every node: limiter.go shows its use.
 // It needs Go 1.19. An App needs a raft-sidecar with APP_URL=http://127.0.0.1:PORT/raft. The environment variables
-// API_TOKEN and APP_SECRET are the same as for the sidecar.
+// API_TOKEN and APP_SECRET are the same as for the sidecar. The token may also be the credential API_TOKEN of systemd.
 package main
 
 import (
@@ -73,13 +73,19 @@ func (app *App[State]) Read(read func(State)) {
 type Sidecar struct {
 	Pings    atomic.Bool // Set it when a proxy is between this process and the sidecar.
 	url      string
+	token    string
 	client   http.Client
 	counters chan keyCounter // those that no call uses now
 }
 
 func NewSidecar(url string) *Sidecar {
 	client := http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
-	return &Sidecar{url: strings.TrimSuffix(url, "/"), client: client, counters: make(chan keyCounter, 1024)}
+	token := os.Getenv("API_TOKEN")
+	if credentials := os.Getenv("CREDENTIALS_DIRECTORY"); token == "" && credentials != "" {
+		content, _ := os.ReadFile(credentials + "/API_TOKEN") // Without it, a node with tokens says what is missing.
+		token = strings.TrimSpace(string(content))
+	}
+	return &Sidecar{url: strings.TrimSuffix(url, "/"), token: token, client: client, counters: make(chan keyCounter, 1024)}
 }
 
 // Propose stores what apply returned in result. All attempts have the same key, so the command takes effect once.
@@ -921,8 +927,8 @@ func (sidecar *Sidecar) request(ctx context.Context, method, path string, header
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	if token := os.Getenv("API_TOKEN"); token != "" {
-		request.Header.Set("Authorization", "Bearer "+token)
+	if sidecar.token != "" {
+		request.Header.Set("Authorization", "Bearer "+sidecar.token)
 	}
 	response, err := sidecar.client.Do(request)
 	if err != nil {

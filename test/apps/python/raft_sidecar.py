@@ -2,7 +2,7 @@
 `App` also keeps the SQLite database of an application the same on every node: inventory.py shows its use.
 
 It needs Python 3.10. An `App` needs a raft-sidecar with APP_URL=http://127.0.0.1:PORT/raft. The environment variables
-API_TOKEN and APP_SECRET are the same as for the sidecar.
+API_TOKEN and APP_SECRET are the same as for the sidecar. The token may also be the credential API_TOKEN of systemd.
 """
 
 import base64
@@ -54,7 +54,10 @@ class Sidecar:
 
     def __init__(self, url="http://127.0.0.1:4001", pings=False):
         self._address, self._pings, self._counters = url.removeprefix("http://").rstrip("/"), pings, {}
-        token = os.environ.get("API_TOKEN")
+        token, credentials = os.environ.get("API_TOKEN"), os.environ.get("CREDENTIALS_DIRECTORY")
+        if not token and credentials:
+            with contextlib.suppress(FileNotFoundError), open(f"{credentials}/API_TOKEN", encoding="ascii") as file:
+                token = file.read().strip()
         self._headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
 
     def propose(self, command, key=None):

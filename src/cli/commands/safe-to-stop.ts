@@ -1,0 +1,54 @@
+// `status --safe-to-stop`: whether writes continue without this node. It says no when it cannot know. It judges by the
+// status alone, so that it also works with the node of an earlier release, before an upgrade.
+
+import type { Client, Member, Status } from '../../client/client.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import type { Printed } from '../sidecar-call.ts'
+
+export interface Verdict {
+  readonly safeToStop: boolean
+  /** `too-few-voters`: all voters are well, but one or two never have a majority without one of them. */
+  readonly reason: 'no-vote' | 'majority-remains' | 'no-leader' | 'too-few-voters' | 'voters-unwell'
+  readonly detail: string
+}
+
+export async function showSafeToStop(client: Client): Promise<Printed> {
+  const verdict = judgeStop(await client.status())
+  const { safeToStop, detail } = verdict
+  const exitCode = safeToStop ? cliExitCodes.ok : cliExitCodes.refused
+  return { json: verdict, text: `${safeToStop ? 'Yes' : 'No'}. ${detail}`, exitCode }
+}
+
+export function judgeStop(status: Status): Verdict {
+  const { id, role, leader, holdsQuorum, members } = status
+  const no = (reason: Verdict['reason'], detail: string) => ({ safeToStop: false, reason, detail })
+  if (leader === null || (role === 'leader' && !holdsQuorum))
+    return no('no-leader', `${id} knows no leader with a quorum, so it cannot tell. Run \`raft-sidecar why\`.`)
+  const voters = members.filter((member) => member.role === 'voter')
+  const others = voters.filter(({ self }) => !self)
+  const doubts = others.flatMap((member) => doubtAbout(member, status) ?? [])
+  const well = others.length - doubts.length
+  const hasMajority = well > voters.length / 2
+  if (others.length === voters.length) return { safeToStop: true, reason: 'no-vote', detail: `${id} has no vote.` }
+  if (hasMajority) {
+    const detail = `Without ${id}, ${well} of the ${voters.length} voters are well, which is a majority.`
+    return { safeToStop: true, reason: 'majority-remains', detail }
+  }
+  if (doubts.length === 0)
+    return no('too-few-voters', `Writes stop without ${id}, because the cluster has fewer than three voters.`)
+  return no('voters-unwell', `Without ${id}, writes would stop: ${[...new Set(doubts)].join(' ')}`)
+}
+
+/** Says why this voter may not acknowledge writes. Null when it is known to be well. */
+function doubtAbout({ id, reachable, report }: Member, status: Status): string | null {
+  const problem = status.problems.find(
+    ({ name, member, others = [] }) => name.startsWith('member-') && (member === id || others.includes(id)),
+  )
+  if (problem !== undefined) return `${problem.what} ${problem.next ?? ''}`.trim()
+  if (!reachable) return `${status.id} does not reach ${id}.`
+  if (report === null) return `${id} has not reported its state yet.`
+  if (report.isStopping || report.isLeaving) return `${id} is stopping.`
+  if (report.disk.isFull) return `The disk of ${id} is full.`
+  if (report.disk.isStalled) return `The disk of ${id} does not answer.`
+  return report.leader === null ? `${id} follows no leader.` : null
+}

@@ -1,0 +1,73 @@
+// Reads API_TOKENS_FILE again while the node runs, so that tokens change without a restart. A file that cannot be used
+// changes nothing.
+
+import { readFile } from 'node:fs/promises'
+import { isDeepStrictEqual } from 'node:util'
+import type { Token } from '../config/roles.ts'
+import { parseTokens, unreadableTokens } from '../config/tokens.ts'
+import { messageOf } from '../errors.ts'
+import type { Logger } from '../telemetry/logger.ts'
+
+const rereadMs = 500
+
+type Reading = { readonly tokens: readonly Token[] } | { readonly problem: string }
+
+export class TokenFile {
+  readonly #path: string
+  readonly #logger: Pick<Logger, 'info' | 'warn'>
+  readonly #use: (tokens: readonly Token[]) => void
+  /** The last reading that has had its effect. */
+  #handled: Reading
+  #previous: Reading
+  #isReading = false
+
+  /** `tokens` are those that the node has now. */
+  constructor(
+    path: string,
+    tokens: readonly Token[],
+    use: (tokens: readonly Token[]) => void,
+    logger: Pick<Logger, 'info' | 'warn'>,
+  ) {
+    this.#path = path
+    this.#use = use
+    this.#logger = logger
+    this.#handled = { tokens }
+    this.#previous = this.#handled
+  }
+
+  /** Calls `renew` regularly, until the process ends. Resolves when the changes during a long start have their effect. */
+  async follow(): Promise<void> {
+    await this.renew()
+    await this.renew()
+    setInterval(() => void this.renew(), rereadMs).unref()
+  }
+
+  /** A change counts when two readings in a row agree. Otherwise a half-written file would revoke tokens. */
+  async renew(): Promise<void> {
+    // Otherwise, reads would accumulate on a file system that does not answer.
+    if (this.#isReading) return
+    this.#isReading = true
+    const reading = await this.#read()
+    this.#isReading = false
+    const isSettled = isDeepStrictEqual(reading, this.#previous)
+    this.#previous = reading
+    if (!isSettled || isDeepStrictEqual(reading, this.#handled)) return
+    this.#handled = reading
+    if ('problem' in reading) {
+      this.#logger.warn({ event: 'tokens' }, `The previous tokens stay in use. ${reading.problem}`)
+      return
+    }
+    this.#use(reading.tokens)
+    const names = reading.tokens.map(({ name, role }) => `${name} (${role})`).join(', ')
+    this.#logger.info({ event: 'tokens' }, `The API now accepts these tokens of ${this.#path}: ${names}`)
+  }
+
+  async #read(): Promise<Reading> {
+    try {
+      const text = await readFile(this.#path, 'utf8').catch((error: unknown) => Promise.reject(unreadableTokens(error)))
+      return { tokens: parseTokens(text, this.#path) }
+    } catch (error) {
+      return { problem: messageOf(error) }
+    }
+  }
+}
