@@ -5,6 +5,7 @@ set -eu
 usage() {
   cat <<'END'
 Usage: raft-sidecar-install NAME [SETTING=VALUE ...]   install, change or start the service raft-sidecar@NAME
+       raft-sidecar-install --hand-over NAME FILE      only give the application its token from this file of tokens, before the node requires it
        raft-sidecar-install --restart NAME             restart the service once the other nodes can do without it, and wait until it is ready
        raft-sidecar-install --upgrade                  after npm has installed another release: do the same for each running service
        raft-sidecar-install --uninstall                remove the services, and keep their data, settings and secrets
@@ -13,6 +14,8 @@ The settings go to /etc/raft-sidecar/NAME.env. NODE_ID is the name of the machin
 On machines that an autoscaler removes, give JOIN, ZONE and LEAVE_ON_STOP=true.
 PEER_SECRET_FILE, TLS_CERT, TLS_KEY, TLS_CA, API_TOKEN_FILE and APP_SECRET_FILE name files. They are copied to /etc/raft-sidecar, where only root can
 read them.
+API_TOKENS_FILE names the tokens of the cluster, which a running node takes over without a restart. With an empty value, the node requires none.
+The last token with the name `application` goes to /etc/raft-sidecar/NAME.application-token, for LoadCredential= of the application.
 END
 }
 
@@ -108,6 +111,87 @@ keep_credential() { # SETTING PATH
   ! grep -Eq "^$1(_FILE)?=" "$env" || put "$env" 644 "$(grep -Ev "^$1(_FILE)?=" "$env")"
 }
 
+# A credential would change only at a restart. So the service sees the directory of this file, and `private` keeps all
+# other users out of it.
+tokens_file() { echo "$settings/private/$name/tokens"; }
+
+application_token_file() { echo "$settings/$name.application-token"; }
+
+# Prints the tokens of a valid file. No token becomes the argument of a program, where every user could see it.
+tokens_in() { # PATH [NAME]
+  [ -e "$1" ] || return 0
+  LC_ALL=C sed '1s/^\xef\xbb\xbf//' "$1" | tr '\r' '\n' |
+    awk -v name="${2:-}" '$1 !~ /^#/ && NF >= 3 && (name == "" || $1 == name) { print $3 }'
+}
+
+# Prints the first line of one list that the other list lacks.
+first_missing() { # LIST OTHER
+  printf '%s\n' "$1" | while read -r line; do
+    case "
+$2
+" in *"
+$line
+"*) ;; *) printf '%s' "$line" && break ;; esac
+  done
+}
+
+# Prints API_TOKEN, which the node accepts beside the file of tokens.
+single_token() { cat "$(credential API_TOKEN)" 2>/dev/null || true; }
+
+# The unit of the application cannot start without this file. A node without tokens ignores what is in it.
+provide_application_token() {
+  [ ! -s "$(application_token_file)" ] || return 0
+  token=$(single_token)
+  put "$(application_token_file)" 600 "${token:-no-token-is-installed}"
+}
+
+hand_over() { # PATH
+  "$node" "$program" tokens "$1" >/dev/null
+  token=$(tokens_in "$1" application | tail -n 1)
+  [ -n "$token" ] || fail "$1 has no token for the application. Add one: raft-sidecar token application application"
+  put "$(application_token_file)" 600 "$token"
+}
+
+# Prints the name and the role that the node gives a token.
+ask_about() { # TOKEN
+  printf '%s\n' "$1" | timeout 10 "$node" "$program" whoami --instance "$name" --token-file - 2>/dev/null
+}
+
+# Waits until the node has read its file again.
+wait_for_tokens() { # ADDED REMOVED
+  for _ in $(seq 20); do
+    if [ -n "$1" ]; then ! ask_about "$1" >/dev/null || return 0; else ask_about "$2" >/dev/null || return 0; fi
+    sleep 0.5
+  done
+  fail "raft-sidecar@$name has not taken over the new tokens. To see why: journalctl --unit raft-sidecar@$name"
+}
+
+keep_tokens() { # PATH
+  listed=$("$node" "$program" tokens "$1")
+  [ -n "$(single_token)" ] || printf '%s\n' "$listed" | grep -q ' operator$' ||
+    fail "$1 has no operator, which backups and this installer need. Add one: raft-sidecar token root operator"
+  old=$(tokens_in "$(tokens_file)")
+  new=$(tokens_in "$1")
+  accepted="$new
+$(single_token)"
+  for_application=$(tokens_in "$1" application | tail -n 1)
+  is_following=
+  if systemctl is-active --quiet "raft-sidecar@$name"; then
+    provide_application_token
+    [ -z "$for_application" ] || [ -z "$(first_missing "$(cat "$(application_token_file)")" "$accepted")" ] ||
+      fail "$1 lacks the token that the application has now, so it would be locked out. First run \`raft-sidecar-install --hand-over $name $1\`, and restart the application. See $package/docs/access.md"
+    case $(ask_about "$(printf '%s\n' "$old" | head -n 1)" || true) in '' | 'anonymous '*) ;; *) is_following=yes ;; esac
+  fi
+  install -d -m 700 "$settings/private"
+  install -d -m 755 "$settings/private/$name"
+  put "$(tokens_file)" 644 "$(cat "$1")"
+  ! grep -q '^API_TOKENS_FILE=' "$env" || put "$env" 644 "$(grep -v '^API_TOKENS_FILE=' "$env")"
+  added=$(first_missing "$new" "$old")
+  removed=$(first_missing "$old" "$accepted")
+  [ -z "$is_following" ] || [ -z "$added$removed" ] || wait_for_tokens "$added" "$removed"
+  [ -z "$for_application" ] || put "$(application_token_file)" 600 "$for_application"
+}
+
 # Passes the files on to the service. Certificates replace the secret.
 write_drop_in() {
   lines='[Service]
@@ -130,6 +214,9 @@ LoadCredential=$setting:$(credential "$setting")"
     lines="$lines
 Environment=$setting=%d/$setting"
   done
+  [ -n "$opens" ] || [ ! -e "$(tokens_file)" ] || lines="$lines
+BindReadOnlyPaths=$settings/private/$name:/run/raft-sidecar-tokens
+Environment=API_TOKENS_FILE=/run/raft-sidecar-tokens/tokens"
   install -d -m 755 "$units/raft-sidecar@$name.service.d"
   put "$units/raft-sidecar@$name.service.d/credentials.conf" 644 "$lines"
   systemctl daemon-reload
@@ -142,11 +229,16 @@ check_data_directory() { # PATH
   fail "The service cannot write to DATA_DIR=$1. Leave DATA_DIR out. To keep the data on another disk, mount that disk at $data/$name"
 }
 
-install_instance() { # NAME [SETTING=VALUE ...]
+use_name() { # NAME
   name=$1
-  shift
-  case $name in *[!A-Za-z0-9_.-]*) fail "Not a name for a service: $name" ;; esac
+  case $name in . | .. | *[!A-Za-z0-9_.-]*) fail "Not a name for a service: $name" ;; esac
   env=$settings/$name.env
+}
+
+install_instance() { # NAME [SETTING=VALUE ...]
+  use_name "$1"
+  shift
+  opens=
   install_units
   install -d -m 755 "$settings"
   if [ ! -e "$env" ]; then
@@ -165,9 +257,14 @@ install_instance() { # NAME [SETTING=VALUE ...]
         keep_credential PEER_SECRET "$value"
         for part in TLS_CERT TLS_KEY TLS_CA; do rm -f "$(credential "$part")"; done
         ;;
+      API_TOKENS_FILE=) opens=yes ;;
+      API_TOKENS_FILE=*)
+        keep_tokens "$value"
+        opens=
+        ;;
       API_TOKEN_FILE=* | APP_SECRET_FILE=*) keep_credential "${setting%%_FILE=*}" "$value" ;;
       TLS_CERT=* | TLS_KEY=* | TLS_CA=*) keep_credential "${setting%%=*}" "$value" ;;
-      PEER_SECRET=* | API_TOKEN=* | APP_SECRET=*)
+      PEER_SECRET=* | API_TOKEN=* | API_TOKENS=* | APP_SECRET=*)
         fail "Every user could read ${setting%%=*} in $env: write it into a file, and give ${setting%%=*}_FILE=PATH"
         ;;
       [A-Z]*=*)
@@ -178,6 +275,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
     esac
   done
   write_drop_in
+  provide_application_token
   systemctl enable --quiet "raft-sidecar@$name" "raft-sidecar-backup@$name.timer"
   systemctl start "raft-sidecar-backup@$name.timer"
   # A node that runs must be ready again before the next machine changes. A new one may have to wait for the other
@@ -187,6 +285,10 @@ install_instance() { # NAME [SETTING=VALUE ...]
   elif is_outdated; then
     restart "$name"
   fi
+  # Until the restart, the installer itself needed a token.
+  [ -z "$opens" ] || rm -rf "${settings:?}/private/$name"
+  [ -e "$(tokens_file)" ] || [ -n "$(single_token)" ] || grep -Eq '^API_TOKENS?(_FILE)?=.' "$env" ||
+    echo "raft-sidecar@$name has no tokens, so every user of this machine may do everything. See $package/docs/access.md" >&2
   echo "raft-sidecar@$name runs. Its settings are in $env. To see the cluster: raft-sidecar status --instance $name"
 }
 
@@ -204,9 +306,9 @@ start() { # NAME
   fail "raft-sidecar@$1 did not start. To see more: systemctl status raft-sidecar@$1"
 }
 
-# Prints the status of a node that runs with another API_LISTEN or API_TOKEN than its settings have now. Its process
-# still has the variables that it has started with.
-status_as_started() { # NAME
+# Asks a node that runs with another API_LISTEN or API_TOKEN than its settings have now. Its process still has the
+# variables that it has started with.
+ask_as_started() { # NAME
   pid=$(systemctl show --property MainPID --value "raft-sidecar@$1")
   tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ" | {
     variables=$(cat)
@@ -214,33 +316,27 @@ status_as_started() { # NAME
     for variable in API_LISTEN API_TOKEN API_TOKEN_FILE CREDENTIALS_DIRECTORY; do
       export "$variable=$(printf '%s\n' "$variables" | sed -n "s/^$variable=//p")"
     done
-    cd / && timeout 10 "$node" "$program" status --json 2>&1
+    cd / && API_TOKENS_FILE=$settings/private/$1/tokens timeout 10 "$node" "$program" status --safe-to-stop --json 2>&1
   }
 }
 
-# Reads a status. Prints `yes` when the node has no vote or the other voters have a majority without it, `idle` when
-# there is no majority to lose, `unknown` when the node has not answered, and otherwise why it cannot stop.
+# Reads the answer of `status --safe-to-stop`. Prints `yes` when the node may stop, or when waiting would not help
+# because it has too few voters. Prints `idle` when there is no majority to lose, `unknown` when the node has not
+# answered, and otherwise why it cannot stop.
 judge() {
-  # shellcheck disable=SC2016 # These are expressions of JavaScript.
   "$node" -e '
     const [text = "{}"] = /^\{.*/m.exec(require("node:fs").readFileSync(0, "utf8")) ?? []
-    const { error, leader = null, members = [], problems = [] } = JSON.parse(text)
-    const voters = members.filter(({ role }) => role === "voter")
-    const ill = problems.filter(({ name, member }) => voters.some(({ id }) => id === member) && name.startsWith("member-"))
-    const others = voters.filter(({ self }) => !self)
-    const well = others.filter(({ id, reachable }) => reachable && !ill.some(({ member }) => member === id))
-    if (text === "{}" || (error && error.code !== "not-founded")) console.log("unknown")
-    else if (leader === null) console.log("idle")
-    else if (others.length === voters.length || well.length === others.length || well.length > voters.length / 2) console.log("yes")
-    else console.log(ill.map(({ what, next }) => `${what} ${next}`).join(" ") || "Not every other voter is reachable.")
+    const { error, safeToStop, reason, detail = "unknown" } = JSON.parse(text)
+    if (safeToStop || reason === "too-few-voters") console.log("yes")
+    else console.log(reason === "no-leader" || error?.code === "not-founded" ? "idle" : detail)
   '
 }
 
 # Prints what `judge` prints, or `yes` when the service does not run.
 can_stop() { # NAME
   systemctl is-active --quiet "raft-sidecar@$1" || { echo yes && return; }
-  verdict=$(timeout 10 "$node" "$program" status --instance "$1" --json 2>&1 | judge)
-  [ "$verdict" != unknown ] || verdict=$(status_as_started "$1" | judge)
+  verdict=$(timeout 10 "$node" "$program" status --instance "$1" --safe-to-stop --json 2>&1 | judge)
+  [ "$verdict" != unknown ] || verdict=$(ask_as_started "$1" | judge)
   echo "$verdict"
 }
 
@@ -256,7 +352,7 @@ restart() { # NAME
     yes) start "$1" && "$node" "$program" status --instance "$1" --wait 5m ;;
     idle) start "$1" ;;
     unknown) fail "Cannot restart raft-sidecar@$1, because it does not say whether the other nodes can do without it. Run \`raft-sidecar status\` on another machine. If all others are well: systemctl restart raft-sidecar@$1" ;;
-    *) fail "Cannot restart raft-sidecar@$1, because writes would stop: $answer To restart it anyway: systemctl restart raft-sidecar@$1" ;;
+    *) fail "Cannot restart raft-sidecar@$1. $answer To restart it anyway: systemctl restart raft-sidecar@$1" ;;
   esac
 }
 
@@ -272,6 +368,7 @@ upgrade() {
   install_units
   refused=
   for name in $(instances); do
+    [ ! -d "$settings" ] || provide_application_token
     if systemctl is-active --quiet "raft-sidecar@$name"; then
       # One cluster that cannot do without its node does not hold back the others.
       (restart "$name") || refused="$refused raft-sidecar@$name"
@@ -299,6 +396,13 @@ umask 077
 [ "$(id -u)" = 0 ] || fail 'Run this as root'
 [ -d /run/systemd/system ] || fail 'This machine does not run systemd. Start raft-sidecar run with its own supervisor'
 case ${1:-} in
+  --hand-over)
+    [ $# = 3 ] || fail 'Give the name of the service, and the file of tokens'
+    use_name "$2"
+    [ -e "$env" ] || fail "This machine has no service raft-sidecar@$name"
+    find_node
+    hand_over "$3"
+    ;;
   --restart) [ $# = 2 ] || fail 'Give the name of the service' && find_node && restart "$2" ;;
   --upgrade) upgrade ;;
   --uninstall) uninstall ;;

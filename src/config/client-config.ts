@@ -55,7 +55,7 @@ function tokenIn(file: string): string | null {
 
 export const instanceDirectory = '/etc/raft-sidecar'
 
-/** Like `loadClientConfig`, for the service raft-sidecar@NAME. A user that may not read its tokens has those of `env`. */
+/** Like `loadClientConfig`, for the service raft-sidecar@NAME. Without its tokens, the one of `env` counts. */
 export function loadInstanceConfig(
   name: string,
   directory = instanceDirectory,

@@ -35,7 +35,7 @@ export class TokenFile {
     this.#previous = this.#handled
   }
 
-  /** Calls `renew` regularly, until the process ends. Resolves when the changes during a long start have their effect. */
+  /** Calls `renew` regularly, until the process ends. It first catches up with changes during a long start. */
   async follow(): Promise<void> {
     await this.renew()
     await this.renew()

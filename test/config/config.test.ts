@@ -321,6 +321,7 @@ describe('the defaults', () => {
       dataDir: join(workingDirectory, 'data'),
       apiListen: { kind: 'tcp', host: '127.0.0.1', port: 4001 },
       apiToken: null,
+      apiTokensFile: null,
       statusListen: null,
       appUrl: null,
       appSecrets: [],

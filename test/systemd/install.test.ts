@@ -4,7 +4,8 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { fleet, lost, statusOf } from '../statuses.ts'
+import { judgeStop } from '../../src/cli/commands/safe-to-stop.ts'
+import { fleet, lost, member, statusOf } from '../statuses.ts'
 import { readRunbooks } from './machines/runbooks.ts'
 
 const script = fileURLToPath(new URL('../../scripts/install.sh', import.meta.url))
@@ -15,22 +16,22 @@ it('shellcheck finds nothing in the installation script', { skip: missing }, () 
   assert.equal(status, 0, stdout)
 })
 
-/** The status of one of 50 members, of which 30 are lost, and so many of the five voters are down. */
+/** The answer of one of 50 members, of which 30 are lost, and so many of the five voters are down. */
 function inFleet(self: number, down: number): string {
   const isDown = (number: number) => number <= 5 && number > 5 - down
   const members = fleet((number) => ({ self: number === self, reachable: !isDown(number), ...(number > 20 && lost) }))
-  return JSON.stringify(statusOf({ members }))
+  return JSON.stringify(judgeStop(statusOf({ members })))
 }
 
 /**
- * `answer` is the status by the current settings. The shell stands in for the process of the service, which has started
- * with another token and address. A request with these gets `asStarted`.
+ * `answer` is that of `status --safe-to-stop` by the current settings. The shell stands in for the process of the
+ * service, which has started with another token and address. A request with these gets `asStarted`.
  */
 function restart(answer: string, { asStarted = answer, isActive = true } = {}) {
   const program = `const { argv, env } = process
     const isAsStarted = env.CREDENTIALS_DIRECTORY === '/run/credentials/old' && env.API_LISTEN === 'unix:/old' && !env.API_TOKEN
     console.log(argv.includes('--wait') ? 'wait' : argv.includes('--instance') ? env.ANSWER : isAsStarted && env.AS_STARTED)`
-  const names = ['fail', 'status_as_started', 'judge', 'can_stop', 'restart']
+  const names = ['fail', 'ask_as_started', 'judge', 'can_stop', 'restart']
   const functions = `eval "$(sed -n '${names.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`
   const systemctl = `systemctl() { if [ "$1" = show ]; then echo $$; else ${isActive}; fi; }`
   const operator = 'unset CREDENTIALS_DIRECTORY API_LISTEN; export API_TOKEN=of-the-operator'
@@ -50,7 +51,8 @@ function restart(answer: string, { asStarted = answer, isActive = true } = {}) {
 const answers: readonly (readonly [title: string, answer: string, steps: string])[] = [
   // It would wait in vain until the other machines have changed, too.
   ['waits for its cluster', '{"error":{"code":"not-founded"}}', 'start\n'],
-  ['has no leader', '{"leader":null}', 'start\n'],
+  ['has no leader', JSON.stringify(judgeStop(statusOf({ leader: null }))), 'start\n'],
+  ['is the only voter', JSON.stringify(judgeStop(statusOf({ members: [member('n1')] }))), 'start\nwait\n'],
   ['votes beside many lost members', inFleet(1, 1), 'start\nwait\n'],
   ['stands by while two voters are down', inFleet(6, 2), 'start\nwait\n'],
 ]

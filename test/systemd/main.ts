@@ -4,11 +4,12 @@
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { buildTypes } from '../../scripts/build/types.ts'
+import { buildPreviousRelease, previousClusterVersion } from '../cluster/kit/previous-release.ts'
 import { createImage, installTools } from './machines/image.ts'
 import { runRunbooks } from './machines/scenario.ts'
 
@@ -34,6 +35,7 @@ await buildTypes()
 const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-systemd-'))
 try {
   await run('npm', ['pack', '--ignore-scripts', '--pack-destination', directory])
+  await packPreviousRelease(join(directory, 'previous.tgz'))
   const program = [process.execPath, String(process.argv[1]), '--site', `${image}:${directory}`, ...positionals]
   const namespaces = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
   const inside = spawn('unshare', [...namespaces, ...program], { stdio: 'inherit' })
@@ -42,4 +44,16 @@ try {
   process.exitCode = exitCode ?? 1
 } finally {
   await rm(directory, { recursive: true, force: true })
+}
+
+async function packPreviousRelease(file: string): Promise<void> {
+  const { directory: cwd } = await buildPreviousRelease(previousClusterVersion())
+  const packed = `${file}.packed`
+  try {
+    await mkdir(packed)
+    await run('npm', ['pack', '--ignore-scripts', '--pack-destination', packed], { cwd })
+    await rename(join(packed, String((await readdir(packed))[0])), file)
+  } finally {
+    await rm(cwd, { recursive: true })
+  }
 }

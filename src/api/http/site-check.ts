@@ -19,7 +19,7 @@ export interface SiteRequest {
 /** Null when the request may pass. */
 export type CheckSite = (request: SiteRequest) => Refusal | null
 
-/** With tokens, every Host passes: a page that hides behind DNS rebinding has no token, and a proxy may keep its Host. */
+/** With tokens, every Host passes: a page that uses DNS rebinding has no token, and a proxy may keep its Host. */
 export function createSiteCheck(listen: ListenTarget, hasTokens: boolean): CheckSite {
   const checksHost = !hasTokens && 'host' in listen && isLoopback(listen.host)
   const own = 'host' in listen ? listen.host : ''

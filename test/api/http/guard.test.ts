@@ -1,14 +1,19 @@
 // Which requests the API accepts: token, Host and Origin.
 
 import assert from 'node:assert/strict'
+import type { IncomingHttpHeaders } from 'node:http'
 import { connect } from 'node:net'
 import { test } from 'node:test'
-import { createSiteCheck } from '../../../src/api/http/site-check.ts'
+import { createSiteCheck, type SiteRequest } from '../../../src/api/http/site-check.ts'
 import { createApi } from '../../../src/api/server.ts'
 import { isLoopback } from '../../../src/config/address.ts'
 import { FatalError } from '../../../src/errors.ts'
 import { FakeNode } from '../fake-node.ts'
 import { apiOptions, jsonType, startApi } from '../running-api.ts'
+
+function reading(headers: IncomingHttpHeaders): SiteRequest {
+  return { method: 'GET', headers, routeOptions: { config: { role: 'read' } } }
+}
 
 const hosts: readonly [host: string | undefined, passes: boolean][] = [
   ['localhost', true],
@@ -28,9 +33,9 @@ const hosts: readonly [host: string | undefined, passes: boolean][] = [
 ]
 for (const [host, passes] of hosts) {
   test(`on loopback the Host ${JSON.stringify(host)} ${passes ? 'passes' : 'is forbidden'}`, () => {
-    const check = createSiteCheck({ host: '127.0.0.7', port: 4001 })
+    const check = createSiteCheck({ host: '127.0.0.7', port: 4001 }, false)
     for (let i = 0; i < 2; i++) {
-      const refusal = check(host === undefined ? {} : { host })
+      const refusal = check(reading(host === undefined ? {} : { host }))
       assert.equal(refusal?.code, passes ? undefined : 'forbidden-host')
     }
   })
@@ -48,15 +53,51 @@ const origins: readonly [origin: string, host: string, passes: boolean][] = [
   ['file://', 'localhost:4001', false],
 ]
 for (const [origin, host, passes] of origins) {
-  test(`a page of ${origin} calling ${host} ${passes ? 'passes' : 'is forbidden'}`, () => {
-    const check = createSiteCheck({ host: '0.0.0.0', port: 4001 })
-    assert.equal(check({ host, origin })?.code, passes ? undefined : 'forbidden-host')
+  test(`a page of ${origin} reading from ${host} ${passes ? 'passes' : 'is forbidden'}`, () => {
+    const check = createSiteCheck({ host: '0.0.0.0', port: 4001 }, true)
+    assert.equal(check(reading({ host, origin }))?.code, passes ? undefined : 'forbidden-host')
   })
 }
 
-test('every Host is accepted when the API listens beyond loopback or on a unix socket', () => {
-  assert.equal(createSiteCheck({ host: '0.0.0.0', port: 1 })({ host: 'node1.example' }), null)
-  assert.equal(createSiteCheck({ path: '/run/x' })({ host: 'anything' }), null)
+test('every Host is accepted when the API listens beyond loopback or on a unix socket, or has tokens', () => {
+  const request = reading({ host: 'node1.example' })
+  assert.equal(createSiteCheck({ host: '0.0.0.0', port: 1 }, false)(request), null)
+  assert.equal(createSiteCheck({ path: '/run/x' }, false)(request), null)
+  assert.equal(createSiteCheck({ host: '127.0.0.1', port: 1 }, true)(request), null)
+})
+
+const site = 'sec-fetch-site'
+const forwarded = 'x-forwarded-host'
+const pages: readonly [page: string, headers: Record<string, string>, passes: boolean][] = [
+  ['its own page', { origin: 'http://localhost:4001', [site]: 'same-origin' }, true],
+  ['its own page in an old browser', { origin: 'http://localhost:4001' }, true],
+  ['another port', { origin: 'http://localhost:3000', [site]: 'same-site' }, false],
+  ['another port in an old browser', { origin: 'http://localhost:3000' }, false],
+  ['another name of this machine', { origin: 'http://127.0.0.1:4001' }, false],
+  ['another scheme', { origin: 'https://localhost:4001', [site]: 'same-site' }, false],
+  ['a sandboxed page', { origin: 'null' }, false],
+  ['a proxy with TLS that replaces Host', { origin: 'https://ops.example', [site]: 'same-origin' }, true],
+  ['a proxy that keeps Host', { origin: 'http://ops.example:81', host: 'OPS.example:81' }, true],
+  ['a proxy that adds the default port', { origin: 'http://ops.example', host: 'ops.example:80' }, true],
+  ['two proxies that forward Host', { origin: 'http://ops.example', [forwarded]: 'ops.example, inner' }, true],
+  ['a proxy that hides Host', { origin: 'http://ops.example' }, false],
+  ['another port of the proxy', { origin: 'http://ops.example:81', [forwarded]: 'ops.example' }, false],
+]
+for (const [page, headers, passes] of pages) {
+  test(`a browser ${passes ? 'may' : 'may not'} write from ${page}`, async (t) => {
+    const { node, send } = await startApi(t, { token: 's3cret' })
+    const all = { ...jsonType, host: 'localhost:4001', authorization: 'Bearer s3cret', ...headers }
+    const { json } = await send('POST', '/v1/commands', { headers: all, body: '1' })
+    assert.deepEqual([json.code, node.proposals.length], passes ? [undefined, 1] : ['forbidden-host', 0])
+  })
+}
+
+test('a link on another site opens the page, but nothing that needs a role', async (t) => {
+  const { send } = await startApi(t)
+  const headers = { [site]: 'cross-site', 'sec-fetch-dest': 'document' }
+  assert.equal((await send('GET', '/', { headers })).status, 200)
+  assert.equal((await send('GET', '/v1/status', { headers })).status, 403)
+  assert.equal((await send('GET', '/', { headers: { ...headers, 'sec-fetch-dest': 'iframe' } })).status, 403)
 })
 
 test('a request from another site is refused with 403 forbidden-host, and no command is proposed', async (t) => {
@@ -80,6 +121,7 @@ test('an image in a page of another site cannot make this node take a snapshot',
   const { send } = await startApi(t)
   const image = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors', 'sec-fetch-dest': 'image' }
   assert.equal((await send('GET', '/v1/snapshot', { headers: image })).status, 403)
+  assert.equal((await send('GET', '/v1/snapshot', { headers: { ...image, [site]: 'same-site' } })).status, 403)
   assert.equal((await send('GET', '/v1/status', { headers: { 'sec-fetch-site': 'same-origin' } })).status, 200)
 })
 

@@ -1,6 +1,7 @@
 // Endpoints for the application's clients. POST /writes proposes to the local sidecar. POST /routed-writes passes the
 // write on to the application beside the leader, and only that application proposes it.
 
+import { tokenOfService } from '../../../src/client/credential.ts'
 import type { Answer } from './hooks.ts'
 import type { Write } from './journal.ts'
 
@@ -14,6 +15,9 @@ interface Leader {
 /** Pause between two requests for the leader while there is none. */
 const patienceMs = 20
 const routingTimeoutMs = 10_000
+
+const token = tokenOfService()
+const authorization: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` }
 
 export class Writes {
   readonly #name: string
@@ -31,7 +35,7 @@ export class Writes {
     try {
       const response = await fetch(`${this.#sidecarUrl}/v1/commands?timeout=2s`, {
         method: 'POST',
-        headers: { 'content-type': 'application/json', 'idempotency-key': key },
+        headers: { 'content-type': 'application/json', 'idempotency-key': key, ...authorization },
         body: JSON.stringify(write),
         signal: AbortSignal.timeout(5_000),
       })
@@ -62,7 +66,10 @@ export class Writes {
 
   async #leader(): Promise<Leader | null> {
     try {
-      const response = await fetch(`${this.#sidecarUrl}/v1/leader`, { signal: AbortSignal.timeout(1_000) })
+      const response = await fetch(`${this.#sidecarUrl}/v1/leader`, {
+        headers: authorization,
+        signal: AbortSignal.timeout(1_000),
+      })
       if (response.status !== 200) return null
       const leader = (await response.json()) as Leader
       this.fencingTokens.push(leader.fencingToken)

@@ -14,6 +14,8 @@ export class Clients {
   readonly acknowledged = new Map<string, number>()
   /** Number of acknowledged writes of each client. */
   readonly #written: number[] = Array(clients).fill(0)
+  /** Number of requests that a sidecar has refused because of the application's token. */
+  lockedOut = 0
   #requests = 0
   #failures = new Map<string, number>()
   #longestMs = 0
@@ -74,6 +76,7 @@ export class Clients {
           this.#written[client] = number
           break
         }
+        if (/^40[13] /.test(answer)) this.lockedOut += 1
         this.#failures.set(answer, (this.#failures.get(answer) ?? 0) + 1)
         await delay(pauseMs)
         if (this.#isStopping) return

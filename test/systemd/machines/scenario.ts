@@ -12,6 +12,7 @@ import { until } from '../../../scripts/harness/until.ts'
 import type { Member } from '../../../src/client/client.ts'
 import { beginningAfter } from '../../../src/founding/beginning.ts'
 import type { ApplicationState } from '../../cluster/application/main.ts'
+import { checkClosed, checkOpen, tokenOf } from './access.ts'
 import { Clients } from './clients.ts'
 import { Machine, type Site } from './machine.ts'
 import { checkMistakes } from './mistakes.ts'
@@ -30,6 +31,12 @@ exec node /opt/programs/test/cluster/application/main.mjs --name "$(uname -n)" -
 const nextRelease = `tar -xzf $package
 sed -i 's/"version": ".*"/"version": "99.0.0"/' package/package.json
 tar -czf next.tgz package`
+
+/** The runbook Install of the previous release, which knows no file of tokens. */
+const installPrevious = `copy previous.tgz && each "npm install --global ./previous.tgz" &&
+  (umask 077 && ssh -n root@n1 raft-sidecar secret > peer.secret) && copy peer.secret &&
+  each "raft-sidecar-install $name PEER_SECRET_FILE=peer.secret STATUS_LISTEN=0.0.0.0:4002 APP_URL=http://127.0.0.1:8080/raft MEMBERS=$members" &&
+  each "raft-sidecar status --instance $name --wait 5m"`
 
 /** Runs the steps whose title contains one of the words, or all. Installs the service first. */
 export async function runRunbooks(image: string, directory: string, words: readonly string[]): Promise<void> {
@@ -53,7 +60,7 @@ class Scenario {
   readonly #machines: readonly Machine[]
   readonly #operator: Operator
   readonly #runbooks: ReadonlyMap<string, readonly string[]>
-  readonly #clients = new Clients()
+  #clients = new Clients()
   /** Machines that have an application and a sidecar. */
   #members: readonly Machine[]
 
@@ -98,6 +105,7 @@ class Scenario {
     const titles = [...this.#runbooks.keys()]
     const runbooks = Object.keys(steps).filter((title) => this.#runbooks.has(title))
     assert.deepEqual(runbooks.sort(), titles.sort(), 'each runbook has a test')
+    await this.#startHaproxy()
     for (const [title, step] of Object.entries(steps))
       if (title === 'Install' || isWanted(title))
         await this.#report(title, () => step(...(this.#runbooks.get(title) ?? [])))
@@ -108,6 +116,63 @@ class Scenario {
     await step()
     const seconds = Math.round((performance.now() - startedMs) / 1000)
     console.log(`${title} (${seconds} s): ${this.#clients.report()}`)
+    assert.equal(this.#clients.lockedOut, 0, 'no application was locked out')
+  }
+
+  /** An open installation of the previous release is upgraded, and then closed. Afterwards, its machines are gone. */
+  async #upgradeAndClose([handOver = '', close = '', reopen = '']: readonly string[]): Promise<void> {
+    const [n1] = this.#members as [Machine]
+    const [upgrade = ''] = this.#runbooks.get('Upgrade') ?? []
+    const [install = ''] = this.#runbooks.get('Install') ?? []
+    const withoutToken = "sed -i '/^LoadCredential=/d' /etc/systemd/system/application@.service"
+    await Promise.all(this.#members.map((machine) => this.#boot(machine, `${withoutToken} && systemctl daemon-reload`)))
+    await this.#operator.paste(installPrevious)
+    this.#clients.start()
+    await this.#settled()
+    await this.#report('Upgrade of the previous release', async () => {
+      await this.#operator.paste(upgrade)
+      await this.#settled()
+      await checkOpen(n1)
+    })
+    await assert.rejects(this.#operator.paste(install), /would be locked out/)
+    await this.#report('Hand the application its token', async () => {
+      await this.#operator.paste(handOver)
+      await this.#settled()
+    })
+    await this.#operator.paste(close)
+    await this.#settled()
+    await checkClosed(n1)
+    await this.#operator.paste(`machines=n1\n${reopen}`)
+    await checkOpen(n1)
+    await this.#settled()
+    await this.#clients.stop()
+    await this.#operator.paste('rm peer.secret $name.tokens')
+    for (const machine of this.#members) {
+      await machine.crash()
+      await machine.loseDisk()
+    }
+  }
+
+  /** The tokens of the application and of root change while no node restarts. A wrong file changes nothing. */
+  async #rotateTokens([choose = '', add = '', restart = '', remove = '']: readonly string[]): Promise<void> {
+    const [n1] = this.#members as [Machine]
+    const pids = () =>
+      Promise.all(this.#members.map((each) => each.sh('systemctl show --value --property MainPID raft-sidecar@orders')))
+    const before = await pids()
+    const rotations = { application: [choose, add, restart, remove], root: ['holder=root role=operator', add, remove] }
+    for (const [holder, [variables, ...blocks]] of Object.entries(rotations)) {
+      const old = await tokenOf(n1, holder)
+      for (const block of blocks) await this.#operator.paste(`${variables}\n${block}`)
+      await assert.rejects(n1.sh(`API_TOKEN=${old} raft-sidecar whoami`), /does not know the token/)
+      await this.#settled()
+    }
+    const wrong = 'echo ada admin 0123456789abcdef | cat orders.tokens - >wrong'
+    await assert.rejects(
+      n1.sh(`cd && ${wrong} && raft-sidecar-install orders API_TOKENS_FILE=wrong`),
+      /line 3 has no role/,
+    )
+    await checkClosed(n1)
+    assert.deepEqual(await pids(), before)
   }
 
   /** systemd restarts a node that hangs, but not one whose application hangs. */
@@ -185,12 +250,23 @@ class Scenario {
     let inBackup: ReadonlyMap<string, number> = new Map()
     return {
       'A machine with an old Node.js': () => this.#refuseOldNode(install),
+      'Close an existing installation': (...blocks) => this.#upgradeAndClose(blocks),
       Install: async (commands = '', addHooks = '') => {
         this.#operator.adapt(addHooks)
         await Promise.all(this.#machines.map((machine) => this.#boot(machine)))
-        await this.#startHaproxy()
         await this.#operator.paste(commands)
+        this.#clients = new Clients()
         this.#clients.start()
+        await this.#settled()
+        await checkClosed(n1)
+      },
+      'Rotate a token': (...blocks) => this.#rotateTokens(blocks),
+      'Stop a machine': async (commands = '') => {
+        await until('n1 to be safe to stop', () => this.#operator.paste(commands).catch(() => null))
+        const another = commands.replace('root@n1', 'root@n2')
+        await this.#clients.write(10)
+        await assert.rejects(this.#operator.paste(another), /No\. Without n2, writes would stop/)
+        await n1.sh('systemctl start raft-sidecar@orders && raft-sidecar status --instance orders --wait')
         await this.#settled()
       },
       'A hung process': () => this.#superviseProcesses(),
@@ -323,9 +399,9 @@ class Scenario {
     await Promise.all(this.#machines.map((machine) => machine.close()))
   }
 
-  async #boot(machine: Machine): Promise<void> {
+  async #boot(machine: Machine, prepare = 'true'): Promise<void> {
     await machine.boot()
-    await machine.sh('systemctl enable --now application@orders')
+    await machine.sh(`${prepare} && systemctl enable --now application@orders`)
   }
 
   async #startHaproxy(): Promise<void> {

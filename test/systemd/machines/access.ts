@@ -1,0 +1,34 @@
+// What an ordinary user, root and Prometheus can do on a machine with tokens, and on one without.
+
+import assert from 'node:assert/strict'
+import type { Machine } from './machine.ts'
+
+const asUser = 'cd / && setpriv --reuid=65534 --regid=65534 --clear-groups'
+
+export function tokenOf(machine: Machine, holder: string): Promise<string> {
+  return machine.sh(`awk '$1 == "${holder}" { print $3 }' /root/orders.tokens`)
+}
+
+export async function checkOpen(machine: Machine): Promise<void> {
+  assert.equal(await machine.sh(`${asUser} raft-sidecar whoami`), 'anonymous operator')
+}
+
+export async function checkClosed(machine: Machine): Promise<void> {
+  const commands = ['status --instance orders', 'get greeting', 'set greeting 1', 'snapshot /tmp/copy', 'remove n2']
+  for (const command of commands)
+    await assert.rejects(machine.sh(`${asUser} raft-sidecar ${command}`), /needs a token with the role/, command)
+  const places = '/etc /run /root /tmp /var/lib/private /var/log'
+  const search = `grep -rlsE --devices=skip 'token_[A-Za-z0-9_-]{43}' ${places} || true`
+  assert.match(await machine.sh(search), /orders\.application-token/)
+  assert.equal(await machine.sh(`${asUser} ${search}`), '', 'an ordinary user can read no token')
+  assert.doesNotMatch(await machine.sh('journalctl --output cat'), /token_[\w-]{43}/)
+
+  for (const option of ['', '--instance orders'])
+    assert.equal(await machine.sh(`raft-sidecar whoami ${option}`), 'root operator')
+  const service = 'systemd-run --quiet --pipe --wait --property DynamicUser=yes'
+  const credential = '--property LoadCredential=API_TOKEN:/etc/raft-sidecar/orders.application-token'
+  const whoami = '/usr/local/bin/raft-sidecar whoami --instance orders'
+  assert.equal(await machine.sh(`${service} ${credential} ${whoami} </dev/null`), 'application application')
+  await machine.sh('systemctl start raft-sidecar-backup@orders && rm /var/lib/raft-sidecar-backups/orders/*.snapshot')
+  assert.equal((await fetch(`http://${machine.address}:4002/metrics`)).status, 200)
+}
