@@ -44,9 +44,10 @@ async function startKeys(
   t: TestContext,
   { keys }: Pick<Example, 'keys'>,
   url: string,
+  variables: Readonly<Record<string, string>> = { API_TOKEN: token },
 ): Promise<() => Promise<unknown>> {
   const [program, ...given] = await keys()
-  const env = { ...process.env, API_TOKEN: token }
+  const env = { ...process.env, ...variables }
   const child = spawn(program, [...given, url], { stdio: ['ignore', 'pipe', 'inherit'], env })
   t.after(() => child.kill('SIGKILL'))
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
@@ -82,6 +83,16 @@ function keepsTheContract({ commands, start, change, effects, startRejecting, ke
     assert.deepEqual(await next(), ['a/2', 'a/ü b'])
     await client.kv.delete('a/ü b')
     assert.deepEqual(await next(), ['a/2'])
+  })
+
+  it('finds its token among the credentials of its service', async (t) => {
+    const { node, port } = await startApi(t, { token })
+    node.onPropose = async (command) =>
+      command.kind === 'store' ? node.write(command) : appliedAt(42, { result: '7' })
+    const directory = await temporaryDirectory(t)
+    await writeFile(join(directory, 'API_TOKEN'), `${token}\n`)
+    const next = await startKeys(t, { keys }, `http://127.0.0.1:${port}`, { CREDENTIALS_DIRECTORY: directory })
+    assert.deepEqual(await next(), [7, 7, 412, ['a/%', 'a/ü b'], true, null])
   })
 
   it('forgets the keys that it watched when the sidecar sends all of them again', async (t) => {
