@@ -24,6 +24,8 @@ export const since = {
   jobRecords: 9,
   /** Every leader can read a step of a cron expression that begins at a number, such as 0/15. */
   cronSteps: 9,
+  /** The entry `compare`, at which the members compare the digests of their stores. */
+  comparisons: 9,
 } as const
 
 /** The versions that this release supports, oldest first. */

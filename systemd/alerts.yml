@@ -6,7 +6,7 @@ groups:
   - name: raft-sidecar
     rules:
       - alert: RaftSidecarWritesFail
-        expr: raft_sidecar_problem{severity="critical",name!="store-full"} == 1
+        expr: raft_sidecar_problem{severity="critical",name!~"store-full|stores-differ"} == 1
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -62,6 +62,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The disk of {{ $labels.instance }} will be full within four hours. Run `df -h` there.'
+      # A difference may end when the wrong data is deleted, so this rule does not wait.
+      - alert: RaftSidecarStoresDiffer
+        expr: max by (job, cluster, member) (raft_sidecar_problem{name="stores-differ",severity="critical"}) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ with $labels.member }}The store of {{ . }} differs from that of the majority{{ else }}The stores differ, and none has a majority{{ end }}. Run `raft-sidecar why` before you replace anything.'
       # Every node has the same store, so these rules alert once for a cluster.
       - alert: RaftSidecarStoreFull
         expr: max by (job, cluster) (raft_sidecar_problem{name="store-full"}) == 1

@@ -43,6 +43,7 @@ export const store: StoreStatus = {
   sessions: 0,
   locks: { held: 0, awaited: 0 },
   schedules: { count: 0, overdue: null, unreadable: null, skipped: null, ambiguous: null },
+  comparison: { equalIndex: null, agreeing: [], difference: null },
   queues: [],
 }
 

@@ -120,6 +120,7 @@ export const settings = Type.Object({
   SNAPSHOT_THRESHOLD: count(1, 1_000_000_000, 5000),
   MAX_LOG_ENTRIES: count(0, 1_000_000_000, 10_000),
   SNAPSHOT_SEND_RATE: sizeBytes('64MiB'),
+  COMPARE_STORES_MS: milliseconds(100, 86_400_000, 300_000),
   DISK_RESERVE_BYTES: Type.String({
     pattern: `^0$|${size}`,
     default: '64MiB',

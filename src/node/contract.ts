@@ -155,6 +155,32 @@ export interface MemberReport {
   readonly isLeaving?: true
   /** Present while it was told to stop, but still serves workers. */
   readonly isStopping?: true
+  /** The newest digests of its store, oldest first. Absent while it has none. */
+  readonly digests?: readonly StoreDigest[]
+}
+
+/** The digest of a store after the `compare` entry at this index. */
+export interface StoreDigest {
+  readonly index: number
+  readonly digest: number
+}
+
+/** What the digests of the members with this node's release show. */
+export interface StoreComparison {
+  /** The stores were last found equal at this index. Null when this node knows of no such comparison. */
+  readonly equalIndex: number | null
+  /** The members that had the digest of the majority in the newest comparison that had one. */
+  readonly agreeing: readonly string[]
+  readonly difference: StoreDifference | null
+}
+
+export interface StoreDifference {
+  /** The first comparison after `equalIndex` that has shown it. */
+  readonly index: number
+  /** The members whose stores differ from that of a majority of the voters. Empty when there is no such majority. */
+  readonly outliers: readonly string[]
+  /** Only without a majority: the members, grouped by their digests. */
+  readonly groups: readonly (readonly string[])[]
 }
 
 export interface UnreachedMember {
@@ -329,6 +355,7 @@ export interface StoreStatus {
   /** `awaited` counts the claims that wait in line. */
   readonly locks: { readonly held: number; readonly awaited: number }
   readonly schedules: SchedulesStatus
+  readonly comparison: StoreComparison
   /** Those that need attention come first. */
   readonly queues: readonly QueueStatus[]
 }

@@ -65,6 +65,8 @@ export interface NodeOptions {
     readonly maxIdempotencyKeys: number
     readonly maxStoreBytes: number
   }
+  /** How often the members compare their stores while this node leads. Default: never. */
+  readonly compareStoresMs?: number | undefined
   /** The newest cluster version that this release supports. */
   readonly version: number
   /** The release, such as 0.4.0. */

@@ -7,6 +7,7 @@ import type { Work } from '../raft/work.ts'
 import { Lags } from './applying/lag.ts'
 import { Readers } from './applying/readers.ts'
 import { StoreApplier } from './applying/store-applier.ts'
+import { StoreDigests } from './applying/store-digests.ts'
 import { Core, type NodeOptions, type Turns } from './core.ts'
 import { DiskWatch } from './disk/disk-watch.ts'
 import { Installation } from './disk/installation.ts'
@@ -21,6 +22,7 @@ import { MemberReports } from './members/member-reports.ts'
 import { Membership } from './members/membership.ts'
 import { Rivals } from './members/rivals.ts'
 import { Roster } from './members/roster.ts'
+import { StoreComparer } from './members/store-comparer.ts'
 import { UsefulLeader } from './members/useful-leader.ts'
 import { PeerEvents } from './peer-events.ts'
 import type { DeliverySource } from './ports.ts'
@@ -69,9 +71,11 @@ function createParts(core: Core) {
   const installation = new Installation(core, events)
   const saves = new Saves(core, diskWatch, installation)
   const readers = new Readers(core, proposals, routing, reads, events, snapshotTaker, lags, sessions)
-  const storeApplier = new StoreApplier(core, readers, scheduleWatch)
+  const storeDigests = new StoreDigests(core)
+  const storeComparer = new StoreComparer(core, reports, storeDigests)
+  const storeApplier = new StoreApplier(core, readers, scheduleWatch, storeDigests)
   const skipping = new Skipping(core, routing, snapshotTaker, contacts)
-  const leaderDuties = new LeaderDuties(core, routing)
+  const leaderDuties = new LeaderDuties(core, routing, storeDigests)
   const usefulLeader = new UsefulLeader(core, reports)
   const knownPeers = new KnownPeers({
     id,
@@ -93,6 +97,8 @@ function createParts(core: Core) {
     fetcher,
     installation,
     scheduleWatch,
+    storeDigests,
+    storeComparer,
   })
   const reporter = new Reporter(core, reports, relay, status)
   const idlePause = new IdlePause(core, {
@@ -141,6 +147,7 @@ function createParts(core: Core) {
     saves,
     readers,
     storeApplier,
+    storeComparer,
     skipping,
     memberChanges,
     membership,
@@ -293,6 +300,7 @@ export class Loop implements Turns {
     fetcher.tick(nowMs)
     contacts.update(nowMs)
     status.noteRole(nowMs)
+    this.parts.storeComparer.tick(nowMs)
     reporter.tick(nowMs)
     rivals.tick(nowMs)
   }

@@ -423,6 +423,13 @@ export type NodeEvent =
   | { readonly type: 'snapshotSkipped'; readonly reason: string }
   | { readonly type: 'snapshotSent'; readonly to: NodeId; readonly file: SnapshotFile; readonly durationMs: number }
   | { readonly type: 'snapshotInstalled'; readonly from: NodeId; readonly file: SnapshotFile }
+  /** A difference between the stores has begun, changed or ended, or this node could not compute its digest. */
+  | {
+      readonly type: 'storesCompared'
+      readonly outcome: 'different' | 'equal' | 'failed'
+      readonly index: number
+      readonly sentence: string
+    }
   | { readonly type: 'compacted'; readonly firstIndex: number }
   | { readonly type: 'storage'; readonly isStalled: boolean; readonly isFull: boolean }
 

@@ -20,6 +20,7 @@ export const problemNames = [
   'application-hung',
   'store-loading',
   'catching-up',
+  'stores-differ',
   'store-full',
   'member-unreachable',
   'member-refused',
@@ -83,8 +84,8 @@ export type WaitReason = (typeof waitReasons)[number]
 export interface Problem {
   readonly name: ProblemName
   /**
-   * `critical`: writes through this node fail or get no answer, or the store refuses the outcomes of jobs. `warning`:
-   * the node works, but something needs attention.
+   * `critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or stores
+   * differ. `warning`: the node works, but something needs attention.
    */
   readonly severity: 'critical' | 'warning'
   /** The other member that the problem is about. Null when it is about this node or the whole cluster. */

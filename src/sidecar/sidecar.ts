@@ -201,6 +201,7 @@ async function assemble(
       },
       snapshots: { threshold: config.snapshotThreshold, bytesPerSecond: config.snapshotSendBytesPerSecond },
       limits: config,
+      compareStoresMs: config.compareStoresMs,
       version: spokenVersions.newest,
       release: version,
       settings: config.shared,

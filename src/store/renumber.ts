@@ -14,6 +14,7 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     case 'delete-prefix':
     case 'limit':
     case 'version':
+    case 'compare':
     case 'sweep':
     case 'limit-bytes':
     case 'open-session':

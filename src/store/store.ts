@@ -31,6 +31,8 @@ export type StoreResult =
   | { readonly ok: true }
   /** skip */
   | { readonly ok: true; readonly skippedIndex: number }
+  /** compare */
+  | { readonly ok: true; readonly comparedIndex: number }
   /** `modifiedIndex` is that of the key, or 0 when the key does not exist. */
   | { readonly ok: false; readonly code: 'condition-failed'; readonly modifiedIndex: number }
   /** delete-prefix: more keys than `maxDeletedKeys` begin with the prefix. */
@@ -312,6 +314,8 @@ export class Store implements StoreView {
       case 'limit':
         tables.maxKeys = command.maxKeys
         return done
+      case 'compare':
+        return tables.version < since.comparisons ? invalid : { ok: true, comparedIndex: entry.index }
       case 'version':
         tables.version = Math.max(tables.version, command.version)
         return done

@@ -296,6 +296,7 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
         case 'storage':
         case 'compacted':
         case 'snapshotSkipped':
+        case 'storesCompared':
           return
         default:
           return event satisfies never

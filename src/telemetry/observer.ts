@@ -93,6 +93,9 @@ export function createObserver({ logger, metrics, activity }: ObserverOptions): 
           if (event.isFull || event.isStalled) tell('error', event, storageSentence(event))
           else tell('info', event, 'The disk works again, and has free space')
           return
+        case 'storesCompared':
+          tell(event.outcome === 'equal' ? 'info' : 'error', event, event.sentence)
+          return
         case 'compacted':
           logger.debug(fields(event), `The log begins with entry ${event.firstIndex}`)
           return

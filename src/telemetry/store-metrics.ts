@@ -19,6 +19,11 @@ const storeGauges: Readings<StoreStatus> = [
     'For how long idempotency keys are kept. Less than a day while they are at their limit.',
     (store) => (store.shortKeyWindowMs ?? dayMs) / 1000,
   ],
+  [
+    'stores_equal_index',
+    'Index at which the stores of the members were last found equal; 0 before the first comparison.',
+    (store) => store.comparison.equalIndex ?? 0,
+  ],
   ['sessions', 'Open sessions in the cluster.', (store) => store.sessions],
   ['locks_held', 'Locks that have a holder.', (store) => store.locks.held],
   ['locks_awaited', 'Claims that wait in line for a lock.', (store) => store.locks.awaited],

@@ -337,6 +337,7 @@ describe('the defaults', () => {
       snapshotThreshold: 5000,
       maxLogEntries: 10_000,
       snapshotSendBytesPerSecond: 64 * 1024 * 1024,
+      compareStoresMs: 300_000,
       diskReserveBytes: 64 * 1024 * 1024,
       maxCommandBytes: 1024 * 1024,
       maxPendingProposals: 20_000,

@@ -27,9 +27,9 @@ const earlyEnd = bug(
 /** The simulator's bug of this kind needs a client that ends its session before it has released its jobs. */
 const lostJob = bug(
   'job lost with its killed worker',
-  'store/jobs/queue.ts',
-  'if (isOrderly) this.#release(job, now)',
-  'if (!isOrderly) { this.#release(job, now); this.jobs.replace(this.jobs.get(id), null) }',
+  'store/jobs/attempts.ts',
+  "else this.#fail(job, this.stop(job, 'lost'),",
+  "else if (!wasLost) { this.stop(job, 'lost'); jobs.replace(job, null) } else this.#fail(job, this.stop(job, 'lost'),",
 )
 
 export const hunts: readonly Hunt[] = [
@@ -50,6 +50,12 @@ export const hunts: readonly Hunt[] = [
   { checker: 'schedule', bug: planted('due times dropped after a short outage'), only: 'shatter', minutes: 0.5 },
   {
     checker: 'stores',
+    bug: planted('idempotency keys not taken from the snapshot'),
+    only: 'kill-sidecar',
+    minutes: 0.5,
+  },
+  {
+    checker: 'digests',
     bug: planted('idempotency keys not taken from the snapshot'),
     only: 'kill-sidecar',
     minutes: 0.5,

@@ -122,6 +122,10 @@ const cases: Record<string, readonly (readonly [title: string, objection: RegExp
     ['other stores at other indexes', null, store('n1', 5, 'x'), store('n2', 6, 'y')],
     ['other stores at one index', /differ at index 5/, store('n1', 5, 'x'), store('n2', 5, 'y')],
   ],
+  digests: [
+    ['stores that were found equal', null, event('compared', 1, { index: 5 })],
+    ['a reported difference', /n1 reports: The store of n2/, event('compared', 1, { index: 5 }), event('differs', 2, { what: 'The store of n2' })],
+  ],
   recovery: [
     ['a member through which nothing works', /a write through n1/, event('calm', 0, { members: ['n1'] })],
     ['a wait in vain', /Waited/, event('stuck', 0, { what: 'Waited' })],

@@ -92,6 +92,10 @@ interface Events {
   readonly leads: { readonly term: number }
   /** A digest for each kind of line in the store of a snapshot. */
   readonly store: { readonly index: number; readonly digests: Readonly<Record<string, string>> }
+  /** A node has found the stores equal at this index. */
+  readonly compared: { readonly index: number }
+  /** A node has reported that stores differ, or that it cannot compare them. */
+  readonly differs: { readonly what: string }
   /** The last fault has ended. */
   readonly calm: { readonly members: readonly string[] }
   readonly ready: object

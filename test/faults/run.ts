@@ -102,6 +102,15 @@ async function settle(cluster: Cluster): Promise<void> {
     return waiting + delayed + running === 0
   })
   await Promise.all(members.map(({ worker }) => worker.stop('SIGTERM')))
+  const calmIndex = Math.max(0, ...eventsOf(history.read(), 'compared').map(({ index }) => index))
+  await cluster.until('all members to be found equal after the faults', async () => {
+    // Only a write leads to another comparison.
+    await client.kv.delete('nothing')
+    const found = (await cluster.observe()).map((status) => status?.store?.comparison)
+    const isEqual = (each: (typeof found)[number]) =>
+      (each?.equalIndex ?? 0) > calmIndex && members.every(({ id }) => each?.agreeing.includes(id))
+    return found.every(isEqual) || eventsOf(history.read(), 'differs').length > 0
+  })
   await cluster.until('all members to have a snapshot at the same index', async () => {
     await Promise.all(members.map((machine) => machine.client.barrier()))
     const indexes = await recordStores(cluster, 10_000)

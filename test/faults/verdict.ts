@@ -3,6 +3,7 @@
 import type { Checker, Violation } from './checkers/checker.ts'
 import { commands } from './checkers/commands.ts'
 import { crashes } from './checkers/crashes.ts'
+import { digests } from './checkers/digests.ts'
 import { jobs } from './checkers/jobs.ts'
 import { keys } from './checkers/keys.ts'
 import { locks } from './checkers/locks.ts'
@@ -12,7 +13,18 @@ import { stores } from './checkers/stores.ts'
 import { tokens } from './checkers/tokens.ts'
 import type { History } from './history.ts'
 
-export const checkers: readonly Checker[] = [keys, commands, jobs, locks, tokens, schedule, stores, recovery, crashes]
+export const checkers: readonly Checker[] = [
+  keys,
+  commands,
+  jobs,
+  locks,
+  tokens,
+  schedule,
+  stores,
+  digests,
+  recovery,
+  crashes,
+]
 
 export interface Finding {
   readonly checker: Checker

@@ -52,6 +52,7 @@ export interface KitSetup {
   /** Replaces `voters` and `learners`. */
   readonly configuration?: Configuration
   readonly zone?: string
+  readonly compareStoresMs?: number
 }
 
 type Sent<T> = Extract<PeerMessage, { readonly type: T }>
@@ -100,6 +101,7 @@ export class NodeKit {
       release: testSettings.release,
       settings: testSettings.settings,
       zone: setup.zone ?? null,
+      compareStoresMs: setup.compareStoresMs,
       appUrl: 'http://n1.test',
       onFatal: (error) => this.fatal.push(error),
     })

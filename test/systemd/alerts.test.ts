@@ -53,7 +53,9 @@ describe('Prometheus', { skip }, () => {
           eval_time: '6m',
           alertname,
           exp_alerts: problemNames
-            .filter((name) => (severity === 'critical' ? name !== 'store-full' : !withOwnRule.includes(name)))
+            .filter((name) =>
+              severity === 'critical' ? !/^(store-full|stores-differ)$/.test(name) : !withOwnRule.includes(name),
+            )
             .map((name) => ({
               exp_labels: { ...labels(name), severity },
               exp_annotations: { summary: `${summary(name)} Run \`raft-sidecar why\` there.` },

@@ -237,3 +237,24 @@ tests:
           - exp_labels: { job: raft-sidecar, severity: warning }
             exp_annotations:
               summary: "Idempotency keys are kept for less than 24 hours. Run `raft-sidecar why` to see for how long."
+
+  - name: stores that differ alert at once, once for a cluster, and not as failing writes
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_problem{job="raft-sidecar",cluster="a",instance="n1",name="stores-differ",severity="critical",member="n3"}
+        values: 1x2
+      - series: raft_sidecar_problem{job="raft-sidecar",cluster="a",instance="n2",name="stores-differ",severity="critical",member="n3"}
+        values: 1x2
+      - series: raft_sidecar_problem{job="raft-sidecar",cluster="b",instance="m1",name="stores-differ",severity="critical",member=""}
+        values: 1x2
+    alert_rule_test:
+      - { eval_time: 2m, alertname: RaftSidecarWritesFail, exp_alerts: [] }
+      - eval_time: 0m
+        alertname: RaftSidecarStoresDiffer
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, cluster: a, member: n3, severity: critical }
+            exp_annotations:
+              summary: "The store of n3 differs from that of the majority. Run `raft-sidecar why` before you replace anything."
+          - exp_labels: { job: raft-sidecar, cluster: b, severity: critical }
+            exp_annotations:
+              summary: "The stores differ, and none has a majority. Run `raft-sidecar why` before you replace anything."

@@ -1,7 +1,7 @@
 // A member as the list of members and the status show it.
 
 import { type Static, Type } from 'typebox'
-import type { MemberStatus, UnreachedMember } from '../../node/contract.ts'
+import type { MemberStatus, StoreDigest, UnreachedMember } from '../../node/contract.ts'
 import { ApplicationOrNone, DiskResponse, FoundCluster, MemberRole, orNull, Sentence } from '../http/schemas.ts'
 
 export const MemberResponse = Type.Object({
@@ -61,6 +61,13 @@ export const MemberResponse = Type.Object({
           orNull(
             Type.String(),
             'The member from which it fetches the log; null while it has none, and missing when the leader sends it the log',
+          ),
+        ),
+        digests: Type.Optional(
+          Type.Unsafe<readonly StoreDigest[]>(
+            Type.Array(Type.Object({ index: Type.Integer(), digest: Type.Integer() }), {
+              description: 'The newest digests of its store. Only those of one release can be compared',
+            }),
           ),
         ),
         isStopping: Type.Optional(

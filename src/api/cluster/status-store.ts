@@ -1,6 +1,7 @@
 // The store as GET /v1/status shows it.
 
 import { Type } from 'typebox'
+import type { StoreComparison } from '../../node/contract.ts'
 import { waitReasons } from '../../node/status/diagnosis.ts'
 import { orNull } from '../http/schemas.ts'
 
@@ -61,6 +62,31 @@ const QueueStatus = Type.Object({
   ),
 })
 
+const Comparison = Type.Object(
+  {
+    equalIndex: orNull(
+      Type.Integer(),
+      'The stores were last found equal at this index; null when this node knows of no such comparison',
+    ),
+    agreeing: Type.Array(Type.String(), {
+      description: 'The members that had the digest of the majority in the newest comparison that had one',
+    }),
+    difference: orNull(
+      Type.Object({
+        index: Type.Integer({ description: 'The first comparison after `equalIndex` that has shown it' }),
+        outliers: Type.Array(Type.String(), {
+          description: 'The members whose stores differ from that of a majority of the voters; empty without one',
+        }),
+        groups: Type.Array(Type.Array(Type.String()), {
+          description: 'Only without a majority: the members, grouped by their digests',
+        }),
+      }),
+      'Null while no store is known to differ',
+    ),
+  },
+  { description: "What the digests of the stores show, among the members that run this node's release" },
+)
+
 export const StoreResponse = Type.Object(
   {
     keys: Type.Integer(),
@@ -114,6 +140,7 @@ export const StoreResponse = Type.Object(
         ),
       ),
     }),
+    comparison: Type.Optional(Type.Unsafe<StoreComparison>(Comparison)),
     queues: Type.Array(QueueStatus, { description: 'Those that need attention come first' }),
   },
   { description: 'The store on this node. Release 0.4 does not report it' },

@@ -3,7 +3,7 @@
 
 import { type Static, Type } from 'typebox'
 import type { NodeStatus } from '../../node/contract.ts'
-import { type KnownProblem, problemNames, summarize } from '../../node/status/diagnosis.ts'
+import { type KnownProblem, type ProblemName, problemNames, summarize } from '../../node/status/diagnosis.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json, text } from '../http/route.ts'
 import {
@@ -28,7 +28,7 @@ export const ProblemResponse = Type.Object({
   name: Type.Enum(problemNames),
   severity: Type.Enum(['critical', 'warning'], {
     description:
-      '`critical`: writes through this node fail or get no answer, or the store refuses the outcomes of jobs. `warning`: they succeed, within the limits of the store, or will in a moment',
+      '`critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or stores differ. `warning`: they succeed, within the limits of the store, or will in a moment',
   }),
   member: orNull(Type.String(), 'The other member that the problem is about, if it is about one'),
   others: Type.Optional(
@@ -115,7 +115,7 @@ export const StatusResponse = Type.Object(
     uptimeMs: Type.Number(),
     acceptsWrites: Type.Boolean({
       description:
-        'Whether writes through this node succeed: it is a member, and no problem but `store-full` is critical',
+        'Whether writes through this node succeed: it is a member, and no problem but `store-full` and `stores-differ` is critical',
     }),
     diagnosis: Type.String({ description: 'The worst problem and what to do about it, or that all is well' }),
     problems: Type.Array(ProblemResponse, { description: 'Everything that is wrong now, the worst first' }),
@@ -123,6 +123,9 @@ export const StatusResponse = Type.Object(
   { $id: 'Status' },
 )
 export type StatusResponse = Static<typeof StatusResponse>
+
+/** A full store still takes deletes and commands. Both may need restarts, which wait for `acceptsWrites`. */
+const allowWrites: readonly ProblemName[] = ['store-full', 'stores-differ']
 
 export function describe(
   status: NodeStatus,
@@ -135,9 +138,9 @@ export function describe(
     store: { ...store, queues: [...store.queues] },
     members: members.map(memberOf),
     configuration: { members: [...configuration.members] },
-    // A full store still takes deletes and commands. Its remedy may be a rolling restart, which waits for this flag.
     acceptsWrites: !problems.some(
-      ({ name, severity, fails }) => (severity === 'critical' && name !== 'store-full') || fails.includes('leader'),
+      ({ name, severity, fails }) =>
+        (severity === 'critical' && !allowWrites.includes(name)) || fails.includes('leader'),
     ),
     diagnosis: summarize(status, problems),
     problems: problems.map(({ name, severity, member, others, sinceMs, what, next }) => {

@@ -231,8 +231,10 @@ function nodeFacts(status: Status): Facts {
   // The role of a node is `learner` whenever it has no vote.
   const own = role === 'learner' ? status.members.find(({ self }) => self)?.role : undefined
   const led = leader === null ? 'none' : `${leader.id}${leader.appUrl === null ? '' : `, ${leader.appUrl}`}`
+  const equalIndex = status.store?.comparison?.equalIndex ?? null
+  const equal = equalIndex === null ? '' : `, stores last found equal at entry ${equalIndex}`
   return [
-    ['Cluster', `${cluster}, version ${clusterVersion}`],
+    ['Cluster', `${cluster}, version ${clusterVersion}${equal}`],
     ['Node', `${id}, ${own ?? role}, up ${duration(Math.floor(uptimeMs / 1000))}, release ${version}`],
     ['Leader', `${led} (term ${status.term})`],
   ]

@@ -10,6 +10,7 @@ import { Store } from '../../store/store.ts'
 import type { Core } from '../core.ts'
 import type { ScheduleWatch } from '../status/schedule-watch.ts'
 import type { Readers } from './readers.ts'
+import type { StoreDigests } from './store-digests.ts'
 
 /** Applying more entries in one turn would block the event loop for longer than 5 ms. */
 const maxEntriesInTurn = 1000
@@ -19,6 +20,7 @@ export class StoreApplier {
   readonly #core: Core
   readonly #readers: Readers
   readonly #scheduleWatch: ScheduleWatch
+  readonly #digests: StoreDigests
   #commitIndex = 0
   /** Counts the snapshots that replaced the log. Work from before the latest one is discarded. */
   #generation = 0
@@ -34,10 +36,11 @@ export class StoreApplier {
     this.stop = resolve
   })
 
-  constructor(core: Core, readers: Readers, scheduleWatch: ScheduleWatch) {
+  constructor(core: Core, readers: Readers, scheduleWatch: ScheduleWatch, digests: StoreDigests) {
     this.#core = core
     this.#readers = readers
     this.#scheduleWatch = scheduleWatch
+    this.#digests = digests
   }
 
   /** Resolves when no snapshot is being installed or loaded. */
@@ -162,7 +165,12 @@ export class StoreApplier {
 
   #apply(entries: readonly Entry[]): void {
     const { store, jobWatchers } = this.#core
-    const results = jobWatchers.during(store.queues, () => entries.map((entry) => store.apply(entry)))
+    const applyOne = (entry: Entry) => {
+      const result = store.apply(entry)
+      this.#digests.applied(entry, result)
+      return result
+    }
+    const results = jobWatchers.during(store.queues, () => entries.map(applyOne))
     this.#checkVersion()
     this.#scheduleWatch.applied(entries, this.#core.store.schedules)
     this.#core.guard(() => this.#readers.storeApplied(entries, results))

@@ -7,6 +7,7 @@ import { keyLifetimeMs } from '../../store/idempotency-table.ts'
 import type { Store } from '../../store/store.ts'
 import type { Lags } from '../applying/lag.ts'
 import type { Readers } from '../applying/readers.ts'
+import type { StoreDigests } from '../applying/store-digests.ts'
 import type {
   ApplicationStatus,
   MemberProgress,
@@ -25,6 +26,7 @@ import { viewOf } from '../disk/snapshots.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type { Rivals } from '../members/rivals.ts'
+import type { StoreComparer } from '../members/store-comparer.ts'
 import type { MemberReportMessage, ReportedMember } from '../peer-messages.ts'
 import type { Peer } from '../ports.ts'
 import type { Fetcher } from '../standby/fetcher.ts'
@@ -49,6 +51,8 @@ interface Neighbours {
   readonly fetcher: Fetcher
   readonly installation: Installation
   readonly scheduleWatch: ScheduleWatch
+  readonly storeDigests: StoreDigests
+  readonly storeComparer: StoreComparer
 }
 
 export class Status {
@@ -132,6 +136,7 @@ export class Status {
       sessions: sessions.size,
       locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
       schedules: this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
+      comparison: this.#neighbours.storeComparer.status,
       queues: describeQueues(queues.all(), sessions, unixMs),
     }
   }
@@ -150,7 +155,7 @@ export class Status {
   }
 
   #ownReport(nowMs: number): MemberReport {
-    const { diskWatch, rivals, fetcher } = this.#neighbours
+    const { diskWatch, rivals, fetcher, storeDigests } = this.#neighbours
     const { raft, members, isLeaving, options } = this.#core
     const present = new Set(members.flatMap(({ id, lostAtMs }) => (lostAtMs === undefined ? [id] : [])))
     const peers = options.transport.peers().filter(({ id }) => present.has(id))
@@ -169,6 +174,7 @@ export class Status {
       ...(typeof options.zone === 'string' && { zone: options.zone }),
       ...(source !== undefined && { source: source && nodeName(source) }),
       ...(isLeaving && { isLeaving }),
+      ...(storeDigests.newest.length > 0 && { digests: storeDigests.newest }),
       ...(this.#core.isStopping && { isStopping: true }),
     }
   }

@@ -2,10 +2,14 @@
 
 import { since } from '../../cluster-version.ts'
 import { encodeStoreCommand, type StoreCommand } from '../../store/command.ts'
+import type { StoreDigests } from '../applying/store-digests.ts'
 import type { Core } from '../core.ts'
 import type { Routing } from './routing.ts'
 
-type Duty = Extract<StoreCommand, { readonly op: 'limit' | 'limit-bytes' | 'disk-full' | 'release' | 'version' }>
+type Duty = Extract<
+  StoreCommand,
+  { readonly op: 'limit' | 'limit-bytes' | 'disk-full' | 'release' | 'version' | 'compare' }
+>
 
 /** A hold is released after this time, because the node that should have decided about the command has failed. */
 const maxHoldMs = 30_000
@@ -14,11 +18,13 @@ const timeoutMs = 10_000
 export class LeaderDuties {
   readonly #core: Core
   readonly #routing: Routing
+  readonly #digests: StoreDigests
   #isProposing = false
 
-  constructor(core: Core, routing: Routing) {
+  constructor(core: Core, routing: Routing, digests: StoreDigests) {
     this.#core = core
     this.#routing = routing
+    this.#digests = digests
   }
 
   /** Call this only on a leader that a quorum confirms, and whose store has applied the first entry of its term. */
@@ -45,6 +51,7 @@ export class LeaderDuties {
     if (store.version >= since.coordination && store.maxBytes !== maxBytes) return { op: 'limit-bytes', maxBytes }
     const { isFull } = options.storage
     if (store.version >= since.fairBlame && store.isDiskFull !== isFull) return { op: 'disk-full', isFull }
+    if (this.#digests.isDue(clusterTimeMs)) return { op: 'compare' }
     const abandoned = store.skips.held.find((hold) => clusterTimeMs - hold.clusterTimeMs >= maxHoldMs)
     return abandoned === undefined ? null : { op: 'release', index: abandoned.index }
   }

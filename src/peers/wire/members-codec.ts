@@ -64,6 +64,7 @@ const laterFields = {
   source: Type.Optional(sentenceOrNull),
   isLeaving: Type.Optional(Type.Literal(true)),
   isStopping: Type.Optional(Type.Literal(true)),
+  digests: Type.Optional(Type.Array(Type.Object({ index: whole, digest: whole }), { maxItems: 16 })),
 }
 
 const report = Type.Object({

@@ -39,6 +39,7 @@ export class Cluster {
   readonly #log: Site['log']
   readonly #problems = new Map<Machine, string>()
   #term = 0
+  #equalIndex = 0
 
   private constructor({ history, log }: ClusterOptions) {
     this.history = history
@@ -73,6 +74,7 @@ export class Cluster {
       this.members.map(async (machine) => {
         const status = await machine.client.status({ timeoutMs: 1000 }).catch(() => null)
         if (status !== null) this.#logProblems(machine, status)
+        if (status !== null) this.#recordComparison(machine, status)
         if (status?.role !== 'leader' || !status.holdsQuorum) return status
         this.history.record('leads', machine.id, { term: status.term })
         if (status.term >= this.#term) [this.leader, this.#term] = [machine, status.term]
@@ -143,6 +145,12 @@ export class Cluster {
     const names = problems.map(({ name }) => name).join(', ')
     if (this.#problems.get(machine) !== names) this.#log(machine.id, 'status', `[${names}] ${diagnosis}`)
     this.#problems.set(machine, names)
+  }
+
+  #recordComparison({ id }: Machine, { store }: Status): void {
+    const index = store?.comparison?.equalIndex ?? 0
+    if (index > this.#equalIndex) this.history.record('compared', id, { index })
+    this.#equalIndex = Math.max(this.#equalIndex, index)
   }
 
   /** Asks the other members in turn. */

@@ -39,6 +39,7 @@ const settings = {
   SNAPSHOT_THRESHOLD: '300',
   MAX_LOG_ENTRIES: '100',
   DISK_RESERVE_BYTES: '2MiB',
+  COMPARE_STORES_MS: '2000',
 }
 
 export class Machine implements Host {
@@ -156,7 +157,12 @@ export class Machine implements Host {
       node: this.id,
       name,
       history,
-      log: (line) => log(this.id, name, line),
+      log: (line) => {
+        // The journal misses no difference, not even one that lasts for a moment.
+        if (line.includes('"storesCompared"') && !line.includes('"outcome":"equal"'))
+          history.record('differs', this.id, { what: line })
+        log(this.id, name, line)
+      },
       command: () => {
         const { argv, env } = command()
         return { argv: network.on(this, [process.execPath, ...argv]), env: { PATH: process.env.PATH ?? '', ...env } }

@@ -82,6 +82,7 @@ class Bench {
       storeInstalled: () => this.installed++,
     }),
     some({ applied: () => {} }),
+    some({ applied: () => {} }),
   )
 
   get appliedIndex(): number {

@@ -201,6 +201,9 @@ export class ReferenceStore {
       case 'limit':
         this.#maxKeys = maxKeys
         return { ok: true }
+      case 'compare':
+        if (model.version < since.comparisons) this.#findings.violated('new entries wait for their version', head)
+        return { ok: true, comparedIndex: at }
       case 'version':
         if (model.version === 5 && version > 5) this.#findings.reached('version raised from 5')
         model.version = Math.max(model.version, version)

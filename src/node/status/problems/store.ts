@@ -6,6 +6,7 @@ import { limits } from '../../../store/coordination-command.ts'
 import type { NodeStatus, StoreStatus } from '../../contract.ts'
 import { heapShortage } from '../../heap.ts'
 import { type FoundProblem, list, plural, some, warning } from '../../problem.ts'
+import { differingStores } from './differing-stores.ts'
 import { isFull, roomProblems } from './room.ts'
 import { scheduleProblems } from './schedules.ts'
 
@@ -13,6 +14,7 @@ const maxTimeAheadMs = 60_000
 
 export function storeProblems(status: NodeStatus, heapLimitBytes: number): readonly FoundProblem[] {
   return [
+    ...differingStores(status),
     ...roomProblems(status),
     ...memoryProblems(status, heapLimitBytes),
     ...keyWindowProblems(status.store),
