@@ -43,7 +43,7 @@ const retry: ChangeOf = (queue, job) => {
 /** Running jobs come last. Otherwise their slots would start the waiting jobs that are about to be cancelled. */
 const openStates: readonly JobState[] = ['waiting', 'delayed', 'blocked', 'running']
 /** Proposing and applying this many takes a few milliseconds. */
-const jobsPerEntry = 200
+const jobsPerEntry = 100
 
 export function addManyJobs(route: AddRoute, context: ApiContext): void {
   const shared = {
