@@ -4,7 +4,10 @@
 import { inspect, types } from 'node:util'
 
 /** For these, Infinity means what it says: no limit. */
-const unlimited: ReadonlySet<string> = new Set(['timeoutMs', 'graceMs', 'wait', 'maxBodyBytes', 'concurrency', 'rate'])
+const unlimited: ReadonlySet<string> = new Set([
+...['timeoutMs', 'graceMs', 'wait', 'maxBodyBytes'],
+...['concurrency', 'rate', 'groupRate', 'maxWaiting', 'maxBytes'],
+])
 /** These hold the application's own values, which follow the rules of JSON. */
 const payloads: ReadonlySet<string> = new Set(['data', 'value', 'result', 'command'])
 
@@ -20,6 +23,8 @@ export function refuseNonNumbers(name: string, fields: object | undefined): void
 
 function isUsable(field: string, value: unknown): boolean {
   if (typeof value === 'number') return Number.isFinite(value) || (value > 0 && unlimited.has(field))
+  // The sidecar reads this size, which may be a text such as `200MiB`.
+  if (field === 'maxBytes' && typeof value === 'string') return true
   // The client calculates with these itself, so a text such as `30s` would become NaN.
   if (typeof value === 'string')
     return !(field.endsWith('Ms') || field.endsWith('Bytes')) || !Number.isNaN(Number(value))

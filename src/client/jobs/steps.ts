@@ -358,13 +358,14 @@ export class Steps {
 }
 
 const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
-const durationPart = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g
+const durationPart = /(\d+(?:\.\d+)?) ?(ms|s|m|h|d)/g
 
 /** The sidecar checks the upper limit. */
 function millisecondsOf(call: string, duration: Duration): number {
   // A time that was calculated from a date may have passed.
   if (typeof duration === 'number' && Number.isFinite(duration)) return Math.max(duration, 0)
-  if (typeof duration !== 'string' || duration === '' || duration.replace(durationPart, '') !== '')
+  if (duration === '0') return 0
+  if (typeof duration !== 'string' || duration.trim() === '' || duration.replace(durationPart, '').trim() !== '')
     throw new TypeError(
       `Cannot ${call} for ${inspect(duration)}: give milliseconds, or a text such as 30s, 1h30m or 3d`,
     )

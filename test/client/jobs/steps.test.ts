@@ -154,7 +154,7 @@ test('steps and children beside sleeps are saved first, and the sleeps last as l
     const slow = (name: string) => step(name, () => parts.info().then(() => runs.push(name)))
     const chain = slow('a').then(() => slow('b'))
     const both = [children('x', childrenOf(2)), children('y', childrenOf(1))]
-    return await Promise.all([sleep('short', '1h'), sleep('long', '1h30m'), chain, ...both])
+    return await Promise.all([sleep('short', '1h'), sleep('long', '1h 30m'), chain, ...both])
   })
   const id = await add()
   await reaches(id, 'delayed')
@@ -204,7 +204,7 @@ const mistakes: readonly [RegExp, isFinal: boolean, (context: JobContext) => Pro
   [/Cannot sleep for 'soon'/, false, ({ sleep }) => sleep('a', 'soon')],
   [/Cannot snooze for NaN/, false, ({ snooze }) => snooze(Number.NaN)],
   [/refused the sleep "a".*`snooze`/, true, ({ sleep }) => sleep('a', '9999999d')],
-  [/refused the sleep "a".*`snooze`/, true, ({ sleep }) => sleep('a', 1e20)],
+  [/refused the sleep "b".*`snooze`/, true, ({ sleep }) => sleep('b', 1e20)],
   [/children with the option `id`/, false, ({ children }) => children('a', [{ queue: 'q', id: 'x' } as never])],
   [/position 0 has no `queue`/, false, ({ children }) => children('a', [1 as never])],
   [/the children "a" \(positions 0 to 0\)/, true, ({ children }) => children('a', [{ queue: 'no name' }])],
