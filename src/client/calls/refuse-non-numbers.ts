@@ -5,8 +5,8 @@ import { inspect, types } from 'node:util'
 
 /** For these, Infinity means what it says: no limit. */
 const unlimited: ReadonlySet<string> = new Set([
-...['timeoutMs', 'graceMs', 'wait', 'maxBodyBytes'],
-...['concurrency', 'rate', 'groupRate', 'maxWaiting', 'maxBytes'],
+  ...['timeoutMs', 'graceMs', 'wait', 'maxBodyBytes'],
+  ...['concurrency', 'rate', 'groupRate', 'maxWaiting', 'maxBytes'],
 ])
 /** These hold the application's own values, which follow the rules of JSON. */
 const payloads: ReadonlySet<string> = new Set(['data', 'value', 'result', 'command'])

@@ -64,6 +64,8 @@ const stepPrefix = 'step:'
 /** The name of an entry of the meta has at most 200 characters. */
 const maxNameLength = 200 - stepPrefix.length
 const pageSize = 1000
+/** About as many children as one entry of the log takes. */
+const partsAtOnce = 7
 const progressTimeoutMs = 5000
 const lingeringMs = 10_000
 
@@ -308,11 +310,16 @@ export class Steps {
       throw new TypeError(`Cannot wait for ${what}: ${difference}. Make the list from the job's data or from a step`)
     }
     if (found.length === jobs.length) return found.some(isOpen) ? null : found
-    // One part at a time, so that the children of a group keep their order.
-    for (const part of partsOf(missingAdds(caller.json, job, step, jobs, found, trace))) {
-      const positions = `positions ${part[0]?.position} to ${part.at(-1)?.position}`
-      const line = `{"if":[${runningText(job)}],"then":[${part.map(({ text }) => text).join(',')}]}`
-      if (!(await this.#write(`${what} (${positions})`, line)).succeeded) this.#passedOn()
+    const parts = [...partsOf(missingAdds(caller.json, job, step, jobs, found, trace))]
+    // Parts that travel together may overtake each other, but the children of a group must keep their order.
+    const atOnce = jobs.some(({ group }) => group !== undefined) ? 1 : partsAtOnce
+    while (parts.length > 0) {
+      const writes = parts.splice(0, atOnce).map(async (part) => {
+        const positions = `positions ${part[0]?.position} to ${part.at(-1)?.position}`
+        const line = `{"if":[${runningText(job)}],"then":[${part.map(({ text }) => text).join(',')}]}`
+        if (!(await this.#write(`${what} (${positions})`, line)).succeeded) this.#passedOn()
+      })
+      for (const write of await Promise.allSettled(writes)) if (write.status === 'rejected') throw write.reason
     }
     return null
   }

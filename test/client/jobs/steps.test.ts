@@ -238,7 +238,7 @@ test('10,000 children return in order, and none is added twice when the worker s
     t,
     intercepting(async (body, send) => {
       const answer = await send()
-      if (!body.includes('"parent"') || ++requests < 30) return answer
+      if (!body.includes('"parent"') || ++requests < 3) return answer
       halfway.resolve()
       return refusal(500, 'internal-error')
     }),
@@ -248,7 +248,8 @@ test('10,000 children return in order, and none is added twice when the worker s
   const id = await add()
   await halfway.promise
   await first.close()
-  assert.equal((await parts.info()).waiting, 30 * 128)
+  const { waiting } = await parts.info()
+  assert(waiting > 0 && waiting < 10_000, `${waiting} children`)
   let runs = 0
   parts.work(
     ({ data }) => {
@@ -260,6 +261,16 @@ test('10,000 children return in order, and none is added twice when the worker s
   queue.work(handler)
   const expected = childrenOf(10_000).map(({ data }) => -data - 1)
   assert.deepEqual([await queue.result(id), runs], [expected, 10_000])
+})
+
+test('the children of a group run in the order of their list', async (t) => {
+  const { queue, parts, add, childrenOf } = start(t)
+  const list = childrenOf(300).map((child) => ({ ...child, group: `g${child.data % 50}` }))
+  const last = new Map<unknown, number>()
+  parts.work(({ data, group }) => [last.get(group) ?? null, last.set(group, data)][0], { slots: 50 })
+  queue.work((_, { children }) => children('all', list))
+  const predecessors = list.map(({ data }) => (data < 50 ? null : data - 50))
+  assert.deepEqual(await queue.result(await add()), predecessors)
 })
 
 test('failed children fail their parent at once, and its retry runs only them again', async (t) => {
