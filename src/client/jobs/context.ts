@@ -56,7 +56,9 @@ export type JobHandler<Data = unknown, Result = unknown> = (
 ) => Result | Promise<Result>
 
 /** A handler for each name. `Jobs` has the type of the data for each name. */
-export type JobHandlers<Jobs, Result = unknown> = { readonly [Name in keyof Jobs]: JobHandler<Jobs[Name], Result> }
+export type JobHandlers<Jobs, Result = unknown, Data = unknown> = {
+  readonly [Name in keyof Jobs]: JobHandler<Jobs[Name] & Data, Result>
+}
 
 /**
  * Must call `run`, which settles like the handler. When the job begins to wait, `run` resolves with undefined. The

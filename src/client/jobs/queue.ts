@@ -41,8 +41,11 @@ export interface AddOptions extends JobOptions, CallOptions {}
 
 export interface AddManyOptions<Data = unknown> extends Omit<AddOptions, 'id'> {
   /** Returns the options of one job. They replace those for all jobs. */
-  readonly each?: (data: Data, index: number) => JobOptions | undefined
+  each?(data: Data, index: number): JobOptions | undefined
 }
+
+/** Without it, a function of the wrong type would pass as an object without handlers. */
+type NoFunction = object & { readonly [Symbol.hasInstance]?: never }
 
 export interface AddedJob {
   readonly id: string
@@ -62,8 +65,8 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
    * An object has a handler for each name. A job with another name is snoozed for 30 s, because a newer release may
    * know it. From an hour after its add, it spends attempts.
    */
-  work<Jobs extends Record<keyof Jobs, Data>>(
-    handler: JobHandler<Data, Result> | JobHandlers<Jobs, Result>,
+  work<Jobs = Record<string, unknown>>(
+    handler: JobHandler<Data, Result> | (JobHandlers<Jobs, Result, Data> & NoFunction),
     options?: WorkOptions<Data>,
   ): Worker
   /** Null when the queue has no such job. */
@@ -107,7 +110,10 @@ export interface NamedQueue<Jobs, Result = unknown>
     data: readonly Jobs[Name][],
     options: AddManyOptions<Jobs[Name]> & { readonly name: Name },
   ): Promise<readonly AddedJob[]>
-  work(handlers: JobHandlers<Jobs, Result>, options?: WorkOptions<Jobs[keyof Jobs]>): Worker
+  work(
+    handlers: JobHandlers<Jobs, Result, Jobs[keyof Jobs]> & NoFunction,
+    options?: WorkOptions<Jobs[keyof Jobs]>,
+  ): Worker
 }
 
 const forOne = { ...call, ...jobOptions } as const

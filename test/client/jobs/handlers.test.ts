@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, before, type TestContext, test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import type { NamedQueue } from '../../../src/client/client.ts'
+import type { Job, NamedQueue } from '../../../src/client/client.ts'
 import { connect, failure } from '../client-kit.ts'
 import { startTracing } from './telemetry-kit.ts'
 
@@ -33,6 +33,19 @@ test('a worker chooses the handler by name, with the type of its data', async (t
   assert.throws(() => hooks.work({}), /without a handler/)
   // @ts-expect-error It is not a function.
   assert.throws(() => hooks.work({ paid: 1 }), /handler for "paid"/)
+})
+
+test('the handlers of a queue without types for its names may state their own', async (t) => {
+  const queue = start(t).queue('stated')
+  queue.work({ paid: ({ data }: Job<number>) => data + 1 })
+  assert.equal(await queue.result((await queue.add(1, { name: 'paid' })).id), 2)
+  // @ts-expect-error It is neither a function nor an object.
+  assert.throws(() => queue.work(1), /without a handler/)
+  const typed = start(t).queue<number, number>('typed')
+  // @ts-expect-error The data is a number.
+  typed.work((job: Job<string>) => job.attempt)
+  // @ts-expect-error The result is a number.
+  typed.work(() => 'text')
 })
 
 test('an unknown name is snoozed for 30 s, and spends attempts from an hour after its add', async (t) => {

@@ -131,7 +131,7 @@ for (const [what, end] of Object.entries(ends)) {
         await context.progress('late')
         void context.sleep('never awaited', 0)
         const late = await context.step('late', () => assert.fail()).catch((error) => error)
-        caught.resolve([error.code, late === error, context.signal.reason === error])
+        caught.resolve([Object(error).code, late === error, context.signal.reason === error])
         await mayReturn.promise
         return 'first'
       },
