@@ -72,6 +72,8 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
   for (const [at, change] of transaction.changes.entries()) {
     const growth = change.op === 'add' ? growthOfAdd(queues, change, version) : growthOf(tables, change, transaction)
     if (typeof growth === 'string') return { code: growth, at }
+    if (change.op === 'update-job' && change.retry && losesKey(tables, transaction, at))
+      return { code: 'unique-in-use', at }
     growthBytes += typeof growth === 'number' ? growth : growth.bytes
     const queue = typeof growth === 'number' || isOfAttempt ? undefined : queues.get((change as AddJob).queue)
     if (queue === undefined || (queue.settings.maxWaiting ?? queue.settings.maxBytes) === null) continue
@@ -83,6 +85,17 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
   }
   const mayUseReserve = isOfAttempt && !tables.isBeyondReserve
   return mayUseReserve || tables.hasRoom(growthBytes) ? null : { code: 'store-full', at: 0 }
+}
+
+/** Whether an earlier change gives another job the unique key of the job that the change at this position retries. */
+function losesKey({ queues }: Tables, { changes }: Transaction, at: number): boolean {
+  const keys = changes.slice(0, at + 1).map((change) => {
+    if (change.op !== 'add' && !(change.op === 'update-job' && change.retry)) return null
+    const unique = change.op === 'add' ? change.unique : queues.get(change.queue)?.jobs.get(change.id)?.details.unique
+    return unique === undefined ? null : `${change.queue}/${unique}`
+  })
+  const own = keys.pop() ?? null
+  return own !== null && keys.includes(own)
 }
 
 /** The bytes that the change adds to the store, or why it is impossible. */

@@ -105,3 +105,16 @@ test('the runs of a schedule with a key do not pile up', () => {
   for (const dueMs of [2_000_000, 3_000_000]) kit.run({ op: 'due', name: 'n', dueMs, throughMs: dueMs })
   assert.deepEqual([kit.ids('waiting'), kit.job('n@2000000').details.name], [['n@2000000'], 'report'])
 })
+
+test('a transaction is refused as a whole when its retry would lose the key to one of its earlier changes', () => {
+  const kit = newest('s')
+  kit.work('s', 1)
+  for (const id of ['a', 'b']) kit.finish(kit.add(id, { unique: 'k' }), 'failed', { retryInMs: null })
+  const retry = (id: string) => ({ op: 'update-job', queue: 'q', id, retry: true }) as const
+  const add = { op: 'add', queue: 'q', json: '1', unique: 'k' } as const
+  for (const first of [add, retry('a')])
+    assert.deepEqual(kit.transact([first, retry('b')]), { code: 'unique-in-use', at: 1 })
+  assert.deepEqual([kit.ids('failed'), kit.ids('running')], [['a', 'b'], []])
+  kit.transact([{ ...add, queue: 'other' }, retry('b'), add])
+  assert.deepEqual([kit.ids('running'), kit.ids('waiting').length], [['b'], 1])
+})
