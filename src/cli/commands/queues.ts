@@ -31,12 +31,14 @@ interface QueueOptions extends TimeoutOption {
 }
 
 export async function* listQueues(client: Client, { timeout }: TimeoutOption): AsyncGenerator<Printed> {
-  yield* table(await client.queues({ timeoutMs: timeout }), 'No queue has jobs, workers or settings', {
+  const queues = await client.queues({ timeoutMs: timeout })
+  yield* table(queues, 'No queue has jobs, workers or settings', {
     QUEUE: (queue) => queue.name,
     WAITING: (queue) => queue.waiting,
     DELAYED: (queue) => queue.delayed,
     RUNNING: (queue) => queue.running,
-    BLOCKED: (queue) => queue.blocked ?? 0,
+    // Scripts that count columns keep working for as long as no job has children.
+    ...(queues.some(({ blocked }) => blocked) && { BLOCKED: (queue: QueueResponse) => queue.blocked ?? 0 }),
     FAILED: (queue) => queue.failed,
     DONE: (queue) => queue.done,
     OLDEST: oldestOf,
