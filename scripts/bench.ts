@@ -10,6 +10,7 @@ import { applicationCases, measureApplication } from './bench/application.ts'
 import { pin } from './bench/cores.ts'
 import { measureFailOver } from './bench/fail-over.ts'
 import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
+import { measureChildren, measureEmptyNode, measureTurns } from './bench/job-features.ts'
 import { measureBacklog, measureQueues } from './bench/jobs.ts'
 import { installedQueues } from './bench/other-queues.ts'
 import { measureRecovery } from './bench/recovery.ts'
@@ -52,7 +53,11 @@ Cases of --load application, beside the Go client of etcd:
 Cases of --part jobs:
   speed               from adding to done, and to the start on an idle queue, beside BullMQ and pg-boss
   followers           the same, but the two processes use the two followers instead of the leader
-  backlog             1,000,000 waiting jobs beside 1,000: memory, and the cost of adding and taking one more
+  backlog             1,000,000 waiting jobs beside 1,000, or beside --against: memory, and the cost of one more
+  options             like speed: jobs with a name, a group among 10,000 and a unique key, beside plain ones
+  children            10,000 children of one parent, beside as many plain jobs
+  turns               1,000,000 waiting jobs in 100 fair groups: the starts until a new group has its first
+  empty               a node without data: time until it is ready, and its memory
 Cases of --part store:
   expiry              1,000,000 expiring keys, of which none is due
   locks               10,000 idle locks, ten in each session
@@ -122,10 +127,20 @@ const parts: Readonly<Record<string, Part>> = {
   jobs: {
     columns: 'done/s: from the first add to the last stored result. µs: CPU time of one process per job.',
     measure: (systems) =>
-      measureCases(['speed', 'followers', 'backlog'], (name) => {
+      measureCases(['speed', 'followers', 'backlog', 'options', 'children', 'turns', 'empty'], (name) => {
         const [slots = 0, ...more] = clients
         if (more.length > 0) refuse('several numbers of --clients for jobs')
-        if (name === 'backlog') return measureBacklog(ours, size ?? 1_000_000, slots, turns)
+        if (name === 'backlog') return measureBacklog(ours, other, size ?? 1_000_000, slots, turns)
+        if (name === 'children') return measureChildren(ours, size ?? 10_000, slots, rounds)
+        if (name === 'turns') return measureTurns(ours, size ?? 1_000_000, slots, rounds)
+        if (name === 'empty') return measureEmptyNode(systems, rounds)
+        if (name === 'options') {
+          const variants = [
+            { ...ours, name: 'with options', library: 'with-options' } as const,
+            { ...ours, name: 'plain' },
+          ]
+          return measureQueues(variants, [], slots, 'leader', turns)
+        }
         const others = installedQueues(pathOf(options.packages), without)
         return measureQueues(systems, others, slots, name === 'speed' ? 'leader' : 'followers', turns)
       }),

@@ -30,7 +30,7 @@ const fewJobs = 1_000
  * One process adds, and one works. Both have `slots` jobs in progress. Both use the leader, or each uses a follower.
  */
 export function measureQueues(
-  systems: readonly System[],
+  systems: readonly (System & { readonly library?: Library })[],
   others: readonly OtherQueue[],
   slots: number,
   through: 'leader' | 'followers',
@@ -74,7 +74,7 @@ export function measureQueues(
       subjects.push({
         name: system.name,
         cluster,
-        ...(await startUsers('raft-sidecar', system.checkout, ports, system)),
+        ...(await startUsers(system.library ?? 'raft-sidecar', system.checkout, ports, system)),
       })
     }
     for (const { name, packages, start } of others) {
@@ -100,15 +100,20 @@ export function measureQueues(
   })
 }
 
+/** Without another checkout, the backlog is measured beside a short one. */
 export function measureBacklog(
   system: System,
+  other: System | null,
   jobs: number,
   slots: number,
   { rounds, forMs, warmUpMs }: Turns,
 ): Promise<Measurement[]> {
   return inScope(async (own) => {
-    const many = await startBacklog(own, system, 'many', jobs, slots)
-    const subjects = [many, await startBacklog(own, system, 'few', fewJobs, slots)]
+    const many = await startBacklog(own, system, other === null ? 'many' : system.name, jobs, slots)
+    const subjects = [
+      many,
+      await startBacklog(own, other ?? system, other?.name ?? 'few', other === null ? fewJobs : jobs, slots),
+    ]
     const memory = (title: string) =>
       measureInTurn(subjects, new Map([[title, null]]), 1, ({ cluster }) => memoryOf(cluster))
     const filled = await memory('jobs waiting')
@@ -123,7 +128,7 @@ export function measureBacklog(
 async function startBacklog(own: Own, system: System, label: string, jobs: number, slots: number) {
   const cluster = own(await Cluster.start(system))
   const leader = await cluster.leader()
-  const queue = own(builtClient(project, leader.apiPort)).queue<string, void>('bench')
+  const queue = own(builtClient(system.checkout ?? project, leader.apiPort)).queue<string, void>('bench')
   const data = 'x'.repeat(commandBytes - 2)
   for (let left = jobs; left > 0; left -= fewJobs) await queue.addMany(new Array(Math.min(left, fewJobs)).fill(data))
   await cluster.settle()

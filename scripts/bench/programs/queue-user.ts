@@ -2,6 +2,7 @@
 // Every library keeps finished jobs, and gets one call for each job that is added.
 
 import { setTimeout as pause } from 'node:timers/promises'
+import type { AddOptions } from '../../../src/client/jobs/queue.ts'
 import { repeatCalls, servedOf } from '../load.ts'
 import { builtClient, requireFrom, serve } from './serve.ts'
 
@@ -49,18 +50,28 @@ const name = 'bench'
 /** Makes the JSON of a job about 128 bytes long. */
 const text = 'x'.repeat(92)
 
+let added = 0
+
+function ownQueue(optionsOf: () => AddOptions | undefined): Queue {
+  const queue = builtClient(directory, connection.port).queue<Data, void>(name)
+  return {
+    add: (data) => queue.add(data, optionsOf()),
+    work: (slots, handle) => queue.work(async ({ data }) => handle(data), { slots }).ready,
+    async unfinished() {
+      const { waiting, delayed, running } = await queue.info()
+      return waiting + delayed + running
+    },
+  }
+}
+
 const libraries = {
-  async 'raft-sidecar'(): Promise<Queue> {
-    const queue = builtClient(directory, connection.port).queue<Data, void>(name)
-    return {
-      add: (data) => queue.add(data),
-      work: (slots, handle) => queue.work(async ({ data }) => handle(data), { slots }).ready,
-      async unfinished() {
-        const { waiting, delayed, running } = await queue.info()
-        return waiting + delayed + running
-      },
-    }
-  },
+  'raft-sidecar': () => ownQueue(() => undefined),
+  'with-options': () =>
+    ownQueue(() => ({
+      name: 'paid',
+      group: `tenant-${Math.floor(Math.random() * 10_000)}`,
+      unique: `order/${++added}`,
+    })),
 
   async bullmq(): Promise<Queue> {
     const { Queue, Worker } = requireFrom<BullMq>(directory, 'bullmq')
