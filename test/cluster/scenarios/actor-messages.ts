@@ -12,6 +12,8 @@ export type Part =
       /** Some jobs add a job to this queue, in one step with their result. */
       readonly receipts?: { readonly queue: string; readonly every: number }
     }
+  /** Runs the handlers of order-handlers.ts. */
+  | { readonly type: 'shop' }
   /** Makes this many calls at a time until the order `finish`. */
   | { readonly type: 'caller'; readonly lanes: number; readonly pauseMs?: number }
 
@@ -23,6 +25,7 @@ export type Happening =
   | { readonly type: 'lost' }
   | { readonly type: 'held'; readonly token: number }
   | { readonly type: 'started'; readonly id: string; readonly token: number }
+  | { readonly type: 'step'; readonly order: number; readonly step: string; readonly token: number }
   | { readonly type: 'counted'; readonly counts: readonly number[] }
 
 export type Report<Type = Happening['type']> = Extract<Happening, { type: Type }> & { readonly atMs: number }

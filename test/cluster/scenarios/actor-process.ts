@@ -6,6 +6,7 @@ import { EventEmitter, once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { createClient } from '../../../src/client/client.ts'
 import { type Happening, machineMs, type Order, type Part, patient } from './actor-messages.ts'
+import { runShop } from './order-handlers.ts'
 
 const [url = '', partText = ''] = process.argv.slice(2)
 const part = JSON.parse(partText) as Part
@@ -89,4 +90,8 @@ function keyWriter(key: string) {
 
 if (part.type === 'holder') await hold(part.lock)
 else if (part.type === 'worker') await work(part)
-else await call(part.lanes, part.pauseMs)
+else if (part.type === 'caller') await call(part.lanes, part.pauseMs)
+else {
+  await runShop(raft, (entry) => report({ type: 'step', ...entry }))
+  report({ type: 'ready' })
+}

@@ -4,6 +4,8 @@ import { previousClusterVersion, previousRelease } from '../kit/previous-release
 import { callUnderKills } from './calls.ts'
 import { scale, upgradeTenVoters } from './fleet.ts'
 import { jobsDuring, jobsUnderKills } from './jobs.ts'
+import { keepsJobs } from './kept-jobs.ts'
+import { ordersUnderKills } from './orders.ts'
 import { scheduleUnderKills } from './schedule.ts'
 import { blockOwner, cutOffHolder, heldLock, killOwners, restartAll, runningJob } from './sessions.ts'
 import type { Figure, Stage, StageOptions } from './stage.ts'
@@ -55,13 +57,15 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
       claim: 'a rolling upgrade to the newest cluster version ends no lock and repeats no job, under load',
       firstCommit: previousClusterVersion,
       run: (stage) =>
-        jobsDuring(stage, async () => {
-          const version = async () => (await stage.nodes[0].client.status()).clusterVersion
-          const before = await version()
-          const figures = await restartUnderContests(stage)
-          await stage.upgraded()
-          return [{ name: 'cluster version', value: `${before}, then ${await version()}` }, ...figures]
-        }),
+        keepsJobs(stage, () =>
+          jobsDuring(stage, async () => {
+            const version = async () => (await stage.nodes[0].client.status()).clusterVersion
+            const before = await version()
+            const figures = await restartUnderContests(stage)
+            await stage.upgraded()
+            return [{ name: 'cluster version', value: `${before}, then ${await version()}` }, ...figures]
+          }),
+        ),
     },
     schedule: {
       claim: 'a command every second enters the log once per due time, while leaders are killed',
@@ -71,6 +75,10 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
     jobs: {
       claim: '100,000 jobs are finished exactly once, while sidecars and workers are killed',
       run: (stage, { kills = 20 }) => jobsUnderKills(stage, 100_000, kills),
+    },
+    orders: {
+      claim: '1,000 orders with steps, a sleep and children have the right sums, while sidecars and workers are killed',
+      run: (stage, { kills = 20 }) => ordersUnderKills(stage, 1000, Math.max(kills, 1)),
     },
     fleet: {
       claim: 'a fleet scales from 3 to 15 machines and back three times, with machines that vanish, and loses nothing',

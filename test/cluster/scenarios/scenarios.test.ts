@@ -4,6 +4,7 @@
 import { after, afterEach, before, test } from 'node:test'
 import { callUnderKills } from './calls.ts'
 import { jobsUnderKills } from './jobs.ts'
+import { ordersUnderKills } from './orders.ts'
 import { scheduleUnderKills } from './schedule.ts'
 import { blockOwner, cutOffHolder, heldLock, killOwners, runningJob } from './sessions.ts'
 import { Stage } from './stage.ts'
@@ -33,6 +34,10 @@ test('each due time of a schedule arrives once when the leader is killed', async
 
 test('each job is finished once when a sidecar and a worker are killed', async () => {
   await jobsUnderKills(stage, 1000, 2)
+})
+
+test('orders with steps, a sleep and children have the right sums when a worker and a sidecar are killed', async () => {
+  await ordersUnderKills(stage, 60, 2)
 })
 
 test('calls that travel together take effect once when their sidecar or the leader is killed', async () => {
