@@ -29,9 +29,11 @@ interface ClientRecord {
   floor: number
   clusterTimeMs: number
   readonly requests: Map<string, Request>
+  /** The number of copies when it was made. A later copy may still read it, so it is replaced instead of changed. */
+  readonly copies: number
 }
 
-export interface RecordCopy extends Readonly<Omit<ClientRecord, 'requests'>> {
+export interface RecordCopy extends Readonly<Omit<ClientRecord, 'requests' | 'copies'>> {
   readonly commands: readonly KeyedCommand[]
 }
 
@@ -45,6 +47,7 @@ export class NumberedKeys {
   readonly #records = new Map<string, ClientRecord>()
   #oldest: ClientRecord | undefined
   #weight = 0
+  #copies = 0
   /** The last key that was parsed. The commands of a batch follow each other, and share it. */
   #parsed: RequestKey | null = null
   #line = 0
@@ -78,7 +81,7 @@ export class NumberedKeys {
   /** The key must be numbered. */
   add(command: KeyedCommand): void {
     const key = this.#parse(command.key) as RequestKey
-    const record = this.#records.get(key.client)
+    const record = this.#changeable(key.client)
     let request = record?.requests.get(key.text)
     if (request === undefined || record?.clusterTimeMs !== command.clusterTimeMs) {
       const { floor, requests } = this.use(key.client, key.floor, command.clusterTimeMs)
@@ -95,7 +98,13 @@ export class NumberedKeys {
 
   /** Makes the record of this client the newest one, and forgets its requests below the floor. */
   use(client: string, floor: number, clusterTimeMs: number): ClientRecord {
-    const record = this.#records.get(client) ?? { client, floor, clusterTimeMs, requests: new Map() }
+    const record = this.#changeable(client) ?? {
+      client,
+      floor,
+      clusterTimeMs,
+      requests: new Map(),
+      copies: this.#copies,
+    }
     if (!this.#records.delete(client)) this.#weight++
     this.#records.set(client, record)
     if (this.#oldest === undefined || this.#oldest === record) this.#oldest = this.#records.values().next().value
@@ -108,17 +117,36 @@ export class NumberedKeys {
     while (this.#oldest !== undefined) {
       const ageMs = clusterTimeMs - this.#oldest.clusterTimeMs
       if (ageMs < (this.#weight > maxWeight ? minKeyLifetimeMs : keyLifetimeMs)) return
-      this.#raiseFloor(this.#oldest, Number.POSITIVE_INFINITY)
+      for (const { weight } of this.#oldest.requests.values()) this.#weight -= weight
       this.#records.delete(this.#oldest.client)
       this.#weight--
       this.#oldest = this.#records.values().next().value
     }
   }
 
-  all(): readonly RecordCopy[] {
-    return [...this.#records.values()].map(({ client, floor, clusterTimeMs, requests }) => {
-      return { client, floor, clusterTimeMs, commands: [...requests.values()].flatMap(({ commands }) => commands) }
-    })
+  /** The current records, which later changes do not reach. It copies only references. */
+  all(): Iterable<RecordCopy> {
+    const records = [...this.#records.values()]
+    this.#copies++
+    return {
+      *[Symbol.iterator]() {
+        for (const { client, floor, clusterTimeMs, requests } of records)
+          yield { client, floor, clusterTimeMs, commands: [...requests.values()].flatMap(({ commands }) => commands) }
+      },
+    }
+  }
+
+  #changeable(client: string): ClientRecord | undefined {
+    const shared = this.#records.get(client)
+    if (shared === undefined || shared.copies === this.#copies) return shared
+    const requests = new Map<string, Request>()
+    for (const [text, { number, commands, weight }] of shared.requests)
+      requests.set(text, { number, commands: commands.slice(), weight })
+    const { floor, clusterTimeMs } = shared
+    const record = { client: shared.client, floor, clusterTimeMs, requests, copies: this.#copies }
+    this.#records.set(client, record)
+    if (this.#oldest === shared) this.#oldest = record
+    return record
   }
 
   #raiseFloor(record: ClientRecord, floor: number): void {

@@ -4,6 +4,7 @@
 
 /** Moving this many references takes no noticeable time. Smaller chunks would only make the array of chunks longer. */
 const maxChunkLength = 512
+const noValues: readonly never[] = []
 
 /**
  * `Place` is the part of a value that decides its position. It is unique, and must not change while the value is in the
@@ -12,8 +13,11 @@ const maxChunkLength = 512
 export class Ordered<Value extends Place, Place = Value> {
   /** No chunk is empty. */
   readonly #chunks: Value[][] = []
-  /** For each chunk: whether a copy may still read it. Such a chunk is replaced instead of changed. */
-  readonly #isShared: boolean[] = []
+  /**
+   * Whether a copy may still read a chunk. Such a chunk is replaced instead of changed. Chunks that were appended after
+   * the last copy have no flag, so a short queue pays nothing.
+   */
+  #isShared: boolean[] = []
   readonly #compare: (a: Place, b: Place) => number
   #size = 0
   /**
@@ -40,7 +44,7 @@ export class Ordered<Value extends Place, Place = Value> {
     const last = this.#chunks.at(-1)
     // Values that are added in ascending order need no search, and fill whole chunks.
     if (last === undefined || this.#compare(last[last.length - 1] as Value, value) < 0) {
-      if (last === undefined || last.length >= maxChunkLength) this.#insertChunk(this.#chunks.length, [value])
+      if (last === undefined || last.length >= maxChunkLength) this.#chunks.push([value])
       else this.#changeable(this.#chunks.length - 1).push(value)
       return
     }
@@ -79,7 +83,7 @@ export class Ordered<Value extends Place, Place = Value> {
   }
 
   #changeable(at: number): Value[] {
-    if (this.#isShared[at]) {
+    if (at < this.#isShared.length && this.#isShared[at]) {
       this.#chunks[at] = (this.#chunks[at] as Value[]).slice()
       this.#isShared[at] = false
     }
@@ -88,12 +92,12 @@ export class Ordered<Value extends Place, Place = Value> {
 
   #insertChunk(at: number, chunk: Value[]): void {
     this.#chunks.splice(at, 0, chunk)
-    this.#isShared.splice(at, 0, false)
+    if (at < this.#isShared.length) this.#isShared.splice(at, 0, false)
   }
 
   #removeChunk(at: number): void {
     this.#chunks.splice(at, 1)
-    this.#isShared.splice(at, 1)
+    if (at < this.#isShared.length) this.#isShared.splice(at, 1)
   }
 
   /** Joins this chunk and the next one if both are small. Otherwise each value could end up in a chunk of its own. */
@@ -113,11 +117,11 @@ export class Ordered<Value extends Place, Place = Value> {
     chunk[this.#gap++] = undefined
     if (this.#gap < chunk.length) return
     this.#chunks.shift()
-    this.#isShared.shift()
+    if (this.#isShared.length > 0) this.#isShared.shift()
     this.#gap = 0
   }
 
-  /** A chunk with a gap is never shared, because `copy` closes the gap first. */
+  /** A chunk with a gap is never shared, because `#share` closes the gap first. */
   #closeGap(): void {
     if (this.#gap > 0) this.#chunks[0]?.splice(0, this.#gap)
     this.#gap = 0
@@ -152,17 +156,19 @@ export class Ordered<Value extends Place, Place = Value> {
   /** Like `copy`, for a reader that begins in the middle or goes backwards. */
   frozen(): Pick<Ordered<Value, Place>, 'from' | 'before'> {
     const frozen = new Ordered<Value, Place>(this.#compare)
-    this.#closeGap()
-    this.#isShared.fill(true)
-    for (const chunk of this.#chunks) frozen.#chunks.push(chunk)
+    for (const chunk of this.#share()) frozen.#chunks.push(chunk)
     return frozen
   }
 
   /** The current values, which later changes do not reach. It shares the chunks, so it is quick for any size. */
   copy(): Iterable<Value> {
+    return this.#size === 0 ? noValues : new OrderedCopy(this.#share())
+  }
+
+  #share(): readonly Value[][] {
     this.#closeGap()
-    this.#isShared.fill(true)
-    return new OrderedCopy(this.#chunks.slice())
+    this.#isShared = this.#chunks.map(() => true)
+    return this.#chunks.slice()
   }
 
   /** All values in one array. For a large set, use `copy`: a million values take more than 10 ms here. */

@@ -61,3 +61,15 @@ test('a numbered key from before the upgrade is still found after it', () => {
   change(store, commandOf({ op: 'version', version: 6 }))
   assert.equal(store.find(`${client}.1.1`)?.id.index, 1)
 })
+
+test('a copy keeps its records while their clients go on and expire', () => {
+  const kit = new DrivenStore()
+  for (const key of [`${client}.1.1/1`, `${client}0.1.1`]) kit.apply({ key })
+  const { numberedKeys } = kit.store.copy()
+  const before = structuredClone([...numberedKeys])
+  for (const key of [`${client}.1.1/2`, `${client}.2.2`]) kit.apply({ key })
+  assert.deepEqual([...kit.store.keyedIndexes()], [3, 5])
+  kit.pass(keyLifetimeMs)
+  kit.apply({})
+  assert.deepEqual([[...numberedKeys], kit.store.oldestKeyIndex], [before, Number.POSITIVE_INFINITY])
+})

@@ -90,6 +90,9 @@ export function publicName(name: SettingName): string {
 
 /** The settings that this cluster version knows. */
 export function knownSettings(settings: SomeQueueSettings, version: number): SomeQueueSettings {
-  const known = settingRows.filter(([name, row]) => settings[name] !== undefined && version >= (row.since ?? 0))
-  return Object.fromEntries(known.map(([name]) => [name, settings[name]]))
+  // A copy of the store calls this for 1,000 queues in one turn, and `Object.fromEntries` is too slow for that.
+  const known: Partial<Record<SettingName, unknown>> = {}
+  for (const [name, row] of settingRows)
+    if (settings[name] !== undefined && version >= (row.since ?? 0)) known[name] = settings[name]
+  return known as SomeQueueSettings
 }
