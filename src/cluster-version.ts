@@ -26,6 +26,10 @@ export const since = {
   cronSteps: 9,
   /** The entry `compare`, at which the members compare the digests of their stores. */
   comparisons: 9,
+  /** Reports of backups, the pause after a restore, and the count of jobs that fall out of `maxFailed`. */
+  backups: 9,
+  /** Signed commands, and the record of who did what. */
+  audit: 9,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -37,6 +37,7 @@ export const limits = {
   count: 10_000_000,
   nameLength: 200,
   errorLength: 2000,
+  backupFailureLength: 300,
   stackLength: 8000,
   /** The meta of one job. Every attempt receives all of it. */
   metaBytes: 4 * 1024 * 1024,
@@ -52,6 +53,7 @@ export const name = text(1, limits.nameLength)
 export const priority = integer(-limits.count, limits.count)
 export const errorText = text(0, limits.errorLength)
 export const stackText = text(0, limits.stackLength)
+export const failureText = text(1, limits.backupFailureLength)
 export const unixMs = integer(0, limits.unixMs)
 const key = text(1, 1024)
 const durationMs = integer(0, limits.durationMs)
@@ -214,6 +216,18 @@ export const scheduleFields = {
   job: orNull(object(jobTarget)),
 }
 
+const BackupReport = object({
+  op: oneOf('backup'),
+  member: name,
+  /** Only a regular backup has it. Null: no further backups are expected. */
+  maxAgeMs: optional(orNull(integer(1, limits.durationMs))),
+  outcome: either(
+    object({ kind: oneOf('saved'), index: isIndex, sizeBytes: isIndex, isComplete: flag }),
+    object({ kind: oneOf('failed'), reason: failureText }),
+  ),
+})
+export type BackupReport = ValueOf<typeof BackupReport>
+
 export const CoordinationCommand = either(
   /**
    * Independent transactions, applied in order. No two of their changes concern the same key or job. `digest`: see
@@ -280,6 +294,13 @@ export const CoordinationCommand = either(
   object({ op: oneOf('unschedule'), name: isPlainName }),
   /** Adds the job of a schedule, unless `dueMs` is null. All due times through `throughMs` are dealt with. */
   object({ op: oneOf('due'), name: isPlainName, dueMs: orNull(unixMs), throughMs: unixMs }),
+
+  BackupReport,
+  /** See restore-pause.ts. */
+  object({ op: oneOf('pause-all') }),
+  object({ op: oneOf('resume'), schedule: orNull(isPlainName) }),
+  /** Only carries a signature. `isAction`: it stands for an action outside the store, such as a change of members. */
+  object({ op: oneOf('note'), isAction: flag }),
 )
 export type CoordinationCommand = ValueOf<typeof CoordinationCommand>
 
@@ -289,6 +310,10 @@ const laterOps: Partial<Record<CoordinationCommand['op'], number>> = {
   'delete-queue': since.jobRecords,
   'free-ids': since.fairBlame,
   'end-pauses': since.fairBlame,
+  backup: since.backups,
+  'pause-all': since.backups,
+  resume: since.backups,
+  note: since.audit,
 }
 
 /** The cluster version that a command needs. Below it, the command is as invalid as it is for an earlier release. */

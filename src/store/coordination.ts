@@ -1,6 +1,7 @@
 // Applies the commands of coordination-command.ts to the tables.
 
 import { since } from '../cluster-version.ts'
+import { withReport } from './backups.ts'
 import { type Budget, type CoordinationCommand, limits, type RefusalCode } from './coordination-command.ts'
 import { addJob } from './jobs/adding.ts'
 import { advanceFamilies } from './jobs/cascades.ts'
@@ -8,6 +9,7 @@ import { hasEnded, isPausing, type Job } from './jobs/job.ts'
 import type { JobPlace, JobTable } from './jobs/job-table.ts'
 import type { Queue } from './jobs/queue.ts'
 import type { Ordered } from './ordered.ts'
+import { pauseAll, resume } from './restore-pause.ts'
 import type { Tables } from './tables.ts'
 import { type TransactionResult, transact } from './transactions.ts'
 
@@ -42,6 +44,7 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
     case 'sweep':
       tables.freeEnded(budget)
       tables.dropResults(budget)
+      tables.audit.endAbandoned(now)
       for (const queue of queues.all()) if (queue.isDue(now)) queues.change(queue.name)
       return done
     case 'limit-bytes':
@@ -176,6 +179,16 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
       }
       return done
     }
+
+    case 'backup':
+      tables.backups = withReport(tables.backups, command, now)
+      return done
+    case 'pause-all':
+      return { ok: true, count: pauseAll(tables) }
+    case 'resume':
+      return { ok: true, count: resume(tables, command.schedule) }
+    case 'note':
+      return done
     default:
       return command satisfies never
   }

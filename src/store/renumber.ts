@@ -1,6 +1,7 @@
 // Gives the entries that a command of the store names their new indexes, when `recover` appends the command to a new
 // log. A repeated request names the old ones, so a conditional command keeps the digest that it had.
 
+import { signatureOf, signed, unsigned } from './audit/signature.ts'
 import { encodeSet, encodeStoreCommand, parseStoreCommand } from './command.ts'
 import type { Transaction } from './coordination-command.ts'
 import type { Digest } from './store.ts'
@@ -8,6 +9,8 @@ import { encodeLines, hasLines } from './transaction-lines.ts'
 
 /** `moved` returns the new index of an entry, and 0 for 0. Returns the payload itself when nothing in it changes. */
 export function renumbered(payload: Uint8Array, moved: (index: number) => number, digestOf: Digest): Uint8Array {
+  const signature = signatureOf(payload)
+  if (signature !== null) return signed(renumbered(unsigned(payload), moved, digestOf), signature)
   const command = parseStoreCommand(payload)
   switch (command?.op) {
     case undefined:
@@ -37,6 +40,11 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     case 'silence':
     case 'free-ids':
     case 'end-pauses':
+    case 'pause-all':
+    case 'resume':
+    case 'note':
+    // The index of a backup is the one in its file.
+    case 'backup':
       return payload
     case 'set':
     case 'delete': {

@@ -4,7 +4,7 @@
 import { since } from '../cluster-version.ts'
 import type { Proposal } from '../raft/entry.ts'
 import { type Now, scheduleFields, unixMs } from './coordination-command.ts'
-import { object, orNull, type ValueOf } from './shape.ts'
+import { object, oneOf, optional, orNull, type ValueOf } from './shape.ts'
 import { Size } from './size.ts'
 
 export const ScheduleHead = object({
@@ -15,6 +15,8 @@ export const ScheduleHead = object({
   throughMs: unixMs,
   /** The due time that ran last. */
   lastMs: orNull(unixMs),
+  /** See restore-pause.ts. Setting the schedule again does not resume it. */
+  isPaused: optional(oneOf(true)),
 })
 export type Schedule = ValueOf<typeof ScheduleHead> & { readonly json: string }
 
@@ -73,7 +75,8 @@ export class Schedules {
     const ranMs = version >= since.fairBlame ? (old?.lastMs ?? 0) : 0
     const fromMs = timing.kind === 'at' ? Math.max(timing.atMs - 1, ranMs) : now.timestampMs
     const { startMs, throughMs } = isSame ? old : { startMs: now.timestampMs, throughMs: fromMs }
-    this.put({ name, timing, missed, job, startMs, throughMs, lastMs: old?.lastMs ?? null, json })
+    const pause = old?.isPaused && { isPaused: old.isPaused }
+    this.put({ name, timing, missed, job, startMs, throughMs, lastMs: old?.lastMs ?? null, json, ...pause })
   }
 
   /** Returns the schedule. Undefined when it does not exist, or when the due time is dealt with already. */

@@ -18,9 +18,13 @@
 //   d ["id","state",untilS]                   a kept id
 //   a "id"<tab>data of a done job
 //   g {GroupRecord}
+//   b {Backups}                               both after the last queue
+//   u {AuditLine}
 
 import { since } from '../cluster-version.ts'
 import { isIndex, stringJson } from '../json.ts'
+import { AuditLine } from './audit/audit.ts'
+import { Backups, loadBackups, noBackups } from './backups.ts'
 import { jobStates, jsonText, name, priority } from './coordination-command.ts'
 import { Family, Link } from './jobs/families.ts'
 import { GroupRecord } from './jobs/groups.ts'
@@ -52,6 +56,8 @@ export interface RowsCopy {
   readonly families: Iterable<Family>
   readonly links: Iterable<Link>
   readonly queues: readonly QueueCopy[]
+  readonly backups: Backups
+  readonly audit: readonly AuditLine[]
 }
 
 const NumberedRecord = tuple(name, isIndex, isIndex)
@@ -59,18 +65,20 @@ const identity = [name, flag, isIndex, orNull(name), priority] as const
 const ShortJobHead = tuple(...identity)
 const JobHead = tuple(...identity, oneOf(...jobStates), isIndex, orNull(Runs))
 
-export function copyRows({ sessions, locks, schedules, queues }: Tables): RowsCopy {
+export function copyRows({ sessions, locks, schedules, queues, backups, audit }: Tables): RowsCopy {
   return {
     sessions: sessions.all(),
     claims: locks.copy(),
     schedules: schedules.all(),
     ...queues.families.copy(),
     queues: queues.all().map((queue) => queue.copy()),
+    backups,
+    audit: audit.lines,
   }
 }
 
 export function* encodeRows(
-  { sessions, claims, schedules, families, links, queues }: RowsCopy,
+  { sessions, claims, schedules, families, links, queues, backups, audit }: RowsCopy,
   version: number,
 ): Generator<string, void, undefined> {
   for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
@@ -86,6 +94,8 @@ export function* encodeRows(
     for (const { id, json } of keptData) yield `a ${stringJson(id)}\t${json}\n`
     for (const record of groups) yield `g ${JSON.stringify(record)}\n`
   }
+  if (backups !== noBackups) yield `b ${JSON.stringify(backups)}\n`
+  for (const line of audit) yield `u ${JSON.stringify(line)}\n`
 }
 
 /** Neighbours usually share their time and their runs, which take most of the time to print. */
@@ -142,6 +152,12 @@ export class RowReader {
         return true
       case 'q ':
         return QueueHead(head) && this.#queueHead(head)
+      case 'b ':
+        if (this.#tables.version < since.backups || !Backups(head)) return false
+        this.#tables.backups = loadBackups(head)
+        return true
+      case 'u ':
+        return this.#tables.version >= since.audit && AuditLine(head) && this.#tables.audit.load(head, this.#tables.now)
       default:
         return this.#tables.version >= since.fairBlame && this.#laterRow(kind, head, json)
     }

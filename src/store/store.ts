@@ -4,6 +4,10 @@
 import { since } from '../cluster-version.ts'
 import { assert } from '../raft/assert.ts'
 import type { Entry } from '../raft/entry.ts'
+import type { Audit } from './audit/audit.ts'
+import { watchEffect } from './audit/effects.ts'
+import { signatureOf, unsigned } from './audit/signature.ts'
+import type { Backups } from './backups.ts'
 import type { Change } from './changes.ts'
 import { maxDeletedKeys, parseStoreCommand, type StoreCommand } from './command.ts'
 import { type CoordinationResult, coordinate } from './coordination.ts'
@@ -60,6 +64,7 @@ export interface StoreView {
     readonly families: Pick<Queues['families'], 'openIn' | 'linksFrom'>
   }
   readonly schedules: Pick<Schedules, 'size' | 'get' | 'all'>
+  readonly audit: Pick<Audit, 'lines' | 'endedAfter'>
   get(key: string): KeyValue | null
   /**
    * Items whose keys begin with the prefix, in key order, starting after the key `after`. Use the result within one
@@ -146,6 +151,14 @@ export class Store implements StoreView {
     return { keys: this.#tables.values.memory.bytes, schedules: this.#tables.schedules.memory.bytes }
   }
 
+  get audit(): Audit {
+    return this.#tables.audit
+  }
+
+  get backups(): Backups {
+    return this.#tables.backups
+  }
+
   get countsTime(): boolean {
     return this.#tables.countsTime
   }
@@ -190,7 +203,11 @@ export class Store implements StoreView {
    */
   isSame({ kind, payload }: Pick<Entry, 'kind' | 'payload'>, first: KeyedCommand): boolean {
     if (first.digest === kind) return true
-    return this.#digest(kind, payload) === first.digest
+    return this.#digestOf(kind, payload) === first.digest
+  }
+
+  #digestOf(kind: Entry['kind'], payload: Uint8Array): string {
+    return this.#digest(kind, kind === 'store' && this.version >= since.audit ? unsigned(payload) : payload)
   }
 
   /**
@@ -245,7 +262,7 @@ export class Store implements StoreView {
     // Below its version, the short form must be as invalid here as it is on a node of an earlier release.
     const isReadable = kind === 'store' && (this.version >= since.shortForms || !hasLines(entry.payload))
     const command = isReadable ? parseStoreCommand(entry.payload) : null
-    const result = kind === 'store' ? this.#execute(command, entry) : null
+    const result = kind === 'store' ? this.#executeAndRecord(command, entry) : null
     const due = kind === 'json' ? dueOf(entry) : null
     if (due !== null) this.schedules.advance(due)
     else if (kind !== 'noop' && kind !== 'configuration') this.#remember(entry, command, result)
@@ -271,14 +288,23 @@ export class Store implements StoreView {
       id: { term, index },
       timestampMs,
       clusterTimeMs,
-      digest: isNumbered ? kind : (kept ?? this.#digest(kind, entry.payload)),
+      digest: isNumbered ? kind : (kept ?? this.#digestOf(kind, entry.payload)),
       resultJson: result === null ? null : JSON.stringify(result),
     })
   }
 
-  #execute(command: StoreCommand | null, entry: Entry): StoreResult {
-    const tables = this.#tables
+  #executeAndRecord(command: StoreCommand | null, entry: Entry): StoreResult {
     if (command === null) return invalid
+    const signature = this.version >= since.audit ? signatureOf(entry.payload) : null
+    if (signature === null) return this.#execute(command, entry)
+    const effectOf = watchEffect(this, command)
+    const result = this.#execute(command, entry)
+    this.audit.record(signature, effectOf(result), this.now)
+    return result
+  }
+
+  #execute(command: StoreCommand, entry: Entry): StoreResult {
+    const tables = this.#tables
     switch (command.op) {
       // `set` and `delete` are transactions with one change, in the short form that every version understands.
       case 'set': {

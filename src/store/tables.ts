@@ -2,6 +2,8 @@
 // the store is.
 
 import { since } from '../cluster-version.ts'
+import { Audit } from './audit/audit.ts'
+import { noBackups } from './backups.ts'
 import { Changes } from './changes.ts'
 import type { Budget, Now } from './coordination-command.ts'
 import { IdempotencyTable } from './idempotency-table.ts'
@@ -31,6 +33,7 @@ export class Tables {
   readonly locks = new Locks(this.sessions)
   readonly queues = new Queues(this)
   readonly schedules = new Schedules()
+  readonly audit = new Audit()
   readonly changes: Changes
   readonly now: { -readonly [Name in keyof Now]: Now[Name] }
   /** The cluster version: what every member supports. 0 until the first leader has written it. */
@@ -42,6 +45,7 @@ export class Tables {
   isDiskFull = false
   /** Cluster time from which `maxRun` counts again, after finishes were refused. 0 if that never happened. */
   resumedMs = 0
+  backups = noBackups
 
   /** Empty tables after the entry at this index. */
   constructor(index: number) {
@@ -138,7 +142,7 @@ export class Tables {
   isDue(time: Omit<Now, 'index'>): boolean {
     if (this.sessions.firstEnded !== undefined || this.values.firstExpired(time.clusterTimeMs) !== undefined)
       return true
-    if (this.queues.families.nextDue !== undefined) return true
+    if (this.queues.families.nextDue !== undefined || this.audit.isDue(time.clusterTimeMs)) return true
     return this.queues
       .all()
       .some(
@@ -152,7 +156,7 @@ export class Tables {
   /** Whether something ends at a cluster time. */
   get countsTime(): boolean {
     const hasExpiring = this.values.firstExpired(Number.POSITIVE_INFINITY) !== undefined
-    return hasExpiring || this.queues.all().some((queue) => queue.countsTime)
+    return hasExpiring || this.audit.hasRunning || this.queues.all().some((queue) => queue.countsTime)
   }
 
   /** Frees what ended sessions held. */

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { newestVersion, since } from '../../src/cluster-version.ts'
 import type { Entry } from '../../src/raft/entry.ts'
+import { signed } from '../../src/store/audit/signature.ts'
 import type { StoreCommand } from '../../src/store/command.ts'
 import type { AddJob, Condition, FinishJob, JobState, TransactionChange } from '../../src/store/coordination-command.ts'
 import type { Job } from '../../src/store/jobs/job.ts'
@@ -12,7 +13,7 @@ import { encodeLines } from '../../src/store/transaction-lines.ts'
 import type { TransactionResult } from '../../src/store/transactions.ts'
 import { entry, type GivenFields } from '../entries.ts'
 import type { Random } from '../random.ts'
-import { randomCommand } from './random-commands.ts'
+import { randomCommand, randomSignature } from './random-commands.ts'
 import { commandOf, newStore } from './store-kit.ts'
 
 export const hourMs = 3_600_000
@@ -57,7 +58,9 @@ export class DrivenStore {
     const key = random.chance(0.1) ? random.pick([`k${this.index}`, numbered, `${numbered}/3`]) : null
     const command = randomCommand(random, this.store)
     const isShort = command.op === 'transactions' && this.store.version >= since.shortForms && random.chance(0.5)
-    return this.apply({ kind: 'store', key, payload: isShort ? encodeLines(command.list) : commandOf(command) })
+    const payload = isShort ? encodeLines(command.list) : commandOf(command)
+    const isSigned = !isShort && this.store.version >= since.audit && random.chance(0.2)
+    return this.apply({ kind: 'store', key, payload: isSigned ? signed(payload, randomSignature(random)) : payload })
   }
 
   /** Moves both clocks. Like a leader, it then appends a sweep only if something is due. */

@@ -2,6 +2,7 @@
 // most of them have an effect.
 
 import { since } from '../../src/cluster-version.ts'
+import type { Signature } from '../../src/store/audit/signature.ts'
 import {
   type AddJob,
   type Condition,
@@ -87,10 +88,27 @@ export function randomCommand(random: Random, store: StoreView): CoordinationCom
     },
     unschedule: { name },
     due: { name, dueMs: random.pick([dueMs, dueMs, null]), throughMs: dueMs },
+    backup: {
+      member,
+      maxAgeMs: maybe(random, [null, 1000]),
+      outcome: random.pick([
+        { kind: 'saved', index: run, sizeBytes: 100, isComplete: true },
+        { kind: 'failed', reason: id },
+      ] as const),
+    },
+    'pause-all': {},
+    resume: { schedule: random.pick([null, null, name]) },
+    note: { isAction: random.chance(0.5) },
   }
   if (random.chance(0.4)) return transactions()
   const op = random.pick(random.chance(0.4) ? ['open-session', 'work', 'lock', 'sweep'] : Object.keys(fields))
   return { op, ...fields[op as keyof typeof fields] } as CoordinationCommand
+}
+
+export function randomSignature(random: Random): Signature {
+  const state = random.pick(['running', 'running', 'done', 'interrupted', 'refused'] as const)
+  const [id, subject, by] = [random.pick(steps), random.pick(names), random.pick([null, 'ana'])]
+  return { id, action: 'cancel-jobs', subject, detail: null, by, node: 'n1', state }
 }
 
 const oddValues = [

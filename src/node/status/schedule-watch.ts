@@ -61,7 +61,7 @@ export class ScheduleWatch {
       if (dueMs === Number.POSITIVE_INFINITY) this.#explainEnd(schedule, looks)
       // A schedule for a time in the past is late only from its start.
       const lateMs = Math.round(unixMs - Math.max(dueMs, startMs))
-      if (lateMs <= maxLateMs) return
+      if (lateMs <= maxLateMs || schedule.isPaused) return
       count++
       if (lateMs > latest.lateMs) latest = { name, lateMs, ...(job && { queue: job.queue }) }
     })

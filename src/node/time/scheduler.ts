@@ -70,7 +70,8 @@ export class Scheduler {
     if (this.isIdleThrough(unixMs)) return []
     const due: DueSchedule[] = []
     let untilMs = Number.POSITIVE_INFINITY
-    this.#rounds.pass(schedules.all(), { left: maxLooks }, (schedule, dueMs) => {
+    const active = schedules.all().filter(({ isPaused }) => !isPaused)
+    this.#rounds.pass(active, { left: maxLooks }, (schedule, dueMs) => {
       untilMs = Math.min(untilMs, dueMs ?? 0)
       if (dueMs !== undefined && dueMs <= unixMs) due.push({ schedule, dueMs })
     })

@@ -3,6 +3,7 @@
 // a leader accepts proposals only after its store has applied the first entry of its term.
 
 import type { Entry, EntryId, Proposal } from '../../raft/entry.ts'
+import { unsigned } from '../../store/audit/signature.ts'
 import type { Core } from '../core.ts'
 
 interface Uncommitted {
@@ -95,7 +96,8 @@ export class RepeatedKeys {
     if (uncommitted === undefined) return undefined
     const { kind, payload } = uncommitted.proposal
     // Like the store, this does not compare numbered commands. After an upgrade, a repeat may have another form.
-    const isSame = store.isNumbered(key) || Buffer.compare(payload, proposal.payload) === 0
+    const commandOf = (bytes: Uint8Array) => (kind === 'store' ? unsigned(bytes) : bytes)
+    const isSame = store.isNumbered(key) || Buffer.compare(commandOf(payload), commandOf(proposal.payload)) === 0
     return kind === proposal.kind && isSame ? uncommitted.id : null
   }
 }

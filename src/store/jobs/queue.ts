@@ -12,7 +12,7 @@ import {
   type Now,
   SettingsShape,
 } from '../coordination-command.ts'
-import { listOf, object, optional, text, type ValueOf } from '../shape.ts'
+import { flag, listOf, object, optional, text, type ValueOf } from '../shape.ts'
 import { type Assignment, nextAssignment } from './assignment.ts'
 import { Attempts } from './attempts.ts'
 import type { GroupRecord } from './groups.ts'
@@ -35,6 +35,8 @@ export const QueueHead = object({
   turnOfUngrouped: optional(isIndex),
   deletedThrough: optional(isIndex),
   reviewedThrough: optional(text(0, limits.nameLength)),
+  isPausedByRestore: optional(flag),
+  droppedFailed: optional(object({ count: isIndex, lastMs: isIndex })),
 })
 export type QueueHead = ValueOf<typeof QueueHead>
 
@@ -59,6 +61,10 @@ export class Queue implements OpenQueue {
   /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
   readonly totals = { added: 0, done: 0, failed: 0, retried: 0 }
   keptIds: KeptIds
+  /** See restore-pause.ts. */
+  isPausedByRestore = false
+  /** Failed jobs that were deleted because of `maxFailed`, and the timestamp of the last deletion. */
+  droppedFailed: QueueHead['droppedFailed']
   readonly #around: Surroundings
   readonly #shared: Shared
   #settings: QueueSettings = defaultSettings
@@ -110,6 +116,7 @@ export class Queue implements OpenQueue {
   configure(changed: SomeQueueSettings): void {
     const before = ofGroups(this.#settings)
     this.#settings = { ...this.#settings, ...knownSettings(changed, this.#around.version) } as QueueSettings
+    if (changed.paused !== undefined) this.isPausedByRestore = false
     if (this.#settings.rate === null) this.#startsMs = []
     if (!this.#settings.fair) this.jobs.turnOfUngrouped = 0
     if (ofGroups(this.#settings) !== before) this.#reviewedThrough = ''
@@ -120,6 +127,7 @@ export class Queue implements OpenQueue {
     if (this.jobs.size > 0) this.jobs.deletedThrough = this.#shared.sequence
     this.#shared.memory.countFixed(this.keptIds.sizeBytes, -1)
     this.keptIds = new KeptIds(this.#shared.memory)
+    this.droppedFailed = undefined
     this.configure(defaultSettings)
   }
 
@@ -287,6 +295,8 @@ export class Queue implements OpenQueue {
       const id = nextFreeId(this, clusterTimeMs)
       return id !== undefined && this.keptIds.delete(id)
     }
+    if (job.state === 'failed' && version >= since.backups)
+      this.droppedFailed = { count: (this.droppedFailed?.count ?? 0) + 1, lastMs: timestampMs }
     if (job.state === 'running') this.attempts.timeOut(job)
     else if (job.state === 'delayed') this.enqueue(job, job.atMs)
     else drop(this, job, version, now)
@@ -354,6 +364,8 @@ export class Queue implements OpenQueue {
       turnOfUngrouped: turnOfUngrouped || undefined,
       deletedThrough: deletedThrough || undefined,
       reviewedThrough: this.#reviewedThrough ?? undefined,
+      isPausedByRestore: this.isPausedByRestore || undefined,
+      droppedFailed: this.droppedFailed,
     }
     const jobs = jobStates.map((state) => byState[state].copy())
     return {
@@ -371,6 +383,8 @@ export class Queue implements OpenQueue {
     Object.assign(this.totals, { added, done, failed, retried })
     this.#startsMs = [...startsMs]
     this.#reviewedThrough = more.reviewedThrough ?? null
+    this.isPausedByRestore = more.isPausedByRestore ?? false
+    this.droppedFailed = more.droppedFailed && { count: more.droppedFailed.count, lastMs: more.droppedFailed.lastMs }
     this.jobs.turnOfUngrouped = more.turnOfUngrouped ?? 0
     this.jobs.deletedThrough = more.deletedThrough ?? 0
     for (const worker of workers) this.workers.load(worker, this.#around.sessions.isSilent(worker.session))

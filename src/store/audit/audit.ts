@@ -1,0 +1,101 @@
+// The record of who did what: one line for each action that has changed something, or may have.
+//
+// An action may take several entries. For example, cancelling 2,500 jobs takes three, and a fourth ends it. Its line is
+// `running` meanwhile, and counts what each entry has changed. If its node dies, a sweep ends it as `interrupted`.
+
+import { isIndex } from '../../json.ts'
+import { type Now, unixMs } from '../coordination-command.ts'
+import { object, oneOf, orNull, type ValueOf } from '../shape.ts'
+import { actionFields, type Signature } from './signature.ts'
+
+export const maxLines = 1000
+/** Longer than a request waits for one step. */
+export const maxSilenceMs = 90_000
+/** Timers and applications repeat these actions. Beyond `maxRoutineLines`, their lines give way first. */
+const routineActions: readonly string[] = ['download-backup', 'set-schedule']
+const maxRoutineLines = 100
+
+export const AuditLine = object({
+  ...actionFields,
+  state: oneOf('running', 'done', 'interrupted'),
+  /** Jobs or keys that were changed. Null for an action that counts nothing. */
+  count: orNull(isIndex),
+  /** When the action began. */
+  atMs: unixMs,
+  /** The last entry that has changed the line, and its cluster time. */
+  index: isIndex,
+  clusterTimeMs: isIndex,
+})
+export type AuditLine = ValueOf<typeof AuditLine>
+
+/** What one entry has changed. Null when it has changed nothing. */
+export type Effect = { readonly count: number | null; readonly detail?: string } | null
+
+export class Audit {
+  /** In the order of `index`. */
+  #lines: readonly AuditLine[] = []
+  #running: readonly AuditLine[] = []
+
+  get lines(): readonly AuditLine[] {
+    return this.#lines
+  }
+
+  get hasRunning(): boolean {
+    return this.#running.length > 0
+  }
+
+  /** The lines of actions that have ended after this entry. */
+  endedAfter(index: number): readonly AuditLine[] {
+    if ((this.#lines.at(-1)?.index ?? 0) <= index) return []
+    return this.#lines.filter((line) => line.index > index && line.state !== 'running')
+  }
+
+  record(signature: Signature, effect: Effect, { index, clusterTimeMs, timestampMs }: Now): void {
+    const { state } = signature
+    const begun = this.#running.find(({ id }) => id === signature.id)
+    if (begun === undefined && effect === null) return
+    const others = this.#lines.filter((line) => line !== begun)
+    const added = effect?.count ?? null
+    const count = added === null ? (begun?.count ?? null) : (begun?.count ?? 0) + added
+    const detail = effect?.detail ?? signature.detail
+    const place = { atMs: begun?.atMs ?? timestampMs, index, clusterTimeMs }
+    if (state !== 'refused') others.push(lineOf({ ...signature, detail, state, count, ...place }))
+    this.#keep(others)
+  }
+
+  isDue(clusterTimeMs: number): boolean {
+    const [oldest] = this.#running
+    return oldest !== undefined && isAbandoned(oldest, clusterTimeMs)
+  }
+
+  endAbandoned(now: Now): void {
+    for (const line of this.#running)
+      if (isAbandoned(line, now.clusterTimeMs)) this.record({ ...line, state: 'interrupted' }, null, now)
+  }
+
+  /** Returns false when the line of a snapshot does not fit after the earlier ones. */
+  load(line: AuditLine, now: Now): boolean {
+    const isInOrder = (this.#lines.at(-1)?.index ?? 0) <= line.index && line.index <= now.index
+    if (!isInOrder || line.clusterTimeMs > now.clusterTimeMs || this.#lines.length === maxLines) return false
+    this.#keep([...this.#lines, lineOf(line)])
+    return true
+  }
+
+  #keep(lines: AuditLine[]): void {
+    if (lines.length > maxLines) {
+      const routine = lines.filter(({ action }) => routineActions.includes(action))
+      lines.splice(routine.length > maxRoutineLines ? lines.indexOf(routine[0] as AuditLine) : 0, 1)
+    }
+    this.#lines = lines
+    this.#running = lines.filter(({ state }) => state === 'running')
+  }
+}
+
+function isAbandoned(line: AuditLine, clusterTimeMs: number): boolean {
+  return clusterTimeMs - line.clusterTimeMs >= maxSilenceMs
+}
+
+/** Leaves out unknown fields, and gives the others one order. */
+function lineOf({ id, action, subject, detail, by, node, state, count, atMs, index, clusterTimeMs }: AuditLine) {
+  return { id, action, subject, detail, by, node, state, count, atMs, index, clusterTimeMs }
+}

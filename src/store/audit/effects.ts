@@ -1,0 +1,59 @@
+// What a signed command has changed. A command that changes nothing leaves no line, so an application can set the same
+// settings and schedules at each start.
+
+import type { StoreCommand } from '../command.ts'
+import { defaultSettings, settingRows } from '../jobs/settings.ts'
+import type { Schedule } from '../schedules.ts'
+import type { StoreResult, StoreView } from '../store.ts'
+import type { Effect } from './audit.ts'
+
+const uncounted: Effect = { count: null }
+
+/** Call it before the command is applied, and the returned function afterwards. */
+export function watchEffect(store: StoreView, command: StoreCommand): (result: StoreResult) => Effect {
+  const effectOf = watch(store, command)
+  return (result) => (result.ok ? effectOf(result) : null)
+}
+
+function watch({ queues, schedules }: StoreView, command: StoreCommand): (result: StoreResult) => Effect {
+  switch (command.op) {
+    case 'note':
+      return () => (command.isAction ? uncounted : null)
+    case 'configure': {
+      const before = queues.get(command.queue)?.settings ?? defaultSettings
+      const changed = settingRows.flatMap(([name, { kind }]) => {
+        const [old, next] = [before[name], command.settings[name]].map((value) =>
+          kind === 'rate' && typeof value === 'object' && value !== null ? `${value.jobs}/${value.perMs}ms` : value,
+        )
+        return next === undefined || next === old ? [] : [`${name}=${next}`]
+      })
+      return () => (changed.length === 0 ? null : { count: null, detail: changed.join(' ') })
+    }
+    case 'schedule': {
+      const before = definitionOf(schedules.get(command.name))
+      return () => (definitionOf(schedules.get(command.name)) === before ? null : uncounted)
+    }
+    case 'delete-queue': {
+      const queue = queues.get(command.queue)
+      // The jobs of an earlier deletion may still be there, and must not count twice.
+      const count = queue?.isBeingDeleted ? null : (queue?.jobs.size ?? 0)
+      return () => (queue === undefined ? null : { count })
+    }
+    default:
+      return (result) => {
+        const count = countOf(result)
+        return count === 0 ? null : { count }
+      }
+  }
+}
+
+function definitionOf(schedule: Schedule | undefined): string {
+  return JSON.stringify([schedule?.timing, schedule?.missed, schedule?.job, schedule?.json])
+}
+
+function countOf(result: StoreResult): number {
+  if ('count' in result) return result.count
+  if ('deleted' in result) return result.deleted
+  if ('transactions' in result) return result.transactions.filter((each) => Array.isArray(each)).length
+  return 'existed' in result ? Number(result.existed) : 0
+}
