@@ -32,7 +32,7 @@ groups:
           summary: 'Voters{{ with $labels.cluster }} of {{ . }}{{ end }} are missing, and one more failure stops all writes. Run `raft-sidecar voters`.'
       # The problems that this rule leaves out have their own rules below. `member-lost` has none.
       - alert: RaftSidecarProblem
-        expr: raft_sidecar_problem{severity="warning",member="",name!~"store-full|key-window-short|queue-.*|group-blocked|jobs-failed|member-lost"} == 1
+        expr: raft_sidecar_problem{severity="warning",member="",name!~"store-full|key-window-short|queue-.*|group-blocked|jobs-failed|backup-.*|member-lost"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -106,3 +106,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The queue {{ $labels.queue }} has failed jobs. Run `raft-sidecar jobs {{ $labels.queue }} --state failed`.'
+      # A cluster reports neither problem until it has had a regular backup, or an attempt at one.
+      - alert: RaftSidecarBackupOverdue
+        expr: max by (job, cluster) (raft_sidecar_problem{name="backup-overdue"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Backups have stopped. Run `raft-sidecar why` to see the age of the newest one.'
+      - alert: RaftSidecarBackupFailed
+        expr: max by (job, cluster) (raft_sidecar_problem{name="backup-failed"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A backup has failed. Run `raft-sidecar why` to see where and why.'

@@ -39,6 +39,8 @@ export const store: StoreStatus = {
   bytes: { keys: 4096, schedules: 0 },
   isBeyondReserve: false,
   shortKeyWindowMs: null,
+  backups: { newest: null, lastFailure: null, failing: [], maxAgeMs: null },
+  pausedByRestore: { queues: 0, schedules: 0 },
   timeAheadMs: 0,
   sessions: 0,
   locks: { held: 0, awaited: 0 },

@@ -35,6 +35,7 @@ const offline = [
   'storage/snapshots/stored-snapshot.ts',
   'storage/directory/survivor.ts',
   'store/command.ts',
+  'store/coordination-command.ts',
   'store/renumber.ts',
   'store/snapshot.ts',
   'store/store.ts',
@@ -79,7 +80,7 @@ const folders: Readonly<Record<string, Folder>> = {
     ],
   },
   delivery: { values: ['errors', 'json', 'sleeper'], types: ['raft', 'store', 'node/ports.ts'] },
-  telemetry: { values: ['errors'], types: ['raft', 'node'] },
+  telemetry: { values: ['errors'], types: ['raft', 'node', 'store/audit/audit.ts'] },
   config: { values: ['errors'], types: ['raft'] },
   api: {
     values: [
@@ -88,6 +89,8 @@ const folders: Readonly<Record<string, Folder>> = {
       'schema',
       'telemetry',
       'config/address.ts',
+      'store/audit/effects.ts',
+      'store/audit/signature.ts',
       'store/command.ts',
       'store/coordination-command.ts',
       'config/roles.ts',
@@ -104,7 +107,7 @@ const folders: Readonly<Record<string, Folder>> = {
   client: { values: [], types: ['api', 'errors'] },
   cli: {
     values: ['client', 'config', 'errors', 'version', 'store/jobs/settings.ts', ...offline],
-    types: ['api', 'raft'],
+    types: ['api', 'raft', 'store'],
   },
   sidecar: { values: ['*'], types: [] },
   main: { values: ['*'], types: [] },

@@ -12,6 +12,8 @@ import { validatorOf } from '../schema.ts'
 import { keepBodiesUnread } from './bodies/body.ts'
 import { BodyBudget } from './bodies/body-budget.ts'
 import { addCaller } from './cluster/caller.ts'
+import { addAudit } from './cluster/audit.ts'
+import { addBackups } from './cluster/backups.ts'
 import { addEvents } from './cluster/events.ts'
 import { addHealth } from './cluster/health.ts'
 import { addLeader, addTransfer } from './cluster/leader.ts'
@@ -198,6 +200,8 @@ const routes = [
   addActivity,
   addEvents,
   addSnapshot,
+  addBackups,
+  addAudit,
   addMetrics,
 ]
 

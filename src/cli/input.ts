@@ -130,6 +130,11 @@ export const parseCount = wholeNumber(1, 'Give a number from 1 on.')
 export const parseSlots = wholeNumber(1, 'Give a number from 1 to 10000.', 10_000)
 export const parsePriority = wholeNumber(Number.MIN_SAFE_INTEGER, 'Give a whole number.')
 
+export function parseMaxAge(text: string): string {
+  const parse = duration(1000, 366 * 86_400_000, 'Give 1s to 366d, such as 3h, or none.')
+  return text === 'none' ? text : `${parse(text)}ms`
+}
+
 export function parseLimit(text: string): number | 'none' {
   return text === 'none' ? text : wholeNumber(1, 'Give a number from 1 on, or none.')(text)
 }

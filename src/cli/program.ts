@@ -5,7 +5,8 @@ import { Command, CommanderError, Option } from 'commander'
 import type { Client } from '../client/client.ts'
 import { newPeerSecret } from '../config/config.ts'
 import { addTokenCommands, showCaller } from './commands/access.ts'
-import { addBackup, downloadBackup, takeSnapshot } from './commands/backup.ts'
+import { listActions } from './commands/audit.ts'
+import { defaultMaxAge, snapshot } from './commands/backup.ts'
 import {
   deleteKeys,
   getKey,
@@ -28,6 +29,7 @@ import {
 } from './commands/commands.ts'
 import { addMember, changeRole, removeMembers, voters } from './commands/membership.ts'
 import { showSafeToStop } from './commands/safe-to-stop.ts'
+import { resume } from './commands/resume.ts'
 import { bashCompletion } from './completion.ts'
 import { addJobCommands, addLockCommands, addScheduleCommands, examples } from './coordination-program.ts'
 import type { CliEnvironment } from './environment.ts'
@@ -41,6 +43,8 @@ import {
   parseCount,
   parseIndex,
   parseKey,
+  parseMaxAge,
+  parseName,
   parseTimeoutMs,
   parseVoters,
   parseWaitMs,
@@ -57,13 +61,9 @@ type ProposalOptions = ProposeOptions & { readonly bytesFile?: string }
 /** Options of `restore` and `recover`. */
 interface ClusterOptions {
   readonly acceptLoss?: boolean
+  readonly paused?: boolean
   readonly force?: boolean
   readonly instance?: string | null
-}
-
-interface SnapshotOptions {
-  readonly force?: boolean
-  readonly keep?: number
 }
 
 /** `argv` has the form of process.argv. Resolves with the exit code, and never rejects. */
@@ -213,6 +213,10 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .argument('<id>')
     .action(call(changeRole('demoteMember')))
 
+  timed('audit', 'show who did what: the last thousand actions of operators, and changes of many jobs or keys')
+    .option('--local', 'read the state of this node, which needs no leader')
+    .action(call(listActions))
+
   const builders = { command, timed, call }
   program.commandsGroup('Jobs and schedules:')
   addJobCommands(builders, environment)
@@ -314,14 +318,31 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .argument('[file]', 'file for the backup; it is created only after every checksum is verified')
     .option('--force', 'replace the file if it exists')
     .option('--keep <count>', 'FILE is a directory: add a backup to it, and keep only this many', parseCount)
-    .action(
-      call((client, file: string | undefined, { force = false, keep }: SnapshotOptions) => {
-        if (file !== undefined && keep !== undefined) return addBackup(client, file, keep)
-        if (file !== undefined) return downloadBackup(client, file, force)
-        if (!force && keep === undefined) return takeSnapshot(client)
-        throw usageError('--force and --keep need a file: give its name')
-      }),
+    .option(
+      '--max-age <duration>',
+      `for regular backups: status warns when one fails, or the newest is older than this; none ends that (default with --keep: ${defaultMaxAge})`,
+      parseMaxAge,
     )
+    .option('--failed <reason>', 'only report a failure of your own step, such as the copy to another machine')
+    .action(call(snapshot))
+
+  program
+    .command('verify')
+    .description('load a backup without a cluster, and show what it holds; exit code 65 if it cannot be restored')
+    .argument('<file>', 'a backup that `snapshot FILE` has downloaded')
+    .option('--json', jsonHelp)
+    .action(here(async () => (await import('./offline/verify.ts')).verify))
+
+  timed('resume', 'list the queues and schedules that `restore --paused` has paused, or let them run again')
+    .addOption(
+      new Option('--all', 'all of them; queues that were paused in the backup stay paused').conflicts([
+        'queue',
+        'schedule',
+      ]),
+    )
+    .addOption(new Option('--queue <name>', 'only this queue').argParser(parseName).conflicts('schedule'))
+    .option('--schedule <name>', 'only this schedule', parseName)
+    .action(call(resume))
 
   program
     .command('secret')
@@ -341,15 +362,17 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       'create the data directory of the first node of a new cluster from a backup, with the settings that run uses. Run it on one machine only: the other nodes join with empty data directories',
     )
     .argument('<file>', 'a backup that `snapshot FILE` has downloaded')
+    .option('--paused', 'begin with all queues and schedules paused, until `resume`')
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
     .option('--json', jsonHelp)
     .option('--instance <name>', 'use the settings and the data directory of the service raft-sidecar@NAME')
     .action(
       here(async () => {
         const { restore } = await import('./offline/restore.ts')
-        return (file: string, { instance = null, force = false }: ClusterOptions) =>
+        return (file: string, { instance = null, force = false, paused = false }: ClusterOptions) =>
           restore(environment.directoryConfig(instance), file, {
             force,
+            paused,
             askNodes: environment.askNodes,
             warn: (sentence) => environment.stderr(`${sentence}\n`),
           })

@@ -29,6 +29,7 @@ import { call, once, requestOf } from './calls/request.ts'
 import { type Coordination, createCoordination } from './coordination.ts'
 import { ChildrenError, CompactedError, ConditionFailedError, JobError, SidecarError } from './error.ts'
 import { createKeyValue, type KeyValue } from './key-value.ts'
+import { type Action, type BackupReport, createOperations, type Operations } from './operations.ts'
 import { createPropose, type ProposeOptions, proposeBatch } from './proposals.ts'
 import { type Transaction, type TransactionOptions, type TransactionResponse, Transactions } from './transactions.ts'
 import { type EventsOptions, type WatchOptions, watchCommands, watchEvents } from './watch.ts'
@@ -65,7 +66,9 @@ export type {
   TransactionResponse,
 } from './transactions.ts'
 export type {
+  Action,
   Backup,
+  BackupReport,
   CallOptions,
   ClientOptions,
   EventsOptions,
@@ -103,7 +106,7 @@ export interface AddMemberOptions extends MembershipOptions {
  * Calls are repeated until their deadline if the failure may be transient. Calls for the current state (`leader`,
  * `status`, …) are sent only once.
  */
-export interface Client extends Coordination {
+export interface Client extends Coordination, Operations {
   /**
    * Proposes a Uint8Array as opaque bytes, anything else as JSON. It takes effect exactly once, however often it is
    * sent. Rejects with SidecarError. The answer may be late: if the result is a lease, it may already have ended. Count
@@ -220,6 +223,7 @@ export function createClient(options: ClientOptions = {}): Client {
 
   return {
     ...calls,
+    ...createOperations(caller),
     propose: createPropose(caller),
     proposeBatch: (commands: readonly unknown[], options?: ProposeOptions) =>
       proposeBatch(caller, commands, options) as Promise<never>,

@@ -11,6 +11,7 @@ import type { Details, Job } from '../store/jobs/job.ts'
 import type { JobChange } from '../store/jobs/queues.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
 import type { WaitReason } from './problem.ts'
+import type { BackupsStatus } from './status/backup-status.ts'
 
 /** What a client proposes: a command of the application, or a change of the store. */
 export type ProposalKind = CommandKind | 'store'
@@ -356,6 +357,8 @@ export interface StoreStatus {
   readonly locks: { readonly held: number; readonly awaited: number }
   readonly schedules: SchedulesStatus
   readonly comparison: StoreComparison
+  readonly backups: BackupsStatus
+  readonly pausedByRestore: { readonly queues: number; readonly schedules: number }
   /** Those that need attention come first. */
   readonly queues: readonly QueueStatus[]
 }
@@ -409,6 +412,8 @@ export interface QueueStatus {
   /** A stuck queue in which children of this queue's jobs wait. */
   readonly childrenStuckIn: string | null
   readonly totals: Readonly<Record<'added' | 'done' | 'failed' | 'retried', number>>
+  /** Failed jobs that were deleted because of `maxFailed`, and the age of the last deletion. Absent without any. */
+  readonly droppedFailed?: { readonly count: number; readonly ageMs: number }
 }
 
 export interface ApplicationStatus {

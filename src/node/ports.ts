@@ -5,6 +5,7 @@ import type { Configuration, Member } from '../raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import type { LostLeader, Recovered, RoleName, Save } from '../raft/work.ts'
+import type { AuditLine } from '../store/audit/audit.ts'
 import type { DiskRoom } from './contract.ts'
 import type { KeptResult, PeerMessage, SnapshotFile } from './peer-messages.ts'
 
@@ -430,6 +431,8 @@ export type NodeEvent =
       readonly index: number
       readonly sentence: string
     }
+  /** Actions that have ended. After a start, earlier ones come again. */
+  | { readonly type: 'audit'; readonly lines: readonly AuditLine[] }
   | { readonly type: 'compacted'; readonly firstIndex: number }
   | { readonly type: 'storage'; readonly isStalled: boolean; readonly isFull: boolean }
 

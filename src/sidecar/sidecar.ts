@@ -31,6 +31,7 @@ import type { Identity } from '../storage/small-files/metafile.ts'
 import { ResultsFile } from '../storage/small-files/results-file.ts'
 import { type DurableStorage, openStorage } from '../storage/storage.ts'
 import { Activity, sampleEveryMs } from '../telemetry/activity.ts'
+import { openAuditJournal } from '../telemetry/audit-journal.ts'
 import { createLogger, type Logger } from '../telemetry/logger.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import { createObserver } from '../telemetry/observer.ts'
@@ -175,6 +176,7 @@ async function assemble(
     const diagnosisSettings = { allowsInsecurePeers, appUrl, heapLimitBytes }
     const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
     const metrics = createMetrics({ version, node: () => node, problems: () => diagnosis.problems() })
+    const audit = openAuditJournal(logger, config.dataDir, storage.recovered.lastIndex)
     const node: RaftNode = new RaftNode({
       id: identity.nodeId,
       storage,
@@ -190,7 +192,7 @@ async function assemble(
       clock: systemClock,
       random: Math.random,
       encodeEntry,
-      observer: createObserver({ logger, metrics, activity }),
+      observer: createObserver({ logger, metrics, activity, audit }),
       raft: {
         ...config,
         ...bounds,

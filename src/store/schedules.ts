@@ -35,9 +35,14 @@ export class Schedules {
   readonly #byName = new Map<string, Schedule>()
   readonly memory = new Size()
   #changeCount = 0
+  readonly #paused = new Set<string>()
 
   get size(): number {
     return this.#byName.size
+  }
+
+  get pausedCount(): number {
+    return this.#paused.size
   }
 
   /** How much the memory would grow if this schedule was set. */
@@ -91,12 +96,15 @@ export class Schedules {
     count(this.memory, this.get(schedule.name), -1)
     count(this.memory, schedule, 1)
     this.#byName.set(schedule.name, schedule)
+    if (schedule.isPaused) this.#paused.add(schedule.name)
+    else this.#paused.delete(schedule.name)
     this.#changeCount++
   }
 
   delete(name: string): boolean {
     count(this.memory, this.get(name), -1)
     this.#changeCount++
+    this.#paused.delete(name)
     return this.#byName.delete(name)
   }
 }

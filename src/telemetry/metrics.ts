@@ -294,6 +294,7 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
         case 'configuration':
         case 'peer':
         case 'storage':
+        case 'audit':
         case 'compacted':
         case 'snapshotSkipped':
         case 'storesCompared':

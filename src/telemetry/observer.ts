@@ -3,6 +3,7 @@
 import type { NodeEvent, NodeObserver, SnapshotFile } from '../node/ports.ts'
 import { type Configuration, nodeName } from '../raft/configuration.ts'
 import type { LostLeader, RoleName } from '../raft/work.ts'
+import type { AuditLine } from '../store/audit/audit.ts'
 import type { Activity } from './activity.ts'
 import type { Logger } from './logger.ts'
 import { describeChanges, describeMembers } from './member-changes.ts'
@@ -14,9 +15,10 @@ export interface ObserverOptions {
   readonly logger: Logger
   readonly metrics: Pick<Metrics, 'observe'>
   readonly activity: Pick<Activity, 'observe' | 'tell'>
+  readonly audit: (lines: readonly AuditLine[]) => void
 }
 
-export function createObserver({ logger, metrics, activity }: ObserverOptions): NodeObserver {
+export function createObserver({ logger, metrics, activity, audit }: ObserverOptions): NodeObserver {
   const connected = new Map<string, boolean>()
   let configuration: Configuration | null = null
   let lastRole: RoleName = 'follower'
@@ -95,6 +97,8 @@ export function createObserver({ logger, metrics, activity }: ObserverOptions): 
           return
         case 'storesCompared':
           tell(event.outcome === 'equal' ? 'info' : 'error', event, event.sentence)
+        case 'audit':
+          audit(event.lines)
           return
         case 'compacted':
           logger.debug(fields(event), `The log begins with entry ${event.firstIndex}`)

@@ -29,6 +29,26 @@ const storeGauges: Readings<StoreStatus> = [
   ['locks_awaited', 'Claims that wait in line for a lock.', (store) => store.locks.awaited],
   ['schedules', 'Schedules in the store.', (store) => store.schedules.count],
   ['schedules_overdue', 'Schedules that are more than a minute late.', (store) => store.schedules.overdue?.count ?? 0],
+  [
+    'backup_age_seconds',
+    'Age of the newest good backup. NaN without one.',
+    ({ backups }) => (backups.newest?.ageMs ?? Number.NaN) / 1000,
+  ],
+  [
+    'backup_max_age_seconds',
+    'Age at which backups are overdue. NaN while none are expected.',
+    ({ backups }) => (backups.maxAgeMs ?? Number.NaN) / 1000,
+  ],
+  [
+    'backup_size_bytes',
+    'Size of the newest good backup. NaN without one.',
+    ({ backups }) => backups.newest?.sizeBytes ?? Number.NaN,
+  ],
+  [
+    'backup_failure_age_seconds',
+    'Time since a backup last failed. NaN if none has.',
+    ({ backups }) => (backups.lastFailure?.ageMs ?? Number.NaN) / 1000,
+  ],
 ]
 
 const queueGauges: Readings<QueueStatus> = [
@@ -40,6 +60,11 @@ const queueGauges: Readings<QueueStatus> = [
   ['queue_workers', 'Sessions that take jobs of the queue, or still run some.', (queue) => queue.workers],
   ['queue_slots', 'Jobs that the workers of the queue take at a time.', (queue) => queue.slots],
   ['queue_kept_ids', 'Chosen ids that stay in use after their jobs are gone.', (queue) => queue.keptIds],
+  [
+    'queue_dropped_failed_jobs',
+    'Failed jobs that were deleted because of maxFailed.',
+    (queue) => queue.droppedFailed?.count ?? 0,
+  ],
   ['queue_paused', '1 while the queue is paused.', (queue) => Number(queue.paused)],
 ]
 

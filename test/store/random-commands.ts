@@ -107,7 +107,7 @@ export function randomCommand(random: Random, store: StoreView): CoordinationCom
 
 export function randomSignature(random: Random): Signature {
   const state = random.pick(['running', 'running', 'done', 'interrupted', 'refused'] as const)
-  const [id, subject, by] = [random.pick(steps), random.pick(names), random.pick([null, 'ana'])]
+  const [id, subject, by] = [random.pick(steps), random.pick(names), random.pick(['ana', 'ben'])]
   return { id, action: 'cancel-jobs', subject, detail: null, by, node: 'n1', state }
 }
 

@@ -36,6 +36,8 @@ describe('Prometheus', { skip }, () => {
       'queue-full',
       'group-blocked',
       'jobs-failed',
+      'backup-overdue',
+      'backup-failed',
       'member-lost',
     ]
     const severities = [

@@ -258,3 +258,26 @@ tests:
           - exp_labels: { job: raft-sidecar, cluster: b, severity: critical }
             exp_annotations:
               summary: "The stores differ, and none has a majority. Run `raft-sidecar why` before you replace anything."
+
+  - name: backups that have stopped or failed each alert once for a cluster
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="backup-overdue",severity="warning",member=""}
+        values: 1x6
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n2",name="backup-overdue",severity="warning",member=""}
+        values: 1x6
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="backup-failed",severity="warning",member=""}
+        values: 1x6
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RaftSidecarBackupOverdue
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, severity: warning }
+            exp_annotations:
+              summary: "Backups have stopped. Run `raft-sidecar why` to see the age of the newest one."
+      - eval_time: 5m
+        alertname: RaftSidecarBackupFailed
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, severity: warning }
+            exp_annotations:
+              summary: "A backup has failed. Run `raft-sidecar why` to see where and why."

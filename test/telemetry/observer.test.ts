@@ -13,6 +13,7 @@ function linesOf(events: readonly NodeEvent[], level: 'debug' | 'info' = 'info')
   const observed: NodeEvent[] = []
   const told: string[] = []
   const observer = createObserver({
+    audit: () => {},
     logger,
     metrics: { observe: (event) => void observed.push(event) },
     activity: { observe: () => {}, tell: (sentence) => void told.push(sentence) },

@@ -7,6 +7,7 @@ import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Leader, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { recordAction } from '../store/recording.ts'
 
 export const LeaderResponse = Type.Object(
   {
@@ -76,7 +77,9 @@ export function addTransfer(route: AddRoute, context: ApiContext): void {
       const leftMs = await beginCall(node, request)
       const form = '{"to":"n2"}. Without `to`, the node chooses the new leader'
       const { to = null } = await readParameters(request, context, TransferRequest, form)
-      return { leader: await node.transferLeadership(to, leftMs) } satisfies TransferResponse
+      const action = ['transfer-leadership', to ?? 'any voter'] as const
+      const leader = await recordAction(context, request, action, () => node.transferLeadership(to, leftMs))
+      return { leader } satisfies TransferResponse
     },
   )
 }

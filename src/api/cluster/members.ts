@@ -11,6 +11,7 @@ import { type Code, Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { ConfiguredMembers, closed, flag, MaxVoters, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { type Action, recordAction } from '../store/recording.ts'
 import { MemberResponse, memberOf } from './member-response.ts'
 
 export const MembersResponse = Type.Object(
@@ -73,8 +74,10 @@ const ofMember = {
 export function addMembers(route: AddRoute, context: ApiContext): void {
   const { node } = context
 
-  async function answer({ query }: FastifyRequest, leftMs: number, change: MembershipChange) {
-    const changed = await node.changeMembers(change, leftMs, (query as Static<typeof ChangeQuery>).dryRun === 'true')
+  async function answer(request: FastifyRequest, leftMs: number, change: MembershipChange) {
+    const isDryRun = (request.query as Static<typeof ChangeQuery>).dryRun === 'true'
+    const work = () => node.changeMembers(change, leftMs, isDryRun)
+    const changed = await (isDryRun ? work() : recordAction(context, request, actionOf(change), work))
     return { ...changed, maxVoters: change.kind === 'voters' ? change.maxVoters : node.status().maxVoters }
   }
 
@@ -194,6 +197,11 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
       return await answer(request, leftMs, { kind: 'voters', maxVoters })
     },
   )
+}
+
+function actionOf(change: MembershipChange): Action {
+  if (change.kind === 'add') return ['add-member', change.peerAddress, change.isForced ? 'forced' : null]
+  return change.kind === 'voters' ? ['set-voters', String(change.maxVoters)] : [`${change.kind}-member`, change.name]
 }
 
 function whyNot(voters: number): string {

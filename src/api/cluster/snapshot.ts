@@ -9,6 +9,7 @@ import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { orNull, SnapshotResponse, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { recordEvent } from '../store/recording.ts'
 
 const chunkBytes = 256 * 1024
 
@@ -43,6 +44,7 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
       await beginCall(node, request)
       refuseBody(request.headers)
       const { warning = null, ...snapshot } = await node.takeSnapshot()
+      await recordEvent(context, request, ['take-snapshot'])
       return { ...snapshot, warning } satisfies TakenSnapshotResponse
     },
   )
@@ -63,6 +65,8 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
       await beginCall(node, request)
       const backup = await node.openBackup()
       const { index, term, sizeBytes, warning = null } = backup.snapshot
+      // The line comes before the first byte, and after the snapshot, which must not hold an action in progress.
+      await recordEvent(context, request, ['download-backup'])
       // Reads only what the connection accepts.
       const parts = Readable.from(partsOf(backup), { objectMode: false, highWaterMark: chunkBytes })
       const interrupted = (error: unknown) => logger.error({ error, index }, 'The download of a backup was interrupted')

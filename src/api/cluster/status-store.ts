@@ -60,6 +60,30 @@ const QueueStatus = Type.Object({
     { added: Type.Integer(), done: Type.Integer(), failed: Type.Integer(), retried: Type.Integer() },
     { description: 'Jobs since the queue exists. `retried` counts failed attempts after which another one follows' },
   ),
+  droppedFailed: Type.Optional(
+    Type.Object(
+      { count: Type.Integer(), ageMs: Type.Integer() },
+      { description: 'Failed jobs that were deleted because of maxFailed, and the age of the last deletion' },
+    ),
+  ),
+})
+
+const BackupFailure = Type.Object({ ageMs: Type.Integer(), member: Type.String(), reason: Type.String() })
+
+const Backups = Type.Object({
+  newest: orNull(
+    Type.Object({
+      ageMs: Type.Integer(),
+      member: Type.String(),
+      index: Type.Integer(),
+      sizeBytes: Type.Integer(),
+      isComplete: Type.Boolean({ description: 'false: it lacks the state of the application' }),
+    }),
+    'The newest backup whose file was completely written and verified',
+  ),
+  lastFailure: orNull(BackupFailure),
+  failing: Type.Array(BackupFailure, { description: 'Members whose last regular backup has failed, the latest first' }),
+  maxAgeMs: orNull(Type.Integer(), 'Age at which backups are overdue; null while no regular ones are expected'),
 })
 
 const Comparison = Type.Object(
@@ -141,6 +165,8 @@ export const StoreResponse = Type.Object(
       ),
     }),
     comparison: Type.Optional(Type.Unsafe<StoreComparison>(Comparison)),
+    backups: Type.Optional(Backups),
+    pausedByRestore: Type.Optional(Type.Object({ queues: Type.Integer(), schedules: Type.Integer() })),
     queues: Type.Array(QueueStatus, { description: 'Those that need attention come first' }),
   },
   { description: 'The store on this node. Release 0.4 does not report it' },

@@ -11,6 +11,7 @@ import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse, closed, flag, Sentence, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { recordAction } from '../store/recording.ts'
 
 const SkipQuery = Type.Object(
   {
@@ -36,7 +37,8 @@ export const SkipResponse = Type.Object(
 )
 export type SkipResponse = Static<typeof SkipResponse>
 
-export function addSkip(route: AddRoute, { node }: ApiContext): void {
+export function addSkip(route: AddRoute, context: ApiContext): void {
+  const { node } = context
   route(
     'POST /v1/commands/:index/skip',
     {
@@ -68,7 +70,9 @@ export function addSkip(route: AddRoute, { node }: ApiContext): void {
       const index = indexOf('index', request.params.index, 1)
       const leftMs = await beginCall(node, request)
       try {
-        const skipped = await node.skip(index, request.query.force === 'true', leftMs)
+        const isForced = request.query.force === 'true'
+        const action = ['skip-command', String(index), isForced ? 'forced' : null] as const
+        const skipped = await recordAction(context, request, action, () => node.skip(index, isForced, leftMs))
         reply.header('raft-index', Math.max(skipped.index, node.appliedIndex('store')))
         const { timestampMs, duplicate, ...rest } = skipped
         const more = { timestamp: isoTime(timestampMs), ...(duplicate ? { duplicate } : {}) }

@@ -12,6 +12,7 @@ import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { Existed, orNull, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { recordChange } from '../store/recording.ts'
 import {
   changeProblems,
   changeStore,
@@ -41,6 +42,7 @@ export const QueueResponse = Type.Object(
     workers: Type.Integer({ description: 'Sessions that take its jobs, or still run some' }),
     slots: Type.Integer(),
     isBeingDeleted: Type.Optional(Type.Boolean({ description: 'The numbers still include deleted jobs' })),
+    isPausedByRestore: Type.Optional(Type.Boolean({ description: 'Present until it is resumed' })),
     settings: ShownSettings,
   },
   { $id: 'Queue' },
@@ -104,7 +106,9 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
       const { parsed } = parseExact(await readJsonBody(context, request), 'The body', [])
       const [settings, version] = readSettings(checked(QueueSettingsRequest, parsed, 'The body'))
       await requireCoordination(context, request, version)
-      await changeStore(context, request, { op: 'configure', queue, settings })
+      await recordChange(context, request, ['configure-queue', queue], () =>
+        changeStore(context, request, { op: 'configure', queue, settings }),
+      )
       return queueResponse(queue, context.node.store.queues.get(queue))
     },
   )
@@ -126,7 +130,10 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
     },
     (request) => {
       refuseBody(request.headers)
-      return changeStore(context, request, { op: 'delete-queue', queue: queueNameOf(request.params.queue) })
+      const queue = queueNameOf(request.params.queue)
+      return recordChange(context, request, ['delete-queue', queue], () =>
+        changeStore(context, request, { op: 'delete-queue', queue }),
+      )
     },
   )
 }
@@ -156,6 +163,7 @@ function queueResponse(name: string, queue: Queue | undefined): QueueResponse {
     workers: queue?.workers.size ?? 0,
     slots: queue?.workers.slots ?? 0,
     isBeingDeleted: queue?.isBeingDeleted ?? false,
+    ...(queue?.isPausedByRestore && { isPausedByRestore: true }),
     settings: showSettings(queue?.settings ?? defaultSettings),
   }
 }

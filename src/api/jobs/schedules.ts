@@ -20,6 +20,7 @@ import { type AddRoute, json } from '../http/route.ts'
 import { closed, Existed, orNull, Page, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { additionOf, showOwnSettings, targetFields } from '../store/job-changes.ts'
+import { recordChange } from '../store/recording.ts'
 import {
   changeProblems,
   changeStore,
@@ -66,6 +67,7 @@ export const ScheduleResponse = Type.Object(
     ...ScheduleRequest.properties,
     last: orNull(Type.String(), 'The due time that ran last'),
     next: orNull(Type.String(), 'The next due time; null when there is none'),
+    isPausedByRestore: Type.Optional(Type.Boolean({ description: 'Present until it is resumed' })),
   },
   { $id: 'Schedule' },
 )
@@ -110,7 +112,9 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       if (hasShortStep(timing)) await requireCoordination(context, request, since.cronSteps)
       if (target.job !== null && hasLaterFields({ op: 'add', ...target.job, json: target.json }))
         await requireCoordination(context, request, since.jobRecords)
-      const { existed } = await changeStore(context, request, { op: 'schedule', name, timing, missed, ...target })
+      const { existed } = await recordChange(context, request, ['set-schedule', name], () =>
+        changeStore(context, request, { op: 'schedule', name, timing, missed, ...target }),
+      )
       const schedule = context.node.store.schedules.get(name)
       return { name, existed, next: schedule === undefined ? null : nextOf(schedule) }
     },
@@ -131,7 +135,10 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
     },
     async (request) => {
       refuseBody(request.headers)
-      return await changeStore(context, request, { op: 'unschedule', name: plainNameOf('name', request.params.name) })
+      const name = plainNameOf('name', request.params.name)
+      return await recordChange(context, request, ['delete-schedule', name], () =>
+        changeStore(context, request, { op: 'unschedule', name }),
+      )
     },
   )
 
@@ -238,6 +245,7 @@ function scheduleJson(schedule: Schedule): string {
     missed,
     last: lastMs === null ? null : timeText(lastMs),
     next: nextOf(schedule),
+    isPausedByRestore: schedule.isPaused,
   })
   const shown = job && { ...job, settings: undefined, ...(job.settings && showOwnSettings(job.settings)) }
   const target = shown === null ? `"command":${json}` : `"job":${JSON.stringify(shown).slice(0, -1)},"data":${json}}`

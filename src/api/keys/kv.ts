@@ -19,6 +19,7 @@ import { proposalHeaders, proposalProblems } from '../http/proposal-headers.ts'
 import { type AddRoute, eventStream, json } from '../http/route.ts'
 import { CommittedResponse, closed, LastEventId, orNull, Page, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { recordChange } from '../store/recording.ts'
 import {
   keyReused,
   maxPageLength,
@@ -176,7 +177,10 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       const problem = keyProblem(prefix)
       if (problem !== null) throw new Refusal('invalid-parameter', `The prefix ${problem}.`)
       const payload = encodeStoreCommand({ op: 'delete-prefix', prefix })
-      answerResult(context, reply, { prefix }, await write(context, request, payload))
+      const applied = await recordChange(context, request, ['delete-prefix', prefix], () =>
+        write(context, request, payload),
+      )
+      answerResult(context, reply, { prefix }, applied)
     },
   )
 

@@ -17,6 +17,7 @@ import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Existed, Page, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { recordChange } from '../store/recording.ts'
 import { changeProblems, changeStore, PageQuery, pageOf, readProblems, readStore } from '../store/store-calls.ts'
 import { SessionResponse, sessionResponse } from './session-response.ts'
 import { SessionStream, streamAnswer, streamFields, streamProblems } from './session-stream.ts'
@@ -119,7 +120,10 @@ export function addLocks(route: AddRoute, context: ApiContext): void {
       refuseBody(request.headers)
       if (session === undefined && claim !== undefined)
         throw new Refusal('invalid-parameter', '`claim` needs `session`: give both.')
-      if (session === undefined) return await changeStore(context, request, { op: 'revoke', lock })
+      if (session === undefined)
+        return await recordChange(context, request, ['revoke-lock', lock], () =>
+          changeStore(context, request, { op: 'revoke', lock }),
+        )
       return await changeStore(context, request, {
         op: 'unlock',
         lock,

@@ -29,6 +29,7 @@ import { type Code, nothingChanged, type Problem, problemOf, problemText, Refusa
 import { proposalHeadersOf, proposalProblems } from '../http/proposal-headers.ts'
 import { closed, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { recordingOf } from './recording.ts'
 
 export const ReadQuery = Type.Object(
   {
@@ -150,7 +151,10 @@ export async function writeStore(
 ): Promise<AppliedCommand> {
   const { node, bodies } = context
   const command = { kind: 'store', payload, ...proposalHeadersOf(request.headers) } as const
-  return await node.propose(command, await waitForMinIndex(node, request, () => bodies.hold(payload.length)))
+  const leftMs = await waitForMinIndex(node, request, () => bodies.hold(payload.length))
+  const recording = recordingOf(request)
+  if (recording === undefined) return await node.propose(command, leftMs)
+  return await recording.propose(payload, (signed) => node.propose({ ...command, payload: signed }, leftMs))
 }
 
 /** Resolves with the fields of the result. Rejects with Refusal when the store has changed nothing. */
@@ -196,7 +200,13 @@ export async function transactMany(
   const lists = intoEntries(transactions)
   const commands = lists.map((list, at) => {
     const ownKey = key && `${key}/${at + 1}`
-    return { kind: 'store', payload: transactionsPayload(context, ownKey, list), key: ownKey, traceparent } as const
+    const signed = recordingOf(request)?.sign(withinLimit(encodeStoreCommand({ op: 'transactions', list })))
+    return {
+      kind: 'store',
+      payload: signed ?? transactionsPayload(context, ownKey, list),
+      key: ownKey,
+      traceparent,
+    } as const
   })
   const hold = () => bodies.hold(commands.reduce((sum, { payload }) => sum + payload.length, 0))
   const answers = await node.proposeBatch(commands, 'applied', await waitForMinIndex(node, request, hold))

@@ -1,21 +1,72 @@
 // Downloads a backup to a file. The file gets its name only after every checksum is verified and the data is on disk.
+// Only then does the cluster hear of a good backup.
 
 import { open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import type { Backup, Client, Snapshot } from '../../client/client.ts'
+import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../client/client.ts'
 import { exitCodes, FatalError, InvalidSnapshotError, messageOf } from '../../errors.ts'
 import { SnapshotFileError, SnapshotVerifier } from '../../storage/snapshots/snapshot-file.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 
-export async function takeSnapshot(client: Client): Promise<Printed> {
+export interface SnapshotOptions {
+  readonly force?: boolean
+  readonly keep?: number
+  readonly maxAge?: string
+  readonly failed?: string
+}
+
+/** For backups with --keep. It suits a daily timer, too. */
+export const defaultMaxAge = '26h'
+
+type Saved = Printed & { readonly json: Snapshot & { readonly file: string } }
+
+export async function snapshot(client: Client, file: string | undefined, options: SnapshotOptions): Promise<Printed> {
+  const { force = false, keep, failed, maxAge = keep === undefined ? undefined : defaultMaxAge } = options
+  const regular = maxAge === undefined ? {} : { maxAge }
+  if (failed !== undefined) {
+    if (file !== undefined || failed === '') throw usageError('--failed takes a reason, and no file')
+    await client.reportBackup({ failure: failed, ...regular })
+    return { json: { failure: failed }, text: 'The cluster knows of the failure' }
+  }
+  if (file === undefined) {
+    if (force || maxAge !== undefined) throw usageError('--force, --keep and --max-age need a file: give its name')
+    return await takeSnapshot(client)
+  }
+  let saved: Saved
+  try {
+    saved = await (keep === undefined ? downloadBackup(client, file, force) : addBackup(client, file, keep))
+  } catch (error) {
+    // A mistake in a command that a person has typed is not a failed backup.
+    if (!(error instanceof CliFailure) || maxAge !== undefined)
+      await report(client, { failure: messageOf(error), ...regular })
+    throw error
+  }
+  const { index, sizeBytes, warning } = saved.json
+  const problem = await report(client, { saved: { index, sizeBytes, isComplete: warning === null }, ...regular })
+  return problem === null ? saved : { ...saved, text: `${saved.text}\nThe status may not show this backup: ${problem}` }
+}
+
+/** Resolves with why the report has failed, or null. A backup is good even if the cluster has no majority. */
+async function report(client: Client, outcome: BackupReport): Promise<string | null> {
+  try {
+    await client.reportBackup(outcome)
+    return null
+  } catch (error) {
+    // Earlier releases and cluster versions keep no reports, so their status claims nothing about backups.
+    const isEarlier = error instanceof SidecarError && (error.status === 404 || error.code === 'upgrade-pending')
+    return isEarlier ? null : messageOf(error)
+  }
+}
+
+async function takeSnapshot(client: Client): Promise<Printed> {
   const snapshot = await client.snapshot()
   return { json: snapshot, text: withWarning(`The node holds a ${describe(snapshot)}`, snapshot) }
 }
 
 /** Replaces an existing file only if `force` is set. The replacement is atomic. */
-export async function downloadBackup(client: Client, path: string, force: boolean): Promise<Printed> {
+async function downloadBackup(client: Client, path: string, force: boolean): Promise<Saved> {
   await refuseExisting(path, force)
   const backup = await client.openBackup()
   const part = `${path}.part`
@@ -39,7 +90,7 @@ export async function downloadBackup(client: Client, path: string, force: boolea
 const dated = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z\.snapshot(\.part)?$/
 
 /** Adds a backup to a directory, and then removes the oldest ones that it has added. */
-export async function addBackup(client: Client, directory: string, keep: number): Promise<Printed> {
+async function addBackup(client: Client, directory: string, keep: number): Promise<Saved> {
   const name = `${new Date().toISOString().replaceAll(':', '-')}.snapshot`
   const saved = await downloadBackup(client, join(directory, name), false)
   const others = (await readdir(directory)).filter((other) => dated.test(other) && other !== name).sort()

@@ -29,7 +29,7 @@ export function listSchedules(client: Client, { timeout }: TimeoutOption) {
   return table(client.schedules({ timeoutMs: timeout }), 'No schedule is set', {
     SCHEDULE: (schedule) => schedule.name,
     WHEN: timingText,
-    NEXT: (schedule) => schedule.next,
+    NEXT: (schedule) => (schedule.isPausedByRestore ? 'paused' : schedule.next),
     LAST: (schedule) => schedule.last,
     ACTION: ({ job, command }) =>
       `${job ? `enqueue ${job.queue}${job.name === undefined ? '' : ` --name ${job.name}`}` : 'propose'} ${oneLine(jsonOf(job ? job.data : command), 60)}`,

@@ -21,7 +21,12 @@ export function statusScreen(status: Status, nowMs: number): string {
   const queues = status.store?.queues ?? []
   // Queues and many members take the room of the indexes, which `why` still shows.
   const isCrowded = queues.length > 0 || status.members.length > fewMembers
-  const facts = [...nodeFacts(status), ...(isCrowded ? [] : logFacts(status)), ...storeFacts(status)]
+  const facts = [
+    ...nodeFacts(status),
+    ...(isCrowded ? [] : logFacts(status)),
+    ...storeFacts(status),
+    ...backupFacts(status).slice(0, 1),
+  ]
   const below = ['', ...memberReports(status, maxMembers.status, nowMs), '', ...columns(facts)]
   // Two lines above the problems, one that counts the rest, and the prompt of the shell.
   let room = screen.lines - below.length - 4
@@ -56,6 +61,7 @@ export function whyScreen(status: Status, nowMs: number): string {
     ...nodeFacts(status),
     ...logFacts(status),
     ...storeFacts(status),
+    ...backupFacts(status),
     ...roomFacts(status),
     ['Durable', `through entry ${status.durableIndex} of ${status.lastIndex}`],
     ['Store', `has applied ${status.storeIndex} of ${status.commitIndex} committed entries`],
@@ -256,6 +262,19 @@ function storeFacts({ store }: Status): Facts {
   const data = ['Data', `${used}, ${counted(keys, 'key')}, ${counted(schedules.count, 'schedule')}`]
   if (sessions === 0) return [data]
   return [data, ['Sessions', `${sessions}, with ${counted(locks.held, 'lock')} held and ${locks.awaited} awaited`]]
+}
+
+/** The first line says all but the reason of the last failure. A cluster without any report has no line. */
+function backupFacts({ store }: Status): Facts {
+  const { newest = null, lastFailure = null } = store?.backups ?? {}
+  const ago = ({ ageMs, member }: { readonly ageMs: number; readonly member: string }) =>
+    `${duration(Math.round(ageMs / 1000))} ago on ${member}`
+  const good = newest && `${ago(newest)}, ${size(newest.sizeBytes)}${newest.isComplete ? '' : ', incomplete'}`
+  if (lastFailure === null) return good === null ? [] : [['Backup', good]]
+  return [
+    ['Backup', `${good ?? 'none'}; one failed ${ago(lastFailure)}`],
+    ['', printable(lastFailure.reason)],
+  ]
 }
 
 /** The largest parts of the store. A node of an earlier release does not report them. */

@@ -2,14 +2,19 @@
 
 import { resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { since } from '../../cluster-version.ts'
 import { type DirectoryConfig, formatAddress } from '../../config/config.ts'
 import { exitCodes, FatalError } from '../../errors.ts'
 import { beginningAfter, spread } from '../../founding/beginning.ts'
 import { considerOthers } from '../../founding/others.ts'
+import type { EntryId } from '../../raft/entry.ts'
+import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { checkBackup, refuseUsed } from '../../storage/directory/restore-directory.ts'
 import { nodeDisk } from '../../storage/disk/node-disk.ts'
+import { encodeEntry } from '../../storage/log/record.ts'
 import { hasApplicationState } from '../../storage/snapshots/snapshot-file.ts'
 import { OpenSnapshot } from '../../storage/snapshots/stored-snapshot.ts'
+import { encodeStoreCommand } from '../../store/command.ts'
 import type { AskNodes } from '../environment.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { checkContents } from './check-contents.ts'
@@ -18,6 +23,8 @@ import { beginCluster, nextSteps, nothing, refusedFor } from './new-cluster.ts'
 export interface RestoreSettings {
   /** Whether a new cluster begins even if other nodes have one. */
   readonly force?: boolean
+  /** Whether the queues and schedules of the backup wait for `resume`. */
+  readonly paused?: boolean
   readonly askNodes: AskNodes
   /** Prints a sentence before anything is changed. */
   readonly warn: (sentence: string) => void
@@ -26,7 +33,7 @@ export interface RestoreSettings {
 export async function restore(
   config: DirectoryConfig,
   path: string,
-  { force = false, askNodes, warn }: RestoreSettings,
+  { force = false, paused = false, askNodes, warn }: RestoreSettings,
 ): Promise<Printed> {
   const { nodeId: name, cluster, peerAddress, dataDir, segmentBytes } = config
   if (peerAddress === null) {
@@ -58,7 +65,7 @@ export async function restore(
       identity: { cluster, name, peerAddress },
       state,
       after,
-      entries: nothing(),
+      entries: paused ? pausing(state.metadata, after) : nothing(),
       position: 0,
       segmentBytes,
     })
@@ -73,8 +80,30 @@ export async function restore(
           `The application must bring its own state, and report ${after.index} as its position. Otherwise it gets no commands.`,
         ]
       : []),
+    ...(paused ? ['Its queues and schedules begin paused. When it runs, `raft-sidecar resume` lists them.'] : []),
     nextSteps(name, after),
   ]
-  const json = { dataDir, cluster, node: name, index, term, after, renamed: !isOfThisName, lacksState }
+  const json = {
+    dataDir,
+    cluster,
+    node: name,
+    index,
+    term,
+    after,
+    renamed: !isOfThisName,
+    lacksState,
+    ...(paused && { paused }),
+  }
   return { json, text: text.join('\n') }
+}
+
+/**
+ * The first entries of the new log, so no job starts and no due time runs before them. This node is the only member, so
+ * it may raise the cluster version of an earlier release's backup, as it would as the first leader.
+ */
+async function* pausing({ lastIncluded: { term }, timestampMs, clusterTimeMs }: SnapshotMetadata, after: EntryId) {
+  const common = { term, timestampMs, clusterTimeMs, origin: 0, sequence: 0, key: null, traceparent: null }
+  const commands = [{ op: 'version', version: since.backups }, { op: 'pause-all' }] as const
+  for (const [at, command] of commands.entries())
+    yield encodeEntry({ ...common, index: after.index + at + 1, kind: 'store', payload: encodeStoreCommand(command) })
 }

@@ -61,6 +61,7 @@ export class StoreApplier {
       if (this.#generation !== generation) return
       this.#core.store = new Store(digest, contents)
       this.#checkVersion()
+      this.#tellActions(0)
     } catch (error) {
       throw error instanceof InvalidSnapshotError ? unusable(metadata, error) : error
     } finally {
@@ -163,8 +164,14 @@ export class StoreApplier {
     if (this.#core.store.version > version) throw tooOld(this.#core.store.version, version)
   }
 
+  #tellActions(afterIndex: number): void {
+    const lines = this.#core.store.audit.endedAfter(afterIndex)
+    if (lines.length > 0) this.#core.options.observer.event({ type: 'audit', lines })
+  }
+
   #apply(entries: readonly Entry[]): void {
     const { store, jobWatchers } = this.#core
+    const before = store.appliedIndex
     const applyOne = (entry: Entry) => {
       const result = store.apply(entry)
       this.#digests.applied(entry, result)
@@ -172,6 +179,7 @@ export class StoreApplier {
     }
     const results = jobWatchers.during(store.queues, () => entries.map(applyOne))
     this.#checkVersion()
+    this.#tellActions(before)
     this.#scheduleWatch.applied(entries, this.#core.store.schedules)
     this.#core.guard(() => this.#readers.storeApplied(entries, results))
   }

@@ -60,6 +60,12 @@ function describeQueue(queue: Queue, sessions: Sessions, unixMs: number): QueueS
     fullAt: reachedLimit(queue),
     childrenStuckIn: null,
     totals: { ...totals },
+    ...(queue.droppedFailed && {
+      droppedFailed: {
+        count: queue.droppedFailed.count,
+        ageMs: Math.max(Math.round(unixMs - queue.droppedFailed.lastMs), 0),
+      },
+    }),
   }
 }
 

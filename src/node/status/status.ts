@@ -31,6 +31,7 @@ import type { MemberReportMessage, ReportedMember } from '../peer-messages.ts'
 import type { Peer } from '../ports.ts'
 import type { Fetcher } from '../standby/fetcher.ts'
 import type { Proposals } from '../writes/proposals.ts'
+import { describeBackups } from './backup-status.ts'
 import { describeQueues } from './queue-status.ts'
 import type { ScheduleWatch } from './schedule-watch.ts'
 
@@ -137,6 +138,11 @@ export class Status {
       locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
       schedules: this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
       comparison: this.#neighbours.storeComparer.status,
+      backups: describeBackups(store.backups, unixMs),
+      pausedByRestore: {
+        queues: queues.all().filter(({ isPausedByRestore }) => isPausedByRestore).length,
+        schedules: schedules.pausedCount,
+      },
       queues: describeQueues(queues.all(), sessions, unixMs),
     }
   }

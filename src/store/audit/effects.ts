@@ -2,20 +2,34 @@
 // settings and schedules at each start.
 
 import type { StoreCommand } from '../command.ts'
+import type { Queues } from '../jobs/queues.ts'
 import { defaultSettings, settingRows } from '../jobs/settings.ts'
-import type { Schedule } from '../schedules.ts'
-import type { StoreResult, StoreView } from '../store.ts'
+import type { Schedule, Schedules } from '../schedules.ts'
 import type { Effect } from './audit.ts'
+
+interface Watched {
+  readonly queues: Pick<Queues, 'get'>
+  readonly schedules: Pick<Schedules, 'get'>
+}
+
+/** The fields of a result that say how much has changed. */
+interface Result {
+  readonly ok: boolean
+  readonly count?: number
+  readonly deleted?: number
+  readonly existed?: boolean
+  readonly transactions?: readonly unknown[]
+}
 
 const uncounted: Effect = { count: null }
 
 /** Call it before the command is applied, and the returned function afterwards. */
-export function watchEffect(store: StoreView, command: StoreCommand): (result: StoreResult) => Effect {
+export function watchEffect(store: Watched, command: StoreCommand): (result: Result) => Effect {
   const effectOf = watch(store, command)
   return (result) => (result.ok ? effectOf(result) : null)
 }
 
-function watch({ queues, schedules }: StoreView, command: StoreCommand): (result: StoreResult) => Effect {
+function watch({ queues, schedules }: Watched, command: StoreCommand): (result: Result) => Effect {
   switch (command.op) {
     case 'note':
       return () => (command.isAction ? uncounted : null)
@@ -51,9 +65,6 @@ function definitionOf(schedule: Schedule | undefined): string {
   return JSON.stringify([schedule?.timing, schedule?.missed, schedule?.job, schedule?.json])
 }
 
-function countOf(result: StoreResult): number {
-  if ('count' in result) return result.count
-  if ('deleted' in result) return result.deleted
-  if ('transactions' in result) return result.transactions.filter((each) => Array.isArray(each)).length
-  return 'existed' in result ? Number(result.existed) : 0
+function countOf({ count, deleted, transactions, existed }: Result): number {
+  return count ?? deleted ?? transactions?.filter((each) => Array.isArray(each)).length ?? Number(existed ?? false)
 }

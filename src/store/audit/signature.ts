@@ -20,8 +20,8 @@ export const actionFields = {
   /** The queue, schedule, lock, prefix or member. */
   subject: orNull(text(0, maxTextLength)),
   detail: orNull(text(0, maxTextLength)),
-  /** Name of the token. Null on a node without tokens. */
-  by: orNull(name),
+  /** Name of the token. */
+  by: name,
   /** The node that took the request. */
   node: name,
 }

@@ -184,6 +184,6 @@ test('--force without a file is a wrong command line', async (t) => {
   assert.deepEqual(await run('--force'), {
     exitCode: 2,
     stdout: '',
-    stderr: 'raft-sidecar: --force and --keep need a file: give its name\n',
+    stderr: 'raft-sidecar: --force, --keep and --max-age need a file: give its name\n',
   })
 })

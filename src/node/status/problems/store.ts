@@ -7,6 +7,7 @@ import type { NodeStatus, StoreStatus } from '../../contract.ts'
 import { heapShortage } from '../../heap.ts'
 import { type FoundProblem, list, plural, some, warning } from '../../problem.ts'
 import { differingStores } from './differing-stores.ts'
+import { backupProblems, droppedJobProblems, restoreProblems } from './backups.ts'
 import { isFull, roomProblems } from './room.ts'
 import { scheduleProblems } from './schedules.ts'
 
@@ -22,6 +23,9 @@ export function storeProblems(status: NodeStatus, heapLimitBytes: number): reado
     ...timeProblems(status),
     ...scheduleProblems(status, isCurrent(status), isFull(status.store)),
     ...versionProblems(status),
+    ...(isCurrent(status) ? backupProblems(status.store) : []),
+    ...restoreProblems(status.store),
+    ...droppedJobProblems(status.store),
   ]
 }
 

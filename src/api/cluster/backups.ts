@@ -1,0 +1,122 @@
+// POST /v1/backups takes the outcome of a backup. POST /v1/resume ends the pause after a restore.
+
+import { type Static, Type } from 'typebox'
+import { type BackupReport, limits } from '../../store/coordination-command.ts'
+import { readParameters, refuseBody } from '../bodies/body.ts'
+import { Duration, durationOf, plainNameOf } from '../http/fields.ts'
+import { Refusal } from '../http/problem.ts'
+import { proposalHeaders } from '../http/proposal-headers.ts'
+import { type AddRoute, json } from '../http/route.ts'
+import { closed, WaitQuery } from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+import { recordChange } from '../store/recording.ts'
+import { changeProblems, changeStore } from '../store/store-calls.ts'
+
+const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
+
+export const BackupReportRequest = Type.Object(
+  {
+    saved: Type.Optional(
+      Type.Object(
+        {
+          index: Count,
+          sizeBytes: Count,
+          isComplete: Type.Optional(Type.Boolean({ description: 'false: it came with raft-snapshot-warning' })),
+        },
+        { ...closed, description: 'The file is completely written and verified' },
+      ),
+    ),
+    failure: Type.Optional(Type.String({ minLength: 1, description: 'Why it failed. The status shows this text' })),
+    maxAge: Type.Optional(
+      Duration('For regular backups: the status warns when the newest one is older. `none` ends that'),
+    ),
+  },
+  { ...closed, $id: 'BackupReport' },
+)
+export type BackupReportRequest = Static<typeof BackupReportRequest>
+
+const Resumed = Type.Object(
+  { count: Type.Integer({ description: 'Queues and schedules that were paused' }) },
+  { $id: 'Resumed' },
+)
+
+export function addBackups(route: AddRoute, context: ApiContext): void {
+  route(
+    'POST /v1/backups',
+    {
+      id: 'reportBackup',
+      role: 'operator',
+      tag: 'cluster',
+      summary: 'Report that a backup was saved, or has failed',
+      description: 'A download alone does not count as a backup. Give one of `saved` and `failure`.',
+      query: WaitQuery,
+      headers: proposalHeaders,
+      body: { 'application/json': BackupReportRequest },
+      answers: { 200: json('Every node knows the outcome', Type.Object({})) },
+      problems: changeProblems,
+    },
+    async (request) => {
+      const form = '{"saved":{"index":40,"sizeBytes":1234},"maxAge":"3h"} or {"failure":"The disk is full"}'
+      const report = await readParameters(request, context, BackupReportRequest, form)
+      const [outcome, maxAgeMs] = [outcomeOf(report), maxAgeOf(report)]
+      return await changeStore(context, request, { op: 'backup', member: context.node.status().id, maxAgeMs, outcome })
+    },
+  )
+
+  const resuming = {
+    role: 'application',
+    query: WaitQuery,
+    headers: proposalHeaders,
+    problems: changeProblems,
+  } as const
+
+  route(
+    'POST /v1/resume',
+    {
+      ...resuming,
+      id: 'resumeAll',
+      tag: 'jobs',
+      summary: 'Resume all queues and schedules that `restore --paused` has paused',
+      description: 'Queues that were paused in the backup stay paused.',
+      answers: { 200: json('They run again', Resumed) },
+    },
+    (request) => {
+      refuseBody(request.headers)
+      return recordChange(context, request, ['resume-all'], () =>
+        changeStore(context, request, { op: 'resume', schedule: null }),
+      )
+    },
+  )
+
+  route(
+    'POST /v1/schedules/:name/resume',
+    {
+      ...resuming,
+      id: 'resumeSchedule',
+      tag: 'schedules',
+      summary: 'Resume a schedule that `restore --paused` has paused',
+      description: 'Its rule for missed due times applies to those of the pause.',
+      params: { name: 'Name of the schedule' },
+      answers: { 200: json('The count is 0 if no such schedule was paused', Resumed) },
+    },
+    (request) => {
+      refuseBody(request.headers)
+      const schedule = plainNameOf('name', request.params.name)
+      return recordChange(context, request, ['resume-schedule', schedule], () =>
+        changeStore(context, request, { op: 'resume', schedule }),
+      )
+    },
+  )
+}
+
+function outcomeOf({ saved, failure }: BackupReportRequest): BackupReport['outcome'] {
+  if (saved !== undefined && failure === undefined) return { kind: 'saved', isComplete: true, ...saved }
+  if (saved === undefined && failure !== undefined)
+    return { kind: 'failed', reason: failure.slice(0, limits.backupFailureLength) }
+  throw new Refusal('invalid-parameter', 'A report needs exactly one of `saved` and `failure`.')
+}
+
+function maxAgeOf({ maxAge }: BackupReportRequest): BackupReport['maxAgeMs'] {
+  if (maxAge === undefined) return undefined
+  return maxAge === 'none' ? null : durationOf('maxAge', maxAge, 1000)
+}

@@ -1,0 +1,54 @@
+// `verify`: loads a backup as `restore` does, without a cluster or settings, and says what it holds.
+
+import { resolve } from 'node:path'
+import { nodeName } from '../../raft/configuration.ts'
+import { checkBackup } from '../../storage/directory/restore-directory.ts'
+import { nodeDisk } from '../../storage/disk/node-disk.ts'
+import { hasApplicationState } from '../../storage/snapshots/snapshot-file.ts'
+import { jobStates } from '../../store/coordination-command.ts'
+import type { Queue } from '../../store/jobs/queue.ts'
+import { fieldLines } from '../commands/table.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { columns } from '../terminal.ts'
+import { checkContents } from './check-contents.ts'
+
+export async function verify(file: string): Promise<Printed> {
+  const backup = await checkBackup(nodeDisk, resolve(file))
+  const store = await checkContents(nodeDisk, backup)
+  const { lastIncluded, timestampMs, configuration } = backup.verified.metadata
+  const queues = store.queues.all().map(describeQueue)
+  const json = {
+    file,
+    index: lastIncluded.index,
+    term: lastIncluded.term,
+    timestamp: new Date(timestampMs).toISOString(),
+    sizeBytes: backup.verified.file.sizeBytes,
+    clusterVersion: store.version,
+    members: configuration.configuration.members.map(({ id }) => nodeName(id)),
+    hasApplicationState: hasApplicationState(backup.verified),
+    keys: store.values.size,
+    schedules: store.schedules.size,
+    queues,
+  }
+  const facts = fieldLines({
+    'Last entry': `${json.index} of term ${json.term}, written at ${json.timestamp}`,
+    Size: `${json.sizeBytes} bytes`,
+    Cluster: `version ${json.clusterVersion}, with ${json.members.join(', ')}`,
+    Application: json.hasApplicationState ? 'has its state here; only its checksums are verified' : 'has no state here',
+    Keys: json.keys,
+    Schedules: json.schedules,
+    Queues: queues.length,
+  })
+  const rows = queues.map(({ name, paused, jobs }) => [
+    paused ? `${name} (paused)` : name,
+    ...Object.values(jobs).map(String),
+  ])
+  const heading = ['QUEUE', ...jobStates.map((state) => state.toUpperCase())]
+  const table = rows.length === 0 ? [] : ['', ...columns([heading, ...rows])]
+  return { json, text: [`${file} is intact, and this release can restore it.`, ...facts, ...table].join('\n') }
+}
+
+function describeQueue({ name, settings, jobs }: Queue) {
+  const counts = jobStates.map((state) => [state, jobs.byState[state].size] as const)
+  return { name, paused: settings.paused, jobs: Object.fromEntries(counts) }
+}

@@ -1,0 +1,59 @@
+// Backups that have stopped or fail, the pause after a restore, and failed jobs that were lost. These problems are
+// warnings and fail no check of /readyz.
+
+import type { StoreStatus } from '../../contract.ts'
+import { type FoundProblem, list, plural, sentence, some, warning } from '../../problem.ts'
+
+const droppedReportMs = 24 * 60 * 60 * 1000
+
+/** Only for a store that is current. One that still replays its log holds old reports. */
+export function backupProblems({ backups }: StoreStatus): readonly FoundProblem[] {
+  const { newest, lastFailure, failing, maxAgeMs } = backups
+  if (maxAgeMs === null) return []
+  const problems: FoundProblem[] = []
+  const overdueMs = ((newest ?? lastFailure)?.ageMs ?? 0) - maxAgeMs
+  if (overdueMs > 0) {
+    const found = newest === null ? 'No backup has succeeded' : `The newest good backup is ${span(newest.ageMs)} old`
+    const what = `${found}, but one is expected at least every ${span(maxAgeMs).replace(/^1 /, '')}.`
+    const next =
+      'Run `systemctl status raft-sidecar-backup@NAME`, or check your own timer. To expect backups less often, give `snapshot` another --max-age.'
+    problems.push({ ...warning('backup-overdue', what, next), ageMs: overdueMs })
+  }
+  const [latest, ...others] = failing
+  if (latest !== undefined) {
+    const more = others.length === 0 ? '' : ` This also affects ${some(others.map(({ member }) => member))}.`
+    const what = `The last backup through ${latest.member} has failed: ${sentence(latest.reason)}${more}`
+    const next = 'Fix the cause, and run `systemctl start raft-sidecar-backup@NAME` there, or your own command.'
+    problems.push({ ...warning('backup-failed', what, next), ageMs: latest.ageMs })
+  }
+  return problems
+}
+
+export function restoreProblems({ pausedByRestore: { queues, schedules } }: StoreStatus): readonly FoundProblem[] {
+  if (queues + schedules === 0) return []
+  const paused = [
+    ...(queues === 0 ? [] : [plural(queues, 'queue', 'queues')]),
+    ...(schedules === 0 ? [] : [plural(schedules, 'schedule', 'schedules')]),
+  ]
+  const what = `${list(paused)} ${queues + schedules === 1 ? 'is' : 'are'} paused since a restore.`
+  const next =
+    'To list them, run `raft-sidecar resume`. Cancel the jobs that must not run again, and then run `raft-sidecar resume --all`.'
+  return [warning('paused-by-restore', what, next)]
+}
+
+export function droppedJobProblems({ queues }: StoreStatus): readonly FoundProblem[] {
+  const [first, ...others] = queues.filter(({ droppedFailed }) => (droppedFailed?.ageMs ?? Infinity) < droppedReportMs)
+  if (first === undefined) return []
+  const more = others.length === 0 ? '' : ` This also affects ${some(others.map(({ name }) => name))}.`
+  const jobs = plural(first.droppedFailed?.count ?? 0, 'failed job', 'failed jobs')
+  const what = `The queue ${first.name} has deleted ${jobs} so far, because it had more than maxFailed.${more}`
+  const next = `To keep more, run \`raft-sidecar queue ${first.name} --max-failed COUNT\`. This warning ends a day after the last deletion.`
+  return [warning('failed-jobs-dropped', what, next)]
+}
+
+function span(ms: number): string {
+  const minutes = Math.floor(ms / 60_000)
+  if (minutes === 0) return plural(Math.floor(ms / 1000), 'second', 'seconds')
+  if (minutes < 120) return plural(minutes, 'minute', 'minutes')
+  return minutes < 72 * 60 ? `${Math.floor(minutes / 60)} hours` : `${Math.floor(minutes / (24 * 60))} days`
+}
