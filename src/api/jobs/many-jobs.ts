@@ -21,6 +21,7 @@ import { problemOf, Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { type Action, recordChanges } from '../store/recording.ts'
 import { changeProblems, changeStore, readStore, requireCoordination, transactMany } from '../store/store-calls.ts'
 import { JobCount } from './job-count.ts'
 import { FilterQuery, filterOf, givenFilters, type JobFilter } from './job-filter.ts'
@@ -54,8 +55,15 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
     answers: { 200: json('The jobs are changed', JobCount) },
     problems: [...changeProblems, 'too-many-streams'],
   } as const
-  const handler = (work: (change: ManyJobs, query: FilterQuery) => Promise<void>) => {
-    return (request: Request, reply: FastifyReply) => new ManyJobs(context, request, reply).answer(work)
+  const handler = (action: Action[0], work: (change: ManyJobs, query: FilterQuery) => Promise<void>) => {
+    return (request: Request, reply: FastifyReply) => {
+      const change = new ManyJobs(context, request, reply)
+      const { params, query } = request
+      const filter = givenFilters(query)
+        .map((name) => `${name}=${query[name as keyof FilterQuery]}`)
+        .join(' ')
+      return recordChanges(context, request, [action, params.queue, filter || null], () => change.answer(work))
+    }
   }
 
   route(
@@ -66,7 +74,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       summary: 'Try failed jobs again, and end the pauses after failed attempts',
       description: 'Without a filter, it concerns all of them. A filter needs cluster version 9.',
     },
-    handler((change, query) =>
+    handler('retry-jobs', (change, query) =>
       givenFilters(query).length === 0
         ? change.retryAll()
         : change.matching(filterOf(query, ['delayed', 'failed']), retry),
@@ -81,7 +89,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       summary: 'Make the delayed jobs that match a filter due now',
       description: 'It needs a filter, and cluster version 9. For all of them, give `state=delayed`.',
     },
-    handler((change, query) => change.matching(requiredFilterOf(query, ['delayed']), run)),
+    handler('run-jobs', (change, query) => change.matching(requiredFilterOf(query, ['delayed']), run)),
   )
 
   route(
@@ -92,7 +100,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       summary: 'Cancel the jobs that match a filter',
       description: 'Jobs that have ended stay. It needs a filter, and cluster version 9.',
     },
-    handler((change, query) => change.matching(requiredFilterOf(query, openStates), cancel)),
+    handler('cancel-jobs', (change, query) => change.matching(requiredFilterOf(query, openStates), cancel)),
   )
 
   route(
@@ -104,7 +112,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       description:
         'It needs a filter. More than `state` needs cluster version 9. With only `state=done`, the ids that have outlasted their jobs are free again, too.',
     },
-    handler((change, query) =>
+    handler('remove-jobs', (change, query) =>
       query.state !== undefined && givenFilters(query).length === 1
         ? change.removeAll(query.state)
         : change.matching(requiredFilterOf(query, ['failed', 'done', 'cancelled', ...openStates]), remove),

@@ -79,7 +79,8 @@ test('the status counts the jobs that fall out of maxFailed, and names their que
   const { ok, open, pass, said, store, wait } = await start(t)
   await ok('PUT /v1/queues/mails', { attempts: 1, maxFailed: 1 })
   for (const id of ['a', 'b', 'secret']) await ok(`POST /v1/jobs/mails?id=${id}`, {})
-  const session = await open('/v1/sessions?queue=mails&slots=3')
+  const session = await open()
+  await ok(`POST /v1/jobs/mails/work?slots=3&session=${session.id}`)
   for (const _ of [1, 2, 3]) {
     const { id, token } = await session.next('job')
     await ok('POST /v1/transactions', { then: [{ finishJob: id, token, error: 'no' }] })
