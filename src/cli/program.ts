@@ -28,8 +28,8 @@ import {
   watchKeys,
 } from './commands/commands.ts'
 import { addMember, changeRole, removeMembers, voters } from './commands/membership.ts'
-import { showSafeToStop } from './commands/safe-to-stop.ts'
 import { resume } from './commands/resume.ts'
+import { showSafeToStop } from './commands/safe-to-stop.ts'
 import { bashCompletion } from './completion.ts'
 import { addJobCommands, addLockCommands, addScheduleCommands, examples } from './coordination-program.ts'
 import type { CliEnvironment } from './environment.ts'

@@ -97,6 +97,7 @@ export function createObserver({ logger, metrics, activity, audit }: ObserverOpt
           return
         case 'storesCompared':
           tell(event.outcome === 'equal' ? 'info' : 'error', event, event.sentence)
+          return
         case 'audit':
           audit(event.lines)
           return

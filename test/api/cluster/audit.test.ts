@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { pino } from 'pino'
+import { until } from '../../../scripts/harness/until.ts'
 import type { ActionResponse } from '../../../src/api/cluster/audit.ts'
 import { since } from '../../../src/cluster-version.ts'
 import type { KitSetup } from '../../node/node-kit.ts'
@@ -17,6 +18,14 @@ async function start(t: TestContext, setup: KitSetup = {}) {
   return {
     ...api,
     journal,
+    /** A change of members needs ticks of the node's clock. */
+    async withTicks(request: Promise<unknown>) {
+      let isSettled = false
+      const settled = request.finally(() => {
+        isSettled = true
+      })
+      await Promise.all([settled, until('the answer', () => api.pass(20).then(() => isSettled))])
+    },
     async add(count: number, group = 'g') {
       const lines = `${JSON.stringify({ then: [{ addJob: 'q', data: 1, group }] })}\n`.repeat(count)
       await api.ok('POST /v1/transactions/batch', lines, linesType)
@@ -77,21 +86,21 @@ test('a repeated request gets its first answer, and leaves no second line', asyn
 })
 
 test('an action of an operator leaves a line, unless it is a dry run or is refused', async (t) => {
-  const { ok, refuses, lines } = await start(t)
-  await ok('PUT /v1/voters?dryRun=true', { maxVoters: 3 })
-  await refuses(/last-voter/, 'DELETE /v1/members/n1')
-  await refuses(/unknown-member/, 'POST /v1/leader/transfer', { to: 'n9' })
-  await refuses(/not-found/, 'POST /v1/commands/999/skip')
-  await ok('PUT /v1/voters', { maxVoters: 3 })
+  const { ok, refuses, lines, withTicks } = await start(t)
+  await withTicks(ok('PUT /v1/voters?dryRun=true', { maxVoters: 3 }))
+  await withTicks(refuses(/last-voter/, 'DELETE /v1/members/n1'))
+  await withTicks(refuses(/unknown-member/, 'POST /v1/leader/transfer', { to: 'n9' }))
+  await withTicks(refuses(/not-found/, 'POST /v1/commands/999/skip'))
+  await withTicks(ok('PUT /v1/voters', { maxVoters: 3 }))
   assert.deepEqual(await lines(), ['Limit the voters to 3, null, anonymous, n1, done'])
 })
 
 test('before the record has its cluster version, the node that takes a request prints its line', async (t) => {
-  const { ok, add, refuses, journal } = await start(t, { version: since.audit - 1 })
+  const { ok, add, refuses, journal, withTicks } = await start(t, { version: since.audit - 1 })
   await add(1100)
   await ok('DELETE /v1/jobs/q?state=waiting')
   for (const _ of [1, 2]) await ok('PUT /v1/schedules/payroll', schedule)
-  await ok('PUT /v1/voters', { maxVoters: 3 })
+  await withTicks(ok('PUT /v1/voters', { maxVoters: 3 }))
   assert.deepEqual(journal, [
     'Cancel or delete jobs of the queue q (state=waiting): 1100 changed, by anonymous through n1',
     'Set the schedule payroll, by anonymous through n1',
