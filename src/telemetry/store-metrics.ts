@@ -29,26 +29,6 @@ const storeGauges: Readings<StoreStatus> = [
   ['locks_awaited', 'Claims that wait in line for a lock.', (store) => store.locks.awaited],
   ['schedules', 'Schedules in the store.', (store) => store.schedules.count],
   ['schedules_overdue', 'Schedules that are more than a minute late.', (store) => store.schedules.overdue?.count ?? 0],
-  [
-    'backup_age_seconds',
-    'Age of the newest good backup. NaN without one.',
-    ({ backups }) => (backups.newest?.ageMs ?? Number.NaN) / 1000,
-  ],
-  [
-    'backup_max_age_seconds',
-    'Age at which backups are overdue. NaN while none are expected.',
-    ({ backups }) => (backups.maxAgeMs ?? Number.NaN) / 1000,
-  ],
-  [
-    'backup_size_bytes',
-    'Size of the newest good backup. NaN without one.',
-    ({ backups }) => backups.newest?.sizeBytes ?? Number.NaN,
-  ],
-  [
-    'backup_failure_age_seconds',
-    'Time since a backup last failed. NaN if none has.',
-    ({ backups }) => (backups.lastFailure?.ageMs ?? Number.NaN) / 1000,
-  ],
 ]
 
 const queueGauges: Readings<QueueStatus> = [
@@ -92,12 +72,24 @@ export function storeMetrics(store: StoreStatus): string {
         perQueue((queue, label) => [`{${label}} ${read(queue)}`]),
       ),
     ),
+    ...backupFamilies(store),
     family('queue_jobs', 'Jobs of the queue by state.', jobs),
     family('queue_bytes', 'Approximate memory of the jobs of the queue by state, and of its kept data and ids.', bytes),
     family('queue_stuck', '1 for each queue that the status shows as stuck.', stuck),
     family('queue_full', '1 for each queue that refuses jobs because of its maxWaiting or maxBytes.', full),
     family('queue_events_total', 'Jobs that were added, were done, have failed, or were retried.', totals, 'counter'),
   ].join('')
+}
+
+/** A value that does not exist has no sample, because 0 would look like a fresh backup. */
+function backupFamilies({ backups: { newest, lastFailure, maxAgeMs } }: StoreStatus): readonly string[] {
+  const gauges = [
+    ['backup_age_seconds', 'Age of the newest good backup.', newest && newest.ageMs / 1000],
+    ['backup_max_age_seconds', 'Age at which regular backups are overdue.', maxAgeMs && maxAgeMs / 1000],
+    ['backup_size_bytes', 'Size of the newest good backup.', newest?.sizeBytes ?? null],
+    ['backup_failure_age_seconds', 'Time since a backup last failed.', lastFailure && lastFailure.ageMs / 1000],
+  ] as const
+  return gauges.map(([name, help, value]) => family(name, help, value === null ? [] : [` ${value}`]))
 }
 
 /** Each sample is what follows the name on its line. */

@@ -28,7 +28,7 @@ async function start(t: TestContext) {
 
 test('a cluster without regular backups gets no warning, even after a single one or its failure', async (t) => {
   const { report, said, wait, store } = await start(t)
-  assert.match(storeMetrics(store()), /^raft_sidecar_backup_age_seconds NaN$/m)
+  assert.doesNotMatch(storeMetrics(store()), /^raft_sidecar_backup_/m)
   await report({ saved })
   await report({ failure: 'No such directory' })
   await wait(1000)

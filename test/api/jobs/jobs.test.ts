@@ -145,7 +145,8 @@ test('more jobs than one entry holds are added and cancelled', async (t) => {
   const { ok, kit } = await startStoreApi(t)
   const { lastIndex } = kit
   await ok('POST /v1/jobs/q', '1\n'.repeat(1001), linesType)
-  assert.deepEqual([await ok('DELETE /v1/jobs/q?state=waiting'), kit.lastIndex - lastIndex], [{ count: 1001 }, 4])
+  // Two entries add them, two cancel them, and one ends the line in the record.
+  assert.deepEqual([await ok('DELETE /v1/jobs/q?state=waiting'), kit.lastIndex - lastIndex], [{ count: 1001 }, 5])
 })
 
 test('settings change one by one, and can be sent back as they were read', async (t) => {
