@@ -547,7 +547,7 @@ export interface Node {
    */
   propose(command: NewCommand, timeoutMs: number): Promise<AppliedCommand>
   /**
-   * Proposes all commands together, with one append and one round of replication. This is not a transaction: each
+   * Proposes all commands together. Those that take effect do so in their order. This is not a transaction: each
    * command has its own outcome, in the order of the commands. Rejects with ProposalError, and proposes nothing, when
    * there is no room for all of them. With `wait` set to `committed`, `result` is null.
    */

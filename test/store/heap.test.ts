@@ -63,6 +63,12 @@ const rows: Readonly<Record<string, AddRow>> = {
   'small jobs': (driven, text) => add(driven, { json: `"${text(2)}"` }),
   'large jobs': (driven, text) => add(driven, { json: `"${text(2000)}"` }),
   'jobs with a group and a chosen id': (driven, text) => add(driven, { id: text(10), group: text(12) }),
+  'delayed jobs with a chosen id': (driven, text) => add(driven, { id: text(10), delayMs: 1e9 }),
+  'jobs with a group each': (driven, text) => add(driven, { group: text(12) }),
+  'jobs with all options': (driven, text) => {
+    const options = { name: text(8), unique: text(12), group: text(12), settings: { attempts: 3 } }
+    add(driven, { ...options, meta: [[text(8), `"${text(20)}"`]] })
+  },
   'running jobs': (driven, text) => {
     driven.run({ op: 'work', queue: 'busy', session, slots: 10_000 })
     add(driven, { queue: 'busy', id: text(10), group: text(12) })

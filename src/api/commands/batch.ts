@@ -47,7 +47,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       tag: 'commands',
       summary: 'Propose many commands together',
       description:
-        'The commands share one append and one round of replication, but they are not a transaction. A batch has at most 10,000 lines and 16 MiB, or MAX_PENDING_BYTES if that is less. When a line is not a command, `detail` names the line and nothing is proposed. With the Idempotency-Key K, line 1 has the key K/1. K can have at most 249 characters.',
+        'The commands travel together and take effect in their order, but they are not a transaction. A batch has at most 10,000 lines and 16 MiB, or MAX_PENDING_BYTES if that is less. When a line is not a command, `detail` names the line and nothing is proposed. With the Idempotency-Key K, line 1 has the key K/1. K can have at most 249 characters.',
       query: CommandQuery,
       headers: proposalHeaders,
       body: {

@@ -54,7 +54,9 @@ export class Attempts {
     const { outcome, meta } = finish
     const { version } = this.#around
     const hasPatch = meta !== undefined && version >= since.jobRecords
-    const details = hasPatch ? { ...job.details, meta: patched(job.details.meta, meta) } : job.details
+    const details = hasPatch
+      ? { ...job.details, meta: patched(job.details.meta, meta), edits: (job.details.edits ?? 0) + 1 }
+      : job.details
     if (outcome === 'done') this.#succeed(job, finish.json ?? 'null', details)
     else if (outcome === 'failed') this.#reportFailure(job, finish, details)
     else if (outcome === 'blocked') this.#block(job, details)

@@ -178,6 +178,8 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
   const fixedBytes = jobOverheadBytes + (isNamed ? 0 : id.length) + (details === noDetails ? 0 : detailsBytes(details))
   let bytes = size.countFixed(fixedBytes, sign) + size.countJson(json, sign)
   if (isNamed) bytes += size.countName(id, sign)
+  // A chosen id needs details for the time of its adding. The overhead covers them only without runs and a group.
+  if (isNamed && (runs !== noRuns || group !== null)) bytes += size.countNew(detailsOverheadBytes, sign)
   if (group !== null) bytes += size.countName(group, sign)
   if (state === 'running') bytes += size.countNew(runningOverheadBytes, sign)
   for (const { error, stack } of runs.history) {
@@ -188,7 +190,7 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
   return bytes
 }
 
-/** Only what a user has given counts. The overhead of a job covers the rest. */
+/** Only what a user has given counts. */
 export function detailsBytes({ name, settings, unique, parent, meta }: Details): number {
   if ((name ?? settings ?? unique ?? parent ?? meta) === null) return 0
   let bytes = detailsOverheadBytes + (meta?.bytes ?? 0)

@@ -157,7 +157,7 @@ test('jobs that fail together return at different times, up to a quarter later',
   assert.ok(new Set(pausesMs).size === 9 && pausesMs.every((ms) => ms >= 1000 && ms < 1250), String(pausesMs))
 })
 
-for (const settings of [{ maxWaiting: 2 }, { maxBytes: 1000 }]) {
+for (const settings of [{ maxWaiting: 2 }, { maxBytes: 1150 }]) {
   test(`${JSON.stringify(settings)} refuses adds from outside an attempt, and no others`, () => {
     const kit = newest('s')
     const add = { op: 'add', queue: 'q', json: '1' } as const

@@ -34,7 +34,7 @@ test('a chosen id outlasts its result for 24 hours, at a fraction of the memory'
 test('results give way to the limits and to a crowded store after a second, with or without a chosen id', () => {
   for (const limit of [
     { op: 'configure', queue: 'q', settings: { maxResults: 1 } },
-    { op: 'limit-bytes', maxBytes: 700 },
+    { op: 'limit-bytes', maxBytes: 900 },
   ] as const) {
     const kit = newest('s')
     kit.work('s', 9)

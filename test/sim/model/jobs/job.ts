@@ -96,6 +96,7 @@ export function bytesOf(job: Job, counting: Counting): number {
   const { id, group, state, json, data, history } = job
   let bytes = 256 + nameBytes(id, counting) + nameBytes(group ?? '', counting) + jsonBytes(json, counting)
   if (counting.isFair && state === 'running') bytes += 128
+  if (counting.isFair && job.isNamed && (job.hasStarted || state === 'cancelled' || group !== null)) bytes += 128
   if (data !== undefined) bytes += 96 + jsonBytes(data, counting)
   for (const { error, stack } of history) bytes += 192 + nameBytes(error, counting) + nameBytes(stack, counting)
   return bytes + extraBytes(job)
