@@ -38,7 +38,9 @@ export async function buildTypes(): Promise<void> {
 
 /** The types of the schemas in a module of the API, without anything else. */
 async function plainTypes(file: string, text: string): Promise<string> {
-  const names = [...text.matchAll(/^export type (\w+) = Static<typeof \1>;/gm)].map(([, name = '']) => name)
+  const types = [...text.matchAll(/^export type (\w+) = /gm)].map(([, name = '']) => name)
+  // A schema has the name of its type, whether that is derived from it or written by hand.
+  const names = types.filter((name) => text.includes(`export declare const ${name}:`))
   if (names.length === 0) return ''
   // The schemas are compiled, because a test that builds the package runs without the loader for TypeScript.
   const name = file.replace('.d.ts', '')
@@ -67,7 +69,8 @@ function typeOf(schema: JsonSchema): string {
   if (properties !== undefined) {
     const members = Object.entries(properties).map(([name, property]) => {
       const comment = property.description === undefined ? '' : `/** ${property.description} */\n`
-      return `${comment}${name}${required.includes(name) ? '' : '?'}: ${typeOf(property)};\n`
+      const key = /^[a-z_]\w*$/i.test(name) ? name : JSON.stringify(name)
+      return `${comment}${key}${required.includes(name) ? '' : '?'}: ${typeOf(property)};\n`
     })
     return `{\n${members.join('')}}`
   }
