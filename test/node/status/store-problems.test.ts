@@ -148,6 +148,17 @@ test('a full store names its largest parts, and advice that deletes something sa
   assert.doesNotMatch(problemsOf(full, { clusterVersion: since.fairBlame - 1 }), /no record/)
 })
 
+test('advice that deletes done jobs warns that blocked jobs may need them', () => {
+  for (const kind of ['done', 'keptIds']) {
+    const parts = queue('parts', { bytes: { ...noBytes, [kind]: 99_000 } })
+    const uploads = queue('uploads', { blocked: 1, bytes: { ...noBytes, blocked: 1000 } })
+    const full = { sizeBytes: 100_000, maxBytes: 100_000 }
+    const warned = /cancel parts --state done.*Do not run it if parts has children of the blocked jobs of uploads/
+    assert.match(problemsOf({ ...full, queues: [parts, uploads] }), warned)
+    assert.doesNotMatch(problemsOf({ ...full, queues: [parts] }), /children/)
+  }
+})
+
 /** A store with the session `a`, which takes jobs. */
 function working(slots: number): DrivenStore {
   const driven = new DrivenStore('a')

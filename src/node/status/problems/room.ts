@@ -4,7 +4,7 @@ import { since } from '../../../cluster-version.ts'
 import { jobStates } from '../../../store/coordination-command.ts'
 import { reserveShare } from '../../../store/tables.ts'
 import type { NodeStatus, QueueBytes, StoreStatus } from '../../contract.ts'
-import { critical, type FoundProblem, list, warning } from '../../problem.ts'
+import { critical, type FoundProblem, list, some, warning } from '../../problem.ts'
 
 const nearlyFull = 0.9
 /** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
@@ -55,6 +55,7 @@ export function roomProblems({ store, clusterVersion }: NodeStatus): readonly Fo
 /** The largest one comes first. A part below a twentieth of the store is not worth its words. */
 function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[] {
   const counts = (partBytes: number) => partBytes > 0 && 20 * partBytes >= sizeBytes
+  const parents = queues.filter((queue) => queue.bytes.blocked > 0).map(({ name }) => name)
   const ofQueues = ([...jobStates, 'keptData', 'keptIds'] as const).flatMap((kind): readonly Part[] => {
     const holders = queues.filter((queue) => queue.bytes[kind] > 0).sort((a, b) => b.bytes[kind] - a.bytes[kind])
     const [first, ...others] = holders
@@ -63,7 +64,7 @@ function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[
     const where = others.length === 0 ? first.name : `${holders.length} queues, most in ${first.name}`
     const sum = holders.reduce((total, queue) => total + queue.bytes[kind], 0)
     const what = keptParts[kind] ?? `${kind} jobs`
-    return [{ name: `${what} of ${where}`, bytes: sum, remedy: remedyFor(kind, first.name) }]
+    return [{ name: `${what} of ${where}`, bytes: sum, remedy: remedyFor(kind, first.name, parents) }]
   })
   const parts = [
     { name: 'keys', bytes: bytes.keys, remedy: 'Delete keys that you no longer need: `raft-sidecar list` shows them.' },
@@ -80,9 +81,14 @@ function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[
     .slice(0, maxParts)
 }
 
-function remedyFor(kind: keyof QueueBytes, queue: string): string {
+/** `parents` are the queues with blocked jobs. The status does not know in which queues their children are. */
+function remedyFor(kind: keyof QueueBytes, queue: string, parents: readonly string[]): string {
   const deleteAll = (state: string) => `\`raft-sidecar cancel ${queue} --state ${state}\``
   const reuse = 'a job with such an id can then be added and run again'
+  const children =
+    parents.length === 0
+      ? ''
+      : ` Do not run it if ${queue} has children of the blocked jobs of ${some(parents)}: they need those results, and would fail.`
   switch (kind) {
     case 'waiting':
       return `Jobs free their room when they are done, so start more workers for ${queue}.`
@@ -93,12 +99,13 @@ function remedyFor(kind: keyof QueueBytes, queue: string): string {
     case 'failed':
       return `To try the failed jobs again, run \`raft-sidecar retry ${queue} --all\`. ${deleteAll(kind)} deletes them, and their data is lost.`
     case 'done':
+      return `${deleteAll(kind)} deletes them with their results and ids, but ${reuse}.${children}`
     case 'cancelled':
       return `${deleteAll(kind)} deletes them with their results and ids, but ${reuse}.`
     case 'keptData':
       return `This data gives way first when the store is crowded. \`raft-sidecar queue ${queue} --keep-data 0\` deletes it, and keeps the results.`
     case 'keptIds':
-      return `Each id is free 24 hours after its job has ended. ${deleteAll('done')} frees all now and deletes the results, but ${reuse}.`
+      return `Each id is free 24 hours after its job has ended. ${deleteAll('done')} frees all now and deletes the results, but ${reuse}.${children}`
     default:
       return kind satisfies never
   }
