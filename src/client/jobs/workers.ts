@@ -74,6 +74,7 @@ const maxSlots = 10_000
 const defaultGraceMs = 20_000
 const abortPatienceMs = 1000
 const releasePatienceMs = 5000
+const hangsAfterMs = 3000
 const offerAgainMs = 5000
 const renewAfterJobs = 500
 
@@ -100,8 +101,15 @@ export class Workers {
       cancelled: (job) => {
         const what = job.reason === 'timed-out' ? 'has run longer than maxRun allows' : 'was cancelled'
         const attempt = this.#attempts.get(keyOf(job))
-        if (attempt === undefined) void freePlace(transactions, job)
-        else drop(attempt, 'cancelled', ownError(`job-${job.reason}`, `The job ${what}`))
+        if (attempt === undefined) return void freePlace(transactions, job)
+        const reason = ownError(`job-${job.reason}`, `The job ${what}`)
+        drop(attempt, 'cancelled', reason)
+        inBackgroundAfter(hangsAfterMs, () => {
+          // The cluster sees only that the worker offers fewer slots, so nothing else can name the cause.
+          const message = `${reason.message}, but its handler has not returned, and keeps its slot: end it when \`signal\` aborts`
+          const worker = this.#all().find(({ running }) => running.has(attempt))
+          worker?.report(ownError(`job-${job.reason}`, message), attempt.job)
+        })
       },
       interrupted: () => {
         for (const key of this.#attempts.keys()) this.#known.add(key)
@@ -128,7 +136,7 @@ export class Workers {
       around: true,
     })
     const { slots = 1, onError, stopOnSignals = true, graceMs = defaultGraceMs } = given
-    const handler = handlerOf(handlers, given.around)
+    const handler = handlerOf(handlers, given.around, (error, job) => worker.report(error, job))
     if (!Number.isInteger(slots) || slots < 1 || slots > maxSlots)
       throw new TypeError(`Cannot work with ${slots} slots: give a whole number from 1 to ${maxSlots}`)
     if (this.#isClosed) throw closedError()

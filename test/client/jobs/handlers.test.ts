@@ -65,6 +65,28 @@ test('an unknown name is snoozed for 30 s, and spends attempts from an hour afte
   assert.match((await failure(queue.result(nameless.id))).message, /no handler for a job without a name/)
 })
 
+test('a worker reports each unknown name once', async (t) => {
+  const queue = start(t).queue<number>('reported-names')
+  const errors: string[] = []
+  queue.work({ paid: () => {} }, { onError: (error) => void errors.push(String(error)) })
+  for (const name of ['payed', 'payed', 'refunded']) await queue.add(1, { name })
+  await queue.result((await queue.add(1, { name: 'paid' })).id)
+  const names = errors.map((text) => /no handler for the name "(\w+)": it has paid\. It snoozes/.exec(text)?.[1])
+  assert.deepEqual(names, ['payed', 'refunded'])
+})
+
+test('a worker reports a handler that keeps its slot after maxRun, and none that has returned', async (t) => {
+  const queue = start(t).queue<string>('hanging')
+  const errors: string[] = []
+  queue.work(
+    ({ data }, { signal }) => new Promise((resolve) => data === 'listens' && signal.addEventListener('abort', resolve)),
+    { graceMs: 0, onError: (error, job) => void errors.push(`${job?.data}: ${error}`) },
+  )
+  for (const data of ['listens', 'hangs']) await queue.add(data, { maxRun: '1s', attempts: 1 })
+  const first = await until(async () => errors[0] ?? null)
+  assert.match(first, /^hangs: .*longer than maxRun allows, but its handler has not returned, and keeps its slot/)
+})
+
 test('`around` wraps each attempt, sees no error for a sleep, and cannot lose an outcome', async (t) => {
   const queue = start(t).queue('around')
   const storage = new AsyncLocalStorage<string>()
