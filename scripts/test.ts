@@ -26,6 +26,7 @@ const unoptimised = ['test/cluster/', 'test/apps/', 'test/cli/', 'test/client/',
 const slow = [
   'test/store/heap',
   'test/cluster/recovery/failing-disks',
+  'test/dashboard/',
   'test/package/',
   'test/sim/bugs/smoke',
   'test/cluster/members/rivals',

@@ -11,9 +11,9 @@ const permissive = ['MIT', 'ISC', 'BSD-2-Clause', 'BSD-3-Clause', 'Apache-2.0', 
 /** Packages without a licence text. Their package.json names the MIT licence and the author. */
 const authors: Readonly<Record<string, string>> = { 'abstract-logging': 'James Sumners' }
 
-export async function licencesOf({ outputs }: Metafile): Promise<string> {
+export async function licencesOf(...bundles: readonly Metafile[]): Promise<string> {
   const directories = new Set<string>()
-  for (const { inputs } of Object.values(outputs)) {
+  for (const { inputs } of bundles.flatMap(({ outputs }) => Object.values(outputs))) {
     for (const [file, { bytesInOutput }] of Object.entries(inputs)) {
       const [, directory] = /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(file) ?? []
       if (directory !== undefined && bytesInOutput > 0) directories.add(directory)

@@ -1,10 +1,11 @@
-// Bundles what users install: the sidecar with its command line, the client, and the hooks. The bundles contain all
-// packages, so that an installation runs exactly the versions that were tested.
+// Bundles what users install: the sidecar with its command line, the dashboard, the client, and the hooks. The
+// bundles contain all packages, so that an installation runs exactly the versions that were tested.
 
 import { chmod, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { patched, project } from './compile.ts'
+import { buildDashboard } from './dashboard.ts'
 import { licencesOf } from './licences.ts'
 
 const common = {
@@ -43,7 +44,7 @@ const quickSettings: Plugin = {
 }
 
 export async function buildPackage(): Promise<void> {
-  const [{ metafile }] = await Promise.all([
+  const [{ metafile }, dashboard] = await Promise.all([
     build({
       ...common,
       entryPoints: ['src/main.ts'],
@@ -53,13 +54,14 @@ export async function buildPackage(): Promise<void> {
       external: neverLoaded,
       plugins: [quickSettings],
     }),
+    buildDashboard(),
     ...libraries.map(buildClient),
   ])
   await chmod(join(project, 'dist/main.js'), 0o755)
-  await writeFile(join(project, 'dist/LICENCES.txt'), await licencesOf(metafile))
+  await writeFile(join(project, 'dist/LICENCES.txt'), await licencesOf(metafile, dashboard))
   // Removes only files that no build writes, so that running processes of an unchanged build still find theirs.
   const bundles = libraries.flatMap((name) => [`${name}.cjs`, `${name}.mjs`])
-  const others = [...bundles, 'LICENCES.txt', 'types'].map((name) => `dist/${name}`)
+  const others = [...bundles, 'dashboard.html', 'LICENCES.txt', 'types'].map((name) => `dist/${name}`)
   const written = new Set([...Object.keys(metafile.outputs), ...others])
   for (const name of await readdir(join(project, 'dist'))) {
     if (!written.has(`dist/${name}`)) await rm(join(project, 'dist', name), { recursive: true })

@@ -2,7 +2,7 @@
 
 import type { Logger } from 'pino'
 import type { Token } from '../config/roles.ts'
-import type { Node } from '../node/contract.ts'
+import type { Node, NodeStatus } from '../node/contract.ts'
 import type { KnownProblem } from '../node/status/diagnosis.ts'
 import type { ActivityView } from '../telemetry/activity.ts'
 import type { BodyBudget } from './bodies/body-budget.ts'
@@ -27,7 +27,7 @@ export interface ApiOptions {
   /** Whether the API offers `mode=lease`. */
   readonly leaseReads: boolean
   /** Everything that is wrong now, the worst first. */
-  readonly problems: () => readonly KnownProblem[]
+  readonly problems: (status?: NodeStatus) => readonly KnownProblem[]
   readonly activity: () => ActivityView
   readonly metrics: () => Promise<{ readonly contentType: string; readonly body: string }>
   readonly logger: Logger

@@ -14,13 +14,13 @@ import { BodyBudget } from './bodies/body-budget.ts'
 import { addAudit } from './cluster/audit.ts'
 import { addBackups } from './cluster/backups.ts'
 import { addCaller } from './cluster/caller.ts'
+import { addDashboard } from './cluster/dashboard.ts'
 import { addEvents } from './cluster/events.ts'
 import { addHealth } from './cluster/health.ts'
 import { addLeader, addTransfer } from './cluster/leader.ts'
 import { addMembers } from './cluster/members.ts'
 import { addSnapshot } from './cluster/snapshot.ts'
 import { addActivity, addMetrics, addStatus } from './cluster/status.ts'
-import { addStatusPage } from './cluster/status-page.ts'
 import { addBarrier } from './commands/barrier.ts'
 import { addBatch } from './commands/batch.ts'
 import { addCommandLog } from './commands/command-log.ts'
@@ -38,7 +38,12 @@ import { internalProblem, problemOf, Refusal, sendProblem } from './http/problem
 import { type AddedRoute, routesOf } from './http/route.ts'
 import { type CheckSite, createSiteCheck } from './http/site-check.ts'
 import { StreamSlots } from './http/stream-slots.ts'
+import { addAllQueues } from './jobs/all-queues.ts'
 import { addChildren } from './jobs/children.ts'
+import { addDiagnoses } from './jobs/diagnoses.ts'
+import { addFailures } from './jobs/failures.ts'
+import { addGroups } from './jobs/groups.ts'
+import { addHistory } from './jobs/history.ts'
 import { JobEnds } from './jobs/job-ends.ts'
 import { addJobLists } from './jobs/job-lists.ts'
 import { JobSearches } from './jobs/job-searches.ts'
@@ -48,6 +53,7 @@ import { addJobs } from './jobs/jobs.ts'
 import { addManyJobs } from './jobs/many-jobs.ts'
 import { addOneJob } from './jobs/one-job.ts'
 import { addQueues } from './jobs/queues.ts'
+import { addScheduleRuns } from './jobs/schedule-runs.ts'
 import { addSchedules } from './jobs/schedules.ts'
 import { addKv } from './keys/kv.ts'
 import { addOpenApi } from './openapi.ts'
@@ -118,14 +124,14 @@ export function createApi(options: ApiOptions): Api {
     for (const add of routes) add(route, context)
   })
   const statusHint =
-    'STATUS_LISTEN offers only the status page, the health checks, /metrics, /v1/leader, /v1/status and /v1/activity.'
+    'STATUS_LISTEN offers only the dashboard without jobs, the health checks, /metrics, /v1/leader, /v1/status and /v1/activity.'
   const status =
     statusListen === null
       ? null
       : createListener(context, createSiteCheck(statusListen, false), statusConnections, statusHint, (app) => {
           const route = routesOf(app, readOnlyGuard, [])
           for (const add of [addHealth, addLeader, addMetrics, addStatus, addActivity]) add(route, context)
-          addStatusPage(route)
+          addDashboard(route)
         })
   const listeners = status === null ? [main] : [main, status]
   let closed: Promise<void> | null = null
@@ -173,7 +179,7 @@ export function createApi(options: ApiOptions): Api {
 
 const routes = [
   addHealth,
-  addStatusPage,
+  addDashboard,
   addCaller,
   addCommands,
   addBatch,
@@ -185,6 +191,7 @@ const routes = [
   addSessions,
   addLocks,
   addSchedules,
+  addScheduleRuns,
   addJobs,
   addJobLists,
   addOneJob,
@@ -192,6 +199,11 @@ const routes = [
   addChildren,
   addJobWaits,
   addQueues,
+  addAllQueues,
+  addDiagnoses,
+  addFailures,
+  addGroups,
+  addHistory,
   addJobStream,
   addLeader,
   addTransfer,

@@ -12,6 +12,7 @@ import type { JobChange } from '../store/jobs/queues.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
 import type { WaitReason } from './problem.ts'
 import type { BackupsStatus } from './status/backup-status.ts'
+import type { JobHistory } from './status/job-history.ts'
 
 /** What a client proposes: a command of the application, or a change of the store. */
 export type ProposalKind = CommandKind | 'store'
@@ -616,6 +617,7 @@ export interface Node {
   appliedIndex(reader: Reader): number
   /** The current store. Do not keep a reference to it, because an installed snapshot replaces the store. */
   readonly store: StoreView
+  readonly jobHistory: Pick<JobHistory, 'read'>
   readonly currentTerm: number
   /**
    * Takes a snapshot of the current state, or returns the newest snapshot if it already has this index. Rejects with

@@ -23,6 +23,7 @@ import type {
   Storage,
   Transport,
 } from './ports.ts'
+import { JobHistory } from './status/job-history.ts'
 import { Clocks } from './time/clocks.ts'
 
 export interface NodeOptions {
@@ -102,6 +103,7 @@ type State = 'new' | 'running' | 'stopping' | 'stopped'
 
 export class Core {
   readonly jobWatchers = new JobWatchers()
+  readonly jobHistory = new JobHistory(() => this.options.clock.unixMs())
   readonly options: NodeOptions
   readonly startedMs: number
   /** Identifies the entries of this process's clients. */

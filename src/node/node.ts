@@ -133,6 +133,10 @@ export class RaftNode implements Node {
     return this.#parts.reads.waitCommitted(after, timeoutMs, signal)
   }
 
+  get jobHistory(): Node['jobHistory'] {
+    return this.#core.jobHistory
+  }
+
   watchJobs(queue: string, changed: JobWatcher): () => void {
     return this.#core.jobWatchers.add(queue, changed)
   }

@@ -2,6 +2,7 @@
 // the alerts then show it.
 
 import type { NodeId } from '../raft/entry.ts'
+import type { JobState } from '../store/coordination-command.ts'
 
 /** The checks of /readyz. A problem may fail some of them. */
 export const readyChecks = ['leader', 'storage', 'caught-up', 'application'] as const
@@ -85,6 +86,16 @@ export const waitReasons = [
 ] as const
 export type WaitReason = (typeof waitReasons)[number]
 
+export const remedyActions = ['resume-queue', 'retry-failed', 'change-settings', 'show-jobs', 'show-workers'] as const
+
+/** A step that a page can offer as a button. None destroys data. */
+export interface Remedy {
+  readonly action: (typeof remedyActions)[number]
+  readonly queue: string
+  /** For `show-jobs`. */
+  readonly state?: JobState
+}
+
 export interface Problem {
   readonly name: ProblemName
   /**
@@ -104,6 +115,8 @@ export interface Problem {
    * directory may hold the last copy.
    */
   readonly next: string | null
+  /** The steps of `next` as data. Absent when it has none that a program can take. */
+  readonly remedies?: readonly Remedy[]
   /** Checks that fail because of the problem. */
   readonly fails: readonly ReadyCheck[]
 }

@@ -218,7 +218,7 @@ async function assemble(
       maxCommandBytes: config.maxCommandBytes,
       maxPendingBytes: config.maxPendingBytes,
       leaseReads: config.leaseReads,
-      problems: () => diagnosis.problems(),
+      problems: (status) => diagnosis.problems(status),
       activity: () => activity.view(),
       metrics: () => metrics.render(),
       logger,

@@ -58,7 +58,7 @@ export interface StoreView {
   /** Approximate memory of keys, jobs and schedules, and its limit. */
   readonly sizeBytes: number
   readonly maxBytes: number
-  readonly sessions: Pick<Sessions, 'size' | 'get' | 'all'>
+  readonly sessions: Pick<Sessions, 'size' | 'get' | 'all' | 'runsSuspect'>
   readonly locks: Pick<Locks, 'size' | 'heldCount' | 'holderOf' | 'from'>
   readonly queues: Pick<Queues, 'get' | 'all' | 'childOf'> & {
     readonly families: Pick<Queues['families'], 'openIn' | 'linksFrom'>

@@ -1,4 +1,4 @@
-// Keeps the events and a few measurements of the last minutes in memory. The status page and `raft-sidecar why` show
+// Keeps the events and a few measurements of the last minutes in memory. The dashboard and `raft-sidecar why` show
 // them.
 
 import type { NodeStatus } from '../node/contract.ts'

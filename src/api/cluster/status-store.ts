@@ -22,7 +22,7 @@ export const QueueBytes = Type.Object(
   { description: 'Approximate memory of the jobs in each state, of the kept data, and of the kept ids' },
 )
 
-const QueueStatus = Type.Object({
+export const QueueStatus = Type.Object({
   name: Type.String(),
   waiting: Type.Integer(),
   delayed: Type.Integer({ description: 'Not due yet, sleeping, or pausing after a failed attempt' }),
@@ -167,6 +167,18 @@ export const StoreResponse = Type.Object(
     comparison: Type.Optional(Type.Unsafe<StoreComparison>(Comparison)),
     backups: Type.Optional(Backups),
     pausedByRestore: Type.Optional(Type.Object({ queues: Type.Integer(), schedules: Type.Integer() })),
+    selected: Type.Optional(
+      Type.Object(
+        {
+          queues: Type.Integer(),
+          waiting: Type.Integer(),
+          delayed: Type.Integer(),
+          running: Type.Integer(),
+          failed: Type.Integer(),
+        },
+        { description: 'With `queueSearch` or `queueLimit`: the sums over all queues that match' },
+      ),
+    ),
     queues: Type.Array(QueueStatus, { description: 'Those that need attention come first' }),
   },
   { description: 'The store on this node. Release 0.4 does not report it' },

@@ -2,13 +2,16 @@
 // for Prometheus.
 
 import { type Static, Type } from 'typebox'
-import type { NodeStatus } from '../../node/contract.ts'
-import { type KnownProblem, type ProblemName, problemNames, summarize } from '../../node/status/diagnosis.ts'
+import type { NodeStatus, QueueStatus } from '../../node/contract.ts'
+import { type KnownProblem, type ProblemName, summarize } from '../../node/status/diagnosis.ts'
+import { limits } from '../../store/coordination-command.ts'
+import { integerOf } from '../http/fields.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json, text } from '../http/route.ts'
 import {
   ApplicationOrNone,
   ConfiguredMembers,
+  closed,
   DiskResponse,
   FoundCluster,
   LeaderOrNone,
@@ -22,10 +25,11 @@ import {
 } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { MemberResponse, memberOf } from './member-response.ts'
+import { problemFields } from './problem-response.ts'
 import { StoreResponse } from './status-store.ts'
 
 export const ProblemResponse = Type.Object({
-  name: Type.Enum(problemNames),
+  ...problemFields,
   severity: Type.Enum(['critical', 'warning'], {
     description:
       '`critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or stores differ. `warning`: they succeed, within the limits of the store, or will in a moment',
@@ -35,8 +39,6 @@ export const ProblemResponse = Type.Object({
     Type.Array(Type.String(), { description: 'More members without a vote that have the same problem' }),
   ),
   since: Type.String({ format: 'date-time', description: 'When the problem began, or when this node first saw it' }),
-  what: Type.String(),
-  next: orNull(Type.String(), 'What to do'),
 })
 export type ProblemResponse = Static<typeof ProblemResponse>
 
@@ -143,7 +145,7 @@ export function describe(
         (severity === 'critical' && !allowWrites.includes(name)) || fails.includes('leader'),
     ),
     diagnosis: summarize(status, problems),
-    problems: problems.map(({ name, severity, member, others, sinceMs, what, next }) => {
+    problems: problems.map(({ name, severity, member, others, sinceMs, what, next, remedies }) => {
       return {
         name,
         severity,
@@ -152,9 +154,34 @@ export function describe(
         since: new Date(sinceMs).toISOString(),
         what,
         next,
+        ...(remedies && { remedies }),
       }
     }),
   }
+}
+
+const StatusQuery = Type.Object(
+  {
+    ...WaitQuery.properties,
+    queueSearch: Type.Optional(Type.String({ description: 'List only the queues with this text in their name' })),
+    queueLimit: Type.Optional(Type.String({ description: 'List only so many queues. The problems still cover all' })),
+  },
+  closed,
+)
+
+function selectQueues(all: readonly QueueStatus[], search = '', limit = all.length) {
+  const text = search.toLowerCase()
+  const queues = text === '' ? all : all.filter(({ name }) => name.toLowerCase().includes(text))
+  const sum = (state: 'waiting' | 'delayed' | 'running' | 'failed') =>
+    queues.reduce((total, queue) => total + queue[state], 0)
+  const selected = {
+    queues: queues.length,
+    waiting: sum('waiting'),
+    delayed: sum('delayed'),
+    running: sum('running'),
+    failed: sum('failed'),
+  }
+  return { selected, queues: queues.slice(0, limit) }
 }
 
 export function addStatus(route: AddRoute, context: ApiContext): void {
@@ -166,13 +193,18 @@ export function addStatus(route: AddRoute, context: ApiContext): void {
       role: 'read',
       tag: 'cluster',
       summary: 'Show the status of this node and its members, and everything that is wrong',
-      query: WaitQuery,
+      query: StatusQuery,
       headers: ['raft-min-index'],
       answers: { 200: json('The status', StatusResponse) },
     },
     async (request) => {
       await beginCall(node, request)
-      return { cluster, version, ...describe(node.status(), problems()) } satisfies StatusResponse
+      const status = node.status()
+      const answer = { cluster, version, ...describe(status, problems(status)) } satisfies StatusResponse
+      const { queueSearch, queueLimit } = request.query
+      if (queueSearch === undefined && queueLimit === undefined) return answer
+      const limit = queueLimit === undefined ? undefined : integerOf('queueLimit', queueLimit, 0, limits.queues)
+      return { ...answer, store: { ...status.store, ...selectQueues(status.store.queues, queueSearch, limit) } }
     },
   )
 }

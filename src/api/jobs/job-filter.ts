@@ -13,11 +13,14 @@ export const FilterQuery = Type.Object({
   name: Type.Optional(Type.String({ description: 'Only jobs with this name' })),
   group: Type.Optional(Type.String({ description: 'Only jobs of this group' })),
   unique: Type.Optional(Type.String({ description: 'Only jobs with this unique key' })),
+  error: Type.Optional(
+    Type.String({ description: 'Only jobs with this kind of error, as GET /v1/queues/{queue}/errors names it' }),
+  ),
   from: Type.Optional(Time('Only jobs whose `at` is this time or later')),
   to: Type.Optional(Time('Only jobs whose `at` is before this time')),
   search: Type.Optional(
     Type.String({
-      description: `Only jobs with this text in their data, result or error. Case, accents and the escapes of JSON do not matter. At most ${limits.nameLength} characters`,
+      description: `Only jobs with this text in their data, result or error. Case, accents and the escapes of JSON do not matter. Also jobs whose id, name, group or unique key is exactly this text. At most ${limits.nameLength} characters`,
     }),
   ),
 })
@@ -28,10 +31,13 @@ export interface JobFilter {
   readonly name: string | null
   readonly group: string | null
   readonly unique: string | null
+  readonly error: string | null
   /** `fromMs <= atMs < toMs` */
   readonly fromMs: number
   readonly toMs: number
   readonly search: TextSearch | null
+  /** The text of the search, as it was given. */
+  readonly text: string | null
 }
 
 /** The parameters of the filter that the query has. */
@@ -44,7 +50,8 @@ export function givenFilters(query: FilterQuery): readonly string[] {
  * was not set, and ignoring it would widen a change.
  */
 export function filterOf(query: FilterQuery, possible: readonly JobState[] = jobStates): JobFilter {
-  const { state, name, group, unique, from, to, search } = query
+  const { state, name, group, unique, error, from, to, search } = query
+  if (error === '') throw new Refusal('invalid-parameter', '`error` is empty: give a kind of error, or leave it out.')
   if (state !== undefined && !possible.includes(state))
     throw new Refusal('invalid-parameter', `\`state\` is "${state}": this request takes ${possible.join(' or ')}.`)
   const fromMs = from === undefined ? 0 : timeOf('from', from)
@@ -55,9 +62,11 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
     name: name === undefined ? null : nameOf('name', name),
     group: group === undefined ? null : nameOf('group', group),
     unique: unique === undefined ? null : nameOf('unique', unique),
+    error: error ?? null,
     fromMs,
     toMs,
     search: search === undefined ? null : searchOf(search),
+    text: search?.trim() ?? null,
   }
 }
 

@@ -64,7 +64,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       const wantsCount = query.count === 'true'
       const isWhole = givenFilters(query).every((name) => name === 'state') && !found?.isBeingDeleted
       const counts = wantsCount && !isWhole
-      const isLong = counts || (filter.name ?? filter.group ?? filter.unique ?? filter.search) !== null
+      const isLong = counts || (filter.name ?? filter.group ?? filter.unique ?? filter.error ?? filter.search) !== null
       const signal = endOf(context, reply.raw)
       const search = { queue, filter, order: query.order ?? 'by-state', after, isLong, signal } as const
       const { page, count } = await readPage(context, search, limit, counts)

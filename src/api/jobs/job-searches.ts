@@ -6,6 +6,7 @@ import type { Job } from '../../store/jobs/job.ts'
 import type { JobTable } from '../../store/jobs/job-table.ts'
 import { Refusal } from '../http/problem.ts'
 import type { StreamSlots } from '../http/stream-slots.ts'
+import { errorKindOf } from './error-kinds.ts'
 import type { JobFilter } from './job-filter.ts'
 import { errorOf } from './job-response.ts'
 import { type JobOrder, type ScanPlace, scanOf } from './job-scan.ts'
@@ -53,7 +54,9 @@ export class JobSearches {
       for (const job of scanOf(jobs, filter, order, after)) {
         if (performance.now() > untilMs) untilMs = await this.#turn(signal)
         if (job.sequence <= deletedThrough || !hasFields(job, filter)) continue
-        for (const isMatch of filter.search === null ? [true] : piecesOf(jobs, job, filter.search)) {
+        for (const isMatch of filter.search === null || isCalled(job, filter.text)
+          ? [true]
+          : piecesOf(jobs, job, filter.search)) {
           if (isMatch) {
             yield job
             break
@@ -64,6 +67,24 @@ export class JobSearches {
     } finally {
       freeSlot?.()
       if (isLong) this.#endLong()
+    }
+  }
+
+  /** Passes other jobs than those of a filter, at the pace of a long search. Later changes must not reach them. */
+  async visit(jobs: () => Iterable<Job>, signal: AbortSignal, visitor: (job: Job) => void): Promise<void> {
+    const freeSlot = this.#slots.take()
+    await this.#beginLong()
+    try {
+      let untilMs = await this.#turn(signal)
+      let count = 0
+      for (const job of jobs()) {
+        // Reading the clock takes longer than most visits.
+        if (++count % 64 === 0 && performance.now() > untilMs) untilMs = await this.#turn(signal)
+        visitor(job)
+      }
+    } finally {
+      freeSlot()
+      this.#endLong()
     }
   }
 
@@ -94,12 +115,17 @@ export class JobSearches {
   }
 }
 
-function hasFields(job: Job, { name, group, unique }: JobFilter): boolean {
+function hasFields(job: Job, { name, group, unique, error }: JobFilter): boolean {
   return (
     (name === null || job.details.name === name) &&
     (group === null || job.group === group) &&
-    (unique === null || job.details.unique === unique)
+    (unique === null || job.details.unique === unique) &&
+    (error === null || errorKindOf(job) === error)
   )
+}
+
+function isCalled({ id, group, details }: Job, text: string | null): boolean {
+  return id === text || group === text || details.name === text || details.unique === text
 }
 
 /** It searches what `jobJson` shows as data, result and error. */

@@ -32,6 +32,7 @@ import {
   readStore,
   requireCoordination,
 } from '../store/store-calls.ts'
+import { loadTimingWords } from './timing-words.ts'
 
 const ScheduledJob = Type.Object(
   { queue: Type.String(), data: Type.Optional(Type.Unknown()), ...targetFields },
@@ -68,6 +69,7 @@ export const ScheduleResponse = Type.Object(
     last: orNull(Type.String(), 'The due time that ran last'),
     next: orNull(Type.String(), 'The next due time; null when there is none'),
     isPausedByRestore: Type.Optional(Type.Boolean({ description: 'Present until it is resumed' })),
+    inWords: Type.Optional(Type.String({ description: 'In a list with `words=true`: the timing in English' })),
   },
   { $id: 'Schedule' },
 )
@@ -170,7 +172,13 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       role: 'read',
       tag: 'schedules',
       summary: 'List the schedules, by name',
-      query: PageQuery,
+      query: Type.Object(
+        {
+          ...PageQuery.properties,
+          words: Type.Optional(Type.Enum(['true', 'false'], { description: 'Whether each schedule has `inWords`' })),
+        },
+        closed,
+      ),
       headers: ['raft-min-index'],
       answers: {
         200: json(`A page of at most ${maxPerPage}`, Type.Object({ schedules: Type.Array(ScheduleResponse), ...Page })),
@@ -178,13 +186,15 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       problems: readProblems,
     },
     async (request, reply) => {
-      const { after = '', limit } = request.query
+      const { after = '', limit, words } = request.query
+      const wordsOf = words === 'true' ? await loadTimingWords() : undefined
+      const jsonOf = (schedule: Schedule) => scheduleJson(schedule, wordsOf?.(schedule.timing))
       const later = (await readStore(context, request)).schedules.all().filter(({ name }) => name > after)
       later.sort((a, b) => (a.name < b.name ? -1 : 1))
       return answerJson(
         reply,
         200,
-        pageOf('schedules', later, Math.min(limitOf(limit), maxPerPage), scheduleJson, ({ name }) => name),
+        pageOf('schedules', later, Math.min(limitOf(limit), maxPerPage), jsonOf, ({ name }) => name),
       )
     },
   )
@@ -237,7 +247,7 @@ function nextOf(schedule: Schedule): string | null {
   return nextMs === null ? null : timeText(nextMs)
 }
 
-function scheduleJson(schedule: Schedule): string {
+function scheduleJson(schedule: Schedule, inWords?: string): string {
   const { name, timing, missed, job, lastMs, json } = schedule
   const head = JSON.stringify({
     name,
@@ -246,6 +256,7 @@ function scheduleJson(schedule: Schedule): string {
     last: lastMs === null ? null : timeText(lastMs),
     next: nextOf(schedule),
     isPausedByRestore: schedule.isPaused,
+    inWords,
   })
   const shown = job && { ...job, settings: undefined, ...(job.settings && showOwnSettings(job.settings)) }
   const target = shown === null ? `"command":${json}` : `"job":${JSON.stringify(shown).slice(0, -1)},"data":${json}}`

@@ -1,6 +1,7 @@
 // Gives turns to many streams that have something to send, and keeps them to a small share of a busy node's time. A
 // write to a socket costs about the same for one event as for a hundred, so a stream that waits becomes cheaper.
 
+import { performance } from 'node:perf_hooks'
 import { setTimeout } from 'node:timers/promises'
 
 /** Streams that write in one turn of the event loop. Requests wait for that long. */

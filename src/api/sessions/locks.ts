@@ -22,6 +22,8 @@ import { changeProblems, changeStore, PageQuery, pageOf, readProblems, readStore
 import { SessionResponse, sessionResponse } from './session-response.ts'
 import { SessionStream, streamAnswer, streamFields, streamProblems } from './session-stream.ts'
 
+const maxInLine = 10
+
 export const LockResponse = Type.Object(
   {
     name: Type.String(),
@@ -30,6 +32,11 @@ export const LockResponse = Type.Object(
     since: Type.String({ format: 'date-time' }),
     revoked: Type.Boolean({ description: 'It was taken from its holder, which has up to 10 s to stop' }),
     waiting: Type.Integer({ description: 'Number of claims in line after the holder' }),
+    line: Type.Optional(
+      Type.Array(Type.Object({ ...SessionResponse.properties, since: Type.String({ format: 'date-time' }) }), {
+        description: `With \`line=true\`: the first ${maxInLine} of them`,
+      }),
+    ),
   },
   { $id: 'Lock' },
 )
@@ -144,6 +151,7 @@ export function addLocks(route: AddRoute, context: ApiContext): void {
         {
           ...PageQuery.properties,
           prefix: Type.Optional(Type.String({ description: 'Only names that begin with it' })),
+          line: Type.Optional(Type.Enum(['true', 'false'], { description: 'Whether each lock has `line`' })),
         },
         closed,
       ),
@@ -157,6 +165,7 @@ export function addLocks(route: AddRoute, context: ApiContext): void {
         await readStore(context, request),
         prefix,
         after === undefined || after < prefix ? prefix : `${after}\0`,
+        request.query.line === 'true',
       )
       return answerJson(
         reply,
@@ -239,14 +248,24 @@ function heldRefusal(store: StoreView, lock: string): Refusal {
   return new Refusal('lock-held', detail, { holder: { session, member, label, since } })
 }
 
-function* heldLocks(store: StoreView, prefix: string, from: string): Generator<LockResponse, void, undefined> {
+function* heldLocks(
+  store: StoreView,
+  prefix: string,
+  from: string,
+  hasLine: boolean,
+): Generator<LockResponse, void, undefined> {
   let current: LockResponse | undefined
   for (const claim of store.locks.from(from)) {
     if (!claim.lock.startsWith(prefix)) break
-    if (current?.name === claim.lock) current.waiting++
-    else {
+    if (current?.name === claim.lock) {
+      if (current.waiting++ < maxInLine)
+        current.line?.push({
+          ...sessionResponse(store.sessions.get(claim.session) as Session),
+          since: timeText(claim.sinceMs),
+        })
+    } else {
       if (current !== undefined) yield current
-      current = lockResponse(store, claim)
+      current = { ...lockResponse(store, claim), ...(hasLine && { line: [] }) }
     }
   }
   if (current !== undefined) yield current

@@ -88,7 +88,7 @@ export async function recordAction<Result>(
   return result
 }
 
-/** For an action that changes nothing in the cluster. */
+/** For an action that is complete, and whose commands carry no signature. */
 export async function recordEvent(context: ApiContext, request: FastifyRequest, action: Action): Promise<void> {
   await briefly((await begin(context, request, action, 'done')).end('done'))
 }

@@ -60,6 +60,7 @@ export class StoreApplier {
       const contents = await decodeStore(stored.store(), metadata, this.#core.nextTurn)
       if (this.#generation !== generation) return
       this.#core.store = new Store(digest, contents)
+      this.#core.jobHistory.restart()
       this.#checkVersion()
       this.#tellActions(0)
     } catch (error) {
@@ -170,7 +171,9 @@ export class StoreApplier {
   }
 
   #apply(entries: readonly Entry[]): void {
-    const { store, jobWatchers } = this.#core
+    const { store, jobWatchers, jobHistory } = this.#core
+    jobHistory.applying(entries[0]?.timestampMs ?? 0)
+    store.queues.observer = jobHistory
     const before = store.appliedIndex
     const applyOne = (entry: Entry) => {
       const result = store.apply(entry)

@@ -1,5 +1,5 @@
 // Everything that is wrong, as this node sees it. The status, the readiness check, the metrics, the command line and
-// the status page all show these problems, so they never contradict each other.
+// the dashboard all show these problems, so they never contradict each other.
 
 import type { NodeStatus } from '../contract.ts'
 import { type FoundProblem, type Problem, problemNames, warning } from '../problem.ts'
@@ -15,7 +15,9 @@ export {
   type ProblemName,
   problemNames,
   type ReadyCheck,
+  type Remedy,
   readyChecks,
+  remedyActions,
   waitReasons,
 } from '../problem.ts'
 

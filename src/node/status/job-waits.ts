@@ -3,7 +3,7 @@
 
 import { isSuspect, type Job } from '../../store/jobs/job.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
-import type { Sessions } from '../../store/sessions.ts'
+import type { StoreView } from '../../store/store.ts'
 import type { WaitReason } from '../problem.ts'
 
 /** A shorter wait is the ordinary work of a queue. */
@@ -20,15 +20,13 @@ export interface Wait {
  * The wait of the oldest stuck job, otherwise that of the oldest job. A job that waits as planned, for example for the
  * rate of its group, must not hide that all slots hang. So the job that starts next is always read, too.
  */
-export function waitIn(queue: Queue, sessions: Sessions, unixMs: number): Wait {
-  const { jobs, workers, settings } = queue
+export function waitIn(queue: Queue, sessions: StoreView['sessions'], unixMs: number): Wait {
+  const { jobs } = queue
   const oldest = jobs.byState.waiting.first
   if (queue.isBeingDeleted) return planned('being-deleted')
   if (oldest === undefined) return planned(null)
-  // These waits do not end without a person or a worker that returns.
-  if (settings.paused) return { reason: 'paused', isStuck: true }
-  if (workers.slots === 0) return { reason: 'no-workers', isStuck: true }
-  if (workers.next === undefined && !workers.hasHeardSlots) return { reason: 'workers-silent', isStuck: true }
+  const ofAll = waitForWorkers(queue)
+  if (ofAll !== null) return ofAll
   const ofOldest = waitOf(queue, sessions, oldest, unixMs)
   if (ofOldest.isStuck || unixMs - oldest.atMs < stuckAfterMs) return ofOldest
   for (const job of [...firstJobs(jobs.byState.waiting), jobs.next(false)?.job ?? oldest]) {
@@ -36,6 +34,13 @@ export function waitIn(queue: Queue, sessions: Sessions, unixMs: number): Wait {
     if (wait.isStuck) return wait
   }
   return ofOldest
+}
+
+/** The wait of every waiting job, if it does not end without a person or a worker that returns. */
+export function waitForWorkers({ workers, settings }: Queue): Wait | null {
+  if (settings.paused) return { reason: 'paused', isStuck: true }
+  if (workers.slots === 0) return { reason: 'no-workers', isStuck: true }
+  return workers.next === undefined && !workers.hasHeardSlots ? { reason: 'workers-silent', isStuck: true } : null
 }
 
 /** As many as the status may read. */
@@ -53,7 +58,8 @@ export function failedAttempts(job: Job | undefined): number {
   return job.runs.attempts - Number(job.state === 'running')
 }
 
-function waitOf(queue: Queue, sessions: Sessions, job: Job, unixMs: number): Wait {
+/** For a waiting job of a queue that has workers. */
+export function waitOf(queue: Queue, sessions: StoreView['sessions'], job: Job, unixMs: number): Wait {
   const { jobs, settings } = queue
   const { group, details } = job
   const since = (reason: WaitReason | null, sinceMs = job.atMs): Wait => ({
@@ -90,7 +96,11 @@ function waitOf(queue: Queue, sessions: Sessions, job: Job, unixMs: number): Wai
   return isBusy && waitsForTurn(queue, next, unixMs) ? planned('fair-turns') : since(reason)
 }
 
-function limitOfQueue({ jobs, workers, settings }: Queue, sessions: Sessions, job: Job): WaitReason | null {
+function limitOfQueue(
+  { jobs, workers, settings }: Queue,
+  sessions: StoreView['sessions'],
+  job: Job,
+): WaitReason | null {
   const places = (settings.concurrency ?? Number.POSITIVE_INFINITY) - jobs.byState.running.size
   if (places <= 0) return 'concurrency'
   if (places <= jobs.stopping.size) return 'attempt-stopping'

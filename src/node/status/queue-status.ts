@@ -3,7 +3,7 @@
 
 import { jobOverheadBytes } from '../../store/jobs/job.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
-import type { Sessions } from '../../store/sessions.ts'
+import type { StoreView } from '../../store/store.ts'
 import type { QueueStatus } from '../contract.ts'
 import { failedAttempts, firstJobs, waitIn } from './job-waits.ts'
 
@@ -11,7 +11,11 @@ import { failedAttempts, firstJobs, waitIn } from './job-waits.ts'
 export const failingAfterAttempts = 3
 
 /** The queues that need attention come first, and then those that have work. Equal ones keep their order. */
-export function describeQueues(queues: readonly Queue[], sessions: Sessions, unixMs: number): readonly QueueStatus[] {
+export function describeQueues(
+  queues: readonly Queue[],
+  sessions: StoreView['sessions'],
+  unixMs: number,
+): readonly QueueStatus[] {
   const described = queues.map((queue) => describeQueue(queue, sessions, unixMs))
   const holdingBack = new Map<string, string>()
   for (const [at, queue] of queues.entries()) {
@@ -34,7 +38,7 @@ function rankOf(queue: QueueStatus): number {
   return waiting + running + blocked > 0 ? 2 : 3
 }
 
-function describeQueue(queue: Queue, sessions: Sessions, unixMs: number): QueueStatus {
+function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: number): QueueStatus {
   const { name, jobs, keptIds, workers, settings, totals, isBeingDeleted } = queue
   const { waiting, delayed, running, blocked, failed } = jobs.byState
   const oldest = waiting.first

@@ -83,6 +83,11 @@ export class Groups {
     return firstIn(this.#waiting, name)
   }
 
+  /** The jobs that are in a group now, one group after the other. Later changes do not reach them. */
+  jobs(): Iterable<Job> {
+    return merged(this.#waiting.copy(), this.#others.copy())
+  }
+
   /** The limit that keeps the waiting jobs of the group from starting. */
   limitOf(name: string): 'concurrency' | 'rate' | null {
     const group = this.#find(name)
@@ -212,6 +217,16 @@ export class Groups {
 }
 
 const noStarts: readonly number[] = []
+
+function* merged(waiting: Iterable<Job>, others: Iterable<Job>): Generator<Job, void, undefined> {
+  const rest = others[Symbol.iterator]()
+  let other = rest.next()
+  for (const job of waiting) {
+    for (; !other.done && byGroup(other.value, job) < 0; other = rest.next()) yield other.value
+    yield job
+  }
+  for (; !other.done; other = rest.next()) yield other.value
+}
 
 function firstIn(jobs: Ordered<Job, GroupPlace>, group: string): Job | undefined {
   const first = jobs.firstFrom({ group, sequence: 0 })

@@ -20,6 +20,10 @@ export interface JobChange {
   readonly next: Job | null
 }
 
+export interface AttemptObserver {
+  attempted(queue: string, old: Job, next: Job, timestampMs: number): void
+}
+
 export class Queues implements Shared {
   /** The last number that a job, a turn of a group or a family has got. */
   sequence = 0
@@ -27,6 +31,8 @@ export class Queues implements Shared {
   readonly families = new Families()
   /** While this is a list, it receives every change of a job. It is not part of the replicated state. */
   jobChanges: JobChange[] | null = null
+  /** It hears the start and the end of each attempt. It is not part of the replicated state. */
+  observer: AttemptObserver | null = null
   readonly #around: Surroundings
   readonly #byName = new Map<string, Queue>()
   #sorted: readonly Queue[] = []
@@ -80,6 +86,8 @@ export class Queues implements Shared {
   noteChange(queue: string, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
     this.jobChanges?.push({ queue, index: this.#around.now.index, old, next })
+    if (old !== null && next !== null && (old.state === 'running') !== (next.state === 'running'))
+      this.observer?.attempted(queue, old, next, this.#around.now.timestampMs)
   }
 
   /** Whether a cancel is on its way to the job, from its parent or from further up. Such a job must not start. */

@@ -72,6 +72,13 @@ export class Workers {
     if (first !== undefined) for (const { session } of this.#free.from(first)) yield session
   }
 
+  /** At most so many, in an order that may differ between nodes. */
+  some(count: number): readonly Readonly<Worker>[] {
+    const found: Worker[] = []
+    for (const worker of this.#bySession.values()) if (found.push(worker) === count) break
+    return found
+  }
+
   has(session: string): boolean {
     return this.#bySession.has(session)
   }

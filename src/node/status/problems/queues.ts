@@ -6,6 +6,7 @@ import type { QueueStatus } from '../../contract.ts'
 import { type FoundProblem, list, type ProblemName, plural, some, type WaitReason, warning } from '../../problem.ts'
 import { stuckAfterMs } from '../job-waits.ts'
 import { failingAfterAttempts } from '../queue-status.ts'
+import { remediesOf } from './remedies.ts'
 
 type Describe = (queue: QueueStatus) => FoundProblem
 
@@ -118,7 +119,8 @@ function oneProblem(
 ): readonly FoundProblem[] {
   const [first, ...others] = queues.filter(hasIt)
   if (first === undefined) return []
-  const problem = describe(first)
+  const found = describe(first)
+  const problem = { ...found, remedies: remediesOf(found.name, first) }
   if (others.length === 0) return [problem]
   const names = others.slice(0, maxOtherNames).map(({ name }) => name)
   if (others.length > maxOtherNames) names.push(plural(others.length - maxOtherNames, 'more queue', 'more queues'))

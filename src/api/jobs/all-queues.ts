@@ -1,0 +1,66 @@
+// GET /v1/jobs: a search through all queues, for a person who does not know the queue of a job.
+
+import { Type } from 'typebox'
+import { answerJson } from '../http/answer.ts'
+import { endOf } from '../http/event-stream.ts'
+import { type AddRoute, json } from '../http/route.ts'
+import { closed } from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+import { maxPageLength, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
+import { FilterQuery, filterOf } from './job-filter.ts'
+import { JobResponse, jobJson } from './job-response.ts'
+
+const jobsPerQueue = 10
+const maxQueues = 20
+
+export function addAllQueues(route: AddRoute, context: ApiContext): void {
+  const Found = Type.Object({
+    queue: Type.String(),
+    jobs: Type.Array(JobResponse, { description: `The newest ones, at most ${jobsPerQueue}` }),
+    more: Type.Boolean({ description: 'More jobs of this queue match' }),
+  })
+  route(
+    'GET /v1/jobs',
+    {
+      id: 'findJobs',
+      role: 'read',
+      tag: 'jobs',
+      summary: 'Find the newest jobs that match a filter, in all queues',
+      query: Type.Object({ ...ReadQuery.properties, ...FilterQuery.properties }, closed),
+      headers: ['raft-min-index'],
+      answers: {
+        200: json(
+          `At most ${maxQueues} queues that have such jobs, by name`,
+          Type.Object({
+            queues: Type.Array(Found),
+            more: Type.Boolean({ description: 'Some queues were not searched' }),
+          }),
+        ),
+      },
+      problems: [...readProblems, 'too-many-streams'],
+    },
+    async (request, reply) => {
+      const filter = filterOf(request.query)
+      const all = (await readStore(context, request)).queues.all().filter(({ jobs }) => jobs.size > 0)
+      const search = { filter, order: 'newest', after: null, isLong: true, signal: endOf(context, reply.raw) } as const
+      const found: string[] = []
+      let length = 0
+      let searched = 0
+      for (const { name: queue } of all) {
+        if (found.length === maxQueues || length > maxPageLength) break
+        searched++
+        const texts: string[] = []
+        let more = false
+        for await (const job of context.jobSearches.find({ ...search, queue })) {
+          more = texts.length === jobsPerQueue || length > maxPageLength
+          if (more) break
+          const text = jobJson(context.node.store, queue, job)
+          texts.push(text)
+          length += text.length
+        }
+        if (texts.length > 0) found.push(`{"queue":${JSON.stringify(queue)},"jobs":[${texts.join()}],"more":${more}}`)
+      }
+      return answerJson(reply, 200, `{"queues":[${found.join()}],"more":${searched < all.length}}`)
+    },
+  )
+}

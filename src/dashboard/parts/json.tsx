@@ -1,0 +1,58 @@
+// The JSON of users: on one line in a list, and in full with colours.
+
+import { useState } from 'preact/hooks'
+import { size } from '../words.ts'
+
+/** A megabyte of coloured text would freeze the page at each update. */
+const maxColoured = 20_000
+const maxPreview = 200
+const maxFields = 12
+const tokens = /("(?:[^"\\]|\\.)*":?|-?\d[\d.eE+-]*|true|false|null)/
+
+export function Preview({ value }: { readonly value: unknown }) {
+  if (value === undefined) return null
+  const text = JSON.stringify(value)
+  if (!text.startsWith('{"')) return <code class="preview">{text.slice(0, maxPreview)}</code>
+  // Without quotes and braces, a person who is no programmer can read it, and more of it fits.
+  const fields = Object.entries(Object(value)).slice(0, maxFields)
+  return (
+    <span class="preview">
+      {fields.map(([name, field]) => (
+        <span key={name}>
+          {name.slice(0, maxPreview)}{' '}
+          <b>{(typeof field === 'string' ? field : JSON.stringify(field)).slice(0, maxPreview)}</b>{' '}
+        </span>
+      ))}
+    </span>
+  )
+}
+
+export function Json({ value }: { readonly value: unknown }) {
+  const [isWhole, setWhole] = useState(false)
+  const text = JSON.stringify(value, null, 2)
+  const parts = text.slice(0, maxColoured).split(tokens)
+  return (
+    <pre class="json">
+      {parts.map((part, at) =>
+        at % 2 === 0 ? (
+          part
+        ) : (
+          <span key={at} class={classOf(part)}>
+            {part}
+          </span>
+        ),
+      )}
+      {isWhole && text.slice(maxColoured)}
+      {!isWhole && text.length > maxColoured && (
+        <button type="button" class="plain" onClick={() => setWhole(true)}>
+          … show all {size(text.length)}
+        </button>
+      )}
+    </pre>
+  )
+}
+
+function classOf(token: string): string {
+  if (token.endsWith(':')) return 'name'
+  return token.startsWith('"') ? 'text' : 'literal'
+}

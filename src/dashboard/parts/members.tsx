@@ -1,0 +1,155 @@
+// The members of the cluster. Of many, the voters, this node and the first ones with a problem get a row, and all are
+// counted by zone.
+
+import { linkTo } from '../address.ts'
+import type { Member, Status } from '../node/answers.ts'
+import { age, count, duration, plural, size } from '../words.ts'
+import { Badge, Card } from './card.tsx'
+import { type Column, Count, Table } from './table.tsx'
+
+const fewMembers = 7
+const maxWithProblem = 5
+const maxZones = 10
+
+type Kind = 'voter' | 'well' | 'joining' | 'ill' | 'lost'
+type Zone = readonly [name: string, members: readonly Member[]]
+
+export function Members({ status, showsAll }: { readonly status: Status; readonly showsAll: boolean }) {
+  const { members, problems, maxVoters, commitIndex } = status
+  const named = new Set(problems.flatMap(({ member, others = [] }) => [member, ...others]))
+  const kindOf = (member: Member): Kind => {
+    if (member.role === 'voter') return 'voter'
+    if (isLost(member)) return 'lost'
+    return named.has(member.id) ? 'ill' : member.role === 'joining' ? 'joining' : 'well'
+  }
+  const others = (kind: Kind) => members.filter((member) => kindOf(member) === kind && !member.self)
+  const voters = members.filter(({ role }) => role === 'voter')
+  const isMany = members.length > fewMembers
+  const rest = showsAll
+    ? (['ill', 'joining', 'well', 'lost'] as const).flatMap(others)
+    : others('ill').slice(0, maxWithProblem)
+  const rows = isMany ? [...voters, ...members.filter(({ self, role }) => self && role !== 'voter'), ...rest] : members
+  const counted = (name: string, kind: Kind): Column<Zone> => ({
+    name,
+    kind: 'number',
+    cell: ([, inZone]) => (
+      <Count
+        value={inZone.filter((member) => kindOf(member) === kind).length}
+        tone={kind === 'ill' || kind === 'lost' ? 'failed' : ''}
+      />
+    ),
+  })
+  const limit = maxVoters ? ` (at most ${maxVoters})` : ''
+  return (
+    <Card
+      title="Members"
+      aside={isMany && `${plural(members.length, 'member')}, of which ${voters.length} vote${limit}`}
+    >
+      {isMany && (
+        <Table
+          label="Zones"
+          rows={zonesOf(members)}
+          keyOf={([name]) => name}
+          columns={[
+            { name: 'Zone', kind: 'main', cell: ([name]) => name },
+            counted('Voters', 'voter'),
+            counted('Others, well', 'well'),
+            counted('Joining', 'joining'),
+            counted('With a problem', 'ill'),
+            counted('Lost', 'lost'),
+          ]}
+        />
+      )}
+      <Table
+        label="Members"
+        rows={rows}
+        keyOf={({ id }) => id}
+        columns={[
+          {
+            name: 'Member',
+            kind: 'main',
+            cell: (member) => <Name member={member} hasProblem={named.has(member.id)} />,
+          },
+          { name: 'Role', cell: roleOf },
+          { name: 'Log', cell: (member) => member.report && logOf(member) },
+          { name: 'Disk', cell: ({ report }) => report && diskOf(report) },
+          members.some(({ report }) => report?.application) && {
+            name: 'Application',
+            cell: ({ report }) => report && applicationOf(report, commitIndex),
+          },
+          { name: 'Release', cell: ({ report }) => report?.version },
+        ]}
+      />
+      {rows.length < members.length && (
+        <p class="foot">
+          <a href={linkTo(['cluster'], { members: 'all' })}>Show every member</a>
+        </p>
+      )}
+    </Card>
+  )
+}
+
+function Name({ member, hasProblem }: { readonly member: Member; readonly hasProblem: boolean }) {
+  const tone = !member.reachable ? 'critical' : hasProblem ? 'warning' : 'good'
+  return (
+    <div class="named">
+      <strong class={`dot ${tone}`}>{member.id}</strong>
+      <small>
+        {[member.self && 'this node', hasProblem && 'has a problem', member.zone, member.peerAddress]
+          .filter(Boolean)
+          .join(' · ')}
+      </small>
+    </div>
+  )
+}
+
+function isLost({ lostSince, reachable }: Member): boolean {
+  return Boolean(lostSince) && !reachable
+}
+
+function roleOf(member: Member) {
+  const { report, since, role, lostSince } = member
+  if (member.refusal !== null) return <Badge tone="critical">refused</Badge>
+  if (lostSince && isLost(member)) return <Badge tone="warning">lost for {age(lostSince)}</Badge>
+  if (!member.reachable)
+    return (
+      <Badge tone={role === 'standby' ? 'warning' : 'critical'}>
+        not reachable{since !== null && ` for ${age(since)}`}
+      </Badge>
+    )
+  if (report?.isLeaving) return 'leaving'
+  if (role !== 'voter') return report?.source ? `${role}, log from ${report.source}` : role
+  return `${member.leader ? 'leader' : 'follower'}${report ? ` for ${duration(report.roleMs)}` : ''}`
+}
+
+function logOf({ lag, lagMs, snapshotPercent }: Member) {
+  if (snapshotPercent !== null) return <Badge tone="warning">{snapshotPercent} % of a snapshot</Badge>
+  if (lag === null) return 'unknown'
+  return lagMs === null || lagMs < 1000 ? 'up to date' : `${count(lag)} entries, ${duration(lagMs)} behind`
+}
+
+function diskOf({ disk: { isFull, isStalled, room, syncMs } }: NonNullable<Member['report']>) {
+  if (isFull || isStalled) return <Badge tone="critical">{isFull ? 'full' : 'does not answer'}</Badge>
+  return `${room === null ? 'unknown' : `${size(room.freeBytes)} free`}${syncMs === null ? '' : `, ${duration(syncMs)} per write`}`
+}
+
+function applicationOf({ application }: NonNullable<Member['report']>, commitIndex: number) {
+  if (application === null) return 'none'
+  const { appliedIndex, rejected, blocked, unanswered, lagMs } = application
+  if (rejected !== null) return <Badge tone="critical">rejects command {rejected.index}</Badge>
+  if (blocked !== null) return <Badge tone="critical">gets no commands</Badge>
+  if (unanswered !== null && unanswered.forMs >= 2000) return `no answer for ${duration(unanswered.forMs)}`
+  if (lagMs === null) return 'catching up'
+  return lagMs < 1000 || appliedIndex >= commitIndex ? 'up to date' : `${duration(lagMs)} behind`
+}
+
+/** ZONE may name a host, so the smallest zones share a row. */
+function zonesOf(members: readonly Member[]): readonly Zone[] {
+  const zoneOf = ({ zone }: Member) => zone ?? 'no zone known'
+  const zones = [...new Set(members.map(zoneOf))]
+    .sort()
+    .map((zone): Zone => [zone, members.filter((member) => zoneOf(member) === zone)])
+  if (zones.length <= maxZones) return zones
+  const rest = zones.sort(([, a], [, b]) => b.length - a.length).splice(maxZones - 1)
+  return [...zones, [`${rest.length} more zones`, rest.flatMap(([, inZone]) => inZone)]]
+}

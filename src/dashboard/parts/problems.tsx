@@ -1,0 +1,68 @@
+// What is wrong, in the node's words, with a button for each remedy that the node names.
+
+import { jobsLink, queueLink } from '../address.ts'
+import { useAccess } from '../node/access.ts'
+import type { QueueProblem, Status } from '../node/answers.ts'
+import { age, capital } from '../words.ts'
+import { Action } from './action.tsx'
+import { Sentence } from './card.tsx'
+import { Icon } from './icon.tsx'
+import { changeMatching } from './job-changes.tsx'
+import { editSettings, setPaused } from './queue-changes.tsx'
+
+type Problem = QueueProblem & Partial<Pick<Status['problems'][number], 'severity' | 'since'>>
+
+/** The node puts the worst one first. */
+export function Problems({ problems }: { readonly problems: readonly Problem[] }) {
+  const { seesJobs } = useAccess()
+  if (problems.length === 0) return null
+  return (
+    <ul class="card problems" aria-label="Problems">
+      {problems.map(({ name, severity = 'warning', since, what, next, remedies = [] }, at) => (
+        <li key={`${name} ${problems.slice(0, at).filter((other) => other.name === name).length}`} class={severity}>
+          <Icon name={severity} />
+          <div>
+            <p class="what">
+              <Sentence text={what} />
+            </p>
+            <p class="next">
+              {since !== undefined && `${capital(severity)} for ${age(since)}. `}
+              <Sentence text={next ?? ''} />
+            </p>
+          </div>
+          <div class="buttons">{seesJobs && remedies.map((remedy) => <Remedy key={remedy.action} {...remedy} />)}</div>
+        </li>
+      ))}
+    </ul>
+  )
+}
+
+function Remedy({ action, queue, state }: NonNullable<Problem['remedies']>[number]) {
+  switch (action) {
+    case 'resume-queue':
+      return (
+        <Action kind="primary" act={() => setPaused(queue, false)}>
+          Resume {queue}
+        </Action>
+      )
+    case 'retry-failed':
+      return <Action act={() => changeMatching('retry', queue, { state: 'failed' })}>Retry all…</Action>
+    case 'change-settings':
+      return <Action act={() => editSettings(queue)}>Settings…</Action>
+    case 'show-jobs':
+      return (
+        <a class="button" href={jobsLink(queue, { state })}>
+          {state === 'failed' ? 'See why' : `See ${state} jobs`}
+        </a>
+      )
+    case 'show-workers':
+      return (
+        <a class="button" href={queueLink(queue)}>
+          See queue
+        </a>
+      )
+    default:
+      action satisfies never
+      return null
+  }
+}

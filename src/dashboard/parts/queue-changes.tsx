@@ -1,0 +1,112 @@
+// Changes of a queue: pausing, settings and deleting.
+
+import { go } from '../address.ts'
+import type { QueueResponse } from '../node/answers.ts'
+import { call, pathOf } from '../node/call.ts'
+import { plural, sum } from '../words.ts'
+import type { Question } from './action.tsx'
+
+interface SettingSchema {
+  readonly type?: string
+  readonly description?: string
+  readonly anyOf?: readonly SettingSchema[]
+}
+
+interface OpenApi {
+  readonly components: {
+    readonly schemas: { readonly QueueSettings: { readonly properties: Readonly<Record<string, SettingSchema>> } }
+  }
+}
+
+export async function setPaused(queue: string, paused: boolean): Promise<string | Question> {
+  const path = pathOf(['queues', queue])
+  async function run(): Promise<string> {
+    await call('PUT', path, { body: JSON.stringify({ paused }) })
+    return paused ? `The queue ${queue} is paused. Running jobs continue.` : `The queue ${queue} is resumed.`
+  }
+  if (paused || !(await call<QueueResponse>('GET', path)).isPausedByRestore) return await run()
+  const body = <p>Jobs that ran after the backup was made will run again. First cancel those that must not.</p>
+  return { title: `Resume ${queue} after a restore?`, agree: 'Resume', isDangerous: true, body, run }
+}
+
+/** The form follows from the node's OpenAPI document, so it has every setting that the node has. */
+export async function editSettings(queue: string): Promise<Question> {
+  const path = pathOf(['queues', queue])
+  const [{ settings }, { components }] = await Promise.all([
+    call<QueueResponse>('GET', path),
+    call<OpenApi>('GET', 'openapi.json'),
+  ])
+  const schemas = components.schemas.QueueSettings.properties
+  const rows = Object.entries(settings).filter(([name]) => name !== 'paused')
+  return {
+    title: `Settings of ${queue}`,
+    agree: 'Save',
+    body: (
+      <div class="settings">
+        {rows.map(([name, value]) => (
+          <label key={name} for={`setting-${name}`}>
+            <span>
+              {name}
+              <small>{schemas[name]?.description}</small>
+            </span>
+            {typeof value === 'boolean' ? (
+              <input id={`setting-${name}`} type="checkbox" name={name} defaultChecked={value} />
+            ) : (
+              <input
+                id={`setting-${name}`}
+                name={name}
+                defaultValue={String(value ?? '')}
+                placeholder={value === null ? 'no limit' : ''}
+              />
+            )}
+          </label>
+        ))}
+      </div>
+    ),
+    async run(fields) {
+      // Only changed settings are sent, so that a change by another person stays.
+      const changes = rows.flatMap(([name, old]): [string, unknown][] => {
+        if (typeof old === 'boolean') return fields.has(name) === old ? [] : [[name, !old]]
+        const text = String(fields.get(name)).trim()
+        return text === String(old ?? '') ? [] : [[name, settingOf(text, schemas[name] ?? {})]]
+      })
+      if (changes.length === 0) return 'No setting was changed.'
+      await call('PUT', path, { body: JSON.stringify(Object.fromEntries(changes)) })
+      return `The settings of ${queue} are saved.`
+    },
+  }
+}
+
+/** The node refuses what does not fit, and says why. */
+function settingOf(text: string, schema: SettingSchema): string | number | null {
+  if (text === '') return null
+  return /^\d+$/.test(text) && [schema, ...(schema.anyOf ?? [])].some(({ type }) => type === 'integer')
+    ? Number(text)
+    : text
+}
+
+export async function deleteQueue(queue: string): Promise<Question> {
+  const path = pathOf(['queues', queue])
+  const { waiting, delayed, running, blocked, failed, done, cancelled } = await call<QueueResponse>('GET', path)
+  const jobs = plural(sum([waiting, delayed, running, blocked, failed, done, cancelled]), 'job')
+  return {
+    title: `Delete ${queue} and its ${jobs}?`,
+    agree: 'Delete the queue',
+    isDangerous: true,
+    body: (
+      <>
+        <p>Its jobs and settings are deleted, and running jobs are cancelled. This cannot be undone.</p>
+        <label class="field">
+          Type the name of the queue
+          <input name="name" autocomplete="off" required />
+        </label>
+      </>
+    ),
+    async run(fields) {
+      if (fields.get('name') !== queue) throw new Error(`Nothing was deleted: type \`${queue}\` to confirm.`)
+      await call('DELETE', path)
+      go('#/')
+      return `The queue ${queue} is deleted.`
+    },
+  }
+}

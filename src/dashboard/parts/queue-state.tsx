@@ -1,0 +1,42 @@
+// The node's judgement of a queue, in a few words.
+
+import type { QueueStatus } from '../node/answers.ts'
+import { Badge } from './card.tsx'
+
+export const waitWords: Readonly<Record<NonNullable<QueueStatus['waitReason']>, string>> = {
+  paused: 'paused',
+  'no-workers': 'no workers',
+  'workers-silent': 'no worker answers',
+  'attempt-stopping': 'an attempt is stopping',
+  'lost-twice': 'a job was lost twice',
+  'group-failing': 'a failing job blocks its group',
+  'group-order': 'jobs wait for their group',
+  concurrency: 'at its concurrency limit',
+  'slots-busy': 'all slots are busy',
+  'rate-limit': 'at its rate limit',
+  'group-concurrency': 'a group is at its limit',
+  'group-rate': 'a group is at its rate limit',
+  'fair-turns': 'groups take turns',
+  'unique-key': 'a job waits for its unique key',
+  'being-deleted': 'being deleted',
+}
+
+export function QueueState({ queue }: { readonly queue: QueueStatus }) {
+  const [tone, words] = stateOf(queue)
+  return <Badge tone={tone}>{words}</Badge>
+}
+
+function stateOf(queue: QueueStatus): readonly [tone: string, words: string] {
+  const { isStuck, hasBlockedGroup, isFailing, waitReason, paused, failed, running, blocked, fullAt } = queue
+  const wait = waitReason === null ? null : (waitWords[waitReason] ?? waitReason)
+  if (isStuck) return ['warning', `stuck: ${wait}`]
+  if (waitReason === 'being-deleted') return ['quiet', waitWords[waitReason]]
+  if (fullAt) return ['warning', `full: at its ${fullAt}`]
+  if (queue.childrenStuckIn) return ['warning', `children are stuck in ${queue.childrenStuckIn}`]
+  if (hasBlockedGroup) return ['warning', waitWords['group-failing']]
+  if (isFailing) return ['warning', 'a job keeps failing']
+  if (paused) return ['quiet', 'paused']
+  if (failed > 0) return ['warning', 'has failed jobs']
+  if (wait !== null || running > 0) return ['good', wait ?? 'working']
+  return ['quiet', blocked ? 'jobs wait for their children' : 'idle']
+}

@@ -1,0 +1,112 @@
+// The cluster: its members, this node, its store, and what has happened.
+
+import type { Query } from '../../address.ts'
+import { useAccess } from '../../node/access.ts'
+import type { Status, Store } from '../../node/answers.ts'
+import { base, pathOf } from '../../node/call.ts'
+import { useLive } from '../../node/live.ts'
+import { Badge, Card, type Fact, Facts, Title } from '../../parts/card.tsx'
+import { Members } from '../../parts/members.tsx'
+import { Problems } from '../../parts/problems.tsx'
+import { count, duration, size } from '../../words.ts'
+import { Activity } from './activity.tsx'
+import { Audit } from './audit.tsx'
+
+const maxParts = 5
+
+export function Cluster({ status, query }: { readonly status: Status; readonly query: Query }) {
+  const { seesJobs } = useAccess()
+  // The largest parts of the store may be in any queue.
+  const queues = useLive<Status>(pathOf(['status']), { everyMs: 30_000 }).value?.store?.queues ?? []
+  const { store, acceptsWrites } = status
+  return (
+    <>
+      <Title name="Cluster" badge={!acceptsWrites && <Badge tone="critical">writes through this node fail</Badge>}>
+        <a href={`${base}readyz?verbose`}>readyz</a>
+        {seesJobs && <a href={`${base}openapi.json`}>openapi.json</a>}
+      </Title>
+      <Problems problems={status.problems.filter(({ remedies }) => remedies === undefined)} />
+      <Members status={status} showsAll={query.members === 'all'} />
+      <div class="halves">
+        <Card title="This node">
+          <Facts facts={nodeFacts(status)} />
+        </Card>
+        {store && (
+          <Card title="Store">
+            <Facts facts={storeFacts({ ...store, queues })} />
+          </Card>
+        )}
+      </div>
+      <Activity />
+      {seesJobs && <Audit query={query} />}
+    </>
+  )
+}
+
+function nodeFacts(status: Status): readonly Fact[] {
+  const index = (value: number) => <span class="index">{value}</span>
+  return [
+    ['Name', status.id],
+    ['Role', status.role === 'learner' ? (status.members.find(({ self }) => self)?.role ?? status.role) : status.role],
+    ['Leader', status.leader?.id ?? 'none'],
+    ['Release', `${status.version}, cluster version ${status.clusterVersion}`],
+    ['Runs for', duration(status.uptimeMs)],
+    ['Proposals waiting', count(status.pendingProposals)],
+    ['Term', index(status.term)],
+    ['Committed index', index(status.commitIndex)],
+    ['Index of the store', index(status.storeIndex)],
+    ['Index of the application', status.application && index(status.application.appliedIndex)],
+    [
+      'Log',
+      <span key="log">
+        {index(status.firstIndex)} to {index(status.lastIndex)}
+      </span>,
+    ],
+    ['Snapshot', status.snapshot === null ? 'none' : <span>through {index(status.snapshot.index)}</span>],
+  ]
+}
+
+function storeFacts(store: Store): readonly Fact[] {
+  const { sizeBytes, maxBytes, locks, schedules, backups, comparison } = store
+  const names: Readonly<Record<string, string>> = { keptIds: 'kept ids', keptData: 'kept data' }
+  const ofQueues = store.queues.flatMap(({ name, bytes }) =>
+    Object.entries(bytes ?? {}).map(([kind, taken]) => [`${names[kind] ?? `${kind} jobs`} of ${name}`, taken] as const),
+  )
+  const largest = [...Object.entries(store.bytes ?? {}), ...ofQueues]
+    .filter(([, taken]) => taken > 0)
+    .sort(([, a], [, b]) => b - a)
+  return [
+    ['Size', size(sizeBytes) + (maxBytes === null ? '' : ` of ${size(maxBytes)}`)],
+    ...largest.slice(0, maxParts).map(([what, taken]): Fact => [`Size of ${what}`, size(taken)]),
+    ['Keys', count(store.keys)],
+    ['Sessions', count(store.sessions)],
+    ['Locks', `${count(locks.held)} held, ${count(locks.awaited)} awaited`],
+    [
+      'Schedules',
+      count(schedules.count) + (schedules.overdue === null ? '' : ` (${count(schedules.overdue.count)} overdue)`),
+    ],
+    ['Newest backup', backups && backupOf(backups.newest)],
+    [
+      'Last failed backup',
+      backups?.lastFailure && `${duration(backups.lastFailure.ageMs)} ago, on ${backups.lastFailure.member}`,
+    ],
+    ['Stores of the members', comparison && comparisonOf(comparison)],
+  ]
+}
+
+function backupOf(newest: NonNullable<Store['backups']>['newest']): string {
+  if (newest === null) return 'none known'
+  const lack = newest.isComplete ? '' : ', without the application'
+  return `${duration(newest.ageMs)} ago, on ${newest.member}, ${size(newest.sizeBytes)}${lack}`
+}
+
+function comparisonOf({ difference, equalIndex }: NonNullable<Store['comparison']>) {
+  if (difference !== null) return <Badge tone="critical">differ at {difference.index}</Badge>
+  return equalIndex === null ? (
+    'not compared yet'
+  ) : (
+    <span>
+      equal at <span class="index">{equalIndex}</span>
+    </span>
+  )
+}

@@ -1,0 +1,68 @@
+// The attempts of a job on a time line, the newest first.
+
+import type { Job } from '../../node/answers.ts'
+import { Card } from '../../parts/card.tsx'
+import { age, dateTime, duration } from '../../words.ts'
+
+const outcomes: Readonly<Record<Job['history'][number]['outcome'], readonly [tone: string, words: string]>> = {
+  done: ['done', 'Done'],
+  failed: ['failed', 'Failed'],
+  lost: ['failed', 'Lost its worker'],
+  'timed-out': ['failed', 'Timed out'],
+  released: ['quiet', 'Given back by its worker'],
+  cancelled: ['quiet', 'Cancelled'],
+  snoozed: ['delayed', 'Asked to wait'],
+  blocked: ['blocked', 'Began to wait for its children'],
+}
+/** The store keeps no more. */
+const maxHistory = 10
+
+export function Attempts({ job: { history, state, at, worker, addedAt } }: { readonly job: Job }) {
+  const ended = history.map(({ outcome, error, stack, worker, startedAt, endedAt }, number) => {
+    const [tone, words] = outcomes[outcome] ?? ['quiet', outcome]
+    const took = startedAt === undefined ? '' : ` after ${duration(Date.parse(endedAt) - Date.parse(startedAt))}`
+    return (
+      <li key={`${startedAt} ${endedAt} ${number}`} class={tone}>
+        <Head words={words + took} worker={worker} at={startedAt ?? endedAt} />
+        {error !== null && <p class="error">{error}</p>}
+        {stack !== undefined && (
+          <details open={number === history.length - 1}>
+            <summary>Stack</summary>
+            <pre>{stack}</pre>
+          </details>
+        )}
+      </li>
+    )
+  })
+  return (
+    <Card title="Attempts" aside={history.length === maxHistory && `The last ${maxHistory}`}>
+      <ol class="time-line">
+        {state === 'running' && (
+          <li class="running">
+            <Head words={`Running for ${age(at)}`} worker={worker?.label} at={at} />
+          </li>
+        )}
+        {ended.reverse()}
+        <li class="quiet">
+          <Head words="Added" worker={null} at={addedAt} />
+        </li>
+      </ol>
+    </Card>
+  )
+}
+
+interface HeadProps {
+  readonly words: string
+  readonly worker: string | null | undefined
+  readonly at: string | null
+}
+
+function Head({ words, worker, at }: HeadProps) {
+  return (
+    <p class="event">
+      <strong>{words}</strong>
+      {worker && <span>on {worker}</span>}
+      {at !== null && <time dateTime={at}>{dateTime(at)}</time>}
+    </p>
+  )
+}

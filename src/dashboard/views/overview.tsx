@@ -1,0 +1,141 @@
+// The first view: what is wrong, the queues, and the members.
+
+import { go, jobsLink, linkTo, type Query, queueLink } from '../address.ts'
+import { useAccess } from '../node/access.ts'
+import type { HistoryResponse, JobState, QueueStatus, Status } from '../node/answers.ts'
+import { pathOf } from '../node/call.ts'
+import { useLive } from '../node/live.ts'
+import { Card, Empty, Facts } from '../parts/card.tsx'
+import { SmallChart, unknownSteps } from '../parts/chart.tsx'
+import { Icon } from '../parts/icon.tsx'
+import { Members } from '../parts/members.tsx'
+import { Problems } from '../parts/problems.tsx'
+import { QueueState } from '../parts/queue-state.tsx'
+import { SearchBox } from '../parts/search-box.tsx'
+import { type Column, Count, Table } from '../parts/table.tsx'
+import { capital, clock, count, duration, plural, size, sum } from '../words.ts'
+
+const maxQueues = 50
+
+export function statusQueryOf({ queues }: Query): Query {
+  return { queueSearch: queues, queueLimit: String(maxQueues) }
+}
+
+export function Overview({ status, query }: { readonly status: Status; readonly query: Query }) {
+  const { problems, store } = status
+  const selected = store?.selected
+  return (
+    <>
+      <h1 class="unseen">Overview</h1>
+      {!status.acceptsWrites && (
+        <p class="card verdict critical">
+          <Icon name="critical" /> Writes through this node fail.
+        </p>
+      )}
+      {problems.length === 0 && (
+        <p class="card verdict good">
+          <Icon name="good" /> {status.diagnosis}
+        </p>
+      )}
+      <Problems problems={problems} />
+      {selected && (
+        <Facts
+          kind="figures"
+          facts={(['waiting', 'delayed', 'running', 'failed'] as const).map((state) => [
+            capital(state),
+            count(selected[state]),
+          ])}
+        />
+      )}
+      <Queues queues={store?.queues ?? []} total={selected?.queues ?? 0} search={query.queues} />
+      <Members status={status} showsAll={false} />
+    </>
+  )
+}
+
+interface QueuesProps {
+  readonly queues: readonly QueueStatus[]
+  readonly total: number
+  readonly search: string | undefined
+}
+
+function Queues({ queues, total, search }: QueuesProps) {
+  const { seesJobs } = useAccess()
+  // The node sorts by what happens this second. Rows that swap places under the pointer cause wrong clicks.
+  const needsAttention = ({ isStuck, failed, fullAt }: QueueStatus) =>
+    Number(isStuck) * 2 + Number(failed > 0 || Boolean(fullAt))
+  const rows = queues.toSorted((a, b) => needsAttention(b) - needsAttention(a) || a.name.localeCompare(b.name))
+  const names = rows
+    .map(({ name }) => name)
+    .sort()
+    .join()
+  const path = seesJobs && names !== '' ? pathOf(['job-history'], { queues: names }) : null
+  const history = useLive<HistoryResponse>(path, { everyMs: 10_000, keepsPrevious: true }).value
+  const counted = (state: JobState & keyof QueueStatus): Column<QueueStatus> => ({
+    name: capital(state),
+    kind: 'number',
+    cell: (queue) => (
+      <Count value={queue[state] ?? 0} tone={state} link={seesJobs ? jobsLink(queue.name, { state }) : undefined} />
+    ),
+  })
+  const chartOf = ({ name }: QueueStatus) => {
+    const series = history?.queues.find(({ queue }) => queue === name)
+    const first = unknownSteps(series?.done)
+    return <SmallChart done={series?.done.slice(first) ?? []} failed={series?.failed.slice(first) ?? []} />
+  }
+  const isShort = history !== undefined && history.since > history.from
+  return (
+    <Card
+      title="Queues"
+      aside={<SearchBox label="Filter queues" value={search} search={(queues) => go(linkTo([], { queues }))} />}
+    >
+      {rows.length === 0 ? (
+        <Empty>
+          {search ? 'No queue has this text in its name.' : 'A queue appears here with its first job or worker.'}
+        </Empty>
+      ) : (
+        <Table
+          label="Queues"
+          rows={rows}
+          keyOf={({ name }) => name}
+          columns={[
+            { name: 'Queue', kind: 'main', cell: (queue) => <Name queue={queue} isLink={seesJobs} /> },
+            seesJobs && { name: isShort ? `Since ${clock(history.since)}` : 'Last hour', kind: 'minor', cell: chartOf },
+            counted('waiting'),
+            {
+              name: 'Oldest',
+              kind: 'number minor',
+              cell: ({ oldestWaitingMs: ms }) => (ms === null ? <span class="zero">–</span> : duration(ms)),
+            },
+            counted('delayed'),
+            counted('running'),
+            rows.some(({ blocked }) => blocked) && counted('blocked'),
+            counted('failed'),
+            { name: 'Done', kind: 'number minor', cell: ({ totals }) => <Count value={totals.done} /> },
+            { name: 'Workers', kind: 'number minor', cell: ({ workers }) => <Count value={workers} /> },
+            !seesJobs && {
+              name: 'Memory',
+              kind: 'number minor',
+              cell: ({ bytes }) => size(sum(Object.values(bytes ?? {}))),
+            },
+          ]}
+        />
+      )}
+      {total > rows.length && rows.length > 0 && (
+        <p class="foot">
+          And {plural(total - rows.length, 'more queue')}. Those that need attention are above. Filter to find the
+          others.
+        </p>
+      )}
+    </Card>
+  )
+}
+
+function Name({ queue, isLink }: { readonly queue: QueueStatus; readonly isLink: boolean }) {
+  return (
+    <div class="named">
+      {isLink ? <a href={queueLink(queue.name)}>{queue.name}</a> : <strong>{queue.name}</strong>}
+      <QueueState queue={queue} />
+    </div>
+  )
+}

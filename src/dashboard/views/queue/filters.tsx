@@ -1,0 +1,60 @@
+// The form that puts a filter of jobs into the address.
+
+import { useLayoutEffect, useRef } from 'preact/hooks'
+import { go, jobsLink, type Query } from '../../address.ts'
+
+const texts = [
+  ['search', 'Search', 'Text in data, result or error; or an id'],
+  ['name', 'Name', 'any'],
+  ['group', 'Group', 'any'],
+] as const
+const times = [
+  ['from', 'From'],
+  ['to', 'Until'],
+] as const
+
+export function Filters({ queue, filter }: { readonly queue: string; readonly filter: Query }) {
+  const form = useRef<HTMLFormElement>(null)
+  const fieldOf = (name: string) => form.current?.elements.namedItem(name) as HTMLInputElement
+  // Only a new address fills the fields, so that an update does not replace what the viewer is typing.
+  useLayoutEffect(() => {
+    for (const [name] of texts) fieldOf(name).value = filter[name] ?? ''
+    for (const [name] of times) fieldOf(name).value = localTimeOf(filter[name])
+  }, [JSON.stringify(filter)])
+  function submit(event: SubmitEvent): void {
+    event.preventDefault()
+    const given = [
+      ...texts.map(([name]) => [name, fieldOf(name).value.trim()]),
+      ...times.map(([name]) => [name, fieldOf(name).value && new Date(fieldOf(name).value).toISOString()]),
+    ]
+    go(jobsLink(queue, { ...filter, ...Object.fromEntries(given) }))
+  }
+  const { state, ...narrowing } = filter
+  return (
+    <form ref={form} class="filters" onSubmit={submit}>
+      {texts.map(([name, label, hint]) => (
+        <label key={name} class="field">
+          {label}
+          <input name={name} placeholder={hint} maxLength={200} />
+        </label>
+      ))}
+      {times.map(([name, label]) => (
+        <label key={name} class="field">
+          {label}
+          <input name={name} type="datetime-local" max="9999-12-31T23:59" />
+        </label>
+      ))}
+      <button type="submit" class="button">
+        Search
+      </button>
+      {Object.values(narrowing).some(Boolean) && <a href={jobsLink(queue, { state })}>Clear</a>}
+    </form>
+  )
+}
+
+/** As a field of the type datetime-local takes it. */
+function localTimeOf(time: string | undefined): string {
+  const date = new Date(time ?? '')
+  if (Number.isNaN(date.getTime())) return ''
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 16)
+}

@@ -1,0 +1,165 @@
+// The jobs of a queue that match the filter in the address, and changes of the selected ones or of all.
+
+import { useState } from 'preact/hooks'
+import { jobsLink, type Query } from '../../address.ts'
+import { useAccess } from '../../node/access.ts'
+import type { ErrorsResponse, Job, JobPage, JobState } from '../../node/answers.ts'
+import { localPath } from '../../node/call.ts'
+import { useLive } from '../../node/live.ts'
+import { Action } from '../../parts/action.tsx'
+import { Card, Empty, Loaded, Time } from '../../parts/card.tsx'
+import { type Change, changeJobs, changeMatching, changes, changesFor } from '../../parts/job-changes.tsx'
+import { JobTable } from '../../parts/job-table.tsx'
+import { type Column, Pages, Table } from '../../parts/table.tsx'
+import { count, plural } from '../../words.ts'
+import { Filters } from './filters.tsx'
+
+const jobsPerPage = '50'
+
+export function Jobs({ queue, query }: { readonly queue: string; readonly query: Query }) {
+  const { state, search, name, group, unique, error, from, to } = query
+  const filter = { state, search, name, group, unique, error, from, to }
+  return (
+    <>
+      {state === 'failed' && <Errors queue={queue} filter={filter} />}
+      <Card>
+        <Filters queue={queue} filter={filter} />
+        <List key={JSON.stringify(query)} queue={queue} filter={filter} after={query.after} />
+      </Card>
+    </>
+  )
+}
+
+function Errors({ queue, filter }: { readonly queue: string; readonly filter: Query }) {
+  const live = useLive<ErrorsResponse>(localPath(['queues', queue, 'errors'], filter), { isSearch: true })
+  if (live.value?.errors.length === 0) return null
+  const all = filter.error !== undefined && (
+    <a href={jobsLink(queue, { ...filter, error: undefined })}>Show all errors</a>
+  )
+  return (
+    <Card title="Why they failed" aside={all}>
+      <Loaded live={live}>
+        {({ errors, others }) => (
+          <>
+            <Table
+              label="Errors"
+              rows={errors}
+              keyOf={({ error }) => error}
+              columns={[
+                {
+                  name: 'Error',
+                  kind: 'main',
+                  cell: ({ error }) => (
+                    <a class="error-kind" href={jobsLink(queue, { ...filter, error })}>
+                      {error}
+                    </a>
+                  ),
+                },
+                { name: 'Jobs', kind: 'number', cell: (kind) => <strong>{count(kind.count)}</strong> },
+                { name: 'Newest', kind: 'number', cell: ({ newest }) => <Time at={newest.at} /> },
+                {
+                  name: 'Actions',
+                  kind: 'actions',
+                  cell: ({ error }) => (
+                    <Action act={() => changeMatching('retry', queue, { ...filter, error })}>Retry these…</Action>
+                  ),
+                },
+              ]}
+            />
+            {others > 0 && <p class="foot">And {plural(others, 'job')} with other errors.</p>}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  )
+}
+
+interface ListProps {
+  readonly queue: string
+  readonly filter: Query
+  readonly after: string | undefined
+}
+
+function List({ queue, filter, after }: ListProps) {
+  const { mayChange } = useAccess()
+  const [selected, setSelected] = useState<readonly Job[]>([])
+  const { state, ...narrowing } = filter
+  const isSearch = Object.values(narrowing).some(Boolean)
+  // Jobs that have not ended are listed in the order in which they come up.
+  const order = changesFor(state as JobState).includes('cancel') ? 'oldest' : 'newest'
+  const paged = { ...filter, order, after, limit: jobsPerPage, count: isSearch ? undefined : 'true' }
+  const live = useLive<JobPage>(localPath(['jobs', queue], paged), { isSearch })
+  // The count of a search passes every job, so the page does not wait for it.
+  const needsCount = isSearch && live.value !== undefined && (live.value.more || after !== undefined)
+  const counting = useLive<JobPage>(
+    needsCount ? localPath(['jobs', queue], { ...filter, limit: '1', count: 'true' }) : null,
+    { isSearch },
+  )
+  const total = needsCount ? counting.value?.count : (live.value?.count ?? live.value?.jobs.length)
+  return (
+    <Loaded live={live}>
+      {(page) => {
+        const isSelected = ({ id }: Job) => selected.some((job) => job.id === id)
+        // A selected job stays in sight when newer ones push it off the page.
+        const gone = selected.filter(({ id }) => !page.jobs.some((job) => job.id === id))
+        const jobs = order === 'oldest' ? [...gone, ...page.jobs] : [...page.jobs, ...gone]
+        if (jobs.length === 0 && after === undefined)
+          return <Empty>{isSearch ? 'No job matches.' : `There are no ${state ?? ''} jobs.`}</Empty>
+        const chosen = jobs.filter(isSelected)
+        const isAll = chosen.length > 0 && chosen.length === jobs.length
+        const check: Column<Job> = {
+          name: 'Select',
+          kind: 'check',
+          head: (
+            <input
+              type="checkbox"
+              aria-label="Select all on this page"
+              checked={isAll}
+              onChange={() => setSelected(isAll ? [] : jobs)}
+            />
+          ),
+          cell: (job) => (
+            <input
+              type="checkbox"
+              aria-label={`Select ${job.id}`}
+              checked={isSelected(job)}
+              onChange={() => setSelected(isSelected(job) ? chosen.filter((other) => other !== job) : [...chosen, job])}
+            />
+          ),
+        }
+        const ofChosen = (change: Change) => {
+          const concerned = chosen.filter((job) => changesFor(job.state).includes(change))
+          return (
+            concerned.length > 0 && (
+              <Action key={change} act={() => changeJobs(change, concerned, () => setSelected([]))}>
+                {changes[change].label}: {count(concerned.length)} selected
+              </Action>
+            )
+          )
+        }
+        const ofAll = (change: Change) => (
+          <Action key={change} act={() => changeMatching(change, queue, filter)}>
+            {changes[change].label}: all that match…
+          </Action>
+        )
+        return (
+          <>
+            <div class="toolbar">
+              <span>
+                {total === undefined ? 'Counting…' : plural(total, 'job')}, {order} first
+                {chosen.length > 0 && ` · ${count(chosen.length)} selected`}
+              </span>
+              <div class="buttons">
+                {chosen.length > 0
+                  ? (Object.keys(changes) as Change[]).map(ofChosen)
+                  : changesFor(state as JobState).map(ofAll)}
+              </div>
+            </div>
+            <JobTable label="Jobs" jobs={jobs} check={mayChange && check} />
+            <Pages page={page} path={['queues', queue, 'jobs']} query={{ ...filter, after }} />
+          </>
+        )
+      }}
+    </Loaded>
+  )
+}

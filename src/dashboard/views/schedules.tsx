@@ -1,0 +1,103 @@
+// The schedules, with their last and next runs.
+
+import { type Query, queueLink } from '../address.ts'
+import type { Page, ScheduleResponse, ScheduleRun } from '../node/answers.ts'
+import { call, localPath, pathOf } from '../node/call.ts'
+import { useLive } from '../node/live.ts'
+import { Action, type Question } from '../parts/action.tsx'
+import { Badge, Card, Empty, Loaded, Time, Title } from '../parts/card.tsx'
+import { Preview } from '../parts/json.tsx'
+import { Pages, Table } from '../parts/table.tsx'
+import { dateTime, viewerZone } from '../words.ts'
+
+export function Schedules({ query }: { readonly query: Query }) {
+  const path = localPath(['schedules'], { words: 'true', limit: '25', after: query.after })
+  const live = useLive<Page & { readonly schedules: readonly ScheduleResponse[] }>(path, { everyMs: 5000 })
+  const timeOr = (at: string | null, otherwise: string) =>
+    at === null ? <span class="zero">{otherwise}</span> : <Time at={at} isExact />
+  return (
+    <>
+      <Title name="Schedules">
+        <small>Runs are shown in your time zone, {viewerZone}.</small>
+      </Title>
+      <Card>
+        <Loaded live={live}>
+          {(page) =>
+            page.schedules.length === 0 ? (
+              <Empty>There are no schedules.</Empty>
+            ) : (
+              <>
+                <Table
+                  label="Schedules"
+                  rows={page.schedules}
+                  keyOf={({ name }) => name}
+                  columns={[
+                    { name: 'Schedule', kind: 'main', cell: (schedule) => <Summary schedule={schedule} /> },
+                    {
+                      name: 'Adds',
+                      cell: ({ job }) =>
+                        job ? (
+                          <a class="group" href={queueLink(job.queue)}>
+                            {job.queue}
+                          </a>
+                        ) : (
+                          'a command'
+                        ),
+                    },
+                    { name: 'Last run', cell: ({ last }) => timeOr(last, 'never') },
+                    {
+                      name: 'Next run',
+                      cell: ({ next, isPausedByRestore }) =>
+                        isPausedByRestore ? <Badge tone="warning">paused by a restore</Badge> : timeOr(next, 'none'),
+                    },
+                    {
+                      name: 'Actions',
+                      kind: 'actions',
+                      cell: (schedule) => <Action act={() => runNow(schedule)}>Run now…</Action>,
+                    },
+                  ]}
+                />
+                <Pages page={page} path={['schedules']} query={query} />
+              </>
+            )
+          }
+        </Loaded>
+      </Card>
+    </>
+  )
+}
+
+function Summary({ schedule: { name, inWords, cron, at } }: { readonly schedule: ScheduleResponse }) {
+  return (
+    <>
+      <strong>{name}</strong>
+      <p>
+        {at === undefined ? inWords : `Once, on ${dateTime(at)}`}{' '}
+        {cron !== undefined && <code class="chip">{cron}</code>}
+      </p>
+    </>
+  )
+}
+
+function runNow({ name, job, command }: ScheduleResponse): Question {
+  return {
+    title: `Run ${name} now?`,
+    agree: 'Run now',
+    body: (
+      <>
+        <p>
+          This {job ? `adds a job to ${job.queue}` : 'sends its command to the application'}. The next regular run stays
+          as it is.
+        </p>
+        <Preview value={job ? job.data : command} />
+      </>
+    ),
+    async run() {
+      const { job: added } = await call<ScheduleRun>('POST', pathOf(['schedules', name, 'run']))
+      if (added === undefined) return `The command of ${name} is committed.`
+      return added.existed
+        ? `The job ${added.id} of ${added.queue} was already waiting.`
+        : `Added the job ${added.id} to ${added.queue}.`
+    },
+  }
+}

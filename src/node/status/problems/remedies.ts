@@ -1,0 +1,19 @@
+// The advice for a problem of a queue, as data.
+
+import type { JobState } from '../../../store/coordination-command.ts'
+import type { QueueStatus } from '../../contract.ts'
+import type { ProblemName, Remedy } from '../../problem.ts'
+
+export function remediesOf(problem: ProblemName, { name: queue, waitReason }: QueueStatus): readonly Remedy[] {
+  const show = (state: JobState): Remedy => ({ action: 'show-jobs', queue, state })
+  const settings: Remedy = { action: 'change-settings', queue }
+  if (problem === 'queue-paused') return [{ action: 'resume-queue', queue }]
+  if (problem === 'queue-without-workers') return [{ action: 'show-workers', queue }]
+  if (problem === 'queue-full') return [settings]
+  if (problem === 'jobs-failed') return [show('failed'), { action: 'retry-failed', queue }]
+  if (problem === 'jobs-failing' || problem === 'group-blocked') return [show('delayed')]
+  if (problem !== 'queue-behind') return []
+  if (waitReason === 'concurrency' || waitReason === 'group-concurrency') return [show('running'), settings]
+  if (waitReason === 'rate-limit') return [settings]
+  return [show(waitReason === 'slots-busy' ? 'running' : 'waiting')]
+}

@@ -1,0 +1,77 @@
+// The judgements of the status, for one queue, one group or one job. Their answers name ids and groups, so only routes
+// that need a token may give them.
+
+import { hasEnded, isPausing, type Job } from '../../store/jobs/job.ts'
+import type { Queue } from '../../store/jobs/queue.ts'
+import type { StoreView } from '../../store/store.ts'
+import type { QueueStatus } from '../contract.ts'
+import { type Problem, plural, type WaitReason, waitReasons } from '../problem.ts'
+import { waitForWorkers, waitOf } from './job-waits.ts'
+import { queueProblems } from './problems/queues.ts'
+import { describeQueues } from './queue-status.ts'
+
+export const jobWaitReasons = [...waitReasons, 'not-due', 'backoff', 'sleeping', 'children', 'turn'] as const
+type JobWaitReason = (typeof jobWaitReasons)[number]
+
+export interface JobWait {
+  /** Null when the job runs, or has ended. */
+  readonly reason: JobWaitReason | null
+  readonly isStuck: boolean
+  readonly why: string | null
+}
+
+const sentences: Readonly<Record<Exclude<JobWaitReason, 'children'>, string>> = {
+  paused: 'Its queue is paused.',
+  'no-workers': 'No worker takes the jobs of its queue.',
+  'workers-silent': 'None of the workers of its queue answers.',
+  'group-failing': 'An earlier job of its group has failed an attempt, and must end first.',
+  'group-order': 'An earlier job of its group must end first.',
+  'attempt-stopping': 'An attempt that was cancelled or has timed out keeps its place until it has stopped.',
+  concurrency: 'As many jobs run as the concurrency of its queue allows.',
+  'slots-busy': 'All slots of the workers are busy.',
+  'lost-twice': 'It has lost its worker twice, and every free worker already runs such a job.',
+  'rate-limit': 'The rate of its queue allows no more starts for now.',
+  'group-concurrency': 'As many jobs of its group run as groupConcurrency allows.',
+  'group-rate': 'The rate of its group allows no more starts for now.',
+  'fair-turns': 'Groups take turns, and its turn has not come yet.',
+  'unique-key': 'An earlier job with its unique key must end first.',
+  'being-deleted': 'Its queue is being deleted.',
+  'not-due': 'It is not due yet.',
+  backoff: 'It pauses after a failed attempt, and is then tried again.',
+  sleeping: 'Its handler has asked to wait.',
+  turn: 'Nothing holds it back: it starts when its turn comes.',
+}
+
+export function diagnoseQueue(
+  { sessions }: StoreView,
+  queue: Queue,
+  unixMs: number,
+): { readonly status: QueueStatus; readonly problems: readonly Problem[] } {
+  const described = describeQueues([queue], sessions, unixMs)
+  return { status: described[0] as QueueStatus, problems: queueProblems(described) }
+}
+
+/** Why the job does not run now. */
+export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: Job, unixMs: number): JobWait {
+  if (job.state === 'running' || hasEnded(job)) return { reason: null, isStuck: false, why: null }
+  if (job.state === 'blocked') {
+    const open = queues.families.openIn(job.details.family ?? 0)
+    return { reason: 'children', isStuck: false, why: `It waits for ${plural(open, 'child', 'children')}.` }
+  }
+  if (job.state === 'delayed') {
+    const isSnoozed = job.runs.history.at(-1)?.outcome === 'snoozed'
+    const reason = isPausing(job) ? 'backoff' : isSnoozed ? 'sleeping' : 'not-due'
+    return { reason, isStuck: false, why: sentences[reason] }
+  }
+  const { reason, isStuck } = waitForWorkers(queue) ?? waitOf(queue, sessions, job, unixMs)
+  return { reason: reason ?? 'turn', isStuck, why: sentences[reason ?? 'turn'] }
+}
+
+/** Why the group stands still because of one of its own jobs. Null when it does not. */
+export function blockOfGroup({ sessions }: StoreView, queue: Queue, group: string, unixMs: number): WaitReason | null {
+  const job = queue.jobs.groups.firstWaitingOf(group)
+  if (job === undefined) return null
+  const { reason, isStuck } = waitOf(queue, sessions, job, unixMs)
+  if (reason === 'group-failing') return reason
+  return isStuck && (reason === 'group-order' || reason === 'group-concurrency') ? reason : null
+}

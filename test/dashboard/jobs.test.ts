@@ -1,0 +1,405 @@
+// The dashboard in a real browser, served by the built program. Each test has its own queue.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { createServer, request } from 'node:http'
+import { createRequire } from 'node:module'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, type TestContext, test } from 'node:test'
+import type { Locator, Page } from 'playwright-core'
+import { freePorts } from '../../scripts/harness/ports.ts'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
+import { type Client, createClient } from '../../src/client/client.ts'
+import { type Role, roles } from '../../src/config/roles.ts'
+import { skip } from './browser.ts'
+import { rowsOf, sees, show, usePages } from './pages.ts'
+
+const openPage = usePages()
+const tokenOf = (role: Role) => `the-token-of-${role}`
+const markup = '<img src=x onerror=alert(1)></script>'
+let directory: string
+let cluster: ClusterProcesses
+let client: Client
+let url: string
+let statusUrl: string
+
+before(async () => {
+  if (skip) return
+  directory = await mkdtemp(join(tmpdir(), 'raft-dashboard-'))
+  const tokens = join(directory, 'tokens')
+  await writeFile(tokens, roles.map((role) => `${role}-user ${role} ${tokenOf(role)}\n`).join(''), { mode: 0o600 })
+  const [statusPort] = await freePorts(1)
+  const env = { API_TOKENS_FILE: tokens, STATUS_LISTEN: `127.0.0.1:${statusPort}` }
+  cluster = await ClusterProcesses.prepare({ size: 1, env: () => env })
+  url = cluster.start('n1').apiUrl
+  statusUrl = `http://${env.STATUS_LISTEN}`
+  await until('the node', () =>
+    fetch(`${url}/readyz`).then(
+      ({ ok }) => ok,
+      () => false,
+    ),
+  )
+  client = createClient({ url, token: tokenOf('operator'), label: 'web-1', onError: () => {} })
+  await fillEveryView()
+})
+
+after(async () => {
+  if (skip) return
+  await client.close()
+  await cluster.close()
+  await rm(directory, { recursive: true })
+})
+
+/** `request` is `METHOD path`, below /v1/. */
+async function api(line: string, body?: string) {
+  const [method = '', path] = line.split(' ')
+  const headers = {
+    authorization: `Bearer ${tokenOf('operator')}`,
+    ...(body && { 'content-type': 'application/json' }),
+  }
+  const response = await fetch(`${url}/v1/${path}`, { method, headers, body: body ?? null })
+  const text = await response.text()
+  assert.ok(response.ok, text)
+  return { ...JSON.parse(text), text }
+}
+
+/** Leaves failed jobs with these ids and errors, and no worker. */
+async function fail(name: string, errors: Readonly<Record<string, string>>, options = {}): Promise<void> {
+  const queue = client.queue(name)
+  for (const id of Object.keys(errors)) await queue.add({ customer: `customer-${id}` }, { id, attempts: 1, ...options })
+  const worker = queue.work(({ id }) => Promise.reject(new Error(errors[id])), { slots: 10, stopOnSignals: false })
+  await until(async () => (await queue.info()).failed === Object.keys(errors).length)
+  await worker.stop()
+}
+
+/** Every text that a user can choose looks like HTML. */
+async function fillEveryView(): Promise<void> {
+  await fail('html', { [markup]: markup }, { name: markup, group: markup })
+  await client.queue('html').add(markup, { id: 'later', group: markup, delay: '1h' })
+  const parents = client.queue('parents')
+  await parents.add(1, { id: 'parent' })
+  parents.work(
+    async (_job, { step, progress, children }) => {
+      await progress({ done: 1, total: 2, note: markup })
+      await step(markup, () => markup)
+      await children('parts', [{ queue: 'parts', data: 1 }])
+    },
+    { stopOnSignals: false },
+  )
+  await until(async () => (await parents.info()).blocked === 1)
+  await api(`PUT kv/a/${encodeURIComponent(markup)}`, JSON.stringify({ [markup]: markup }))
+  await api('PUT schedules/nightly', '{"cron":"0 3 * * *","job":{"queue":"reports","data":7}}')
+  await hold(markup)
+}
+
+/** Resolves with a signal that aborts when the lock is lost. */
+function hold(lock: string): Promise<AbortSignal> {
+  return new Promise((resolve) => {
+    client
+      .lock(lock, ({ signal }) => {
+        resolve(signal)
+        return once(signal, 'abort')
+      })
+      .catch(() => {})
+  })
+}
+
+/** Each view, and a text that shows that it has loaded. */
+const views = [
+  ['', 'See why'],
+  ['queues/html', markup],
+  ['queues/html/jobs?state=failed', '<img src=x onerror=alert(*)></script>'],
+  [`queues/html/jobs/${encodeURIComponent(markup)}`, 'See all with this error'],
+  ['queues/parents/jobs/parent', 'parts 1'],
+  [`search?search=${encodeURIComponent(markup)}`, 'Open in html'],
+  ['schedules', 'At 03:00 (UTC)'],
+  ['locks', markup],
+  ['keys', markup],
+  ['cluster', 'Set the schedule nightly'],
+] as const
+
+async function open(t: TestContext, address: string, role: Role = 'application', base = `${url}/`): Promise<Page> {
+  const page = await openPage(t, `${base}#/${address}`)
+  await page.getByLabel('Token').fill(tokenOf(role))
+  await page.keyboard.press('Enter')
+  await sees(page, `${role}-user · ${role}`)
+  return page
+}
+
+function press(within: Page | Locator, name: string): Promise<void> {
+  return within.getByRole('button', { name, exact: true }).click()
+}
+
+async function agree(page: Page, name: string, outcome: string | RegExp): Promise<void> {
+  await press(page.getByRole('dialog'), name)
+  await page.getByRole('status').getByText(outcome).waitFor()
+}
+
+async function statesOf(queue: string): Promise<Record<string, string>> {
+  return Object.fromEntries((await api(`GET jobs/${queue}`)).jobs.map(({ id, state }) => [id, state]))
+}
+
+test("the keyboard alone finds a customer's job, sees why it failed, and retries all like it", { skip }, async (t) => {
+  await fail('invoices', { a: 'No tax rate for INV-1', b: 'No tax rate for INV-2', c: 'No address' })
+  const page = await open(t, '')
+  async function enter(name: string): Promise<void> {
+    const target = page.getByRole('link', { name, exact: true }).or(page.getByRole('button', { name, exact: true }))
+    await target.waitFor()
+    await until(`the focus on ${name}`, async () => {
+      await page.keyboard.press('Tab')
+      return await target.evaluate((element) => element.matches(':focus'))
+    })
+    await page.keyboard.press('Enter')
+  }
+  await until('the focus in the search', async () => {
+    await page.keyboard.press('/')
+    return await page.evaluate<boolean>("document.activeElement.type === 'search'")
+  })
+  await page.keyboard.type('CUSTOMER-B\n')
+  await enter('b')
+  await page.getByRole('list', { name: 'Why' }).getByText('No tax rate for INV-2').waitFor()
+  for (const text of ['on web-1', /Error: No tax rate for INV-2\s+at /]) await sees(page, text)
+  await enter('See all with this error')
+  await enter('Retry these…')
+  await enter('Retry 2 jobs')
+  await sees(page, 'Retried 2 jobs.')
+  assert.deepEqual(await statesOf('invoices'), { a: 'waiting', b: 'waiting', c: 'failed' })
+})
+
+test('one job is retried, run now, cancelled, and edited without losing digits', { skip }, async (t) => {
+  await fail('one', { a: 'no', b: 'no' })
+  await api('POST jobs/one?id=c&delay=1h', '{"id":12345678901234567890}')
+  const page = await open(t, 'queues/one/jobs/a')
+  await press(page, 'Retry')
+  await sees(page, 'No worker takes the jobs of its queue.')
+  await press(page, 'Cancel…')
+  await agree(page, 'Cancel 1 job', 'Cancelled 1 job.')
+
+  await show(page, 'queues/one/jobs/c')
+  for (const text of ['It is not due yet.', '12345678901234567890']) await sees(page, text)
+  await press(page, 'Edit data…')
+  await agree(page, 'Save', 'The data is saved.')
+  assert.match((await api('GET jobs/one/c')).text, /"data":\{"id":12345678901234567890\}/)
+  await press(page, 'Run now')
+  await sees(page, 'Made 1 job due now.')
+
+  await show(page, 'queues/one/jobs/b')
+  await press(page, 'Edit and retry…')
+  await page.getByLabel('Data, as JSON').fill('{"to": ')
+  await press(page, 'Save and retry')
+  await sees(page, 'The data is not JSON')
+  await page.getByLabel('Data, as JSON').fill('{\n"to": "a \\" b"}')
+  await agree(page, 'Save and retry', 'tried again')
+  assert.deepEqual((await api('GET jobs/one/b')).data, { to: 'a " b' })
+  assert.deepEqual(await statesOf('one'), { a: 'cancelled', b: 'waiting', c: 'waiting' })
+})
+
+test('the selected jobs are changed, and an update keeps selection, scroll position and typing', {
+  skip,
+}, async (t) => {
+  await fail('some', { a: 'no', b: 'no', c: 'no' })
+  for (let at = 0; at < 20; at++) await api(`POST jobs/some?id=d${at}&delay=${at + 1}h`, '1')
+  const page = await open(t, 'queues/some/jobs?state=delayed')
+  const select = async (...ids: string[]) => {
+    for (const id of ids) await page.getByLabel(`Select ${id}`, { exact: true }).check()
+  }
+  await page.getByLabel('Group').fill('half a wo')
+  await select('d0', 'd19')
+  const scrolled = await page.evaluate<number>('scrollY')
+  await api('POST jobs/some?id=new&delay=100h', '1')
+  await sees(page, '21 jobs, oldest first · 2 selected')
+  assert.ok(scrolled > 0)
+  assert.deepEqual(
+    [await page.evaluate('scrollY'), await page.getByLabel('Group').inputValue()],
+    [scrolled, 'half a wo'],
+  )
+  await press(page, 'Run now: 2 selected')
+  await agree(page, 'Run 2 jobs now', 'Made 2 jobs due now.')
+  await select('d1', 'd2')
+  await press(page, 'Cancel: 2 selected')
+  await api('DELETE jobs/some/d2')
+  await agree(page, 'Cancel 2 jobs', 'Cancelled 1 job. Left 1 job alone.')
+  await show(page, 'queues/some/jobs?state=failed')
+  await select('a', 'c')
+  await press(page, 'Retry: 2 selected')
+  await agree(page, 'Retry 2 jobs', 'Retried 2 jobs.')
+  const { a, b, c, d0, d1, d3, d19 } = await statesOf('some')
+  assert.deepEqual(
+    [a, b, c, d0, d1, d3, d19],
+    ['waiting', 'failed', 'waiting', 'waiting', 'cancelled', 'delayed', 'waiting'],
+  )
+})
+
+test('all jobs that match are counted and changed, and later ones are left alone', { skip }, async (t) => {
+  for (const query of ['a&group=g&name=n', 'b&group=g&name=n', 'c&group=g', 'd&name=n'])
+    await api(`POST jobs/all?delay=1h&id=${query}`, '"x"')
+  const page = await open(t, 'queues/all/jobs?state=delayed')
+  for (const [label, text] of Object.entries({ Search: 'x', Name: 'n', Group: 'g', From: '2020-01-01T09:00' }))
+    await page.getByLabel(label, { exact: true }).fill(text)
+  await press(page, 'Search')
+  await page.waitForURL(
+    /#\/queues\/all\/jobs\?state=delayed&search=x&name=n&group=g&from=2020-01-01T00%3A00%3A00.000Z$/,
+  )
+  await page.reload()
+  await press(page, 'Run now: all that match…')
+  await agree(page, 'Run 2 jobs now', 'Made 2 jobs due now.')
+  await show(page, 'queues/all/jobs?state=waiting')
+  await sees(page, '2 jobs, oldest first')
+  await press(page, 'Cancel: all that match…')
+  await page.getByRole('dialog').waitFor()
+  await api('POST jobs/all?id=e', '1')
+  await agree(page, 'Cancel 2 jobs', 'Cancelled 2 jobs.')
+  assert.deepEqual(await statesOf('all'), { a: 'cancelled', b: 'cancelled', c: 'delayed', d: 'delayed', e: 'waiting' })
+})
+
+test('a queue is paused, resumed and retried from its problems, configured, and deleted', { skip }, async (t) => {
+  await fail('mails', { a: 'no' })
+  const page = await open(t, 'queues/mails')
+  for (const text of ['attempts 1', 'The charts begin on']) await sees(page, text)
+  await press(page, 'Pause')
+  await sees(page, 'The queue mails is paused.')
+  await press(page, 'Retry all…')
+  await agree(page, 'Retry 1 job', 'Retried 1 job.')
+  await show(page, '')
+  await press(page, 'Resume mails')
+  await sees(page, 'The queue mails is resumed.')
+
+  await show(page, 'queues/mails')
+  await press(page, 'Settings…')
+  await page.getByLabel(/^concurrency/).fill('3')
+  await page.getByLabel(/^fair/).check()
+  await page.getByLabel(/^maxRun/).fill('soon')
+  await press(page, 'Save')
+  await page
+    .getByRole('alert')
+    .getByText(/maxRun/)
+    .waitFor()
+  await page.getByLabel(/^maxRun/).fill('5m')
+  await agree(page, 'Save', 'are saved')
+  const { concurrency, fair, maxRun, paused } = (await api('GET queues/mails')).settings
+  assert.deepEqual([concurrency, fair, maxRun, paused], [3, true, '5m', false])
+
+  await press(page, 'Delete…')
+  await sees(page, 'Delete mails and its 1 job?')
+  await page.getByLabel('Type the name').fill('mail')
+  await press(page, 'Delete the queue')
+  await sees(page, 'Nothing was deleted')
+  await page.getByLabel('Type the name').fill('mails')
+  await agree(page, 'Delete the queue', 'is deleted')
+  assert.deepEqual(await statesOf('mails'), {})
+})
+
+test('an operator runs a schedule and revokes a lock, and the record shows who did it', { skip }, async (t) => {
+  const signal = await hold('jobs/import')
+  const page = await open(t, 'schedules', 'operator')
+  // 03:00 UTC in the viewer's zone.
+  await sees(page, /, 12:00:00$/)
+  await press(page, 'Run now…')
+  await agree(page, 'Run now', /Added the job .* to reports/)
+  assert.equal((await api('GET jobs/reports')).jobs[0].data, 7)
+  void hold('jobs/import')
+  await show(page, 'locks?prefix=jobs/')
+  await rowsOf(page, 'Locks').getByRole('listitem').getByText('web-1').waitFor()
+  await press(page, 'Revoke…')
+  await agree(page, 'Revoke', 'is revoked')
+  await until(() => signal.aborted)
+  await show(page, 'cluster')
+  for (const action of ['Run the schedule nightly', 'Revoke the lock'])
+    await rowsOf(page, 'Who did what').filter({ hasText: action }).getByText('operator-user').waitFor()
+})
+
+test('the role read sees every view without a button that changes anything, and HTML stays text', {
+  skip,
+}, async (t) => {
+  const page = await open(t, '', 'read')
+  for (const [address, text] of views) {
+    await show(page, address)
+    await sees(page, text)
+    const buttons = await page.locator('main button').allTextContents()
+    assert.deepEqual(
+      buttons.filter((name) => name !== 'Search' && name !== 'Refresh'),
+      [],
+      address,
+    )
+    assert.equal(await page.locator('#app').locator('img, script, [type=checkbox]').count(), 0, address)
+  }
+  await press(page, 'Sign out')
+  await page.getByLabel('Token').fill('a-token-of-nobody')
+  await press(page, 'Sign in')
+  await sees(page, 'This node does not know that token.')
+})
+
+test('STATUS_LISTEN shows queues and problems, but no job and no button', { skip }, async (t) => {
+  const page = await openPage(t, statusUrl)
+  await rowsOf(page, 'Queues').getByText('html').waitFor()
+  assert.equal(await page.locator('main').locator('a, button').count(), 0)
+  await show(page, 'queues/html/jobs')
+  await sees(page, 'This address shows only the status.')
+})
+
+test('the page works behind a proxy under a prefix, with and without its last slash', { skip }, async (t) => {
+  await fail('proxied', { a: 'no', b: 'no' })
+  const proxy = createServer((incoming, outgoing) => {
+    const path = /^\/ops\/queue\/?(.*)/.exec(incoming.url ?? '')?.[1]
+    if (path === undefined) return void outgoing.writeHead(404).end()
+    const forwarded = request(
+      `${url}/${path}`,
+      { method: incoming.method, headers: incoming.headers, agent: false },
+      (answer) => answer.pipe(outgoing.writeHead(answer.statusCode ?? 502, answer.headers)),
+    )
+    incoming.pipe(forwarded.on('error', () => outgoing.destroy()))
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => proxy.close().closeAllConnections())
+  const prefix = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/ops/queue`
+  for (const [id, base] of [
+    ['a', prefix],
+    ['b', `${prefix}/`],
+  ]) {
+    const page = await open(t, `queues/proxied/jobs/${id}`, 'application', base)
+    await press(page, 'Retry')
+    await sees(page, 'Retried 1 job.')
+  }
+  assert.deepEqual(await statesOf('proxied'), { a: 'waiting', b: 'waiting' })
+})
+
+test('axe-core finds nothing in any view, light and wide or dark and narrow, and none is too wide', {
+  skip,
+}, async (t) => {
+  const axe = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
+  const findings: string[] = []
+  async function check(page: Page, view: string): Promise<void> {
+    const found = await page.evaluate<string[]>(`axe.run({ resultTypes: ['violations'] }).then(({ violations }) =>
+      violations.map(({ id, nodes }) => id + ' ' + nodes[0].html + nodes[0].failureSummary))`)
+    if (await page.evaluate('document.documentElement.scrollWidth > innerWidth')) found.push('too wide')
+    findings.push(...found.map((finding) => `${view}: ${finding}`))
+  }
+  const signIn = await openPage(t, url)
+  await signIn.evaluate(axe)
+  await sees(signIn, 'Sign in to')
+  await check(signIn, 'signing in')
+  const page = await open(t, '')
+  await page.evaluate(axe)
+  for (const [colorScheme, width] of [
+    ['light', 1280],
+    ['dark', 360],
+  ] as const) {
+    await page.emulateMedia({ colorScheme })
+    await page.setViewportSize({ width, height: 800 })
+    for (const [address, text] of views) {
+      await show(page, address)
+      await sees(page, text)
+      await check(page, `${colorScheme} ${address}`)
+    }
+    await show(page, 'queues/html')
+    await press(page, 'Settings…')
+    await page.getByRole('dialog').waitFor()
+    await check(page, `${colorScheme} settings`)
+    await page.keyboard.press('Escape')
+  }
+  assert.deepEqual(findings, [])
+})
