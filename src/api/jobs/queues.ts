@@ -43,7 +43,6 @@ export const QueueResponse = Type.Object(
     slots: Type.Integer(),
     isBeingDeleted: Type.Optional(Type.Boolean({ description: 'The numbers still include deleted jobs' })),
     isPausedByRestore: Type.Optional(Type.Boolean({ description: 'Present until it is resumed' })),
-    isPausedByRestore: Type.Optional(Type.Boolean({ description: 'Present until it is resumed' })),
     settings: ShownSettings,
   },
   { $id: 'Queue' },
@@ -164,7 +163,6 @@ function queueResponse(name: string, queue: Queue | undefined): QueueResponse {
     workers: queue?.workers.size ?? 0,
     slots: queue?.workers.slots ?? 0,
     isBeingDeleted: queue?.isBeingDeleted ?? false,
-    ...(queue?.isPausedByRestore && { isPausedByRestore: true }),
     ...(queue?.isPausedByRestore && { isPausedByRestore: true }),
     settings: showSettings(queue?.settings ?? defaultSettings),
   }
