@@ -57,7 +57,11 @@ function queuesAfter(ms: number, { slots = 9, group, failures = 0, ...changed }:
 }
 
 const troubles: Readonly<Record<string, readonly [Setup, afterMs: number, RegExp]>> = {
-  'has no worker': [{ slots: 0 }, 0, /^queue-without-workers: .*`raft-sidecar work mails -- COMMAND`\.$/],
+  'has no worker': [
+    { slots: 0 },
+    0,
+    /^queue-without-workers: .*`raft-sidecar work mails -- COMMAND`\. If they run.*hang\.$/,
+  ],
   'is paused': [{ paused: true }, 0, /^queue-paused: .*`raft-sidecar queue mails --resume`\.$/],
   'has no free slot': [{ slots: 1 }, minuteMs, /^queue-behind: .*its only slot is busy.*$/],
   'is at its concurrency': [{ concurrency: 1 }, minuteMs, /^queue-behind: .*its concurrency.*$/],

@@ -20,7 +20,7 @@ const whenStuck: Readonly<Record<StuckReason, Describe>> = {
     warning(
       'queue-without-workers',
       `Jobs wait in the queue ${name}, but no worker takes them.`,
-      `Start its workers, or run \`raft-sidecar work ${name} -- COMMAND\`.`,
+      `Start its workers, or run \`raft-sidecar work ${name} -- COMMAND\`. If they run, look in their logs for handlers that hang.`,
     ),
   'workers-silent': ({ name }) =>
     warning(
