@@ -106,7 +106,9 @@ test('the client and the hooks contain no package, and load only modules of Node
     const code = await readFile(join(directory, 'node_modules/raft-sidecar/dist', name), 'utf8')
     // The bundler writes the path of each source file above its code.
     const sources = [...code.matchAll(/^\/\/ (\S+\.[cm]?[jt]s(?:on)?)$/gm)].map(([, path = '']) => path)
-    const loaded = [...code.matchAll(/(?:\brequire\(|\bimport\(|\bfrom )"(.*?)"/g)].map(([, path = '']) => path)
+    const loaded = [...code.matchAll(/(?:(?<![\w#$])(?:require|import)\(|\bfrom )"(.*?)"/g)].map(
+      ([, path = '']) => path,
+    )
     assert.ok(sources.length > 0 && loaded.length > 0, name)
     for (const path of sources) assert.match(path, /^src\/client\//)
     for (const path of loaded) assert.match(path, /^node:/)
@@ -181,15 +183,16 @@ test('`import` and `require` offer the same names, also in the default export, a
       assert.deepEqual(Object.keys(imported).sort(), Object.keys(required).sort())
       const names = Object.keys(imported).filter((name) => imported[name].prototype instanceof Error)
       for (const name of names) {
-        const error = new required[name]('', {}, {})
+        const error = new required[name]('', [], [])
         class Own extends imported[name] {}
-        assert(imported[name] !== required[name] && !(error instanceof Own) && new Own('', {}, {}) instanceof Own)
+        assert(imported[name] !== required[name] && !(error instanceof Own) && new Own('', [], []) instanceof Own)
         for (const other of [null, name, new Error(name)]) assert(!(other instanceof imported[name]))
         console.log(name, 'is', names.filter((base) => error instanceof imported[base]).join())
       }
     }`
   await writeFile(join(directory, 'copies.mjs'), program)
   assert.deepEqual((await application('copies.mjs', {})).trim().split('\n'), [
+    'ChildrenError is ChildrenError',
     'CompactedError is CompactedError,SidecarError',
     'ConditionFailedError is ConditionFailedError,SidecarError',
     'JobError is JobError',
