@@ -5,7 +5,7 @@ import { withReport } from './backups.ts'
 import { type Budget, type CoordinationCommand, limits, type RefusalCode } from './coordination-command.ts'
 import { addJob } from './jobs/adding.ts'
 import { advanceFamilies } from './jobs/cascades.ts'
-import { hasEnded, isPausing, type Job } from './jobs/job.ts'
+import { hasEnded, isAwaitedResult, isPausing, type Job } from './jobs/job.ts'
 import type { JobPlace, JobTable } from './jobs/job-table.ts'
 import type { Queue } from './jobs/queue.ts'
 import type { Ordered } from './ordered.ts'
@@ -221,7 +221,7 @@ function changeOldest(
   const jobs: Job[] = []
   for (const job of table === undefined ? [] : orderOf(table).from({ atMs: 0, sequence: 0 })) {
     if (jobs.length === most) break
-    jobs.push(job)
+    if (!isAwaitedResult(job)) jobs.push(job)
   }
   const changed = jobs.filter((job) => !table?.isDeleted(job) && change(queues.change(name), job) !== false)
   return { ok: true, count: changed.length }

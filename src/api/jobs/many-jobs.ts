@@ -13,7 +13,7 @@ import {
   type TransactionChange,
   versionOf,
 } from '../../store/coordination-command.ts'
-import { hasEnded, isPausing, type Job, jobVersion } from '../../store/jobs/job.ts'
+import { hasEnded, isAwaitedResult, isPausing, type Job, jobVersion } from '../../store/jobs/job.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { endOf } from '../http/event-stream.ts'
 import { queueNameOf } from '../http/fields.ts'
@@ -35,7 +35,8 @@ type ChangeOf = (queue: string, job: Job) => TransactionChange | null
 
 const run: ChangeOf = (queue, { id }) => ({ op: 'update-job', queue, id, delayMs: 0 })
 const cancel: ChangeOf = (queue, { id }) => ({ op: 'cancel-job', queue, id })
-const remove: ChangeOf = (queue, job) => ({ op: hasEnded(job) ? 'delete-job' : 'cancel-job', queue, id: job.id })
+const remove: ChangeOf = (queue, job) =>
+  isAwaitedResult(job) ? null : { op: hasEnded(job) ? 'delete-job' : 'cancel-job', queue, id: job.id }
 const retry: ChangeOf = (queue, job) => {
   if (job.state === 'failed') return { op: 'update-job', queue, id: job.id, retry: true }
   return isPausing(job) ? run(queue, job) : null

@@ -143,6 +143,11 @@ export function isSuspect({ runs: { history } }: Job): boolean {
   return history.length >= 2 && history.filter(({ outcome }) => outcome === 'lost').length >= 2
 }
 
+/** A result that its parent still needs. Deleting it would fail the parent, so a deletion of many jobs leaves it. */
+export function isAwaitedResult({ state, details }: Job): boolean {
+  return state === 'done' && details.parent?.isPinned === true
+}
+
 /** Whether it waits for its next attempt after a failed one, and not because it has asked for the time. */
 export function isPausing({ state, runs }: Job): boolean {
   return state === 'delayed' && runs.attempts > 0 && runs.history.at(-1)?.outcome !== 'snoozed'

@@ -157,7 +157,7 @@ test('advice that deletes done jobs warns that blocked jobs may need them', () =
     const parts = queue('parts', { bytes: { ...noBytes, [kind]: 99_000 } })
     const uploads = queue('uploads', { blocked: 1, bytes: { ...noBytes, blocked: 1000 } })
     const full = { sizeBytes: 100_000, maxBytes: 100_000 }
-    const warned = /cancel parts --state done.*Do not run it if parts has children of the blocked jobs of uploads/
+    const warned = /cancel parts --state done.*Results of children stay until their parents in uploads/
     assert.match(problemsOf({ ...full, queues: [parts, uploads] }), warned)
     assert.doesNotMatch(problemsOf({ ...full, queues: [parts] }), /children/)
   }

@@ -58,6 +58,18 @@ test('a parent resumes once, after its last child, and their results stay until 
   )
 })
 
+test('a deletion of all done jobs leaves the results that a parent still needs', () => {
+  const kit = family()
+  end(kit, childrenIn(kit, 'running')[0] as Job)
+  kit.add('plain', { queue: 'c' })
+  end(kit, childrenIn(kit, 'running').find(({ id }) => id === 'plain') as Job)
+  assert.deepEqual(kit.run({ op: 'remove-jobs', queue: 'c', state: 'done', count: 1 }), { ok: true, count: 1 })
+  assert.deepEqual(
+    childrenIn(kit, 'done').map(({ details }) => details.parent?.position),
+    [0],
+  )
+})
+
 test('no child is added twice after a crash, and none with an old token', () => {
   const kit = newest('s', 't')
   kit.work('s', 1)

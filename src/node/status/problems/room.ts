@@ -88,7 +88,7 @@ function remedyFor(kind: keyof QueueBytes, queue: string, parents: readonly stri
   const children =
     parents.length === 0
       ? ''
-      : ` Do not run it if ${queue} has children of the blocked jobs of ${some(parents)}: they need those results, and would fail.`
+      : ` Results of children stay until their parents in ${some(parents)} are done or cancelled.`
   switch (kind) {
     case 'waiting':
       return `Jobs free their room when they are done, so start more workers for ${queue}.`
