@@ -152,7 +152,7 @@ test('a full store names its largest parts, and advice that deletes something sa
   assert.doesNotMatch(problemsOf(full, { clusterVersion: since.fairBlame - 1 }), /no record/)
 })
 
-test('advice that deletes done jobs warns that blocked jobs may need them', () => {
+test('advice that deletes done jobs says that the results of children stay', () => {
   for (const kind of ['done', 'keptIds']) {
     const parts = queue('parts', { bytes: { ...noBytes, [kind]: 99_000 } })
     const uploads = queue('uploads', { blocked: 1, bytes: { ...noBytes, blocked: 1000 } })
