@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ClusterProcesses, type SidecarProcess } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { openBrowser, skip } from '../api/cluster/browser.ts'
+import { openBrowser, skip } from '../dashboard/browser.ts'
 import { LoopDisk, whyNoLoopDisk } from '../storage/disk/loop-device.ts'
 import { command } from './kit/command.ts'
 import { HookedCluster } from './kit/hooked-cluster.ts'
@@ -59,7 +59,7 @@ test('the status of three nodes names what is wrong', async (t) => {
     const browser = await openBrowser()
     t.after(() => browser.close())
     const page = await browser.newPage()
-    await page.goto(other.sidecar.apiUrl)
+    await page.goto(`${other.sidecar.apiUrl}/#/cluster`)
     const row = (id: string) => page.locator('tbody tr', { hasText: id })
     await row(leader.id).getByText('leader for').waitFor()
     const killedMs = performance.now()
