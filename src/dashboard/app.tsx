@@ -11,7 +11,7 @@ import { Dialogs } from './parts/action.tsx'
 import { Empty, Title } from './parts/card.tsx'
 import { Icon, Logo } from './parts/icon.tsx'
 import { SearchBox } from './parts/search-box.tsx'
-import { Cluster } from './views/cluster/cluster.tsx'
+import { Cluster, largestQueues } from './views/cluster/cluster.tsx'
 import { JobView } from './views/job/job.tsx'
 import { Keys } from './views/keys.tsx'
 import { Locks } from './views/locks.tsx'
@@ -34,7 +34,8 @@ export function App() {
   const address = useAddress()
   const [section = '', queue, , job] = address.path
   const caller = useLive<Caller>(pathOf(['caller']), { everyMs: 30_000 })
-  const statusQuery = section === '' ? statusQueryOf(address.query) : { queueLimit: '0' }
+  const statusQuery =
+    section === '' ? statusQueryOf(address.query) : section === 'cluster' ? largestQueues : { queueLimit: '0' }
   const status = useLive<Status>(pathOf(['status'], statusQuery), { whileHidden: true, keepsPrevious: true })
   const main = useRef<HTMLElement>(null)
   const view = [section, queue, job].join('/')

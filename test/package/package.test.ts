@@ -45,7 +45,7 @@ test('the package holds the programs, the client, licences, manuals and examples
     path
       .replace(/^dist\/[a-z-]+-[A-Z0-9]{8}\.js$/, 'dist/part-of-main.js')
       .replace(/^dist\/types\/.*/, 'dist/types')
-      .replace(/^docs\/.*\.md$/, 'docs')
+      .replace(/^docs\/.*\.(md|png)$/, 'docs')
       .replace(/^(test\/apps\/[a-z-]+)\/.*\.(go|py|ts)$/, '$1'),
   )
   assert.deepEqual([...new Set(parts)].sort(), [
@@ -56,6 +56,7 @@ test('the package holds the programs, the client, licences, manuals and examples
     'dist/LICENCES.txt',
     'dist/client.cjs',
     'dist/client.mjs',
+    'dist/dashboard.html',
     'dist/hooks.cjs',
     'dist/hooks.mjs',
     'dist/main.js',

@@ -176,7 +176,7 @@ export const StoreResponse = Type.Object(
           running: Type.Integer(),
           failed: Type.Integer(),
         },
-        { description: 'With `queueSearch` or `queueLimit`: the sums over all queues that match' },
+        { description: 'When the query selects queues: the sums over all queues that match' },
       ),
     ),
     queues: Type.Array(QueueStatus, { description: 'Those that need attention come first' }),

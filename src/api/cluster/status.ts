@@ -2,10 +2,8 @@
 // for Prometheus.
 
 import { type Static, Type } from 'typebox'
-import type { NodeStatus, QueueStatus } from '../../node/contract.ts'
+import type { NodeStatus } from '../../node/contract.ts'
 import { type KnownProblem, type ProblemName, summarize } from '../../node/status/diagnosis.ts'
-import { limits } from '../../store/coordination-command.ts'
-import { integerOf } from '../http/fields.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json, text } from '../http/route.ts'
 import {
@@ -26,6 +24,7 @@ import {
 import type { ApiContext } from '../options.ts'
 import { MemberResponse, memberOf } from './member-response.ts'
 import { problemFields } from './problem-response.ts'
+import { SelectionQuery, selectQueues, sharing } from './queue-selection.ts'
 import { StoreResponse } from './status-store.ts'
 
 export const ProblemResponse = Type.Object({
@@ -160,32 +159,14 @@ export function describe(
   }
 }
 
-const StatusQuery = Type.Object(
-  {
-    ...WaitQuery.properties,
-    queueSearch: Type.Optional(Type.String({ description: 'List only the queues with this text in their name' })),
-    queueLimit: Type.Optional(Type.String({ description: 'List only so many queues. The problems still cover all' })),
-  },
-  closed,
-)
-
-function selectQueues(all: readonly QueueStatus[], search = '', limit = all.length) {
-  const text = search.toLowerCase()
-  const queues = text === '' ? all : all.filter(({ name }) => name.toLowerCase().includes(text))
-  const sum = (state: 'waiting' | 'delayed' | 'running' | 'failed') =>
-    queues.reduce((total, queue) => total + queue[state], 0)
-  const selected = {
-    queues: queues.length,
-    waiting: sum('waiting'),
-    delayed: sum('delayed'),
-    running: sum('running'),
-    failed: sum('failed'),
-  }
-  return { selected, queues: queues.slice(0, limit) }
-}
-
 export function addStatus(route: AddRoute, context: ApiContext): void {
   const { node, cluster, version, problems } = context
+  const current = () => {
+    const status = node.status()
+    const answer = { cluster, version, ...describe(status, problems(status)) } satisfies StatusResponse
+    return { answer, queues: status.store.queues }
+  }
+  const shared = sharing(current)
   route(
     'GET /v1/status',
     {
@@ -193,18 +174,16 @@ export function addStatus(route: AddRoute, context: ApiContext): void {
       role: 'read',
       tag: 'cluster',
       summary: 'Show the status of this node and its members, and everything that is wrong',
-      query: StatusQuery,
+      query: Type.Object({ ...WaitQuery.properties, ...SelectionQuery.properties }, closed),
       headers: ['raft-min-index'],
       answers: { 200: json('The status', StatusResponse) },
     },
     async (request) => {
       await beginCall(node, request)
-      const status = node.status()
-      const answer = { cluster, version, ...describe(status, problems(status)) } satisfies StatusResponse
-      const { queueSearch, queueLimit } = request.query
-      if (queueSearch === undefined && queueLimit === undefined) return answer
-      const limit = queueLimit === undefined ? undefined : integerOf('queueLimit', queueLimit, 0, limits.queues)
-      return { ...answer, store: { ...status.store, ...selectQueues(status.store.queues, queueSearch, limit) } }
+      const mayShare = request.query.queueLimit !== undefined && request.headers['raft-min-index'] === undefined
+      const { answer, queues } = mayShare ? shared() : current()
+      const selection = selectQueues(queues, request.query)
+      return selection === null ? answer : { ...answer, store: { ...answer.store, ...selection } }
     },
   )
 }

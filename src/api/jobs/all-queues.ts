@@ -9,6 +9,7 @@ import type { ApiContext } from '../options.ts'
 import { maxPageLength, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
 import { FilterQuery, filterOf } from './job-filter.ts'
 import { JobResponse, jobJson } from './job-response.ts'
+import type { Search } from './job-searches.ts'
 
 const jobsPerQueue = 10
 const maxQueues = 20
@@ -16,7 +17,9 @@ const maxQueues = 20
 export function addAllQueues(route: AddRoute, context: ApiContext): void {
   const Found = Type.Object({
     queue: Type.String(),
-    jobs: Type.Array(JobResponse, { description: `The newest ones, at most ${jobsPerQueue}` }),
+    jobs: Type.Array(JobResponse, {
+      description: `At most ${jobsPerQueue}: the failed ones, and then the others, each newest first`,
+    }),
     more: Type.Boolean({ description: 'More jobs of this queue match' }),
   })
   route(
@@ -49,18 +52,28 @@ export function addAllQueues(route: AddRoute, context: ApiContext): void {
       for (const { name: queue } of all) {
         if (found.length === maxQueues || length > maxPageLength) break
         searched++
-        const texts: string[] = []
+        const texts = new Map<string, string>()
         let more = false
-        for await (const job of context.jobSearches.find({ ...search, queue })) {
-          more = texts.length === jobsPerQueue || length > maxPageLength
+        for await (const job of failedFirst(context, { ...search, queue })) {
+          more = texts.size === jobsPerQueue || length > maxPageLength
           if (more) break
           const text = jobJson(context.node.store, queue, job)
-          texts.push(text)
+          // A job that was retried between the two searches is in both.
+          texts.set(job.id, text)
           length += text.length
         }
-        if (texts.length > 0) found.push(`{"queue":${JSON.stringify(queue)},"jobs":[${texts.join()}],"more":${more}}`)
+        if (texts.size > 0)
+          found.push(`{"queue":${JSON.stringify(queue)},"jobs":[${[...texts.values()].join()}],"more":${more}}`)
       }
       return answerJson(reply, 200, `{"queues":[${found.join()}],"more":${searched < all.length}}`)
     },
   )
+}
+
+/** A person mostly looks for the job that has failed, and many newer ones would hide it. */
+async function* failedFirst({ jobSearches }: ApiContext, search: Search) {
+  for (const isFailed of [true, false]) {
+    const states = search.filter.states.filter((state) => (state === 'failed') === isFailed)
+    if (states.length > 0) yield* jobSearches.find({ ...search, filter: { ...search.filter, states } })
+  }
 }

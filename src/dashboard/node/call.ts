@@ -36,6 +36,8 @@ interface CallOptions {
   readonly body?: string
   readonly type?: string
   readonly signal?: AbortSignal
+  /** Hears the length of the answer. */
+  readonly measured?: (length: number) => void
 }
 
 /** Rejects with CallError. */
@@ -53,7 +55,9 @@ export async function call<Answer>(method: string, path: string, options: CallOp
   const response = await fetch(base + path, { method, headers, body, signal, cache: 'no-store' }).catch(silence)
   // Anything else is from a proxy.
   if (!response.headers.get('content-type')?.includes('json')) silence()
-  const answer = parseExact(await response.text().catch(silence))
+  const text = await response.text().catch(silence)
+  options.measured?.(text.length)
+  const answer = parseExact(text)
   if (!response.ok) throw new CallError(response.status, Object(answer).detail ?? response.statusText)
   return answer as Answer
 }

@@ -1,17 +1,18 @@
-// Keeps an answer up to date while a view shows it. A page asks again every two seconds. It repeats a search more
-// rarely the longer that took, so that open pages leave the node to its jobs.
+// Keeps an answer up to date while a view shows it. A page asks again every three seconds. It repeats a long search
+// or a large answer more rarely, so that open pages leave the node to its jobs.
 
 import { useEffect, useState } from 'preact/hooks'
 import { CallError, call } from './call.ts'
 
-const everyMs = 2000
+const everyMs = 3000
 /** A hidden tab still shows in its title whether there is a problem. */
 const hiddenEveryMs = 30_000
 /** A node that is frozen or cut off never refuses the connection. */
 const patienceMs = 8000
 /** A search may take one part in so many of the time. */
 const searchShare = 500
-const maxSearchEveryMs = 600_000
+const maxEveryMs = 600_000
+const charactersPerMs = 50
 
 export interface Live<Answer> {
   /** The newest answer. It stays when a later request fails. */
@@ -56,7 +57,11 @@ export function useLive<Answer>(path: string | null, options: LiveOptions = {}):
       current = own
       const patience = options.isSearch ? undefined : setTimeout(() => own.abort(), patienceMs)
       const startMs = performance.now()
-      const found = await call<Answer>('GET', path as string, { signal: own.signal }).then(
+      let length = 0
+      const measured = (characters: number) => {
+        length = characters
+      }
+      const found = await call<Answer>('GET', path as string, { signal: own.signal, measured }).then(
         (value) => ({ value, error: null, atMs: Date.now() }),
         (error: unknown) => ({ error: error instanceof CallError ? error : new CallError(0, String(error)) }),
       )
@@ -66,7 +71,8 @@ export function useLive<Answer>(path: string | null, options: LiveOptions = {}):
       const tookMs = performance.now() - startMs
       if (found.error === null) quickestMs = Math.min(quickestMs, tookMs)
       const searchMs = options.isSearch && found.error === null ? (tookMs - quickestMs) * searchShare : 0
-      wait(Math.max(options.everyMs ?? everyMs, Math.min(searchMs, maxSearchEveryMs)))
+      const leastMs = found.error?.status === 0 ? everyMs : (options.everyMs ?? everyMs)
+      wait(Math.min(Math.max(leastMs, searchMs, length / charactersPerMs), maxEveryMs))
     }
 
     function wait(ms: number): void {

@@ -83,7 +83,7 @@ export function Empty({ children }: Children) {
 }
 
 /** A search of many jobs is not repeated every few seconds. The page says so from this age on. */
-const staleMs = 10_000
+const staleMs = 15_000
 
 interface LoadedProps<Answer> {
   readonly live: Live<Answer>

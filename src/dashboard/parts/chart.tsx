@@ -95,10 +95,14 @@ function optionsOf(
   return {
     width,
     height,
-    padding: [8, 16, 0, 0],
+    padding: [14, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false }, points: { show: false } },
-    scales: { y: { range: (_chart, _least, most) => [0, Math.max((most ?? 0) * 1.1, 4)] } },
+    scales: {
+      // Half a step on each side keeps the first and the last bar whole.
+      x: { range: ({ data: [times] }, least, most) => [least - halfStepOf(times), most + halfStepOf(times)] },
+      y: { range: (_chart, _least, most) => [0, Math.max((most ?? 0) * 1.1, 4)] },
+    },
     hooks: { setCursor: [({ cursor }) => point(cursor.idx ?? null)] },
     axes: [
       {
@@ -137,6 +141,10 @@ function optionsOf(
       }),
     ],
   }
+}
+
+function halfStepOf(times: ArrayLike<number>): number {
+  return times.length < 2 ? 1 : ((times[1] as number) - (times[0] as number)) / 2
 }
 
 /** Bars of done jobs, with the failed ones on top. */

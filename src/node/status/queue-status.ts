@@ -18,7 +18,8 @@ export function describeQueues(
 ): readonly QueueStatus[] {
   const described = queues.map((queue) => describeQueue(queue, sessions, unixMs))
   const holdingBack = new Map<string, string>()
-  for (const [at, queue] of queues.entries()) {
+  const hasParents = described.some(({ blocked }) => blocked > 0)
+  for (const [at, queue] of hasParents ? queues.entries() : []) {
     if (!described[at]?.isStuck) continue
     for (const { details } of firstJobs(queue.jobs.byState.waiting))
       if (details.parent?.isPinned) holdingBack.set(details.parent.queue, queue.name)

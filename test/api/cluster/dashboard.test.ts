@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import { queue, store, withoutWorkers } from '../../statuses.ts'
+import { sharing } from '../../../src/api/cluster/queue-selection.ts'
+import { noBytes, queue, store, withoutWorkers } from '../../statuses.ts'
 import { startApi } from '../running-api.ts'
 
 test('the page needs no token, loads no other file, and may run only its own script and style', async (t) => {
@@ -39,7 +40,11 @@ test('STATUS_LISTEN serves the page, and none of the routes that show jobs', asy
 
 test('the status lists only the queues that a page asks for, and sums up all that match', async (t) => {
   const { node, send } = await startApi(t)
-  const queues = [queue('mails', withoutWorkers), queue('Mail-2', { failed: 3 }), queue('other', { failed: 5 })]
+  const queues = [
+    queue('mails', withoutWorkers),
+    queue('Mail-2', { failed: 3 }),
+    queue('other', { failed: 5, bytes: { ...noBytes, failed: 1e6 } }),
+  ]
   const status = { ...node.status(), store: { ...store, queues } }
   node.status = () => status
   const selection = async (query: string) => {
@@ -49,5 +54,16 @@ test('the status lists only the queues that a page asks for, and sums up all tha
   assert.deepEqual(await selection(''), [['mails', 'Mail-2', 'other'], undefined, undefined])
   assert.deepEqual(await selection('?queueLimit=0'), [[], 3, 8])
   assert.deepEqual(await selection('?queueLimit=1&queueSearch=MAIL'), [['mails'], 2, 3])
+  assert.deepEqual(await selection('?queueLimit=1&queueOrder=size'), [['other'], 3, 8])
   assert.equal((await send('GET', '/v1/status?queueLimit=many')).status, 400)
+})
+
+test('pages share a status of many queues, but for no longer than two seconds', (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const shared = sharing(() => ({ queues: Array(1000).fill(null) }))
+  const first = shared()
+  t.mock.timers.tick(1999)
+  assert.equal(shared(), first)
+  t.mock.timers.tick(1)
+  assert.notEqual(shared(), first)
 })

@@ -58,6 +58,19 @@ test('a search finds whole ids, names and groups, also in all queues at once', a
   assert.equal(found.more, false)
 })
 
+test('a search of all queues lists a failed job before newer ones', async (t) => {
+  const { ok, work, finish } = await start(t)
+  await ok('POST /v1/jobs/q?id=failed&attempts=1', '"acme"')
+  await work(1)
+  await finish({ error: 'no' })
+  await ok('POST /v1/jobs/q?id=later&delay=1h', '"acme"')
+  const [{ jobs }] = (await ok('GET /v1/jobs?search=acme')).queues
+  assert.deepEqual(
+    jobs.map(({ id }) => id),
+    ['failed', 'later'],
+  )
+})
+
 test('the groups with the most jobs are listed, and those that a failing job holds back', async (t) => {
   const { ok, work, finish, worker } = await start(t)
   await ok('POST /v1/jobs/q?id=bad&group=stuck&minBackoff=1h', '1')

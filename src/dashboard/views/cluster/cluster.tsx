@@ -3,8 +3,7 @@
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
 import type { Status, Store } from '../../node/answers.ts'
-import { base, pathOf } from '../../node/call.ts'
-import { useLive } from '../../node/live.ts'
+import { base } from '../../node/call.ts'
 import { Badge, Card, type Fact, Facts, Title } from '../../parts/card.tsx'
 import { Members } from '../../parts/members.tsx'
 import { Problems } from '../../parts/problems.tsx'
@@ -14,10 +13,11 @@ import { Audit } from './audit.tsx'
 
 const maxParts = 5
 
+/** These queues hold the largest parts of the store. */
+export const largestQueues: Query = { queueOrder: 'size', queueLimit: String(maxParts) }
+
 export function Cluster({ status, query }: { readonly status: Status; readonly query: Query }) {
   const { seesJobs } = useAccess()
-  // The largest parts of the store may be in any queue.
-  const queues = useLive<Status>(pathOf(['status']), { everyMs: 30_000 }).value?.store?.queues ?? []
   const { store, acceptsWrites } = status
   return (
     <>
@@ -33,7 +33,7 @@ export function Cluster({ status, query }: { readonly status: Status; readonly q
         </Card>
         {store && (
           <Card title="Store">
-            <Facts facts={storeFacts({ ...store, queues })} />
+            <Facts facts={storeFacts(store)} />
           </Card>
         )}
       </div>

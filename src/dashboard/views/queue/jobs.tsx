@@ -14,7 +14,7 @@ import { type Column, Pages, Table } from '../../parts/table.tsx'
 import { count, plural } from '../../words.ts'
 import { Filters } from './filters.tsx'
 
-const jobsPerPage = '50'
+const jobsPerPage = '30'
 
 export function Jobs({ queue, query }: { readonly queue: string; readonly query: Query }) {
   const { state, search, name, group, unique, error, from, to } = query
@@ -137,11 +137,6 @@ function List({ queue, filter, after }: ListProps) {
             )
           )
         }
-        const ofAll = (change: Change) => (
-          <Action key={change} act={() => changeMatching(change, queue, filter)}>
-            {changes[change].label}: all that match…
-          </Action>
-        )
         return (
           <>
             <div class="toolbar">
@@ -150,9 +145,11 @@ function List({ queue, filter, after }: ListProps) {
                 {chosen.length > 0 && ` · ${count(chosen.length)} selected`}
               </span>
               <div class="buttons">
-                {chosen.length > 0
-                  ? (Object.keys(changes) as Change[]).map(ofChosen)
-                  : changesFor(state as JobState).map(ofAll)}
+                {chosen.length > 0 ? (
+                  (Object.keys(changes) as Change[]).map(ofChosen)
+                ) : (
+                  <AllThatMatch queue={queue} filter={filter} jobs={jobs} />
+                )}
               </div>
             </div>
             <JobTable label="Jobs" jobs={jobs} check={mayChange && check} />
@@ -161,5 +158,22 @@ function List({ queue, filter, after }: ListProps) {
         )
       }}
     </Loaded>
+  )
+}
+
+/** A list of all states offers a change for each state that it shows, because each change counts one state. */
+function AllThatMatch({ queue, filter, jobs }: Omit<ListProps, 'after'> & { readonly jobs: readonly Job[] }) {
+  const isNarrowed = Object.values(filter).some(Boolean)
+  const states = isNarrowed ? [...new Set(jobs.map(({ state }) => state))].sort() : []
+  return (
+    <>
+      {states.flatMap((state) =>
+        changesFor(state).map((change) => (
+          <Action key={change + state} act={() => changeMatching(change, queue, { ...filter, state })}>
+            {changes[change].label}: all {filter.state === undefined && `${state} `}that match…
+          </Action>
+        )),
+      )}
+    </>
   )
 }

@@ -1,0 +1,55 @@
+// The part of the status that a page asks for. With 1,000 queues the whole status takes milliseconds, so pages that ask
+// at about the same time share one.
+
+import { type Static, Type } from 'typebox'
+import type { QueueStatus } from '../../node/contract.ts'
+import { limits } from '../../store/coordination-command.ts'
+import { integerOf } from '../http/fields.ts'
+
+export const SelectionQuery = Type.Object({
+  queueLimit: Type.Optional(
+    Type.String({
+      description: 'List only so many queues. The problems still cover all. The status may then be two seconds old',
+    }),
+  ),
+  queueSearch: Type.Optional(Type.String({ description: 'List only the queues with this text in their name' })),
+  queueOrder: Type.Optional(Type.Enum(['size'], { description: 'List the queues by the largest of their `bytes`' })),
+})
+
+/** Null when the query selects nothing. */
+export function selectQueues(
+  all: readonly QueueStatus[],
+  { queueLimit, queueSearch, queueOrder }: Static<typeof SelectionQuery>,
+) {
+  if ((queueLimit ?? queueSearch ?? queueOrder) === undefined) return null
+  const limit = queueLimit === undefined ? all.length : integerOf('queueLimit', queueLimit, 0, limits.queues)
+  const text = queueSearch?.toLowerCase()
+  const found = text === undefined ? all : all.filter(({ name }) => name.toLowerCase().includes(text))
+  const selected = { queues: found.length, waiting: 0, delayed: 0, running: 0, failed: 0 }
+  for (const { waiting, delayed, running, failed } of found) {
+    selected.waiting += waiting
+    selected.delayed += delayed
+    selected.running += running
+    selected.failed += failed
+  }
+  return { selected, queues: (queueOrder === undefined ? found : bySize(found)).slice(0, limit) }
+}
+
+function bySize(queues: readonly QueueStatus[]): readonly QueueStatus[] {
+  const sized = queues.map((queue) => ({ queue, bytes: Math.max(...Object.values(queue.bytes)) }))
+  return sized.sort((a, b) => b.bytes - a.bytes).map(({ queue }) => queue)
+}
+
+/** Keeps a status for 2 ms for each of its queues, so a small one is always current. */
+export function sharing<Status extends { readonly queues: readonly unknown[] }>(make: () => Status): () => Status {
+  let kept: Status | null = null
+  return () => {
+    if (kept !== null) return kept
+    kept = make()
+    const forget = () => {
+      kept = null
+    }
+    setTimeout(forget, 2 * kept.queues.length).unref()
+    return kept
+  }
+}
