@@ -56,6 +56,9 @@ export const QueueStatus = Type.Object({
     ),
   ),
   childrenStuckIn: Type.Optional(orNull(Type.String(), 'A stuck queue in which children of its jobs wait')),
+  failedChildrenOf: Type.Optional(
+    Type.String({ description: 'The queue of a parent that still needs one of the oldest failed jobs' }),
+  ),
   totals: Type.Object(
     { added: Type.Integer(), done: Type.Integer(), failed: Type.Integer(), retried: Type.Integer() },
     { description: 'Jobs since the queue exists. `retried` counts failed attempts after which another one follows' },

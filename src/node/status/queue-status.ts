@@ -45,6 +45,7 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
   const oldest = waiting.first
   const { reason, isStuck } = waitIn(queue, sessions, unixMs)
   const failures = Math.max(failedAttempts(jobs.pausing.first), failedAttempts(running.first))
+  const parent = firstJobs(failed).find(({ details }) => details.parent?.isPinned)?.details.parent
   return {
     name,
     waiting: waiting.size,
@@ -64,6 +65,7 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
     isFailing: !isBeingDeleted && failures >= failingAfterAttempts,
     fullAt: reachedLimit(queue),
     childrenStuckIn: null,
+    ...(parent && { failedChildrenOf: parent.queue }),
     totals: { ...totals },
     ...(queue.droppedFailed && {
       droppedFailed: {

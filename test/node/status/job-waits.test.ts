@@ -113,6 +113,24 @@ test('the status names the queue without workers that keeps a parent blocked', (
   assert.equal(said(kit), 'null')
 })
 
+test('the advice for a failed child names the retry of its parent, until that no longer needs it', () => {
+  const kit = working(1)
+  kit.add('secret')
+  const parent = { queue: 'q', id: 'secret', token: kit.job('secret').runs.token, step: 'secret', position: 0 }
+  kit.run({ op: 'configure', queue: 'parts', settings: { attempts: 1 } })
+  kit.run({ op: 'work', queue: 'parts', session: 's', slots: 1 })
+  const id = kit.add(undefined, { queue: 'parts', parent })
+  const token = kit.index
+  kit.finish('secret', 'blocked')
+  kit.transact([{ op: 'finish', queue: 'parts', id, token, outcome: 'failed' }])
+  const remedies = () => findProblems(nodeStatus({ store: storeOf(kit) }), settings).flatMap((each) => each.remedies)
+  assert.match(said(kit), /parts has 1 failed job.*retry their parents.*`raft-sidecar retry q --all`/)
+  assert.deepEqual(remedies().at(-1), { action: 'retry-failed', queue: 'q' })
+  kit.finish('secret')
+  assert.match(said(kit), /To try again, run `raft-sidecar retry parts --all`/)
+  assert.deepEqual(remedies().at(-1), { action: 'retry-failed', queue: 'parts' })
+})
+
 test('a queue is full exactly when it refuses a job like its others, and a schedule that it holds back says so', () => {
   for (const [limit, value] of Object.entries({ maxWaiting: 3, maxBytes: 5000 })) {
     const kit = working(1, { [limit]: value })

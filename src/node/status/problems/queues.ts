@@ -148,11 +148,16 @@ function blockedGroup({ name, isStuck, waitReason }: QueueStatus): FoundProblem 
   return warning('group-blocked', `Jobs wait in the queue ${name}, because ${cause}.`, failingAdvice(name))
 }
 
-function failedJobs({ name, failed }: QueueStatus): FoundProblem {
+/** The retry of a child does not continue a parent that has failed. */
+function failedJobs({ name, failed, failedChildrenOf: parents }: QueueStatus): FoundProblem {
+  const retry =
+    parents === undefined
+      ? `To try again, run \`raft-sidecar retry ${name} --all\`.`
+      : `For children, retry their parents when these have failed: \`raft-sidecar retry ${parents} --all\`. For other jobs, run \`raft-sidecar retry ${name} ID\`.`
   return warning(
     'jobs-failed',
     `The queue ${name} has ${plural(failed, 'failed job', 'failed jobs')}.`,
-    `To see why, run \`raft-sidecar jobs ${name} --state failed\`. To try again, run \`raft-sidecar retry ${name} --all\`.`,
+    `To see why, run \`raft-sidecar jobs ${name} --state failed\`. ${retry}`,
   )
 }
 

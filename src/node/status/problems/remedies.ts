@@ -4,13 +4,14 @@ import type { JobState } from '../../../store/coordination-command.ts'
 import type { QueueStatus } from '../../contract.ts'
 import type { ProblemName, Remedy } from '../../problem.ts'
 
-export function remediesOf(problem: ProblemName, { name: queue, waitReason }: QueueStatus): readonly Remedy[] {
+export function remediesOf(problem: ProblemName, status: QueueStatus): readonly Remedy[] {
+  const { name: queue, waitReason, failedChildrenOf } = status
   const show = (state: JobState): Remedy => ({ action: 'show-jobs', queue, state })
   const settings: Remedy = { action: 'change-settings', queue }
   if (problem === 'queue-paused') return [{ action: 'resume-queue', queue }]
   if (problem === 'queue-without-workers') return [{ action: 'show-workers', queue }]
   if (problem === 'queue-full') return [settings]
-  if (problem === 'jobs-failed') return [show('failed'), { action: 'retry-failed', queue }]
+  if (problem === 'jobs-failed') return [show('failed'), { action: 'retry-failed', queue: failedChildrenOf ?? queue }]
   if (problem === 'jobs-failing' || problem === 'group-blocked') return [show('delayed')]
   if (problem !== 'queue-behind') return []
   if (waitReason === 'concurrency' || waitReason === 'group-concurrency') return [show('running'), settings]
