@@ -270,6 +270,7 @@ test('the cause of a time-out says how long the client has waited', async (t) =>
   const { client } = await scene(t, () => () => {})
   const error = await failure(client.openBackup({ timeoutMs: 20 }))
   assert.equal(String(error.cause), 'Error: No data arrived for 20 ms')
+  assert.equal(error.message, 'No answer arrived in time')
 })
 
 async function downloadOver(t: TestContext, fetch: Fetch): Promise<string> {

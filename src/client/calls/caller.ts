@@ -237,7 +237,7 @@ export class Caller {
       if (response.status < 300) this.#isOutageReported = false
       return await textOf(response)
     } catch (cause) {
-      throw this.#failure(cause, signal, proposes)
+      throw this.#failure(cause, signal, proposes, limited)
     } finally {
       limited.release()
     }
@@ -271,7 +271,7 @@ export class Caller {
         limited.limit(idleMs)
       }
     } catch (cause) {
-      throw this.#failure(cause, signal, false)
+      throw this.#failure(cause, signal, false, limited)
     } finally {
       limited.abort()
     }
@@ -292,7 +292,7 @@ export class Caller {
   }
 
   /** The SidecarError for a failed exchange. Rethrows errors of the caller. */
-  #failure(cause: unknown, signal: AbortSignal | undefined, proposes: boolean): SidecarError {
+  #failure(cause: unknown, signal: AbortSignal | undefined, proposes: boolean, limited: LimitedSignal): SidecarError {
     if (cause instanceof SidecarError) return cause
     const failed = (code: string, message: string, outcome: Outcome = 'unknown') =>
       new SidecarError(message, { code, outcome: proposes ? outcome : null, status: 0, cause })
@@ -304,6 +304,7 @@ export class Caller {
     if (code === 'UND_ERR_INVALID_ARG' || (cause instanceof TypeError && cause.cause === undefined)) throw cause
     if (neverConnected.has(code))
       return failed('unreachable', `Cannot connect to the sidecar at ${this.#address}`, 'not_applied')
+    if (limited.hasTimedOut) return failed('no-answer', 'No answer arrived in time')
     return failed('no-answer', 'The connection ended before an answer arrived')
   }
 }

@@ -6,6 +6,8 @@ import { after, type Cancel } from '../clock.ts'
 export class LimitedSignal {
   /** Called when it aborts. Unlike a listener of `signal`, this costs almost nothing. */
   onAbort: (reason: unknown) => void = () => {}
+  /** The limit has passed. */
+  hasTimedOut = false
   #controller: AbortController | undefined
   readonly #parents: readonly AbortSignal[]
   #cancelTimer: Cancel | undefined
@@ -31,7 +33,10 @@ export class LimitedSignal {
   /** Aborts after this time. Replaces an earlier limit. */
   limit(timeoutMs: number): void {
     this.unlimit()
-    this.#cancelTimer = after(timeoutMs, () => this.#abort(new Error(`No data arrived for ${timeoutMs} ms`)))
+    this.#cancelTimer = after(timeoutMs, () => {
+      this.hasTimedOut = true
+      this.#abort(new Error(`No data arrived for ${timeoutMs} ms`))
+    })
   }
 
   unlimit(): void {
