@@ -88,7 +88,7 @@ export class TokenGuard implements Guard {
   }
 
   require(needed: Role): onRequestHookHandler {
-    const sufficient = roles.slice(roles.indexOf(needed)).join(' or ')
+    const sufficient = needed === roles.at(-1) ? needed : `${needed} or a higher one`
     const refuse = (code: 'unauthorized' | 'forbidden-role', why: string) =>
       new Refusal(code, `This request needs a token with the role ${sufficient}, and ${why}.`, { neededRole: needed })
     return (request, { raw: response }, next) => {

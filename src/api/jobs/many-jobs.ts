@@ -158,7 +158,7 @@ class ManyJobs {
     } catch (error) {
       const problem = this.#count === 0 ? null : problemOf(error, this.#request)
       if (problem === null) throw error
-      const changed = `Only ${this.#count} of ${this.#total ?? 'the'} jobs were changed.`
+      const changed = `At least ${this.#count} of ${this.#total ?? 'the'} jobs were changed: repeat the request for the rest.`
       throw new Refusal(problem.code, `${changed} ${problem.detail}`, { outcome: 'unknown' })
     }
     return { count: this.#count, ...(this.#skipped > 0 && { skipped: this.#skipped }) }
