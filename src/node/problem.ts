@@ -30,6 +30,7 @@ export const problemNames = [
   'store-nearly-full',
   'application-behind',
   'member-behind',
+  'token-file-unusable',
   'paused-by-restore',
   'queue-without-workers',
   'queue-paused',

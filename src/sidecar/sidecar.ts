@@ -173,7 +173,9 @@ async function assemble(
     const activity = new Activity()
     const allowsInsecurePeers = config.peerInsecure && config.peerCredentials !== null
     const { appUrl } = config
-    const diagnosisSettings = { allowsInsecurePeers, appUrl, heapLimitBytes }
+    const tokenFile: TokenFile | null =
+      apiTokensFile === null ? null : new TokenFile(apiTokensFile, tokens, (all) => api.renewTokens(all), logger)
+    const diagnosisSettings = { allowsInsecurePeers, appUrl, heapLimitBytes, tokenFile }
     const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
     const metrics = createMetrics({ version, node: () => node, problems: () => diagnosis.problems() })
     const audit = openAuditJournal(logger, config.dataDir, storage.recovered.lastIndex)
@@ -228,7 +230,7 @@ async function assemble(
       tokens,
       openFileLimit,
     })
-    if (apiTokensFile !== null) await new TokenFile(apiTokensFile, tokens, api.renewTokens, logger).follow()
+    await tokenFile?.follow()
     const sample = () => {
       const status = node.status()
       activity.sample(status)

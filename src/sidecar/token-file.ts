@@ -35,6 +35,11 @@ export class TokenFile {
     this.#previous = this.#handled
   }
 
+  /** Why the file cannot be used, without any word of it. Null when it can. */
+  get problem(): string | null {
+    return 'problem' in this.#handled ? this.#handled.problem : null
+  }
+
   /** Calls `renew` regularly, until the process ends. It first catches up with changes during a long start. */
   async follow(): Promise<void> {
     await this.renew()

@@ -7,7 +7,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { pino } from 'pino'
 import { parseTokens } from '../../src/config/tokens.ts'
+import { findProblems, sentencesOf } from '../../src/node/status/diagnosis.ts'
 import { TokenFile } from '../../src/sidecar/token-file.ts'
+import { nodeStatus, settings } from '../statuses.ts'
 
 const ada = 'ada read hidden-0123456789\n'
 const bob = 'bob operator hidden-9876543210\n'
@@ -29,7 +31,7 @@ async function follow(t: TestContext) {
     await (text === null ? rm(path) : writeFile(path, text))
     for (let time = 0; time < times; time++) await file.renew()
   }
-  return { read, used, lines }
+  return { file, read, used, lines }
 }
 
 test('a change takes effect once, and a half-written file never does', async (t) => {
@@ -55,4 +57,21 @@ test('a wrong, empty or missing file keeps the tokens and warns once, until it i
   await read(bob, 2)
   assert.deepEqual(used, ['bob'])
   assert.doesNotMatch(lines.join(), /hidden/)
+})
+
+test('the status warns while the file would prevent the next start, and repeats no word of it', async (t) => {
+  const { file, read } = await follow(t)
+  const warnings = () =>
+    findProblems(nodeStatus(), { ...settings, tokenFile: file }).filter(({ name }) => name === 'token-file-unusable')
+  await read('', 1)
+  assert.deepEqual(warnings(), [])
+  await read(`${ada}bob hidden-9876543210\n`, 2)
+  assert.deepEqual(
+    warnings().map(({ severity, fails }) => [severity, fails]),
+    [['warning', []]],
+  )
+  assert.match(warnings().map(sentencesOf).join(), /would not start again\. .*line 2 has 2 words/)
+  assert.doesNotMatch(JSON.stringify(warnings()), /hidden/)
+  await read(ada, 2)
+  assert.deepEqual(warnings(), [])
 })

@@ -13,10 +13,14 @@ export interface Verdict {
 }
 
 export async function showSafeToStop(client: Client): Promise<Printed> {
-  const verdict = judgeStop(await client.status())
-  const { safeToStop, detail } = verdict
+  const status = await client.status()
+  const verdict = judgeStop(status)
+  const { safeToStop } = verdict
+  // Most stops are the first half of a restart.
+  const noStart = status.problems.find(({ name }) => name === 'token-file-unusable')
+  const detail = noStart === undefined ? verdict.detail : `${verdict.detail} ${noStart.what}`
   const exitCode = safeToStop ? cliExitCodes.ok : cliExitCodes.refused
-  return { json: verdict, text: `${safeToStop ? 'Yes' : 'No'}. ${detail}`, exitCode }
+  return { json: { ...verdict, detail }, text: `${safeToStop ? 'Yes' : 'No'}. ${detail}`, exitCode }
 }
 
 export function judgeStop(status: Status): Verdict {

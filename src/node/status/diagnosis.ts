@@ -2,7 +2,7 @@
 // the dashboard all show these problems, so they never contradict each other.
 
 import type { NodeStatus } from '../contract.ts'
-import { type FoundProblem, type Problem, problemNames, warning } from '../problem.ts'
+import { type FoundProblem, type Problem, problemNames, sentence, warning } from '../problem.ts'
 import { applicationProblems } from './problems/application.ts'
 import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
 import { memberProblems } from './problems/members.ts'
@@ -34,6 +34,8 @@ export interface DiagnosisSettings {
   readonly appUrl: string | null
   /** The size to which the heap of this process may grow. */
   readonly heapLimitBytes: number
+  /** Says why API_TOKENS_FILE cannot be used now. Null without that setting. */
+  readonly tokenFile: { readonly problem: string | null } | null
 }
 
 /** Remembers since when each problem exists. */
@@ -84,6 +86,10 @@ export function findProblems(status: NodeStatus, settings: DiagnosisSettings): r
   if (settings.allowsInsecurePeers) {
     const next = 'Once every node uses TLS, remove PEER_INSECURE=true from each.'
     problems.push(warning('insecure-peers', 'Nodes without TLS can still connect as peers.', next))
+  }
+  if (settings.tokenFile?.problem) {
+    const what = `${id} keeps its previous tokens, and would not start again. ${sentence(settings.tokenFile.problem)}`
+    problems.push(warning('token-file-unusable', what, 'Correct the file. `raft-sidecar tokens FILE` checks it.'))
   }
   return problems.sort((a, b) => rankOf(a) - rankOf(b))
 }

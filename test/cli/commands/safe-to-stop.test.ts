@@ -54,3 +54,13 @@ test('a node that refuses the token or does not answer is not safe to stop', asy
   const unreachable = await runAt(sidecar.url, ['status', '--safe-to-stop'])
   assert.deepEqual([refused.exitCode, unreachable.exitCode], [1, 5])
 })
+
+test('the answer says when the node would not start again', async (t) => {
+  const what = 'n1 keeps its previous tokens, and would not start again.'
+  const body = { ...statusOf(withThird({})), problems: [{ name: 'token-file-unusable', member: null, what }] }
+  const sidecar = await startFakeSidecar(() => ({ status: 200, body }))
+  t.after(() => sidecar.close())
+  const { exitCode, stdout } = await runAt(sidecar.url, ['status', '--safe-to-stop'])
+  assert.match(stdout, /^Yes\. .*would not start again/)
+  assert.equal(exitCode, 0)
+})

@@ -193,6 +193,7 @@ describe('a member that stands by', () => {
     await pass(kit, 3)
     const [worst] = findProblems(kit.node.status(), {
       allowsInsecurePeers: false,
+      tokenFile: null,
       appUrl: null,
       heapLimitBytes: 2 ** 32,
     })
