@@ -40,6 +40,11 @@ after(async () => {
   await rm(directory, { recursive: true })
 })
 
+test("the licences include those of the dashboard's packages", async () => {
+  const licences = await readFile(join(directory, 'node_modules/raft-sidecar/dist/LICENCES.txt'), 'utf8')
+  for (const name of ['preact', 'uplot', 'cronstrue']) assert.match(licences, new RegExp(`^${name} .*\\(MIT\\)$`, 'm'))
+})
+
 test('the package holds the programs, the client, licences, manuals and examples, and nothing else', () => {
   const parts = files.map(({ path }) =>
     path
