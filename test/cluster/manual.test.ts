@@ -39,7 +39,7 @@ test('the examples of the README print what they say', async () => {
   for (const example of examples) await check(example)
 })
 
-for (const page of readdirSync('docs').filter((name) => name !== 'testing.md')) {
+for (const page of readdirSync('docs').filter((name) => name.endsWith('.md') && name !== 'testing.md')) {
   const [example] = examplesOf(join('docs', page))
   const skip = example?.language === 'python' && spawnSync('python3', ['-V']).status !== 0 && 'needs python3'
   test(`the first example of docs/${page} prints what it says`, { skip }, async () => {
