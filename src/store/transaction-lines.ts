@@ -33,12 +33,16 @@ function lineOf(change: TransactionChange): string | null {
   }
   if (change.op === 'add') {
     const { queue, id, group, json, priority, delayMs, atMs } = change
-    const isPlain = (priority ?? delayMs ?? atMs) === undefined && isSimple(id) && isSimple(group)
+    const isPlain =
+      (priority ?? delayMs ?? atMs ?? change.replace ?? change.maxDelayMs) === undefined &&
+      isSimple(id) &&
+      isSimple(group)
     return isPlain ? `a\t${queue}\t${id ?? ''}\t${group ?? ''}\t${json}` : null
   }
   if (change.op !== 'finish') return null
   const { queue, id, token, json, outcome, error, retryInMs } = change
-  const isDone = outcome === 'done' && error === undefined && retryInMs === undefined
+  const isDone =
+    outcome === 'done' && (error ?? change.stack ?? change.leavesGroup) === undefined && retryInMs === undefined
   return isDone && isSimple(id) ? `f\t${queue ?? ''}\t${id}\t${token}\t${json ?? ''}` : null
 }
 

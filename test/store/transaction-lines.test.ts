@@ -37,6 +37,13 @@ const examples: readonly (readonly [string, Transaction])[] = [
 ]
 const example = Buffer.from([head, ...examples.map(([line]) => line)].join('\n'))
 
+test('a change with a field that its line cannot hold stays JSON', () => {
+  for (const field of [{ replace: false }, { maxDelayMs: 1 }, { name: 'n' }]) {
+    const list = [single({ op: 'add', queue: 'q', json: '1', ...field })]
+    assert.deepEqual(read(encodeLines(list)), { op: 'transactions', list })
+  }
+})
+
 // A change that breaks this test needs a new cluster version.
 test('transactions have the bytes of cluster version 8', () => {
   const list = examples.map(([, transaction]) => transaction)

@@ -7,6 +7,7 @@ import { JobWatchers } from '../../../src/node/applying/job-watchers.ts'
 import { StoreApplier } from '../../../src/node/applying/store-applier.ts'
 import type { Core } from '../../../src/node/core.ts'
 import type { StoredSnapshot } from '../../../src/node/ports.ts'
+import { JobHistory } from '../../../src/node/status/job-history.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import { encodeStore } from '../../../src/store/snapshot.ts'
 import { Store } from '../../../src/store/store.ts'
@@ -56,6 +57,7 @@ class Bench {
   readonly applied: number[] = []
   readonly core = some<Core & { state: 'running' | 'stopped' }>({
     jobWatchers: new JobWatchers(),
+    jobHistory: new JobHistory(),
     state: 'running',
     options: {
       version: 0,

@@ -5,7 +5,7 @@ import { bug, type PlantedBug, withSessions } from './bug.ts'
 export const storeBugs: readonly PlantedBug[] = [
   // Exactly once
   {
-    ...bug('digest ignored', 'store/store.ts', 'return this.#digest(kind, payload) === first.digest', 'return true'),
+    ...bug('digest ignored', 'store/store.ts', 'return this.#digestOf(kind, payload) === first.digest', 'return true'),
     directed:
       'test/store/idempotency-table.test.ts: a key leads to its command, and a different command with the same key is recognised',
   },
