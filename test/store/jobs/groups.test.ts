@@ -44,6 +44,19 @@ test('a higher priority does not wait for its turn', () => {
   assert.equal(run(kit, 4), 'c1 c2 a1 b1')
 })
 
+test('a retried job with a higher priority waits for its place in its group, and then for no turn', () => {
+  const kit = newest('s')
+  kit.configure({ fair: true, groupConcurrency: 2, attempts: 1 })
+  kit.work('s', 1)
+  kit.add('a1', { group: 'a', priority: 1 })
+  kit.work('s', 0)
+  kit.finish('a1', 'failed', { retryInMs: null })
+  addAll(kit, 'a2 u1')
+  kit.run({ op: 'retry-job', queue: 'q', id: 'a1' })
+  kit.work('s', 2)
+  assert.deepEqual(kit.ids('running'), ['a2', 'a1'])
+})
+
 test('above a concurrency of 1, the jobs of a group start in order, and a delayed one blocks nothing', () => {
   const kit = newest('s')
   kit.add('later', { group: 'a', delayMs: 5000 })

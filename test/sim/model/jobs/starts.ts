@@ -66,7 +66,8 @@ export function checkOrder(queue: ModelQueue, starting: readonly Job[], ready: r
   // The start of its group may have made a job ready only after the other starts.
   const passed = ready.filter(({ group }) => group === null || !served.has(group))
   const turn = queue.nextPlace()
-  for (const job of starting) {
+  // The jobs of one group start in the order of their places. After a retry, that is not the order of adding.
+  for (const job of starting.toSorted((a, b) => a.place - b.place)) {
     for (const left of passed) {
       queue.demand(left.priority <= job.priority, 'higher priorities start first', left)
       if (left.priority < job.priority) continue
