@@ -5,11 +5,11 @@
 import { inspect } from 'node:util'
 import { goesToJournal } from './config/service-manager.ts'
 import { exitCodes, FatalError } from './errors.ts'
-import { neededNode } from './version.ts'
+import { isOlder, neededNode } from './version.ts'
 
 async function main(): Promise<void> {
   const { node } = process.versions
-  if (node.localeCompare(neededNode, 'en', { numeric: true }) < 0) {
+  if (isOlder(node, neededNode)) {
     const advice = 'Install a newer one, for example from https://nodejs.org'
     throw new FatalError(
       exitCodes.configuration,

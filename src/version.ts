@@ -11,4 +11,10 @@ const { version, engines } = createRequire(import.meta.url)('../package.json') a
 /** The oldest release that works, such as 20.18.1. */
 const neededNode = engines.node.replace('>=', '')
 
-export { neededNode, version }
+/** Compares releases such as 20.18.1. `localeCompare` could do it, but loads megabytes of data about languages. */
+function isOlder(release: string, other: string): boolean {
+  const padded = (text: string) => text.replace(/\d+/g, (digits) => digits.padStart(8, '0'))
+  return padded(release) < padded(other)
+}
+
+export { isOlder, neededNode, version }
