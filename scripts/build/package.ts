@@ -1,10 +1,10 @@
 // Bundles what users install: the sidecar with its command line, the dashboard, the client, and the hooks. The
 // bundles contain all packages, so that an installation runs exactly the versions that were tested.
 
-import { chmod, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
-import { patched, project } from './compile.ts'
+import { type Patch, patched, project } from './compile.ts'
 import { buildDashboard } from './dashboard.ts'
 import { licencesOf } from './licences.ts'
 
@@ -28,23 +28,52 @@ const require =
 /** Fastify loads these only for features that the sidecar does not use: `inject`, and its own compilers of schemas. */
 const neverLoaded = ['light-my-request', '@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler']
 
-/**
- * env-schema validates its own options and the schema of the settings at each start, which is slow. Both are
- * constants, and the tests run them unpatched.
- */
-const quickSettings: Plugin = {
-  name: 'quick settings',
+/** Removes a statement that loads a module for a feature that the sidecar does not use. */
+function without(file: string, statement: string): Patch {
+  return { file, find: statement, replace: '' }
+}
+
+/** Work that packages do at each start, and that the sidecar does not need. Files are named from node_modules/. */
+const needlessWork: readonly Patch[] = [
+  // env-schema validates its own options and the schema of the settings. Both are constants, and the tests run them
+  // unpatched. No setting has the keyword `separator`.
+  {
+    file: 'env-schema/index.js',
+    find: 'keywords: [separator],',
+    replace: 'meta: false, validateSchema: false, code: { optimize: false },',
+  },
+  { file: 'env-schema/index.js', find: 'sharedAjvInstance.compile(optsSchema)', replace: '() => true' },
+  // The API has no plugins whose versions need a check, and speaks only HTTP/1.
+  without('fastify/lib/plugin-utils.js', "const semver = require('semver')"),
+  without('fastify/lib/server.js', "const http2 = require('node:http2')"),
+  without('fastify/lib/server.js', "const https = require('node:https')"),
+  // Metrics have no exemplars, are not pushed, and come from one process.
+  without('prom-client/lib/metrics/processCpuTotal.js', "const OtelApi = require('@opentelemetry/api');"),
+  without('prom-client/index.js', "exports.Pushgateway = require('./lib/pushgateway');"),
+  without('prom-client/index.js', "exports.AggregatorRegistry = require('./lib/cluster');"),
+]
+
+const quickStart: Plugin = {
+  name: 'quick start',
   setup({ onLoad }) {
-    const find = '...overrideOpts'
-    const replace = `${find}, meta: false, validateSchema: false, code: { optimize: false }`
-    onLoad({ filter: /env-schema\/index\.js$/ }, async ({ path }) => ({
-      contents: patched(path, await readFile(path, 'utf8'), [{ file: path, find, replace }]),
-    }))
+    for (const file of new Set(needlessWork.map(({ file }) => file))) {
+      onLoad({ filter: new RegExp(`/node_modules/${file}$`) }, async ({ path }) => ({
+        contents: patched(file, await readFile(path, 'utf8'), needlessWork),
+      }))
+    }
   },
 }
 
+/**
+ * V8 keeps the source in memory, with two bytes per character if a single one needs that. esbuild escapes such
+ * characters in strings, but not in regular expressions and comments.
+ */
+function asAscii(source: string): string {
+  return source.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
 export async function buildPackage(): Promise<void> {
-  const [{ metafile }, dashboard] = await Promise.all([
+  const [{ metafile, outputFiles }, dashboard] = await Promise.all([
     build({
       ...common,
       entryPoints: ['src/main.ts'],
@@ -52,11 +81,14 @@ export async function buildPackage(): Promise<void> {
       format: 'esm',
       banner: { js: require },
       external: neverLoaded,
-      plugins: [quickSettings],
+      plugins: [quickStart],
+      write: false,
     }),
     buildDashboard(),
     ...libraries.map(buildClient),
   ])
+  await mkdir(join(project, 'dist'), { recursive: true })
+  await Promise.all(outputFiles.map(({ path, text }) => writeIfChanged(path, asAscii(text))))
   await chmod(join(project, 'dist/main.js'), 0o755)
   await writeFile(join(project, 'dist/LICENCES.txt'), await licencesOf(metafile, dashboard))
   // Removes only files that no build writes, so that running processes of an unchanged build still find theirs.
@@ -66,6 +98,11 @@ export async function buildPackage(): Promise<void> {
   for (const name of await readdir(join(project, 'dist'))) {
     if (!written.has(`dist/${name}`)) await rm(join(project, 'dist', name), { recursive: true })
   }
+}
+
+/** A process that starts during a build must not read half of a file that stays the same. */
+async function writeIfChanged(path: string, text: string): Promise<void> {
+  if ((await readFile(path, 'utf8').catch(() => null)) !== text) await writeFile(path, text)
 }
 
 /**

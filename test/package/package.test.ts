@@ -2,6 +2,7 @@
 // works there.
 
 import assert from 'node:assert/strict'
+import { isAscii } from 'node:buffer'
 import { execFile, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
@@ -121,6 +122,13 @@ test('the client and the hooks contain no package, and load only modules of Node
   }
 })
 
+test('the program is written in ASCII, so that its source takes one byte per character in memory', async () => {
+  const dist = join(directory, 'node_modules/raft-sidecar/dist')
+  const parts = (await readdir(dist)).filter((name) => name.endsWith('.js'))
+  assert.ok(parts.length > 1)
+  for (const name of parts) assert.ok(isAscii(await readFile(join(dist, name))), name)
+})
+
 test('the installation needs no other package', async () => {
   const installed = await readdir(join(directory, 'node_modules'))
   assert.deepEqual(
@@ -182,6 +190,7 @@ async function compile(module: string, ...others: readonly string[]): Promise<vo
 test('`import` and `require` offer the same names, also in the default export, and share their errors', async () => {
   const program = `
     import assert from 'node:assert/strict'
+import { isAscii } from 'node:buffer'
     import { createRequire } from 'node:module'
     for (const path of ['raft-sidecar/client', 'raft-sidecar/hooks']) {
       const [{ default: all, ...imported }, required] = [await import(path), createRequire(import.meta.url)(path)]
