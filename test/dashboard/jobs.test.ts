@@ -168,6 +168,18 @@ test("the keyboard alone finds a customer's job, sees why it failed, and retries
   await enter('Retry 2 jobs')
   await sees(page, 'Retried 2 jobs.')
   assert.deepEqual(await statesOf('invoices'), { a: 'waiting', b: 'waiting', c: 'failed' })
+  await sees(page, /No failed job with the error “No tax rate for .+” matches/)
+  await enter('Show all failed jobs')
+  await rowsOf(page, 'Jobs').getByText('No address').waitFor()
+})
+
+test('a queue shows nested data and settings in words, and does not link to itself', { skip }, async (t) => {
+  await api('POST jobs/nested?id=a&attempts=3', '{"customer":{"name":"Ada"},"order":12345678901234567890}')
+  const page = await open(t, 'queues/nested/jobs')
+  for (const text of ['customer.name Ada order 12345678901234567890', 'no worker takes them']) await sees(page, text)
+  assert.equal(await page.getByRole('link', { name: 'See queue' }).count(), 0)
+  await show(page, 'queues/nested/jobs/a')
+  for (const text of ['Attempts made0', 'Attempts allowed3']) await sees(page, text)
 })
 
 test('one job is retried, run now, cancelled, and edited without losing digits', { skip }, async (t) => {
@@ -238,7 +250,7 @@ test('all jobs that match are counted and changed, and later ones are left alone
   for (const query of ['a&group=g&name=n', 'b&group=g&name=n', 'c&group=g', 'd&name=n'])
     await api(`POST jobs/all?delay=1h&id=${query}`, '"x"')
   const page = await open(t, 'queues/all/jobs?state=delayed')
-  for (const [label, text] of Object.entries({ Search: 'x', Name: 'n', Group: 'g', From: '2020-01-01T09:00' }))
+  for (const [label, text] of Object.entries({ Search: 'x', 'Job name': 'n', Group: 'g', From: '2020-01-01T09:00' }))
     await page.getByLabel(label, { exact: true }).fill(text)
   await press(page, 'Search')
   await page.waitForURL(

@@ -39,6 +39,17 @@ test('the overview shows a new problem without a reload, and says when it has lo
   await sees(page, 'This page shows the state of')
 })
 
+test('the overview does not deny the queues when it opens after the node is lost', { skip }, async (t) => {
+  const { api, page } = await open(t, { store: { ...store, queues: [queue('mails')] } })
+  await show(page, 'locks')
+  await page.reload()
+  await page.getByRole('heading', { name: 'Locks', level: 1 }).waitFor()
+  await api.close()
+  await sees(page, 'The node does not answer.')
+  await show(page, '')
+  await sees(page, 'The list of queues appears when the node answers.')
+})
+
 test('of 1,000 queues, the stuck one comes first, and a filter finds the others', { skip }, async (t) => {
   const queues = [queue('mails', withoutWorkers), ...Array.from({ length: 999 }, (_, n) => queue(`q${n}`))]
   const { page } = await open(t, { store: { ...store, queues } })

@@ -14,7 +14,7 @@ export function Preview({ value }: { readonly value: unknown }) {
   const text = JSON.stringify(value)
   if (!text.startsWith('{"')) return <code class="preview">{text.slice(0, maxPreview)}</code>
   // Without quotes and braces, a person who is no programmer can read it, and more of it fits.
-  const fields = Object.entries(Object(value)).slice(0, maxFields)
+  const fields = fieldsOf(value).flatMap(unnest).slice(0, maxFields)
   return (
     <span class="preview">
       {fields.map(([name, field]) => (
@@ -25,6 +25,18 @@ export function Preview({ value }: { readonly value: unknown }) {
       ))}
     </span>
   )
+}
+
+type Field = readonly [name: string, value: unknown]
+
+function fieldsOf(value: unknown): Field[] {
+  return Object.entries(Object(value)).slice(0, maxFields)
+}
+
+/** Only the text tells an object from a large number, which is kept as an object to keep its digits. */
+function unnest([name, value]: Field): Field[] {
+  if (!JSON.stringify(value).startsWith('{"')) return [[name, value]]
+  return fieldsOf(value).map(([inner, field]) => [`${name}.${inner}`, field])
 }
 
 export function Json({ value }: { readonly value: unknown }) {

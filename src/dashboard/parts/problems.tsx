@@ -11,10 +11,18 @@ import { changeMatching } from './job-changes.tsx'
 import { editSettings, setPaused } from './queue-changes.tsx'
 
 type Problem = QueueProblem & Partial<Pick<Status['problems'][number], 'severity' | 'since'>>
+type RemedyProps = NonNullable<Problem['remedies']>[number]
+
+interface ProblemsProps {
+  readonly problems: readonly Problem[]
+  /** The queue that the view shows, which needs no link. */
+  readonly openQueue?: string
+}
 
 /** The node puts the worst one first. */
-export function Problems({ problems }: { readonly problems: readonly Problem[] }) {
+export function Problems({ problems, openQueue }: ProblemsProps) {
   const { seesJobs } = useAccess()
+  const isOffered = ({ action, queue }: RemedyProps) => seesJobs && (action !== 'show-workers' || queue !== openQueue)
   if (problems.length === 0) return null
   return (
     <ul class="card problems" aria-label="Problems">
@@ -30,14 +38,18 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
               <Sentence text={next ?? ''} />
             </p>
           </div>
-          <div class="buttons">{seesJobs && remedies.map((remedy) => <Remedy key={remedy.action} {...remedy} />)}</div>
+          <div class="buttons">
+            {remedies.filter(isOffered).map((remedy) => (
+              <Remedy key={remedy.action} {...remedy} />
+            ))}
+          </div>
         </li>
       ))}
     </ul>
   )
 }
 
-function Remedy({ action, queue, state }: NonNullable<Problem['remedies']>[number]) {
+function Remedy({ action, queue, state }: RemedyProps) {
   switch (action) {
     case 'resume-queue':
       return (

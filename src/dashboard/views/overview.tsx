@@ -90,9 +90,7 @@ function Queues({ queues, total, search }: QueuesProps) {
       aside={<SearchBox label="Filter queues" value={search} search={(queues) => go(linkTo([], { queues }))} />}
     >
       {rows.length === 0 ? (
-        <Empty>
-          {search ? 'No queue has this text in its name.' : 'A queue appears here with its first job or worker.'}
-        </Empty>
+        <Empty>{whyNoQueues(total, search)}</Empty>
       ) : (
         <Table
           label="Queues"
@@ -129,6 +127,12 @@ function Queues({ queues, total, search }: QueuesProps) {
       )}
     </Card>
   )
+}
+
+function whyNoQueues(total: number, search: string | undefined): string {
+  // Other views ask for a status that only counts the queues. It stays until the node answers again.
+  if (total > 0) return 'The list of queues appears when the node answers.'
+  return search ? 'No queue has this text in its name.' : 'A queue appears here with its first job or worker.'
 }
 
 function Name({ queue, isLink }: { readonly queue: QueueStatus; readonly isLink: boolean }) {

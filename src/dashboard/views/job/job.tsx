@@ -125,13 +125,21 @@ function Why({ job: { queue, id, state, at, error, attempts, waitsFor } }: { rea
   )
 }
 
+const settingNames: Readonly<Record<string, string>> = {
+  attempts: 'Attempts allowed',
+  minBackoff: 'Shortest wait to retry',
+  maxBackoff: 'Longest wait to retry',
+  maxRun: 'Time limit of an attempt',
+  keep: 'Kept if done or cancelled',
+}
+
 function factsOf(job: Job): readonly Fact[] {
   const { queue, name, group, unique, parent, worker, addedAt, state } = job
   const filtered = (field: string, value: string | null) =>
     value !== null && <a href={jobsLink(queue, { [field]: value })}>{value}</a>
   return [
     ['Id', <code key="id">{job.id}</code>],
-    ['Name', filtered('name', name)],
+    ['Job name', filtered('name', name)],
     ['Group', filtered('group', group)],
     ['Unique key', filtered('unique', unique)],
     [
@@ -148,9 +156,11 @@ function factsOf(job: Job): readonly Fact[] {
     ['Added', addedAt && <Time at={addedAt} isExact />],
     [state === 'delayed' ? 'Due' : capital(state), <Time key="at" at={job.at} isExact />],
     ['Worker', worker && `${worker.label ?? `session ${worker.session}`} on ${worker.member}`],
-    ['Attempts', job.attempts],
+    ['Attempts made', job.attempts],
     ['Priority', job.priority],
-    ...Object.entries(job.settings ?? {}).map(([setting, value]): Fact => [`Its own ${setting}`, String(value)]),
+    ...Object.entries(job.settings ?? {}).map(
+      ([setting, value]): Fact => [settingNames[setting] ?? setting, String(value)],
+    ),
   ]
 }
 

@@ -5,7 +5,7 @@ import { go, jobsLink, type Query } from '../../address.ts'
 
 const texts = [
   ['search', 'Search', 'Text in data, result or error; or an id'],
-  ['name', 'Name', 'any'],
+  ['name', 'Job name', 'any'],
   ['group', 'Group', 'any'],
 ] as const
 const times = [

@@ -104,7 +104,7 @@ function List({ queue, filter, after }: ListProps) {
         const gone = selected.filter(({ id }) => !page.jobs.some((job) => job.id === id))
         const jobs = order === 'oldest' ? [...gone, ...page.jobs] : [...page.jobs, ...gone]
         if (jobs.length === 0 && after === undefined)
-          return <Empty>{isSearch ? 'No job matches.' : `There are no ${state ?? ''} jobs.`}</Empty>
+          return <NoJobs queue={queue} filter={filter} isSearch={isSearch} />
         const chosen = jobs.filter(isSelected)
         const isAll = chosen.length > 0 && chosen.length === jobs.length
         const check: Column<Job> = {
@@ -158,6 +158,19 @@ function List({ queue, filter, after }: ListProps) {
         )
       }}
     </Loaded>
+  )
+}
+
+/** The form has no field for an error or a unique key, so an empty list names them. */
+function NoJobs({ queue, filter, isSearch }: Omit<ListProps, 'after'> & { readonly isSearch: boolean }) {
+  const { state, error, unique } = filter
+  const kind = state === undefined ? 'job' : `${state} job`
+  if (!isSearch) return <Empty>There are no {kind}s.</Empty>
+  const unseen = [error && `the error “${error}”`, unique && `the unique key “${unique}”`].filter(Boolean).join(' and ')
+  return (
+    <Empty>
+      No {kind} {unseen && `with ${unseen} `}matches. <a href={jobsLink(queue, { state })}>Show all {kind}s</a>
+    </Empty>
   )
 }
 

@@ -62,7 +62,7 @@ export function QueueView({ name, showsJobs, query }: QueueViewProps) {
           </a>
         ))}
       </nav>
-      <Problems problems={problems} />
+      <Problems problems={problems} openQueue={name} />
       {showsJobs ? (
         <Jobs queue={name} query={query} />
       ) : (
