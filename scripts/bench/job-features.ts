@@ -90,7 +90,16 @@ export function measureEmptyNode(systems: readonly System[], rounds: number): Pr
       const node = await cluster.follower()
       await cluster.stop(node, 'SIGTERM')
       const beganMs = performance.now()
-      await cluster.startAndCatchUp(node)
+      cluster.start(node)
+      const ready = `http://127.0.0.1:${node.apiPort}/readyz`
+      // A finer look than `until` has, because the whole start takes less than half a second.
+      while (
+        !(await fetch(ready).then(
+          ({ ok }) => ok,
+          () => false,
+        ))
+      )
+        await pause(3)
       const readyMs = performance.now() - beganMs
       await pause(emptyForMs)
       return { 'ready ms': readyMs, MiB: memoryMiB(cluster.pid(node)).now }
