@@ -21,7 +21,7 @@ import type { Sessions } from './sessions.ts'
 import type { Skips } from './skips.ts'
 import { copyOf, type StoreCopy } from './snapshot.ts'
 import { Tables } from './tables.ts'
-import { hasLines } from './transaction-lines.ts'
+import { isKnownAt } from './transaction-lines.ts'
 
 /** Results are codes and numbers, never sentences, because all releases must produce the same result. */
 export type StoreResult =
@@ -259,8 +259,7 @@ export class Store implements StoreView {
     if (this.version >= since.coordination)
       now.timestampMs = Math.min(Math.max(now.timestampMs, entry.timestampMs), limits.unixMs)
     this.#tables.noteRefusals()
-    // Below its version, the short form must be as invalid here as it is on a node of an earlier release.
-    const isReadable = kind === 'store' && (this.version >= since.shortForms || !hasLines(entry.payload))
+    const isReadable = kind === 'store' && isKnownAt(entry.payload, this.version)
     const command = isReadable ? parseStoreCommand(entry.payload) : null
     const result = kind === 'store' ? this.#executeAndRecord(command, entry) : null
     const due = kind === 'json' ? dueOf(entry) : null

@@ -3,9 +3,11 @@
 //
 //   s  key    value                  sets a key
 //   a  queue  id  group  data        adds a job
+//   n  queue  id  group  name  unique  data      the same, from cluster version 9 on
 //   f  queue  id  token  result      finishes a job that is done
 //   {…}                              any other transaction, as JSON
 
+import { since } from '../cluster-version.ts'
 import { parseJson } from '../json.ts'
 import { hasLaterFields, limits, type Transaction, type TransactionChange } from './coordination-command.ts'
 
@@ -26,7 +28,6 @@ export function encodeLines(list: readonly Transaction[]): Buffer {
 
 /** Null when the change has no line of its own. */
 function lineOf(change: TransactionChange): string | null {
-  if (hasLaterFields(change)) return null
   if (change.op === 'set') {
     const { key, json, ttlMs, session } = change
     return ttlMs === undefined && session === undefined && isSimple(key) ? `s\t${key}\t${json}` : null
@@ -37,9 +38,13 @@ function lineOf(change: TransactionChange): string | null {
       (priority ?? delayMs ?? atMs ?? change.replace ?? change.maxDelayMs) === undefined &&
       isSimple(id) &&
       isSimple(group)
-    return isPlain ? `a\t${queue}\t${id ?? ''}\t${group ?? ''}\t${json}` : null
+    if (!isPlain) return null
+    if (!hasLaterFields(change)) return `a\t${queue}\t${id ?? ''}\t${group ?? ''}\t${json}`
+    const { name, unique, settings, meta, parent } = change
+    if ((settings ?? meta ?? parent) !== undefined || !isSimple(name) || !isSimple(unique)) return null
+    return `n\t${queue}\t${id ?? ''}\t${group ?? ''}\t${name ?? ''}\t${unique ?? ''}\t${json}`
   }
-  if (change.op !== 'finish') return null
+  if (change.op !== 'finish' || hasLaterFields(change)) return null
   const { queue, id, token, json, outcome, error, retryInMs } = change
   const isDone =
     outcome === 'done' && (error ?? change.stack ?? change.leavesGroup) === undefined && retryInMs === undefined
@@ -53,6 +58,14 @@ function isSimple(name: string | undefined): boolean {
 export function hasLines(payload: Uint8Array): boolean {
   for (let at = 0; at < head.length; at++) if (payload[at] !== head.charCodeAt(at)) return false
   return payload.length === head.length || payload[head.length] === newline
+}
+
+/** Below its cluster version, a form must be as invalid here as it is on a node of an earlier release. */
+export function isKnownAt(payload: Uint8Array, version: number): boolean {
+  if (version >= since.jobRecords || !hasLines(payload)) return true
+  return (
+    version >= since.shortForms && !Buffer.from(payload.buffer, payload.byteOffset, payload.length).includes('\nn\t')
+  )
 }
 
 /** The transactions of a payload that `hasLines`, none of which is checked yet. It stops one after their limit. */
@@ -103,6 +116,16 @@ class LineReader {
         return { op: 'set', key: this.#field(), json: this.#rest() }
       case 'a':
         return { op: 'add', queue: this.#queueField(), id: this.#field(), group: this.#field(), json: this.#rest() }
+      case 'n':
+        return {
+          op: 'add',
+          queue: this.#queueField(),
+          id: this.#field(),
+          group: this.#field(),
+          name: this.#field(),
+          unique: this.#field(),
+          json: this.#rest(),
+        }
       case 'f':
         return {
           op: 'finish',

@@ -38,7 +38,7 @@ const examples: readonly (readonly [string, Transaction])[] = [
 const example = Buffer.from([head, ...examples.map(([line]) => line)].join('\n'))
 
 test('a change with a field that its line cannot hold stays JSON', () => {
-  for (const field of [{ replace: false }, { maxDelayMs: 1 }, { name: 'n' }]) {
+  for (const field of [{ replace: false }, { maxDelayMs: 1 }, { name: 'a\tb' }, { unique: 'ü', name: 'n' }]) {
     const list = [single({ op: 'add', queue: 'q', json: '1', ...field })]
     assert.deepEqual(read(encodeLines(list)), { op: 'transactions', list })
   }
@@ -49,6 +49,17 @@ test('transactions have the bytes of cluster version 8', () => {
   const list = examples.map(([, transaction]) => transaction)
   assert.equal(encodeLines(list).toString(), example.toString())
   assert.deepEqual(read(example), { op: 'transactions', list })
+})
+
+test('a job with a name or a unique key has a line from cluster version 9 on', () => {
+  const list = [single({ op: 'add', queue: 'q', group: 'g', name: 'send', unique: 'u', json: '1' })]
+  const payload = encodeLines(list)
+  assert.equal(payload.toString(), `${head}\nn\tq\t\tg\tsend\tu\t1`)
+  assert.deepEqual(read(payload), { op: 'transactions', list })
+  const kit = upgraded()
+  assert.deepEqual(kit.apply({ kind: 'store', payload }), refused('invalid-command'))
+  kit.run({ op: 'version', version: since.jobRecords })
+  assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
 })
 
 test('every transaction means the same in both forms', () => {

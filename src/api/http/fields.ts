@@ -57,8 +57,12 @@ export function timeOf(name: string, text: string): number {
   throw wrong(name, text, 'give a time after 1970 with its zone, such as 2027-01-31T03:00:00Z')
 }
 
+/** Jobs that were added together share their time, and printing it is slow. */
+let lastTime = { unixMs: Number.NaN, text: '' }
+
 export function timeText(unixMs: number): string {
-  return new Date(Math.min(unixMs, limits.unixMs)).toISOString()
+  if (unixMs !== lastTime.unixMs) lastTime = { unixMs, text: new Date(Math.min(unixMs, limits.unixMs)).toISOString() }
+  return lastTime.text
 }
 
 /** Takes `100/1m` and `100/m`. */

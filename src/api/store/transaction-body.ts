@@ -75,10 +75,10 @@ export type TransactionRequest = Static<typeof TransactionRequest>
 
 const exactFields = ['value', 'data', 'result', 'meta']
 
-/** How the client library begins a change without options. The JSON of the user follows, if there is any. */
+/** How the client library begins a change with no options but names. The JSON of the user follows, if there is any. */
 const usualChanges = [
   /set":"([\w ./:@-]+)","value":/,
-  /addJob":"([\w.:-]+)","data":/,
+  /addJob":"([\w.:-]+)"((?:,"(?:id|group|name|unique)":"[\w ./:@-]+"){0,4}),"data":/,
   /finishJob":"([\w.:@-]+)","queue":"([\w.:-]+)","token":([1-9]\d{0,14})(,"result":)?/,
 ]
 const usualHead = new RegExp(`^\\{"then":\\[\\{"(?:${usualChanges.map(({ source }) => source).join('|')})`)
@@ -90,13 +90,13 @@ function usualChangeOf(body: Buffer, what: string): TransactionChange | null {
   const found = usualHead.exec(text)
   // Invalid UTF-8 has become the replacement character.
   if (found === null || !text.endsWith(usualEnd) || text.includes('\uFFFD')) return null
-  const [{ length }, key, addJob, id = '', queue = '', token, result] = found
+  const [{ length }, key, addJob, names, id = '', queue = '', token, result] = found
   const json = text.slice(length, -usualEnd.length)
   if (token !== undefined && result === undefined)
     return json === '' ? finishOf(id, { token: Number(token), queue }, [], what) : null
   if (!isJson(body.subarray(length, -usualEnd.length), maxJsonDepth)) return null
   if (key !== undefined) return setOf(keyOf(key, `${what}: change 1`), onOneLine(json), {})
-  if (addJob !== undefined) return additionOf(addJob, onOneLine(json), {})
+  if (addJob !== undefined) return additionOf(addJob, onOneLine(json), names ? JSON.parse(`{${names.slice(1)}}`) : {})
   return finishOf(id, { token: Number(token), queue, result: 0 }, [onOneLine(json)], what)
 }
 

@@ -24,6 +24,8 @@ export type GroupRecord = ValueOf<typeof GroupRecord>
 interface Group {
   readonly name: string
   record: GroupRecord | null
+  /** Its jobs that are not away, and the running ones among them. */
+  open: number
   running: number
   /** The job that may start, while the group is in a line. */
   next: Job | null
@@ -100,6 +102,7 @@ export class Groups {
     const after = this.#setOf(next)
     if (before === null && after === null) return
     const group = this.#take(name)
+    group.open += Number(after !== null) - Number(before !== null)
     before?.remove(old as Job)
     after?.add(next as Job)
     group.running +=
@@ -176,7 +179,7 @@ export class Groups {
   #take(name: string): Group {
     const group = this.#find(name)
     if (group === undefined) {
-      const created = { name, record: null, running: 0, next: null, wakeMs: 0 }
+      const created = { name, record: null, open: 0, running: 0, next: null, wakeMs: 0 }
       this.#all.add(created)
       return created
     }
@@ -194,7 +197,7 @@ export class Groups {
     if (group.wakeMs > 0) this.#byWake.add(group)
     group.next = null
     if (group.running > 0 && this.#limitOf(group) !== null) return
-    const first = this.firstOf(group.name)
+    const first = group.open === 0 ? undefined : this.firstOf(group.name)
     if (first === undefined && group.wakeMs === 0) {
       this.#setRecord(group, 0, noStarts)
       this.#all.remove(group)

@@ -27,13 +27,12 @@ export class JobIndex {
     const number = numberOf(id)
     const shard = shardOfNumber(number)
     const holder = this.#byNumber.get(shard)?.get(number) ?? null
-    if (!isNamed && holder === old) putIn(this.#byNumber, shard, number, next)
-    else putIn(this.#byText, shardOf(id), id, next)
+    if (!isNamed && holder === old) put(this.#byNumber, shard, number, next)
+    else put(this.#byText, shardOf(id), id, next)
   }
 }
 
-/** Null deletes the key. */
-export function putIn<Key>(shards: Map<number, Map<Key, Job>>, shard: number, key: Key, job: Job | null): void {
+function put<Key>(shards: Map<number, Map<Key, Job>>, shard: number, key: Key, job: Job | null): void {
   const jobs = shards.get(shard)
   if (job === null) {
     if (jobs?.delete(key) && jobs.size === 0) shards.delete(shard)

@@ -4,13 +4,19 @@
 import { shardOf } from '../key-values.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
 import { hasEnded, hasStarted, type Job } from './job.ts'
-import { putIn } from './job-index.ts'
 import type { Stopping } from './stopping.ts'
 
+/** One Map would block the event loop when it grows. An empty shard stays, because it is soon used again. */
+type Shards = (Map<string, Job> | undefined)[]
+const shardCount = 32
+
+function shardFor(key: string): number {
+  return shardOf(key) % shardCount
+}
+
 export class UniqueKeys {
-  /** Both are in shards, for the same reason as the keys of the store. */
-  readonly #holders = new Map<number, Map<string, Job>>()
-  readonly #unstarted = new Map<number, Map<string, Job>>()
+  readonly #holders: Shards = []
+  readonly #unstarted: Shards = []
   /** Keys whose successor may return now. */
   readonly #freed = new Ordered<string>(compareTexts)
   readonly #stopping: Stopping
@@ -26,11 +32,11 @@ export class UniqueKeys {
   }
 
   holderOf(key: string): Job | undefined {
-    return this.#holders.get(shardOf(key))?.get(key)
+    return this.#holders[shardFor(key)]?.get(key)
   }
 
   unstartedOf(key: string): Job | undefined {
-    return this.#unstarted.get(shardOf(key))?.get(key)
+    return this.#unstarted[shardFor(key)]?.get(key)
   }
 
   /** Whether a new job with this key would be a successor. */
@@ -40,20 +46,20 @@ export class UniqueKeys {
 
   /** See JobTable.replace. */
   replace(key: string, old: Job | null, next: Job | null): void {
-    const shard = shardOf(key)
+    const shard = shardFor(key)
     const before = this.#shardsOf(old)
     const after = this.#shardsOf(next)
-    if (before !== null && before !== after) putIn(before, shard, key, null)
-    if (after !== null) putIn(after, shard, key, next)
+    if (before !== null && before !== after) before[shard]?.delete(key)
+    if (after !== null) after[shard] = (after[shard] ?? new Map()).set(key, next as Job)
     this.refresh(key, shard)
   }
 
-  refresh(key: string, shard = shardOf(key)): void {
+  refresh(key: string, shard = shardFor(key)): void {
     if (this.#freed.size > 0) this.#freed.remove(key)
-    if (this.#unstarted.get(shard)?.get(key)?.details.isAway && !this.isHeld(key)) this.#freed.add(key)
+    if (this.#unstarted[shard]?.get(key)?.details.isAway && !this.isHeld(key)) this.#freed.add(key)
   }
 
-  #shardsOf(job: Job | null): Map<number, Map<string, Job>> | null {
+  #shardsOf(job: Job | null): Shards | null {
     if (job === null || hasEnded(job)) return null
     return hasStarted(job) ? this.#holders : this.#unstarted
   }

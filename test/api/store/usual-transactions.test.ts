@@ -16,6 +16,8 @@ const values = [
 const changes = names.flatMap((name) => [
   ...values.map((value) => `"set":"${name}","value":${value}`),
   ...values.map((value) => `"addJob":"${name}","data":${value}`),
+  ...values.map((value) => `"addJob":"q","id":"${name}","group":"g","name":"${name}","unique":"u","data":${value}`),
+  ...['id', 'group', 'name', 'unique'].map((field) => `"addJob":"q","${field}":"${name}","data":1`),
   ...values.map((value) => `"finishJob":"${name}","queue":"q","token":7,"result":${value}`),
   ...['0', '7', '07', '7.5', '7 ', '9'.repeat(15), '9'.repeat(16), '7,"release":true'].map(
     (token) => `"finishJob":"1","queue":"${name}","token":${token}`,

@@ -221,11 +221,12 @@ export class ReferenceStore {
 
 function transactionOf(line: string): Transaction {
   const [kind, ...fields] = line.split('\t')
-  const [first, second, third] = fields.map((field) => field || undefined)
-  const json = fields.slice(kind === 's' ? 1 : 3).join('\t') || undefined
+  const [first, second, third, name, unique] = fields.map((field) => field || undefined)
+  const json = fields.slice({ s: 1, n: 5 }[kind as string] ?? 3).join('\t') || undefined
   const change = {
     s: { op: 'set', key: first, json },
     a: { op: 'add', queue: first, id: second, group: third, json },
+    n: { op: 'add', queue: first, id: second, group: third, name, unique, json },
     f: { op: 'finish', queue: first, id: second, token: Number(third), outcome: 'done', json },
   }[kind as string]
   return change === undefined ? JSON.parse(line) : ({ changes: [change] } as Transaction)
