@@ -181,10 +181,13 @@ class Scenario {
     const [hung, other] = this.#members.filter((machine) => machine !== leader) as [Machine, Machine]
     const about = async (machine: Machine, property: string) =>
       await machine.sh(`systemctl show --value --property ${property} raft-sidecar@orders`)
+    // An application that restarts during the installation may have started its sidecar before the settings existed.
+    const [hungBefore, otherBefore] = await Promise.all([about(hung, 'NRestarts'), about(other, 'NRestarts')])
     await other.sh('systemctl kill --signal STOP application@orders')
     await hung.sh('systemctl kill --signal STOP raft-sidecar@orders')
-    await until(`systemd to restart ${hung.name}`, async () => (await about(hung, 'NRestarts')) === '1')
-    assert.equal(await about(other, 'NRestarts'), '0')
+    const once = String(Number(hungBefore) + 1)
+    await until(`systemd to restart ${hung.name}`, async () => (await about(hung, 'NRestarts')) === once)
+    assert.equal(await about(other, 'NRestarts'), otherBefore)
     assert.match(await about(other, 'StatusText'), /^n\d of orders, follower\. The application /)
     await other.sh('systemctl kill --signal CONT application@orders')
     const warnings = await other.sh('journalctl --priority warning --output cat --unit raft-sidecar@orders')
