@@ -1,4 +1,4 @@
-// GET /v1/jobs: a search through all queues, for a person who does not know the queue of a job.
+// GET /v1/jobs: searches all queues, for when the queue of a job is unknown.
 
 import { Type } from 'typebox'
 import { answerJson } from '../http/answer.ts'

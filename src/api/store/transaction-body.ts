@@ -117,7 +117,7 @@ export function transactionOf(body: Buffer, what: string): Transaction {
   return { conditions, changes }
 }
 
-/** An add with the id of the finished job is no second change, because it adds nothing. */
+/** An add with the id of the finished job does not count as a second change: it adds nothing. */
 function changedTwice(changes: readonly TransactionChange[]): string | undefined {
   const edits = changes.filter((change): change is Extract<TransactionChange, { op: `${string}-job` }> =>
     change.op.endsWith('-job'),

@@ -73,7 +73,7 @@ async function* addLines(
 }
 
 /**
- * A line that is not JSON becomes a string, which is seldom meant for a comment, or for a title among JSON objects.
+ * A line that is not JSON becomes a string, which is rarely wanted for a comment, or a title among JSON objects.
  * Throws for a comment among objects. Returns a warning for the other cases, because they may be meant.
  */
 function checkTextLines(lines: readonly string[]): string | null {

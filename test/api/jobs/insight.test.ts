@@ -1,4 +1,4 @@
-// What the API tells a person who looks for a fault: errors, groups, workers, history and reasons.
+// The API's answers for finding a fault: errors, groups, workers, history and reasons.
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

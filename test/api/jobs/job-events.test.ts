@@ -1,4 +1,4 @@
-// The stream of events of a queue or a job, and the memory behind it.
+// The stream of events of a queue or a job, and its buffer of past events.
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -33,7 +33,7 @@ test('case, accents, spaces and escapes hide no match', () => {
   assert.ok(finds('müller', '400: {"name":"M\\u00fcller"}', false))
 })
 
-test('a search is no pattern, and does not find the letters of an escape', () => {
+test('a search takes its text literally, and does not match inside a JSON escape', () => {
   for (const [typed, json] of [
     ['a.c', '"abc"'],
     ['a|b', '"a"'],
@@ -44,7 +44,7 @@ test('a search is no pattern, and does not find the letters of an escape', () =>
     assert.ok(!finds(typed, json), `${typed} in ${json}`)
 })
 
-test('a text that would match everything is no search', () => {
+test('a search text that would match everything is refused', () => {
   for (const typed of ['', ' \t', '\u0308']) assert.equal(TextSearch.of(typed), null)
   assert.ok(!finds('\\n', '"a"'))
 })
