@@ -44,7 +44,7 @@ test('a search takes its text literally, and does not match inside a JSON escape
     assert.ok(!finds(typed, json), `${typed} in ${json}`)
 })
 
-test('a search text that would match everything is refused', () => {
+test('a text that would match everything gives null instead of a search', () => {
   for (const typed of ['', ' \t', '\u0308']) assert.equal(TextSearch.of(typed), null)
   assert.ok(!finds('\\n', '"a"'))
 })
