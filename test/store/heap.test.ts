@@ -17,6 +17,8 @@ import { setOf, storeFrom, textOf } from './store-kit.ts'
 setFlagsFromString('--expose-gc')
 // Otherwise unused code would leave the heap together with the store.
 setFlagsFromString('--no-flush-bytecode')
+// The optimisers work on other threads, and change the heap by up to 400 KiB at any moment.
+setFlagsFromString('--no-opt --no-maglev')
 const collectGarbage: () => void = runInNewContext('gc')
 
 // The list of the latest changes has a limit of its own, and would outweigh a store as small as these.
