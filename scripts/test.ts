@@ -14,13 +14,22 @@ import { buildCachedSidecar } from './test/cached-sidecar.ts'
 const waiting = [
   'test/cluster/',
   'test/apps/',
+  'test/clients/',
   'test/sim/',
   'test/storage/disk/real-disk',
   'test/storage/disk/full-disk',
 ]
 
 /** These compute so little that V8's optimiser costs more than it saves. */
-const unoptimised = ['test/cluster/', 'test/apps/', 'test/cli/', 'test/client/', 'test/package/', 'test/delivery/']
+const unoptimised = [
+  'test/cluster/',
+  'test/apps/',
+  'test/cli/',
+  'test/client/',
+  'test/clients/',
+  'test/package/',
+  'test/delivery/',
+]
 
 /** Each of these takes a quarter of a minute of CPU time or more. With them, `npm test` would exceed four minutes. */
 const slow = [
@@ -35,6 +44,7 @@ const slow = [
   'test/cluster/scenarios/',
   'test/cluster/upgrade',
   'test/cluster/applications',
+  'test/clients/slow/',
 ]
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
@@ -48,6 +58,7 @@ const longest = [
   'test/fuzz',
   'test/cluster/',
   'test/apps/',
+  'test/clients/',
 ]
 
 /** Most test processes wait for timers and for other processes. With fewer of them, cores would be idle. */

@@ -1,0 +1,51 @@
+// How to start the driver of each client.
+
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { compiledPath, project } from '../../scripts/build/compile.ts'
+import { whyNoGo, whyNoPython } from '../apps/service-process.ts'
+
+export interface Language {
+  readonly name: 'typescript' | 'python threads' | 'python asyncio' | 'go'
+  /** Reason to skip its tests, or false. */
+  whyNot(): string | false
+  readonly env?: Readonly<Record<string, string>>
+  /** Returns the command that starts the driver. What it builds goes into the directory. */
+  prepare(directory: string): Promise<readonly [string, ...string[]]>
+}
+
+const drivers = join(import.meta.dirname, 'drivers')
+
+export const typescript: Language = {
+  name: 'typescript',
+  whyNot: () => false,
+  prepare: async () => [process.execPath, compiledPath('test/clients/drivers/driver.ts')],
+}
+
+export const pythons = (['threads', 'asyncio'] as const).map(
+  (manner): Language => ({
+    name: `python ${manner}`,
+    whyNot: whyNoPython,
+    env: { PYTHONPATH: join(project, 'src/python'), PYTHONDONTWRITEBYTECODE: '1' },
+    prepare: async () => ['python3', join(drivers, 'driver.py'), manner],
+  }),
+)
+
+export const go: Language = {
+  name: 'go',
+  whyNot: whyNoGo,
+  env: { GORACE: 'halt_on_error=1 atexit_sleep_ms=0' },
+  async prepare(directory) {
+    const program = join(directory, 'driver')
+    // The race detector needs a C compiler.
+    const race = await promisify(execFile)('gcc', ['--version']).then(
+      () => ['-race'],
+      () => [],
+    )
+    await promisify(execFile)('go', ['build', ...race, '-buildvcs=false', '-o', program, '.'], {
+      cwd: join(drivers, 'go'),
+    })
+    return [program]
+  },
+}
