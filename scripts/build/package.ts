@@ -1,8 +1,8 @@
-// Bundles what users install: the sidecar with its command line, the dashboard, the client, and the hooks. The
-// bundles contain all packages, so that an installation runs exactly the versions that were tested.
+// Bundles what users install: the sidecar with its command line, the dashboard, and the libraries. The bundles
+// contain all packages, so that an installation runs exactly the versions that were tested.
 
 import { chmod, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { type Patch, patched, project } from './compile.ts'
 import { buildDashboard } from './dashboard.ts'
@@ -18,8 +18,8 @@ const common = {
   metafile: true,
 } as const satisfies BuildOptions
 
-/** What applications import. */
-export const libraries = ['client', 'hooks'] as const
+/** What applications import, as paths in src/. */
+export const libraries = ['client/client', 'client/hooks', 'testing/testing'] as const
 
 /** Packages in CommonJS call `require` for Node's own modules. */
 const require =
@@ -92,7 +92,7 @@ export async function buildPackage(): Promise<void> {
   await chmod(join(project, 'dist/main.js'), 0o755)
   await writeFile(join(project, 'dist/LICENCES.txt'), await licencesOf(metafile, dashboard))
   // Removes only files that no build writes, so that running processes of an unchanged build still find theirs.
-  const bundles = libraries.flatMap((name) => [`${name}.cjs`, `${name}.mjs`])
+  const bundles = libraries.flatMap((path) => [`${basename(path)}.cjs`, `${basename(path)}.mjs`])
   const others = [...bundles, 'dashboard.html', 'LICENCES.txt', 'types'].map((name) => `dist/${name}`)
   const written = new Set([...Object.keys(metafile.outputs), ...others])
   for (const name of await readdir(join(project, 'dist'))) {
@@ -109,14 +109,20 @@ async function writeIfChanged(path: string, text: string): Promise<void> {
  * Both forms are needed: a bundler cannot put CommonJS that loads modules of Node into an ES module. They are not
  * minified, so that a stack trace and a debugger show code that a user can read.
  */
-async function buildClient(name: (typeof libraries)[number]): Promise<void> {
-  const source = `./src/client/${name}.ts`
+async function buildClient(path: (typeof libraries)[number]): Promise<void> {
+  const name = basename(path)
+  const source = `./src/${path}.ts`
   // Node gives CommonJS a default export with all names, so applications may import it.
   const contents = `import * as all from '${source}'; export * from '${source}'; export default all`
-  const stdin = { contents, resolveDir: project, sourcefile: `src/client/${name}.mjs` }
+  const stdin = { contents, resolveDir: project, sourcefile: `src/${path}.mjs` }
   const { outdir, ...options } = common
+  // CommonJS has no `import.meta`. A banner comes before esbuild's own 'use strict', so it repeats that.
+  const ownUrl = name === 'testing' && {
+    define: { 'import.meta.url': '$url' },
+    banner: { js: `'use strict'; const $url = require('node:url').pathToFileURL(__filename).href;` },
+  }
   await Promise.all([
-    build({ ...options, entryPoints: [source], format: 'cjs', outfile: `${outdir}/${name}.cjs` }),
+    build({ ...options, entryPoints: [source], format: 'cjs', ...ownUrl, outfile: `${outdir}/${name}.cjs` }),
     build({ ...options, stdin, format: 'esm', outfile: `${outdir}/${name}.mjs` }),
   ])
 }

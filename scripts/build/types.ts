@@ -1,9 +1,9 @@
-// Writes the types of `raft-sidecar/client` and `raft-sidecar/hooks` to dist/types/. An application has none of the
+// Writes the types of `raft-sidecar/client` and the other libraries to dist/types/. An application has none of the
 // packages of this project, so the schemas of the API become plain types.
 
 import { execFile } from 'node:child_process'
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
 import { compileText, project } from './compile.ts'
 import { libraries } from './package.ts'
@@ -11,7 +11,7 @@ import { libraries } from './package.ts'
 const compiler = join(project, 'node_modules/typescript/bin/tsc')
 const configuration = join(project, 'scripts/tsconfig.types.json')
 /** The types of the client mention only these. The compiler also writes those of the modules behind the API. */
-const published = ['api', 'client', 'errors.d.ts']
+const published = ['api', 'client', 'errors.d.ts', 'testing']
 
 export async function buildTypes(): Promise<void> {
   const directory = join(project, 'dist/types')
@@ -30,9 +30,10 @@ export async function buildTypes(): Promise<void> {
   }
   // The types describe the CommonJS files. Those of the ES modules refer to them, so a value fits both.
   await writeFile(join(directory, 'package.json'), '{ "type": "commonjs" }\n')
-  for (const name of libraries) {
+  for (const path of libraries) {
+    const name = basename(path)
     const types = `import * as all from './${name}.js';\nexport * from './${name}.js';\nexport default all;\n`
-    await writeFile(join(directory, `client/${name}.d.mts`), types)
+    await writeFile(join(directory, `${path}.d.mts`), types)
   }
 }
 

@@ -52,6 +52,7 @@ const folders: Readonly<Record<string, Folder>> = {
   schema: { values: [], types: [] },
   version: { values: [], types: [] },
   'dashboard-file': { values: [], types: [] },
+  'program-file': { values: [], types: [] },
   sleeper: { values: [], types: [] },
   raft: { values: [], types: [] },
   store: { values: ['raft/assert.ts', 'errors', 'json'], types: ['raft'] },
@@ -109,8 +110,9 @@ const folders: Readonly<Record<string, Folder>> = {
   },
   dashboard: { values: [], types: ['api'] },
   client: { values: [], types: ['api', 'errors'] },
+  testing: { values: ['client', 'config/child-environment.ts', 'program-file'], types: [] },
   cli: {
-    values: ['client', 'config', 'errors', 'version', 'store/jobs/settings.ts', ...offline],
+    values: ['client', 'config', 'errors', 'version', 'program-file', 'store/jobs/settings.ts', ...offline],
     types: ['api', 'raft', 'store'],
   },
   sidecar: { values: ['*'], types: [] },

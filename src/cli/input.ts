@@ -144,6 +144,26 @@ export function parseVoters(text: string): number {
   return wholeNumber(0, 'Give 3, 5, 7 or 9.')(text)
 }
 
+export function parseNodes(text: string): number {
+  if (!/^[1-9]$/.test(text)) throw new InvalidArgumentError('Give 1 to 9.')
+  return Number(text)
+}
+
+export function parsePort(text: string): number {
+  if (!/^\d+$/.test(text) || Number(text) > 65_535) throw new InvalidArgumentError('Give 0 to 65535.')
+  return Number(text)
+}
+
+export function parseKillMs(text: string): number {
+  return duration(1000, 86_400_000, 'Give 1s to 1d, such as 30s, and put -- before a program.')(text)
+}
+
+export function parseHooksPath(text: string): string {
+  if (!/^\/[^\s?#]*$/.test(text))
+    throw new InvalidArgumentError('Give a path such as /raft, and its port as --app-port.')
+  return text
+}
+
 export function parseName(text: string): string {
   if (text === '') throw new InvalidArgumentError('It is empty: check the variables of your script.')
   return text

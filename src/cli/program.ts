@@ -32,6 +32,7 @@ import { resume } from './commands/resume.ts'
 import { showSafeToStop } from './commands/safe-to-stop.ts'
 import { bashCompletion } from './completion.ts'
 import { addJobCommands, addLockCommands, addScheduleCommands, examples } from './coordination-program.ts'
+import { addDevCommand } from './dev-program.ts'
 import type { CliEnvironment } from './environment.ts'
 import { cliExitCodes, exitCodeHelp } from './exit-codes.ts'
 import { usageError } from './failure.ts'
@@ -101,7 +102,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       .option('--json', jsonHelp)
       .option(
         '--api <url>',
-        'address of the sidecar: http://host:port or unix:/path (default: API_LISTEN, otherwise http://127.0.0.1:4001)',
+        'address of the sidecar: http://host:port or unix:/path (default: RAFT_SIDECAR_URL, then API_LISTEN, then http://127.0.0.1:4001)',
         parseApi,
       )
       .option('--token-file <path>', 'a file that holds the token; - is standard input (default: API_TOKEN)')
@@ -146,6 +147,8 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       'run a sidecar with the settings from the environment and .env; .env.example in the package lists them',
     )
     .action(() => environment.run())
+
+  addDevCommand(program, environment, done)
 
   command(
     'status',

@@ -1,5 +1,5 @@
-// Ends the programs of `lock` and `work` when this process dies, even by SIGKILL. The guard is a shell with a copy of
-// the session's socket. So the sidecar sees the stream close, and frees locks and jobs, only after the programs.
+// Ends the programs of `lock`, `work` and `dev` when this process dies, even by SIGKILL. The guard is a shell with a
+// copy of the session's socket. So the sidecar sees the stream close, and frees locks and jobs, only after them.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
@@ -11,6 +11,7 @@ import type { Socket } from 'node:net'
  * their children in the same way as `groupsOf` in guarded-program.ts.
  */
 const script = `trap '' HUP INT QUIT TERM USR1 USR2
+directory=$1
 pids=
 while read -r line; do pids=$line; done
 for pid in $pids; do kill -s KILL -- "-$pid"; done
@@ -23,7 +24,8 @@ while [ -n "$pids" ]; do
   done
   [ -n "$found" ] || break
   sleep 0.05
-done`
+done
+[ -z "$directory" ] || rm -rf -- "$directory"`
 
 const requests = 'http.client.request.start'
 /** A machine that cannot start a process now must not be kept busy with attempts. */
@@ -32,12 +34,20 @@ const restartMs = 100
 /** Create it before the client opens its session. */
 export class Guard {
   readonly #pids = new Set<number>()
+  readonly #temporary: string
   #socket: Socket | null = null
   #shell: ChildProcess | null = null
   #isClosed = false
 
-  constructor() {
+  /** The guard deletes the `temporary` directory after the programs have ended. */
+  constructor(temporary = '') {
+    this.#temporary = temporary
     subscribe(requests, this.#onRequest)
+  }
+
+  /** For programs that run without a session. */
+  start(): void {
+    this.#replaceShell()
   }
 
   /** `pid` leads a Unix session. Returns false when no guard runs, so the program must not begin. */
@@ -74,7 +84,7 @@ export class Guard {
     if (this.#isClosed) return
     const socket = this.#socket?.destroyed === false ? this.#socket : null
     // Detached, so that a signal to the process group of this process does not reach it.
-    const shell = spawn('/bin/sh', ['-c', script, 'guard'], {
+    const shell = spawn('/bin/sh', ['-c', script, 'guard', this.#temporary], {
       stdio: ['pipe', 'ignore', 'ignore', socket ?? 'ignore'],
       detached: true,
     })

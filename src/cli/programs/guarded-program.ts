@@ -1,5 +1,5 @@
-// A user's program that runs under a lock or for a job. It leads its own Unix session, which identifies its children.
-// It has ended only when all of them have.
+// A program that runs under a lock, for a job, or under `dev`. It leads its own Unix session, which identifies its
+// children. It has ended only when all of them have.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,6 +19,11 @@ export interface ProgramOptions {
   /** Ends the program with SIGTERM, and `killAfterMs` later with SIGKILL. */
   readonly signal: AbortSignal
   readonly killAfterMs: number
+  /** After the signal, its children get that time too, even if a shell around them exits at once. */
+  readonly childrenGetGrace?: boolean
+  /** Replaces the environment of this process. */
+  readonly env?: Readonly<Record<string, string>>
+  readonly cwd?: string
 }
 
 export interface Ending {
@@ -45,13 +50,15 @@ export class GuardedProgram {
   #isKilled = false
 
   constructor(guard: Guard, command: readonly string[], options: ProgramOptions) {
-    const { streams, variables, signal } = options
+    const { streams, variables, signal, env, cwd } = options
     signal.throwIfAborted()
     const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`)
     const script = streams === 'pipe' ? gate : `${gate} 3<&-`
     this.child = spawn('/bin/sh', ['-c', script, 'raft-sidecar', ...assignments, '--', ...command], {
       stdio: [streams, streams, streams, 'pipe'],
       detached: true,
+      env,
+      cwd,
     })
     this.#pid = this.child.pid
     this.ended = this.#run(guard, command[0] ?? '', options)
@@ -67,7 +74,8 @@ export class GuardedProgram {
     for (const group of groupsOf(pid)) if (group !== pid) signalGroup(group, signal)
   }
 
-  async #run(guard: Guard, name: string, { signal, killAfterMs }: ProgramOptions): Promise<Ending> {
+  async #run(guard: Guard, name: string, options: ProgramOptions): Promise<Ending> {
+    const { signal, killAfterMs, childrenGetGrace } = options
     const pid = this.#pid
     if (pid === undefined) throw cannotRun(name, messageOf((await once(this.child, 'error'))[0]))
     const timers: NodeJS.Timeout[] = []
@@ -82,8 +90,10 @@ export class GuardedProgram {
     opener.on('error', () => {}).end(isGuarded ? '\n' : '')
 
     const [code, endedBy] = (await once(this.child, 'exit')) as [number, null] | [null, NodeJS.Signals]
-    killLater('SIGTERM', orphanTermMs)
-    killLater('SIGKILL', orphanKillMs)
+    if (!(childrenGetGrace && signal.aborted)) {
+      killLater('SIGTERM', orphanTermMs)
+      killLater('SIGKILL', orphanKillMs)
+    }
     while (groupsOf(pid).size > 0) {
       if (this.#isKilled) this.kill('SIGKILL')
       await delay(pollMs)

@@ -1,0 +1,43 @@
+// The options and the help of `dev`. The command itself is loaded only when it runs.
+
+import { type Command, Option } from 'commander'
+import { examples } from './coordination-program.ts'
+import type { DevOptions } from './dev/plan.ts'
+import type { CliEnvironment } from './environment.ts'
+import { parseHooksPath, parseKillMs, parseNodes, parsePort } from './input.ts'
+import { printFailure } from './sidecar-call.ts'
+
+export function addDevCommand(program: Command, environment: CliEnvironment, done: (exitCode: number) => void): void {
+  program
+    .command('dev')
+    .description('run nodes on this machine without any setting, and a copy of your application beside each')
+    .usage('[options] [-- <program...>]')
+    .argument('[program...]', 'the application and its arguments')
+    .option('--nodes <count>', 'number of nodes, 1 to 9', parseNodes, 1)
+    .option('--port <port>', 'port of the first node; the others follow it; 0 takes free ones', parsePort, 4001)
+    .option('--data <directory>', 'keep the data here between runs (default: it is deleted at the end)')
+    .addOption(
+      new Option('--kill [every]', 'kill the leader this often, and start it again')
+        .argParser(parseKillMs)
+        .preset('15s'),
+    )
+    .option(
+      '--app-port <port>',
+      'PORT of the first copy; the others follow it (default: free ones from 3000)',
+      parsePort,
+    )
+    .option('--hooks <path>', 'send webhooks to this path on the PORT of each copy, such as /raft', parseHooksPath)
+    .option('--json', 'print only {"url":…,"urls":[…]} when writes succeed, and end when a piped standard input closes')
+    .showHelpAfterError('Put -- before the program, so that its options are not taken for those of dev.')
+    .addHelpText(
+      'after',
+      `
+Each copy gets RAFT_SIDECAR_URL, RAFT_NODE and PORT, and with --hooks APP_SECRET.
+The nodes read neither .env nor the settings in your environment.
+${examples('dev', 'dev --data .raft -- npm start', 'dev --nodes 3 --kill -- node app.js')}`,
+    )
+    .action(async (application: string[], options: DevOptions) => {
+      const { dev } = await import('./dev/dev.ts')
+      done(await dev(application, options, environment).catch((error) => printFailure(environment, options, error)))
+    })
+}

@@ -1,0 +1,87 @@
+// One node of `dev`: a process of `raft-sidecar run`, which starts again after it was killed.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { type Client, createClient } from '../../client/client.ts'
+import { childEnvironment } from '../../config/child-environment.ts'
+import { programFile } from '../../program-file.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { CliFailure } from '../failure.ts'
+import { parseJson } from '../input.ts'
+import type { Guard } from '../programs/guard.ts'
+import { GuardedProgram } from '../programs/guarded-program.ts'
+import { printable } from '../terminal.ts'
+import { type CombinedLog, follow } from './combined-log.ts'
+import type { Place } from './plan.ts'
+
+/** Longer than an election, so that another node takes over. */
+const downMs = 3000
+const pollMs = 10
+
+export class LocalNode {
+  readonly id: string
+  readonly #place: Place
+  readonly #log: CombinedLog
+  readonly #client: Client
+  #program: GuardedProgram | null = null
+  /** Until the node says so, another program may be what answers at its port. */
+  #isListening = false
+
+  constructor(place: Place, log: CombinedLog) {
+    this.id = place.id
+    this.#place = place
+    this.#log = log
+    this.#client = createClient({ url: place.url, retryUnreachable: false, onError: () => {} })
+  }
+
+  /** Runs until the signal aborts, and rejects when the node fails. `cwd` must not hold a file `.env`. */
+  async run(guard: Guard, cwd: string, signal: AbortSignal): Promise<void> {
+    const env = childEnvironment(this.#place.settings)
+    // A node loses nothing by SIGKILL, and no other node stays that it could hand over to.
+    const kill = () => this.kill()
+    signal.addEventListener('abort', kill)
+    try {
+      while (!signal.aborted) {
+        const options = { streams: 'pipe', variables: {}, signal, killAfterMs: 0, env, cwd } as const
+        this.#program = new GuardedProgram(guard, [process.execPath, programFile, 'run'], options)
+        const ending = await follow(this.#program, (line) => (signal.aborted ? undefined : this.#show(line)))
+        this.#isListening = false
+        if (signal.aborted) return
+        if (ending.exitCode !== cliExitCodes.ok && ending.signal !== 'SIGKILL') {
+          const message = `${this.id} has ended with exit code ${ending.exitCode}. Its last lines above say why`
+          throw new CliFailure(cliExitCodes.refused, 'node-failed', message)
+        }
+        await this.#log.inform('dev', `${this.id} is down, and starts again in ${downMs / 1000} s`)
+        await delay(downMs, null, { signal }).catch(() => {})
+      }
+    } finally {
+      await this.#client.close()
+    }
+  }
+
+  kill(): void {
+    this.#isListening = false
+    this.#program?.kill('SIGKILL')
+  }
+
+  /** Resolves when the node accepts writes, or when the signal aborts. */
+  async ready(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && !(await this.#acceptsWrites(signal))) await delay(pollMs)
+  }
+
+  async isLeader(): Promise<boolean> {
+    return this.#isListening && (await this.#client.isLeader().catch(() => false))
+  }
+
+  /** A quorum confirms this read, after the leader has committed an entry. */
+  async #acceptsWrites(signal: AbortSignal): Promise<boolean> {
+    return this.#isListening && (await this.#client.queues({ signal }).catch(() => null)) !== null
+  }
+
+  #show(line: string): void | Promise<void> {
+    const { level, event, msg } = Object(parseJson(line))
+    if (typeof msg !== 'string') return this.#log.write(this.id, printable(line))
+    if (event === 'started') this.#isListening = true
+    if (level === 'info') return this.#log.inform(this.id, printable(msg))
+    return this.#log.write(this.id, printable(`${level}: ${msg}`))
+  }
+}

@@ -1,0 +1,104 @@
+// Decides the ports, directories and settings of the nodes of `dev`, and of the copies of the application.
+
+import { randomBytes } from 'node:crypto'
+import { join, resolve } from 'node:path'
+import { exitCodes, FatalError } from '../../errors.ts'
+import { usageError } from '../failure.ts'
+import { keptPeerPorts } from './kept-data.ts'
+import { freePorts, listenError } from './ports.ts'
+
+export interface DevOptions {
+  readonly nodes: number
+  readonly port: number
+  readonly data?: string
+  /** Time between two kills, in ms. */
+  readonly kill?: number
+  readonly appPort?: number
+  readonly hooks?: string
+  readonly json?: boolean
+}
+
+/** One node, and the copy of the application beside it. */
+export interface Place {
+  readonly id: string
+  readonly url: string
+  readonly settings: Readonly<Record<string, string>>
+  readonly application: { readonly name: string; readonly variables: Readonly<Record<string, string>> }
+}
+
+const host = '127.0.0.1'
+const usualAppPort = 3000
+const lastPort = 65_535
+
+export async function planPlaces(options: DevOptions, hasProgram: boolean, temporary: string): Promise<Place[]> {
+  const { nodes, port, data, hooks } = options
+  const apiPorts = port === 0 ? await freePorts(nodes) : portsFrom(port, nodes, '--port')
+  if (port !== 0) await refuseTaken(apiPorts, 'Give another one with --port, or --port 0 for any free one')
+  const appPorts = await appPortsOf(options, hasProgram, apiPorts)
+  const peerPorts = data === undefined ? await freePorts(nodes) : await keptPeerPorts(resolve(data), nodes)
+  if (data !== undefined) await refuseTaken(peerPorts, `The nodes in ${data} need it: does another dev use that data?`)
+  const members = peerPorts.map((peerPort, at) => `n${at + 1}=${host}:${peerPort}`).join(',')
+  // It replaces the secret of a real installation, with which a copy would refuse these nodes.
+  const secret = hooks !== undefined && hasProgram ? { APP_SECRET: `whsec_${randomBytes(24).toString('base64')}` } : {}
+  return apiPorts.map((apiPort, at) => {
+    const id = `n${at + 1}`
+    const url = `http://${host}:${apiPort}`
+    const appUrl = `http://${host}:${appPorts[at]}`
+    const settings = {
+      NODE_ID: id,
+      CLUSTER: 'dev',
+      MEMBERS: members,
+      API_LISTEN: `${host}:${apiPort}`,
+      DATA_DIR: join(resolve(data ?? temporary), id),
+      // The node then needs little of the disk, and starts faster.
+      SEGMENT_BYTES: '2MiB',
+      DISK_RESERVE_BYTES: '0',
+      ...(appPorts.length > 0 && { ADVERTISE_APP_URL: appUrl }),
+      ...(hooks !== undefined && { APP_URL: appUrl + hooks }),
+      ...secret,
+    }
+    // Python would hold back what it prints to a pipe.
+    const variables = {
+      RAFT_SIDECAR_URL: url,
+      RAFT_NODE: id,
+      PORT: `${appPorts[at]}`,
+      PYTHONUNBUFFERED: '1',
+      ...secret,
+    }
+    return { id, url, settings, application: { name: `app${at + 1}`, variables } }
+  })
+}
+
+/** Empty when there is no application. */
+async function appPortsOf(options: DevOptions, hasProgram: boolean, apiPorts: readonly number[]): Promise<number[]> {
+  const { nodes, port, appPort, hooks } = options
+  if (!hasProgram && hooks === undefined) return []
+  if (!hasProgram && !appPort)
+    throw usageError('Cannot send webhooks without an application: give its program after --, or its --app-port')
+  if ((appPort ?? port) === 0) return await freePorts(nodes)
+  if (appPort !== undefined) {
+    const ports = portsFrom(appPort, nodes, '--app-port')
+    if (ports.some((one) => apiPorts.includes(one)))
+      throw usageError(`Cannot use --app-port ${appPort}: the nodes have ${apiPorts.join(', ')}. Give another one`)
+    if (hasProgram) await refuseTaken(ports, 'Give another one with --app-port')
+    return ports
+  }
+  const ports: number[] = []
+  for (let next = usualAppPort; ports.length < nodes && next <= lastPort; next++)
+    if (!apiPorts.includes(next) && (await listenError(next)) === null) ports.push(next)
+  return ports
+}
+
+function portsFrom(first: number, count: number, flag: string): number[] {
+  if (first + count - 1 > lastPort) throw usageError(`Cannot use ${count} ports from ${first} on: give a lower ${flag}`)
+  return Array.from({ length: count }, (_, at) => first + at)
+}
+
+async function refuseTaken(ports: readonly number[], advice: string): Promise<void> {
+  for (const port of ports) {
+    const code = await listenError(port)
+    if (code === null) continue
+    const reason = code === 'EADDRINUSE' ? 'another program uses it' : `the system refuses it (${code})`
+    throw new FatalError(exitCodes.unavailable, `Cannot listen on port ${port}: ${reason}. ${advice}`)
+  }
+}

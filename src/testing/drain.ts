@@ -1,0 +1,125 @@
+// Runs all jobs to their end, with the public API alone. Whenever no job runs, the next delayed jobs become due. So a
+// debounced job runs once, and a reminder after an hour comes before the expiry after a day.
+
+import type { QueueInfo } from '../client/answers.ts'
+import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
+import { pause } from '../client/calls/waiting.ts'
+import { type Client, createClient, type QueueSettings } from '../client/client.ts'
+import { nowMs } from '../client/clock.ts'
+import { SkippedTime } from './skipped-time.ts'
+
+export interface DrainOptions {
+  /** Only these queues. By default, all. */
+  readonly queues?: readonly string[]
+  /** Default: 30,000. */
+  readonly timeoutMs?: number
+}
+
+export class DrainError extends Error {
+  override readonly name = 'DrainError'
+  readonly code: 'no-workers' | 'paused' | 'endless' | 'timeout'
+
+  constructor(code: DrainError['code'], reason: string) {
+    super(`Cannot drain: ${reason}`)
+    this.code = code
+  }
+}
+
+const pollMs = 3
+/** A worker that has just been started needs a moment. Test runners give up after 5 s, without naming a cause. */
+const workerGraceMs = 2000
+/** A handler that runs this long may be waiting for the result of a delayed job. */
+const handlerGraceMs = 1000
+
+export async function drain(url: string, options?: DrainOptions): Promise<void> {
+  const { queues, timeoutMs = 30_000 } = refuseUnknown('drain', options, { queues: true, timeoutMs: true })
+  if (queues !== undefined && !Array.isArray(queues))
+    throw new TypeError('Cannot call drain with these `queues`: give an array of names')
+  if (!(timeoutMs > 0)) throw new TypeError('Cannot call drain with this `timeoutMs`: give a number above 0')
+  // The test may have closed its own client. A node that has stopped does not come back.
+  const client = createClient({ url, retryUnreachable: false })
+  const lifted = new Map<string, QueueSettings>()
+  try {
+    await runAll(client, queues, timeoutMs, lifted)
+  } finally {
+    const restored = [...lifted].map(([name, rates]) => client.queue(name).configure(rates))
+    await Promise.all(restored).finally(() => client.close())
+  }
+}
+
+async function runAll(
+  client: Client,
+  names: readonly string[] | undefined,
+  timeoutMs: number,
+  lifted: Map<string, QueueSettings>,
+): Promise<void> {
+  const time = new SkippedTime(client)
+  const endMs = nowMs() + timeoutMs
+  let seen = { counts: '', sinceMs: nowMs() }
+  for (; ; await pause(pollMs)) {
+    // One answer shows all queues at the same moment, so a job that adds another one cannot slip through.
+    const askedMs = nowMs()
+    const all = await client.queues()
+    const open = all.filter((queue) => (names?.includes(queue.name) ?? true) && countsOf(queue) !== '')
+    if (open.length === 0) return
+    if (askedMs > endMs) throw timeoutError(open, timeoutMs)
+    if (await liftRates(client, open, lifted)) continue
+
+    const counts = JSON.stringify(open.map((queue) => [queue.name, countsOf(queue), queue.done, queue.failed]))
+    if (counts !== seen.counts) seen = { counts, sinceMs: nowMs() }
+    const quietMs = askedMs - seen.sinceMs
+    const isRunning = open.some(({ running }) => running > 0)
+    const unserved = open.find(({ waiting, slots, settings }) => waiting > 0 && (slots === 0 || settings.paused))
+    if (isRunning && quietMs < handlerGraceMs) continue
+    if (unserved?.settings.paused === false && quietMs < workerGraceMs) continue
+
+    const delayed = open.filter((queue) => queue.delayed > 0).map(({ name }) => name)
+    if (delayed.length > 0) {
+      const endless = await time.skip(delayed)
+      if (endless === null) continue
+      // It may be waiting for what another job does.
+      if (isRunning) continue
+      if (unserved !== undefined) throw unservedError(unserved)
+      const job = `the job ${JSON.stringify(endless.id)} of the queue ${endless.queue}`
+      const advice = 'Provide what it waits for, give its name a handler, or remove it'
+      throw new DrainError('endless', `${job} snoozes again and again. ${advice}`)
+    }
+    if (unserved !== undefined && !isRunning && quietMs >= workerGraceMs) throw unservedError(unserved)
+  }
+}
+
+/** Resolves with whether it has changed a queue. `lifted` gets the settings to restore. */
+async function liftRates(client: Client, open: readonly QueueInfo[], lifted: Map<string, QueueSettings>) {
+  const limited = open.filter(({ waiting, settings }) => waiting > 0 && (settings.rate ?? settings.groupRate) !== null)
+  for (const { name, settings } of limited) {
+    lifted.set(name, { rate: settings.rate, groupRate: settings.groupRate })
+    await client.queue(name).configure({ rate: null, groupRate: null })
+  }
+  return limited.length > 0
+}
+
+/** Such as `2 waiting, 1 running`. Empty when all jobs have ended. */
+function countsOf(queue: QueueInfo): string {
+  const states = (['waiting', 'delayed', 'running', 'blocked'] as const).filter((state) => queue[state])
+  return states.map((state) => `${queue[state]} ${state}`).join(', ')
+}
+
+function unservedError(queue: QueueInfo): DrainError {
+  const subject = `the queue ${queue.name} (${countsOf(queue)})`
+  const otherwise = 'or name the other queues in the option `queues`'
+  return queue.settings.paused
+    ? new DrainError('paused', `${subject} is paused. Resume it, ${otherwise}`)
+    : new DrainError('no-workers', `${subject} has no worker. Start one with a client of this sidecar, ${otherwise}`)
+}
+
+function timeoutError(open: readonly QueueInfo[], timeoutMs: number): DrainError {
+  const left = open.map((queue) => {
+    const note = queue.settings.paused ? '; paused' : queue.workers === 0 ? '; no worker' : ''
+    return `${queue.name} (${countsOf(queue)}${note})`
+  })
+  const causes = 'A handler may hang or wait for a fake timer, or jobs or schedules may keep adding jobs'
+  return new DrainError(
+    'timeout',
+    `jobs are left after ${timeoutMs} ms in ${left.join(', ')}. ${causes}. Otherwise, raise \`timeoutMs\``,
+  )
+}
