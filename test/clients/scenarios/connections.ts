@@ -1,0 +1,140 @@
+// How a client finds its sidecar, shares its connections, and outlasts short faults on the way.
+
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { freePorts } from '../../../scripts/harness/ports.ts'
+import { temporaryDirectory } from '../../apps/temporary-directory.ts'
+import { NodeProxy } from '../proxy.ts'
+import { assertHas, type Scenarios } from '../scene.ts'
+
+const transactions = /^POST \/v1\/(transactions|jobs)/
+
+export const connections: Scenarios = {
+  async 'a client uses a unix socket and a token, which is given or a credential of its service'(s) {
+    const directory = await temporaryDirectory(s.t)
+    const [url, token] = [`unix:${join(directory, 'api.sock')}`, 'the-token-of-this-scenario-0123456789']
+    await s.startCluster({ size: 1, env: () => ({ API_LISTEN: url, API_TOKEN: token }) })
+    await writeFile(join(directory, 'API_TOKEN'), `${token}\n`)
+    await s.start({ url, token })
+    await s.lock().next()
+    ;(await s.running()).attempt.end('return', { value: 'done' })
+    await s.start({ url }, { CREDENTIALS_DIRECTORY: directory })
+    assert.equal(await s.queue('result', { id: 'a' }), 'done')
+    await s.start({ url, token: `not-${token}` })
+    const calls = [s.add('b'), s.lock().value(), s.work().value()]
+    await Promise.all(calls.map((call) => assert.rejects(call, { code: 'unauthorized' })))
+  },
+
+  async 'a call to a missing sidecar ends with unreachable when its time is over'(s) {
+    await s.start({ url: `http://127.0.0.1:${await freePorts(1)}` })
+    await assert.rejects(s.queue('add', { data: 1, timeout: 300 }), { code: 'unreachable' })
+  },
+
+  async 'calls share open connections, and concurrent ones travel together with their own answers'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    for (let data = 0; data < 20; data++) await s.queue('add', { data })
+    assert.ok(proxy.connections <= 3, `20 calls opened ${proxy.connections} connections`)
+    // On a busy machine, each answer could otherwise arrive before the driver has begun the next call.
+    proxy.delayMs = 300
+    proxy.sent = ''
+    const ids = Array.from({ length: 100 }, (_, at) => `job-${at}`)
+    const added = Promise.all(ids.map((id) => s.add(id)))
+    assertHas(
+      await added,
+      ids.map((id) => ({ id, existed: false })),
+    )
+    const requests = proxy.sent.match(/ HTTP\/1\.1\r\n/g)?.length ?? 0
+    assert.ok(requests <= 50, `100 calls made ${requests} requests`)
+    assertHas(await s.ask(`queues/${s.name}`), { waiting: 120 })
+  },
+
+  async 'an invalid call fails none of the calls that travel with it'(s) {
+    const queues = Array.from({ length: 21 }, (_, at) => (at === 10 ? 'not a queue' : s.name))
+    const ends = await Promise.allSettled(queues.map((queue) => s.call('add', { queue, data: 0 })))
+    const codes = ends.map((end) => end.status === 'rejected' && end.reason.code)
+    assert.deepEqual(
+      codes,
+      queues.map((queue) => queue !== s.name && 'invalid-parameter'),
+    )
+    assertHas(await s.ask(`queues/${s.name}`), { waiting: 20 })
+  },
+
+  async 'adds and finishes whose answers are lost take effect once'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const { attempt } = await s.running()
+    const queue = `${s.name}-more`
+    for (const count of [1, 20]) {
+      proxy.losesAnswerTo = transactions
+      await Promise.all(Array.from({ length: count }, () => s.call('add', { queue, data: 0 })))
+      assert.equal(proxy.losesAnswerTo, null)
+    }
+    await attempt.call('onFinish', { changes: [{ addJob: queue, data: 0 }] })
+    proxy.losesAnswerTo = transactions
+    attempt.end('return')
+    await s.queue('stop')
+    assert.equal(proxy.losesAnswerTo, null)
+    assertHas(await s.job('a'), { state: 'done', attempts: 1 })
+    assertHas(await s.ask(`queues/${queue}`), { waiting: 22 })
+  },
+
+  async 'calls, locks and workers outlast the error pages of a proxy'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const refused = proxy.answer({ request: /^/, status: 502, body: '<h1>Bad gateway</h1>' }, 3)
+    const all = Promise.all([s.add('a'), s.lock().next(), s.work().next()])
+    await refused
+    await proxy.answer({ request: /^/, status: 503, body: '["No server is available"]' }, 2)
+    await proxy.answer(null)
+    await all
+  },
+
+  async 'a worker keeps an outcome while the store or the disk is full'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const { worker, attempt } = await s.running()
+    const full = (code: string) => ({
+      request: transactions,
+      status: 507,
+      body: JSON.stringify({ code, detail: 'No room' }),
+    })
+    const refused = proxy.answer(full('store-full'), 2)
+    attempt.end('return', { value: 'kept' })
+    await refused
+    await proxy.answer(full('storage-full'), 1)
+    await proxy.answer(null)
+    assertHas(await s.jobWhen('a', 'done'), { attempts: 1, result: 'kept' })
+    assert.equal(worker.scopes.length, 1)
+  },
+
+  async 'a watch continues after a broken connection, without a gap or a repeat'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    await s.ask(`kv/${s.name}-a`, 'PUT', 1)
+    const watch = s.driver.begin('watchKeys', { prefix: s.name })
+    await watch.item('synced')
+    proxy.isSilent = true
+    await s.ask(`kv/${s.name}-b`, 'PUT', 2)
+    await s.ask(`kv/${s.name}-a`, 'DELETE')
+    proxy.cut()
+    proxy.isSilent = false
+    await watch.item('deleted')
+    const changes = watch.items.filter(({ type }) => type !== 'synced')
+    assertHas(changes, [{ value: 1 }, { value: 2 }, { type: 'deleted', key: `${s.name}-a` }])
+  },
+
+  async 'a restart of the sidecar ends no call, no lock, no place in a line and no job'(s) {
+    const cluster = await s.startCluster({ size: 1 })
+    await Promise.all([cluster.serve(), s.start()])
+    const lock = s.lock({ again: false })
+    const [holder, { worker, attempt }] = await Promise.all([lock.next(), s.running()])
+    const waiter = s.lock()
+    const result = s.queue('result', { id: 'a' })
+    await cluster.kill('n1')
+    attempt.end('return', { value: 'kept' })
+    const added = s.add('b')
+    cluster.start('n1')
+    assert.deepEqual(await Promise.all([result, added.then(({ id }) => id)]), ['kept', 'b'])
+    assertHas((await worker.next()).given, { id: 'b' })
+    assert.equal(waiter.scopes.length, 0)
+    holder.end('return')
+    await Promise.all([lock.value(), waiter.next()])
+  },
+}

@@ -1,0 +1,104 @@
+// The scenarios that must outlast a session or an election.
+
+import assert from 'node:assert/strict'
+import { until } from '../../../scripts/harness/until.ts'
+import { freeAfterMs } from '../../../src/node/sessions/local-session.ts'
+import { NodeProxy } from '../proxy.ts'
+import { assertHas, type Scenarios } from '../scene.ts'
+
+export const outages: Scenarios = {
+  async 'a paused process keeps its lock and its job'(s) {
+    const driver = await s.start()
+    const lock = s.lock({ again: false })
+    const [holder, { attempt }] = await Promise.all([lock.next(), s.running()])
+    driver.signal('SIGSTOP')
+    await s.outlast(freeAfterMs + 500)
+    driver.signal('SIGCONT')
+    await s.outlast(1000)
+    for (const scope of [holder, attempt]) scope.end('return')
+    await lock.value()
+    assertHas(await s.jobWhen('a', 'done'), { attempts: 1 })
+  },
+
+  async 'a process that is paused during a restart loses its job, is told so, and keeps the slot'(s) {
+    const cluster = await s.startCluster({ size: 1 })
+    const [driver] = await Promise.all([s.start(), cluster.serve()])
+    const { worker, attempt } = await s.running({ attempts: 1 })
+    driver.signal('SIGSTOP')
+    await cluster.kill('n1')
+    cluster.start('n1')
+    await cluster.serve()
+    await s.jobWhen('a', 'failed')
+    driver.signal('SIGCONT')
+    assert.equal(await attempt.call('aborted'), 'session-ended')
+    await s.add('b', { attempts: 1 })
+    await s.outlast(1000)
+    assert.equal(worker.scopes.length, 1)
+    attempt.end('return')
+    ;(await worker.next()).end('return')
+    assertHas(await s.jobWhen('b', 'done'), { attempts: 1 })
+    assertHas(await s.job('a'), { state: 'failed' })
+  },
+
+  async 'a holder is told to stop when its sidecar falls silent'(s) {
+    const cluster = await s.startCluster({ size: 1 })
+    await Promise.all([s.start(), cluster.serve()])
+    const lock = s.lock()
+    const holder = await lock.next()
+    cluster.signal('n1', 'SIGSTOP')
+    assert.equal(await holder.call('aborted'), 'lock-lost')
+    cluster.signal('n1', 'SIGCONT')
+    holder.end('return')
+    assert.ok(Number((await lock.next()).given.fencingToken) > Number(holder.given.fencingToken))
+  },
+
+  async 'a holder behind a proxy that fails is told to stop while it still has the lock'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const holder = await s.lock().next()
+    await proxy.answer({ request: /^/, status: 502, body: '' })
+    proxy.cut()
+    assert.equal(await holder.call('aborted'), 'lock-lost')
+    assertHas(await s.heldLock(), { fencingToken: holder.given.fencingToken })
+  },
+
+  async 'a client behind a proxy keeps its session over a broken connection, and learns what it has missed'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const lock = s.lock({ again: false })
+    const [holder, { worker, attempt }] = await Promise.all([lock.next(), s.running({}, { slots: 2 })])
+    proxy.isSilent = true
+    await s.ask(`jobs/${s.name}?id=b`, 'POST', 0)
+    await s.jobWhen('b', 'running')
+    await s.ask(`jobs/${s.name}/a`, 'DELETE')
+    proxy.cut()
+    proxy.isSilent = false
+    await attempt.call('aborted')
+    const missed = await worker.next()
+    await s.outlast(freeAfterMs + 500)
+    for (const scope of [holder, missed]) scope.end('return')
+    await lock.value()
+    assertHas(await s.jobWhen('b', 'done'), { attempts: 1 })
+  },
+
+  async 'a fail-over doubles no add, and ends no job'(s) {
+    const cluster = await s.startCluster({ size: 3 })
+    await cluster.serve()
+    const leader = await cluster.leader()
+    s.url = cluster.sidecars.find((node) => node !== leader)?.apiUrl ?? ''
+    await s.start()
+    const { attempt } = await s.running()
+    const queue = `${s.name}-more`
+    let added = 0
+    let isOver = false
+    const adders = Array.from({ length: 8 }, async () => {
+      for (; !isOver; added++) await s.call('add', { queue, data: 0 })
+    })
+    await until(() => added > 20)
+    await cluster.kill(leader.id)
+    attempt.end('return', { value: 'kept' })
+    assert.equal(await s.queue('result', { id: 'a' }), 'kept')
+    isOver = true
+    await Promise.all(adders)
+    assertHas(await s.ask(`queues/${queue}`), { waiting: added })
+    assertHas(await s.job('a'), { attempts: 1 })
+  },
+}

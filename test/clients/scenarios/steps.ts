@@ -1,0 +1,134 @@
+// Steps, sleeps and children: a handler runs again from the top, and gets what earlier attempts have saved.
+
+import assert from 'node:assert/strict'
+import type { Scope } from '../protocol.ts'
+import { assertHas, type Scenarios } from '../scene.ts'
+
+const hour = 3_600_000
+const suspended = { code: 'job-suspended' }
+
+async function runStep(attempt: Scope, name: string, value: unknown): Promise<void> {
+  const step = attempt.begin('step', { name })
+  ;(await step.next()).end('return', { value })
+  assert.deepEqual(await step.value(), value)
+}
+
+/** A step whose work runs again never answers, so the work is noticed first. */
+async function savedStep(attempt: Scope, name: string): Promise<unknown> {
+  const step = attempt.begin('step', { name })
+  await assert.rejects(step.next(), /has ended/)
+  return await step.value()
+}
+
+export const steps: Scenarios = {
+  async 'a later attempt gets the results of finished steps, and runs the failed one again'(s) {
+    const { worker, attempt } = await s.running()
+    await runStep(attempt, 'charge', { id: 2n ** 60n + 1n })
+    await runStep(attempt, 'nothing', null)
+    const failing = attempt.begin('step', { name: 'send' })
+    ;(await failing.next()).end('fail', { message: 'the mail server is down', retryIn: 1 })
+    await assert.rejects(failing.value(), /the mail server is down/)
+    attempt.end('rethrow')
+    const second = await worker.next()
+    assert.deepEqual(await savedStep(second, 'charge'), { id: 2n ** 60n + 1n })
+    assert.equal(await savedStep(second, 'nothing'), null)
+    await runStep(second, 'send', 'sent')
+    second.end('return')
+    assertHas(await s.jobWhen('a', 'done'), { attempts: 2 })
+  },
+
+  async 'steps are stored in one form, so a worker in another language can continue the job'(s) {
+    const { attempt } = await s.running({
+      meta: { 'step:old': { result: [1] }, 'step:nap': { until: '2020-01-01T00:00:00.000Z' } },
+    })
+    assert.deepEqual(await savedStep(attempt, 'old'), [1])
+    await attempt.call('sleep', { name: 'nap', duration: hour })
+    await runStep(attempt, 'new', 2)
+    assertHas((await s.job('a')).meta, { 'step:new': { result: 2 } })
+  },
+
+  async 'the changes of a step take effect when the step is saved, even if the job fails'(s) {
+    const { attempt } = await s.running()
+    const step = attempt.begin('step', { name: 'charge' })
+    const work = await step.next()
+    await work.call('onFinish', { changes: [{ set: s.name, value: 1 }] })
+    assertHas(await s.key(s.name), { code: 'key-not-found' })
+    work.end('return')
+    await step.value()
+    attempt.end('fail', { message: 'hopeless', retryIn: 'never' })
+    await s.jobWhen('a', 'failed')
+    assertHas(await s.key(s.name), { value: 1 })
+  },
+
+  async 'a name for two steps is refused, and a result that is not JSON fails the job at once'(s) {
+    const { attempt } = await s.running()
+    await runStep(attempt, 'charge', 1)
+    await assert.rejects(attempt.call('step', { name: 'charge' }), /charge/)
+    const step = attempt.begin('step', { name: 'draw' })
+    ;(await step.next()).end('return', { invalid: true })
+    await assert.rejects(step.value())
+    attempt.end('rethrow')
+    const job = await s.jobWhen('a', 'failed')
+    assert.match(String(job.error), /draw/)
+    assert.equal(job.attempts, 1)
+  },
+
+  async 'a sleep frees the slot and the group, spends no attempt, and is over in the next run'(s) {
+    const { worker, attempt } = await s.running({ group: 'g', attempts: 1 })
+    await s.add('b', { group: 'g' })
+    await assert.rejects(attempt.call('sleep', { name: 'nap', duration: hour }), suspended)
+    attempt.end('rethrow')
+    const other = await worker.next()
+    assertHas(other.given, { id: 'b' })
+    other.end('return')
+    assertHas(await s.job('a'), { state: 'delayed', attempts: 0 })
+    await s.queue('update', { id: 'a', delay: 0 })
+    const woken = await worker.next()
+    await woken.call('sleep', { name: 'nap', duration: hour })
+    woken.end('return', { value: 'rested' })
+    assert.equal(await s.queue('result', { id: 'a' }), 'rested')
+  },
+
+  async 'a handler that swallows the end of its attempt still sleeps'(s) {
+    const { attempt } = await s.running()
+    await assert.rejects(attempt.call('sleep', { name: 'nap', duration: hour }), suspended)
+    assert.equal(await attempt.call('aborted'), 'job-suspended')
+    attempt.end('return', { value: 'too early' })
+    assertHas(await s.jobWhen('a', 'delayed'), { attempts: 0 })
+  },
+
+  async 'a parent waits for its children, and gets their results in order'(s) {
+    const { worker, attempt } = await s.running()
+    const queue = `${s.name}-children`
+    const args = { name: 'parts', jobs: [1, 2, 3].map((data) => ({ queue, data })) }
+    assert.deepEqual(await attempt.call('children', { name: 'none', jobs: [] }), [])
+    await assert.rejects(attempt.call('children', args), suspended)
+    attempt.end('rethrow')
+    assertHas(await s.jobWhen('a', 'blocked'), { openChildren: 3, attempts: 0 })
+    const children = s.work({ queue, slots: 3 })
+    const running = [await children.next(), await children.next(), await children.next()]
+    for (const child of running.reverse()) child.end('return', { value: Number(child.given.data) * 10 })
+    assert.deepEqual(await (await worker.next()).call('children', args), [10, 20, 30])
+    assert.equal(children.scopes.length, 3)
+  },
+
+  async 'a failed child fails its parent at once, and a retry runs only that child again'(s) {
+    const { worker, attempt } = await s.running()
+    const queue = `${s.name}-children`
+    const args = { name: 'parts', jobs: [0, 1].map((data) => ({ queue, data })) }
+    const children = s.work({ queue })
+    await assert.rejects(attempt.call('children', args), suspended)
+    attempt.end('rethrow')
+    ;(await children.next()).end('return', { value: 'first' })
+    ;(await children.next()).end('fail', { message: 'the file is damaged', retryIn: 'never' })
+    const second = await worker.next()
+    await assert.rejects(second.call('children', args), { failed: [1], message: /the file is damaged/ })
+    second.end('rethrow')
+    assertHas(await s.jobWhen('a', 'failed'), { attempts: 1 })
+    await s.queue('retry', { id: 'a' })
+    const again = await children.next()
+    assertHas(again.given, { data: 1 })
+    again.end('return', { value: 'second' })
+    assert.deepEqual(await (await worker.next()).call('children', args), ['first', 'second'])
+  },
+}
