@@ -9,11 +9,14 @@ import {
   loadDirectoryConfig,
   loadInstanceConfig,
   loadInstanceDirectoryConfig,
+  sidecarUrl,
   tokenOfServiceAt,
 } from '../config/config.ts'
+import { exitCodes, FatalError, messageOf } from '../errors.ts'
 import type { Asked } from '../founding/others.ts'
 import { version } from '../version.ts'
 import { usageError } from './failure.ts'
+import { parseApi } from './input.ts'
 import { openOutput, type Write } from './output.ts'
 
 /** What this node says about itself when it asks others. */
@@ -58,7 +61,8 @@ export function terminalEnvironment(askNodes: AskNodes): CliEnvironment {
     clientConfig(instance, api) {
       if (instance !== null) return loadInstanceConfig(instance)
       const config = loadClientConfig()
-      return { ...config, apiToken: config.apiToken ?? tokenOfServiceAt(api ?? config.api) }
+      const target = api ?? parseApis(sidecarUrl()) ?? config.api
+      return { api: target, apiToken: config.apiToken ?? tokenOfServiceAt(target) }
     },
     directoryConfig: (instance) => (instance === null ? loadDirectoryConfig() : loadInstanceDirectoryConfig(instance)),
     askNodes,
@@ -66,5 +70,15 @@ export function terminalEnvironment(askNodes: AskNodes): CliEnvironment {
       spawnSync('systemctl', ['is-failed', '--quiet', `raft-sidecar@${instance}`], { stdio: 'ignore' }).status === 0,
     run: () => Promise.reject(usageError('run takes neither arguments nor options')),
     version,
+  }
+}
+
+/** The message does not repeat the value, which may hold a password. */
+function parseApis(list: string | null): string | undefined {
+  const addresses = list?.split(/[,\s]+(?=\w+:|$)/)
+  try {
+    return addresses?.filter(Boolean).map(parseApi).join(',') || undefined
+  } catch (error) {
+    throw new FatalError(exitCodes.configuration, `Cannot use an address in RAFT_SIDECAR_URL. ${messageOf(error)}`)
   }
 }

@@ -38,7 +38,7 @@ Exit codes:
   74  a file cannot be read or written, or the output cannot
   75  another process holds the data directory
   78  a setting is wrong
-  126 the program of lock or work cannot be started
-  127 the program of lock or work does not exist
-The command lock otherwise exits with the code of its program.
+  126 the program of lock, work or dev cannot be started
+  127 the program of lock, work or dev does not exist
+The commands lock and dev otherwise exit with the code of their program; dev exits with 69 when a port is taken.
 The command run also exits with 69 when it cannot listen on an address, 70 after a bug, and 77 when the cluster has removed this node.`

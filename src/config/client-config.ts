@@ -43,6 +43,11 @@ export function loadClientConfig(env: Environment = process.env, workingDirector
   return Object.freeze({ api, apiToken: given.API_TOKEN ?? (file ? tokenIn(file) : null) })
 }
 
+/** The addresses that the clients use by default, such as `http://a:4001,http://b:4001`. Null when it is not set. */
+export function sidecarUrl(env: Environment = process.env): string | null {
+  return env.RAFT_SIDECAR_URL?.trim() || null
+}
+
 /** A user that may read the tokens of a node may use them. Null for other users. */
 function tokenIn(file: string): string | null {
   try {

@@ -15,7 +15,13 @@ import { numbersOf, type SettingName, type Settings, settings, sharedSettings, w
 import { formatSize, parseSizeBytes } from './size.ts'
 
 export { type Address, formatAddress, type Listen } from './address.ts'
-export { type ClientConfig, loadClientConfig, loadInstanceConfig, tokenOfServiceAt } from './client-config.ts'
+export {
+  type ClientConfig,
+  loadClientConfig,
+  loadInstanceConfig,
+  sidecarUrl,
+  tokenOfServiceAt,
+} from './client-config.ts'
 export { newPeerSecret, parsePeerSecrets } from './peer-secret.ts'
 
 /** Where a node finds the credentials that prove its membership. */

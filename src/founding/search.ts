@@ -22,6 +22,8 @@ export interface SearchOptions {
   readonly showTo: (founder: string) => Promise<string>
   /** MEMBERS: the nodes that may found a cluster together, including this one. Null: this node only joins. */
   readonly members: Configuration | null
+  /** No other node can know the port of this one, so there is no call to listen for before a founding. */
+  readonly isUnreachable?: boolean
   /** Addresses of nodes in an existing cluster, for a node without `members`. */
   readonly join: () => Promise<readonly Address[]>
   /** Rejects with the reason when there is no answer. */
@@ -89,7 +91,8 @@ export class Search {
   }
 
   async find(): Promise<Membership> {
-    const listened = new Promise<void>((resolve) => this.#options.after(listenMs, resolve))
+    const { isUnreachable } = this.#options
+    const listened = isUnreachable ? null : new Promise<void>((resolve) => this.#options.after(listenMs, resolve))
     /** The founding members in the last round that allowed this node to found the cluster. */
     let counted: Readonly<Record<string, string>> | null = null
     while (true) {

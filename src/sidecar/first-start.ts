@@ -80,6 +80,7 @@ export async function findCluster(
     incarnation: newcomer.incarnation,
     showTo: (founder) => newcomer.showTo(founder, newIncarnation()),
     members: members && { members },
+    isUnreachable: config.peerListen.port === 0 && members?.length === 1,
     join: () => resolveAll(join ?? []),
     ask: (address, wantsToJoin, incarnation) =>
       reception.introduce(address, { cluster, name, incarnation, wantsToJoin }),

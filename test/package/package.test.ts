@@ -67,6 +67,8 @@ test('the package holds the programs, the client, licences, manuals and examples
     'dist/hooks.mjs',
     'dist/main.js',
     'dist/part-of-main.js',
+    'dist/testing.cjs',
+    'dist/testing.mjs',
     'dist/types',
     'docs',
     'package.json',
@@ -104,7 +106,13 @@ test('the installation of a clone in another project builds the package, and its
   assert.ok(!existsSync(join(clone, 'dist')))
   // npm prepares a clone from a git URL in the same way.
   await run('npm', ['--prefix', clone, 'run', 'prepare'], { cwd: directory })
-  assert.deepEqual((await readdir(join(clone, 'dist/types'))).sort(), ['api', 'client', 'errors.d.ts', 'package.json'])
+  assert.deepEqual((await readdir(join(clone, 'dist/types'))).sort(), [
+    'api',
+    'client',
+    'errors.d.ts',
+    'package.json',
+    'testing',
+  ])
   assert.ok(existsSync(join(clone, 'dist/client.cjs')))
 })
 
@@ -120,6 +128,23 @@ test('the client and the hooks contain no package, and load only modules of Node
     for (const path of sources) assert.match(path, /^src\/client\//)
     for (const path of loaded) assert.match(path, /^node:/)
   }
+})
+
+test('a test gets a node from the installed package, with `import`, `require` and `await using`', async () => {
+  const program = `
+    import { startSidecar } from 'raft-sidecar/testing'
+    async function main() {
+      await using sidecar = await startSidecar()
+      const queue = sidecar.client.queue<number, number>('doubles')
+      queue.work(({ data }) => 2 * data)
+      const { id } = await queue.add(21, { delay: '1d' })
+      await sidecar.drain({ queues: ['doubles'] })
+      console.log(await queue.result(id))
+    }
+    main()`
+  for (const name of ['tested.mts', 'tested.cts']) await writeFile(join(directory, name), program)
+  await compile('nodenext', 'tested.mts', 'tested.cts')
+  for (const name of ['tested.mjs', 'tested.cjs']) assert.equal(await application(name, {}), '42\n')
 })
 
 test('the program is written in ASCII, so that its source takes one byte per character in memory', async () => {

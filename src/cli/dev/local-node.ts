@@ -72,9 +72,10 @@ export class LocalNode {
     return this.#isListening && (await this.#client.isLeader().catch(() => false))
   }
 
-  /** A quorum confirms this read, after the leader has committed an entry. */
+  /** A new cluster refuses jobs until its leader has written the version. */
   async #acceptsWrites(signal: AbortSignal): Promise<boolean> {
-    return this.#isListening && (await this.#client.queues({ signal }).catch(() => null)) !== null
+    const status = this.#isListening ? await this.#client.status({ signal }).catch(() => null) : null
+    return status !== null && status.leader !== null && status.clusterVersion > 0
   }
 
   #show(line: string): void | Promise<void> {

@@ -36,7 +36,8 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
   if (port !== 0) await refuseTaken(apiPorts, 'Give another one with --port, or --port 0 for any free one')
   const appPorts = await appPortsOf(options, hasProgram, apiPorts)
   const peerPorts = data === undefined ? await freePorts(nodes) : await keptPeerPorts(resolve(data), nodes)
-  if (data !== undefined) await refuseTaken(peerPorts, `The nodes in ${data} need it: does another dev use that data?`)
+  if (data !== undefined && nodes > 1)
+    await refuseTaken(peerPorts, `The nodes in ${data} need it: does another dev use that data?`)
   const members = peerPorts.map((peerPort, at) => `n${at + 1}=${host}:${peerPort}`).join(',')
   // It replaces the secret of a real installation, with which a copy would refuse these nodes.
   const secret = hooks !== undefined && hasProgram ? { APP_SECRET: `whsec_${randomBytes(24).toString('base64')}` } : {}
@@ -48,6 +49,8 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
       NODE_ID: id,
       CLUSTER: 'dev',
       MEMBERS: members,
+      // A node that no other can call founds its cluster a second earlier.
+      ...(nodes === 1 && { PEER_LISTEN: `${host}:0` }),
       API_LISTEN: `${host}:${apiPort}`,
       DATA_DIR: join(resolve(data ?? temporary), id),
       // The node then needs little of the disk, and starts faster.
