@@ -42,6 +42,7 @@ const slow = [
   'test/cluster/members/fleet',
   'test/cluster/demo',
   'test/cluster/scenarios/',
+  'test/cluster/several-addresses',
   'test/cluster/upgrade',
   'test/cluster/applications',
   'test/clients/slow/',

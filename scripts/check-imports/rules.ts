@@ -177,7 +177,12 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
     const found = [...linesWith(source, impure), ...(folder === 'raft' ? linesWith(source, asynchronous) : [])]
     for (const { line, text } of found) add(line, `${folder}/ is pure: pass ${text} in, or return work for the caller`)
   }
-  if (file.startsWith('src/') && folder !== 'config' && file !== 'src/client/credential.ts') {
+  if (
+    file.startsWith('src/') &&
+    folder !== 'config' &&
+    file !== 'src/client/calls/addresses.ts' &&
+    file !== 'src/client/credential.ts'
+  ) {
     for (const { line } of linesWith(source, /\bprocess\s*\.\s*env\b/g)) add(line, 'only config/ reads process.env')
   }
   return violations

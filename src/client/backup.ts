@@ -34,7 +34,9 @@ export async function openBackup(caller: Caller, options: SnapshotOptions = {}):
   const { timeoutMs = snapshotTimeoutMs, signal } = options
   let about!: Omit<Backup, 'body'>
   const request = requestOf('openBackup', 'GET /v1/snapshot', options, once)
-  const body = caller.stream(request, timeoutMs, signal, ({ status, headers }) => {
+  // Half a backup cannot continue on another node.
+  const node = await caller.nodes.choose()
+  const body = caller.stream({ ...request, node }, timeoutMs, signal, ({ status, headers }) => {
     const number = (name: string) => {
       const value = headers.get(name)
       if (value !== null) return Number(value)

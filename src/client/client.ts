@@ -24,10 +24,11 @@ import {
   type OnceOptions,
   problemOf,
 } from './calls/caller.ts'
+import type { Node } from './calls/http.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
-import { call, once, requestOf } from './calls/request.ts'
+import { type ApiRequest, call, once, requestOf } from './calls/request.ts'
 import { type Coordination, createCoordination } from './coordination.ts'
-import { ChildrenError, CompactedError, ConditionFailedError, JobError, SidecarError } from './error.ts'
+import { ChildrenError, CompactedError, ConditionFailedError, hasCode, JobError, SidecarError } from './error.ts'
 import { createKeyValue, type KeyValue } from './key-value.ts'
 import { type Action, type BackupReport, createOperations, type Operations } from './operations.ts'
 import { createPropose, type ProposeOptions, proposeBatch } from './proposals.ts'
@@ -104,7 +105,8 @@ export interface AddMemberOptions extends MembershipOptions {
 
 /**
  * Calls are repeated until their deadline if the failure may be transient. Calls for the current state (`leader`,
- * `status`, …) are sent only once.
+ * `status`, …) are sent only once. With several addresses, "this node" is the first one for `barrier`, `isLeader` and
+ * `snapshot`. For all other calls, it is the one in use.
  */
 export interface Client extends Coordination, Operations {
   /**
@@ -201,9 +203,12 @@ export function createClient(options: ClientOptions = {}): Client {
   const transactions = new Transactions(caller)
   const { session, calls } = createCoordination(caller, transactions, options)
 
-  async function leader(name: string, options?: NowOptions): Promise<LeaderResponse | null> {
+  /** An answer of another node would be wrong for the application beside the first one. */
+  const toFirst = (request: ApiRequest): ApiRequest => ({ ...request, node: caller.nodes.first })
+
+  async function leader(name: string, options?: NowOptions, node?: Node): Promise<LeaderResponse | null> {
     try {
-      return await caller.callOnce(name, 'GET /v1/leader', options)
+      return await caller.askOnce({ ...requestOf(name, 'GET /v1/leader', options, once), node }, options)
     } catch (error) {
       // The absence of a leader is an answer here, not an error.
       if (error instanceof SidecarError && error.code === 'no-leader') return null
@@ -229,9 +234,13 @@ export function createClient(options: ClientOptions = {}): Client {
       proposeBatch(caller, commands, options) as Promise<never>,
     kv: createKeyValue(caller, transactions, session),
     transaction: (transaction, options) => transactions.run(transaction, options),
-    barrier: (options) => caller.call('barrier', 'GET /v1/barrier', options, { ...call, mode: '?mode' }),
+    barrier: async (options) =>
+      await caller.callRequest(
+        toFirst(requestOf('barrier', 'GET /v1/barrier', options, { ...call, mode: '?mode' })),
+        options,
+      ),
     leader: (options) => leader('leader', options),
-    isLeader: async (options) => (await leader('isLeader', options))?.self === true,
+    isLeader: async (options) => (await leader('isLeader', options, caller.nodes.first))?.self === true,
     watch: (options) => watchCommands(caller, options),
     events: (options) => watchEvents(caller, 'events', '/v1/events', options, { signal: '' }, clusterEvents),
     status: (options) => caller.callOnce('status', 'GET /v1/status', options),
@@ -257,11 +266,27 @@ export function createClient(options: ClientOptions = {}): Client {
       const askedMs = Math.round(Math.min(Math.max(timeoutMs, 100), 60_000))
       const target = `POST /v1/leader/transfer?timeout=${askedMs}ms`
       const body = JSON.stringify({ to: to ?? undefined })
-      return (await caller.callOnce<{ readonly leader: Leader }>('transfer', target, options, timeoutMs, body)).leader
+      const request = requestOf('transfer', target, options, once, body)
+      const chosen = await caller.nodes.choose()
+      let refusal: unknown
+      // Only the leader transfers leadership.
+      for (const node of [chosen, ...caller.nodes.after(chosen)]) {
+        try {
+          return (await caller.askOnce<{ readonly leader: Leader }>({ ...request, node }, options, timeoutMs)).leader
+        } catch (error) {
+          if (!hasCode(error, 'not-leader') && !hasCode(error, 'unreachable')) throw error
+          refusal ??= error
+        }
+      }
+      throw refusal
     },
     snapshot: async (options) => ({
       warning: null,
-      ...(await caller.callOnce<SnapshotResponse>('snapshot', 'POST /v1/snapshot', options, snapshotTimeoutMs)),
+      ...(await caller.askOnce<SnapshotResponse>(
+        toFirst(requestOf('snapshot', 'POST /v1/snapshot', options, once)),
+        options,
+        snapshotTimeoutMs,
+      )),
     }),
     openBackup: (options) => openBackup(caller, options),
     async ready(options) {

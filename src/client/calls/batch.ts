@@ -35,6 +35,7 @@ export async function sendBatch(
   const note = (at: number, error: SidecarError) => errors.set(at, afterEarlier(errors.get(at) ?? null, error))
 
   async function attempt(attemptMs: number): Promise<void> {
+    const node = caller.nodes.current
     let results: readonly object[]
     try {
       results = resultsOf(await caller.attempt(request, attemptMs, options?.signal), count)
@@ -59,7 +60,11 @@ export async function sendBatch(
         answered(at, error ?? result)
       }
     }
-    for (const error of errors.values()) if (isTransient(error)) throw error
+    for (const error of errors.values()) {
+      if (!isTransient(error)) continue
+      caller.nodes.noteFailure(node, error)
+      throw error
+    }
   }
 
   try {

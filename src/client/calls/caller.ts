@@ -5,19 +5,23 @@ import { setMaxListeners } from 'node:events'
 import type { ProblemResponse } from '../../api/http/problem.ts'
 import type { Outcome } from '../../errors.ts'
 import { nowMs } from '../clock.ts'
-import { tokenOfService } from '../credential.ts'
-import { afterEarlier, errorOf, isFromProxy, parse, SidecarError } from '../error.ts'
+import { afterEarlier, errorOf, hasCode, isFromProxy, parse, SidecarError } from '../error.ts'
 import { exactJson, type Json } from '../exact-json.ts'
-import { type Fetch, type Send, sendOver, type Use } from './http.ts'
+import type { Fetch, Node, Send, Use } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
+import { Nodes } from './nodes.ts'
 import { NumberedKeys } from './numbered-keys.ts'
 import { type OnError, reporterOf } from './reports.ts'
 import { type ApiRequest, type Body, idempotencyKey, once, type Places, requestOf } from './request.ts'
 import { isTransient, Retries } from './retries.ts'
+import { within } from './waiting.ts'
 
 export interface ClientOptions {
-  /** `http://host:port` or `unix:/path`; http://127.0.0.1:4001 by default. */
-  readonly url?: string
+  /**
+   * `http://host:port` or `unix:/path`. Default: RAFT_SIDECAR_URL, or http://127.0.0.1:4001. With several nodes of one
+   * cluster, as a list or with commas, calls continue through the next node when one fails.
+   */
+  readonly url?: string | readonly string[]
   /** A token of the sidecar. By default, the credential API_TOKEN of a systemd service. */
   readonly token?: string
   /**
@@ -74,10 +78,21 @@ export interface OnceOptions {
 
 type Response = Awaited<ReturnType<Send>>
 
+export type Opened = (response: Response, node: Node) => void
+
 interface TextAnswer {
   readonly status: number
   readonly retryAfter: string | null
   readonly text: string
+}
+
+/** One request on its way. */
+interface Trip {
+  readonly limited: LimitedSignal
+  node: Node
+  /** The nodes that could not be reached before this one. */
+  skipped?: readonly Node[]
+  unguard?: () => void
 }
 
 export const defaultTimeoutMs = 30_000
@@ -94,33 +109,20 @@ export class Caller {
   readonly json: Json
   readonly report: OnError
   readonly keys = new NumberedKeys()
-  readonly #send: Send
-  /** The URL without a password, for messages. */
-  readonly #address: string
-  readonly #authorization: Readonly<Record<string, string>>
+  readonly nodes: Nodes
   readonly #retryUnreachable: boolean
   readonly #closing = new AbortController()
   #isOutageReported = false
   #hasMetProxy = false
 
   constructor(options: ClientOptions) {
-    const { url = 'http://127.0.0.1:4001', fetch, retryUnreachable = true, json = exactJson } = options
-    if (fetch !== undefined && url.startsWith('unix:'))
-      throw new TypeError('Cannot reach a unix socket with `fetch`: leave out one of them')
-    const base = url.replace(/\/+$/, '')
-    this.#send =
-      fetch === undefined
-        ? sendOver(url, this.#closing.signal)
-        : (path, init, { signal }) => fetch(base + path, { ...init, signal })
-    this.#address = base.replace(/\/\/[^/]*@/, '//')
-    // A password in the URL needs the same header.
-    const token = options.token ?? (this.#address === base ? tokenOfService() : undefined)
-    this.#authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
+    const { retryUnreachable = true, json = exactJson } = options
+    // Each call in progress adds a listener.
+    setMaxListeners(0, this.#closing.signal)
+    this.nodes = new Nodes(options, this.#closing.signal)
     this.#retryUnreachable = retryUnreachable
     this.json = json
     this.report = reporterOf(options.onError)
-    // Each call in progress adds a listener.
-    setMaxListeners(0, this.#closing.signal)
   }
 
   /** Whether a request has got the error page of a proxy. */
@@ -140,8 +142,22 @@ export class Caller {
     places: Places<Options>,
     ...body: Body
   ): Promise<Answer> {
-    const request = requestOf(name, target, options, places, ...body)
-    return (await this.repeat(options, (attemptMs) => this.attempt(request, attemptMs, options?.signal))) as Answer
+    return await this.callRequest(requestOf(name, target, options, places, ...body), options)
+  }
+
+  async callRequest<Answer>(request: ApiRequest, options: CallOptions | undefined): Promise<Answer> {
+    const signal = options?.signal
+    if (!this.nodes.areSeveral || isMovable(request))
+      return (await this.repeat(options, (attemptMs) => this.attempt(request, attemptMs, signal))) as Answer
+    // A frozen node may still act on the request when it wakes, and so undo a later call. So the repeats stay there.
+    let node: Node | undefined
+    return (await this.repeat(options, async (attemptMs) => {
+      node ??= request.node ?? (await within(this.nodes.choose(), attemptMs + graceMs, signal)) ?? this.nodes.current
+      return await this.attempt({ ...request, node }, attemptMs, signal).catch((error) => {
+        if (!hasCode(error, 'no-answer')) node = undefined
+        throw error
+      })
+    })) as Answer
   }
 
   /** Like `call`, with the same idempotency key in all attempts: the one among the options, or a numbered one. */
@@ -156,12 +172,12 @@ export class Caller {
   }
 
   async writeRequest<Answer>(request: ApiRequest, options: CallOptions | undefined): Promise<Answer> {
-    const send = (key: string) => {
+    const sendWith = (key: string) => {
       const keyed = { ...request, headers: { ...request.headers, 'idempotency-key': key } }
       return this.repeat(options, (attemptMs) => this.attempt(keyed, attemptMs, options?.signal))
     }
     const chosen = request.headers['idempotency-key']
-    return (await (chosen === undefined ? this.keys.use(1, send) : send(idempotencyKey(chosen)))) as Answer
+    return (await (chosen === undefined ? this.keys.use(1, sendWith) : sendWith(idempotencyKey(chosen)))) as Answer
   }
 
   /** Repeats an attempt while its error is transient. Rejects with the last error and the outcome of all attempts. */
@@ -175,8 +191,10 @@ export class Caller {
       } catch (error) {
         if (!(error instanceof SidecarError)) throw error
         const mayRepeat = this.mayRepeat(error, failure === null)
+        // The pause that one node asks for does not apply to the next one.
+        const pauseMs = failure === null && this.nodes.mayHelp(error) ? null : error.retryAfterMs
         failure = afterEarlier(failure, error)
-        if (!mayRepeat || !(await retries.again(error.retryAfterMs))) throw failure
+        if (!mayRepeat || !(await retries.again(pauseMs))) throw failure
         if (isAway(error) && nowMs() - startedMs >= quietOutageMs) this.reportOutage(error)
       }
     }
@@ -197,8 +215,8 @@ export class Caller {
    * but GET may propose something.
    */
   attempt(request: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
-    const { method, path, query, headers, body, isDirect } = request
-    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body, isDirect }
+    const { method, path, query, headers, body, isDirect, node } = request
+    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body, isDirect, node }
     return this.#ask(this.json, timed, attemptMs, signal, method !== 'GET')
   }
 
@@ -210,7 +228,10 @@ export class Caller {
     timeoutMs = nowTimeoutMs,
     ...body: Body
   ): Promise<Answer> {
-    const request = requestOf(name, target, options, once, ...body)
+    return await this.askOnce(requestOf(name, target, options, once, ...body), options, timeoutMs)
+  }
+
+  async askOnce<Answer>(request: ApiRequest, options?: OnceOptions, timeoutMs = nowTimeoutMs): Promise<Answer> {
     // The answer has numbers of the sidecar only, which are always of the type `number`, even the size of a huge file
     // system.
     return (await this.#ask(JSON, request, options?.timeoutMs ?? timeoutMs, options?.signal, false)) as Answer
@@ -231,14 +252,18 @@ export class Caller {
   /** Resolves with an answer of any status. Rejects with SidecarError when there is none. */
   async exchange(request: ApiRequest, timeoutMs: number, signal?: AbortSignal, proposes = false): Promise<TextAnswer> {
     const limited = new LimitedSignal(this.#closing.signal, signal)
+    const trip: Trip = { limited, node: request.node ?? this.nodes.current }
     try {
       limited.limit(timeoutMs + graceMs)
-      const response = await this.#open(request, limited, request.isDirect ? 'direct' : 'call')
+      const response = await this.#open(request, trip, request.isDirect ? 'direct' : 'call')
       if (response.status < 300) this.#isOutageReported = false
-      return await textOf(response)
+      const answer = await textOf(response)
+      if (answer.status >= 500 && this.nodes.areSeveral) this.nodes.noteFailure(trip.node, problemOf(answer))
+      return answer
     } catch (cause) {
-      throw this.#failure(cause, signal, proposes, limited)
+      throw this.#noted(trip, this.#failure(cause, signal, proposes, trip))
     } finally {
+      trip.unguard?.()
       limited.release()
     }
   }
@@ -251,16 +276,19 @@ export class Caller {
     request: ApiRequest,
     timeoutMs: number,
     signal: AbortSignal | undefined,
-    opened: (response: Response) => void,
+    opened: Opened,
     idleMs = idleTimeoutMs,
   ): AsyncGenerator<Uint8Array, void, undefined> {
     const limited = new LimitedSignal(this.#closing.signal, signal)
+    const trip: Trip = { limited, node: request.node ?? this.nodes.current }
     try {
       limited.limit(timeoutMs)
-      const response = await this.#open(request, limited, 'stream')
+      const response = await this.#open(request, trip, 'stream')
       if (response.status >= 300) throw this.#problemOf(await textOf(response), false)
       this.#isOutageReported = false
-      opened(response)
+      opened(response, trip.node)
+      // The reader of a stream without a limit decides itself when it is dead.
+      if (idleMs === Number.POSITIVE_INFINITY) trip.unguard?.()
       // The time that the reader needs for a part does not count as idle.
       limited.unlimit()
       yield new Uint8Array()
@@ -271,17 +299,45 @@ export class Caller {
         limited.limit(idleMs)
       }
     } catch (cause) {
-      throw this.#failure(cause, signal, false, limited)
+      throw this.#noted(trip, this.#failure(cause, signal, false, trip))
     } finally {
+      trip.unguard?.()
       limited.abort()
     }
   }
 
-  #open({ method, path, query, headers, body }: ApiRequest, limited: LimitedSignal, use: Use) {
-    const search = new URLSearchParams(query).toString()
-    const all = { ...this.#authorization, ...headers }
-    const init = body === undefined ? { method, headers: all } : { method, headers: all, body }
-    return this.#send(search === '' ? path : `${path}?${search}`, init, limited, use)
+  #open(request: ApiRequest, trip: Trip, use: Use): Promise<Response> {
+    return this.nodes.areSeveral && request.node === undefined
+      ? this.#openAnywhere(request, trip, use)
+      : send(request, trip, use)
+  }
+
+  /** A node that cannot be reached has got nothing, so the same attempt continues with the next one. */
+  async #openAnywhere(request: ApiRequest, trip: Trip, use: Use): Promise<Response> {
+    const mayEnd = use === 'stream' || isMovable(request)
+    // Only attempts that are repeated tell the sidecar their time-out.
+    const isRepeated = use === 'stream' || (mayEnd && request.query.timeout !== undefined)
+    if (!isRepeated)
+      trip.node = (await within(this.nodes.choose(), Number.POSITIVE_INFINITY, trip.limited.signal)) as Node
+    for (;;) {
+      if (mayEnd) trip.unguard = this.nodes.guard(trip.node, trip.limited)
+      try {
+        return await send(request, trip, use)
+      } catch (cause) {
+        const { node, skipped = [] } = trip
+        const next = this.nodes.after(node).find((other) => !skipped.includes(other))
+        if (next === undefined || !neverConnected.has(codeOf(cause))) throw cause
+        trip.unguard?.()
+        this.nodes.leave(node)
+        trip.skipped = [...skipped, node]
+        trip.node = next
+      }
+    }
+  }
+
+  #noted({ node }: Trip, error: SidecarError): SidecarError {
+    this.nodes.noteFailure(node, error)
+    return error
   }
 
   #problemOf(answer: TextAnswer, proposes: boolean): SidecarError {
@@ -292,7 +348,7 @@ export class Caller {
   }
 
   /** The SidecarError for a failed exchange. Rethrows errors of the caller. */
-  #failure(cause: unknown, signal: AbortSignal | undefined, proposes: boolean, limited: LimitedSignal): SidecarError {
+  #failure(cause: unknown, signal: AbortSignal | undefined, proposes: boolean, trip: Trip): SidecarError {
     if (cause instanceof SidecarError) return cause
     const failed = (code: string, message: string, outcome: Outcome = 'unknown') =>
       new SidecarError(message, { code, outcome: proposes ? outcome : null, status: 0, cause })
@@ -302,11 +358,25 @@ export class Caller {
     // The request is invalid, such as a header with a control character. The global fetch gives its other errors a
     // cause.
     if (code === 'UND_ERR_INVALID_ARG' || (cause instanceof TypeError && cause.cause === undefined)) throw cause
-    if (neverConnected.has(code))
-      return failed('unreachable', `Cannot connect to the sidecar at ${this.#address}`, 'not_applied')
-    if (limited.hasTimedOut) return failed('no-answer', 'No answer arrived in time')
+    if (neverConnected.has(code)) {
+      const addresses = [...(trip.skipped ?? []), trip.node].map(({ address }) => address).join(' or ')
+      return failed('unreachable', `Cannot connect to the sidecar at ${addresses}`, 'not_applied')
+    }
+    if (trip.limited.hasTimedOut) return failed('no-answer', 'No answer arrived in time')
     return failed('no-answer', 'The connection ended before an answer arrived')
   }
+}
+
+function send({ method, path, query, headers, body }: ApiRequest, { node, limited }: Trip, use: Use) {
+  const search = new URLSearchParams(query).toString()
+  const all = { ...node.authorization, ...headers }
+  const init = body === undefined ? { method, headers: all } : { method, headers: all, body }
+  return node.send(search === '' ? path : `${path}?${search}`, init, limited, use)
+}
+
+/** Whether a copy that a frozen node acts on much later changes nothing. */
+function isMovable({ method, path, headers }: ApiRequest): boolean {
+  return method === 'GET' || path === '/v1/reads' || headers['idempotency-key'] !== undefined
 }
 
 /** Errors of a connection that was never established, so nothing was sent on it. */

@@ -3,6 +3,7 @@
 
 import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http'
 import { urlToHttpOptions } from 'node:url'
+import { withoutPassword } from './addresses.ts'
 import { DirectConnections, maxIdleMs } from './direct-connections.ts'
 import type { LimitedSignal } from './limited-signal.ts'
 
@@ -35,6 +36,14 @@ export type Send = (
   limited: LimitedSignal,
   use: Use,
 ) => ReturnType<Fetch>
+
+/** The way to one node. */
+export interface Node {
+  /** The URL without a password, for messages. */
+  readonly address: string
+  readonly authorization: Readonly<Record<string, string>>
+  readonly send: Send
+}
 
 /** `closing` closes all connections. */
 export function sendOver(url: string, closing: AbortSignal): Send {
@@ -93,6 +102,8 @@ function textOf(response: IncomingMessage): Promise<string> {
 function targetOf(url: string): RequestOptions {
   if (url.startsWith('unix:')) return { socketPath: url.slice('unix:'.length) }
   const target = URL.canParse(url) ? new URL(url) : null
-  if (target?.protocol === 'http:' && target.pathname === '/') return urlToHttpOptions(target)
-  throw new TypeError(`Cannot reach a sidecar at ${JSON.stringify(url)}: give http://host:port or unix:/path`)
+  if (target?.protocol === 'http:' && target.pathname === '/' && !target.host.includes(','))
+    return urlToHttpOptions(target)
+  const wanted = 'give http://host:port or unix:/path for each node, in `url` or RAFT_SIDECAR_URL'
+  throw new TypeError(`Cannot reach a sidecar at ${JSON.stringify(withoutPassword(url))}: ${wanted}`)
 }

@@ -33,10 +33,13 @@ export class LimitedSignal {
   /** Aborts after this time. Replaces an earlier limit. */
   limit(timeoutMs: number): void {
     this.unlimit()
-    this.#cancelTimer = after(timeoutMs, () => {
-      this.hasTimedOut = true
-      this.#abort(new Error(`No data arrived for ${timeoutMs} ms`))
-    })
+    this.#cancelTimer = after(timeoutMs, () => this.expire(`No data arrived for ${timeoutMs} ms`))
+  }
+
+  /** Aborts as if the limit had passed. */
+  expire(why = 'The node does not answer or has no leader, and another node serves'): void {
+    this.hasTimedOut = true
+    this.#abort(new Error(why))
   }
 
   unlimit(): void {

@@ -2,7 +2,7 @@
 // others.
 
 import type { Json } from '../exact-json.ts'
-import type { Bytes } from './http.ts'
+import type { Bytes, Node } from './http.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
 
 /** A header, or `?` and a query parameter. Empty for an option that only the client uses. */
@@ -16,6 +16,8 @@ export interface ApiRequest {
   readonly body?: string | Bytes | undefined
   /** Whether it is a POST that may go through direct-connections.ts. */
   readonly isDirect?: boolean | undefined
+  /** The only node that may get it. By default, any node may. */
+  readonly node?: Node | undefined
 }
 
 /** The content, and its type if it is not JSON. */

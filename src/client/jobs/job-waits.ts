@@ -5,8 +5,9 @@ import type { IncomingMessage } from 'node:http'
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { WaitsRequest } from '../../api/jobs/job-waits.ts'
 import { outsideCalls } from '../async-context.ts'
-import { type Caller, quietOutageMs } from '../calls/caller.ts'
+import { type Caller, type Opened, quietOutageMs } from '../calls/caller.ts'
 import { EventParser, openTimeoutMs, requireEvents, type ServerEvent } from '../calls/event-stream.ts'
+import type { Node } from '../calls/http.ts'
 import { Retries } from '../calls/retries.ts'
 import { deferred, within } from '../calls/waiting.ts'
 import { type Cancel, inBackgroundAfter, keepProcessAlive, nextTurn, nowMs } from '../clock.ts'
@@ -27,6 +28,8 @@ interface Stream {
   readonly abort: AbortController
   /** Null until the sidecar has named it. */
   id: string | null
+  /** The node that knows this id. */
+  node?: Node
   /** Numbers of the waits that the sidecar has not heard of yet, and of those that it should forget. */
   readonly toAdd: Set<number>
   readonly toRemove: number[]
@@ -116,8 +119,9 @@ export class JobWaits {
   async #read(stream: Stream): Promise<void> {
     const request = { method: 'POST', path: '/v1/job-waits', query: {}, headers: { accept: 'text/event-stream' } }
     const parser = new EventParser()
-    const opened: typeof requireEvents = (response) => {
+    const opened: Opened = (response, node) => {
       requireEvents(response)
+      stream.node = node
       const body = response.body as Partial<IncomingMessage> | undefined
       body?.socket?.unref()
     }
@@ -165,7 +169,14 @@ export class JobWaits {
       }
       const body = JSON.stringify({ add, remove: stream.toRemove.splice(0, maxPerRequest) } satisfies WaitsRequest)
       const headers = { 'content-type': 'application/json' }
-      const request = { method: 'POST', path: `/v1/job-waits/${stream.id}`, query: {}, headers, body }
+      const request = {
+        method: 'POST',
+        path: `/v1/job-waits/${stream.id}`,
+        query: {},
+        headers,
+        body,
+        node: stream.node,
+      }
       await this.#caller
         .repeat({ timeoutMs: Number.POSITIVE_INFINITY, signal }, (ms) => this.#caller.attempt(request, ms, signal))
         .catch(() => {

@@ -1,5 +1,8 @@
 // The one session of a client: it opens the stream when first needed, continues it after a restart of the sidecar, and
 // opens a new one after its end. Closing the stream would free all locks at once, so no time-out ever closes it.
+//
+// A session never moves to another node. A client with several nodes gives it up when its time is over, which is before
+// the cluster passes on its locks and jobs. It leaves the end to the cluster, so that their work has time to stop.
 
 import { setMaxListeners } from 'node:events'
 import type { IncomingMessage } from 'node:http'
@@ -12,9 +15,11 @@ import {
   defaultTimeoutMs,
   nowTimeoutMs,
   type OnceOptions,
+  type Opened,
   quietOutageMs,
 } from '../calls/caller.ts'
 import { EventParser, openTimeoutMs, requireEvents } from '../calls/event-stream.ts'
+import type { Node } from '../calls/http.ts'
 import type { ApiRequest } from '../calls/request.ts'
 import { backoffMs, isTransient } from '../calls/retries.ts'
 import { deferred, pause, within } from '../calls/waiting.ts'
@@ -48,6 +53,8 @@ export type SessionListener = { readonly [Type in keyof Events]?: (event: Events
 interface Stream {
   readonly abort: AbortController
   readonly askedMs: number
+  /** Undefined until a node has answered. */
+  node?: Node
   /** The own clock minus that of the sidecar, or less. */
   offsetMs: number
   connection: Connection
@@ -60,15 +67,20 @@ const pingEveryMs = 1000
 const maxUnansweredPings = 4
 /** A session can be continued for this time, so the client tries often. */
 const urgentOutageMs = 15_000
+/** Jobs may arrive before the first pong. A quorum confirmed them at most 2 s before the request, for 7.5 s. */
+const firstPongMs = 5500
+/** A session that took long to open still gets this time for it. */
+const leastFirstPongMs = 2000
 
 export class Session {
   readonly #caller: Caller
   readonly #label: string
   readonly #report: (error: unknown) => void
   readonly #listeners: SessionListener[] = []
-  readonly #validity = new Validity(() => this.#emit('expired', null))
+  readonly #validity = new Validity(() => this.#expire())
   #state: 'idle' | 'running' | 'closed' = 'idle'
-  #current: { readonly id: string; readonly abort: AbortController; hasKeys: boolean } | null = null
+  #current: { readonly id: string; readonly node: Node; readonly abort: AbortController; hasKeys: boolean } | null =
+    null
   #opened = deferred()
   #stream: Stream | null = null
   #outage: { readonly sinceMs: number; error: unknown; isReported: boolean } | null = null
@@ -85,7 +97,7 @@ export class Session {
     this.#caller = caller
     this.#label = label ?? `${hostname()} pid ${process.pid}`.slice(-200)
     this.#report = report
-    this.#mustPing = pings
+    this.#mustPing = pings || caller.nodes.areSeveral
   }
 
   get isIdle(): boolean {
@@ -144,7 +156,8 @@ export class Session {
   async request(method: string, path: string, query: ApiRequest['query'], headers = {}): Promise<boolean> {
     if (this.#current === null || !this.#stream?.isSynced) return false
     const { signal } = this.#stream.abort
-    const request = { method, path, headers, query: { ...query, session: this.#current.id } }
+    const { id, node } = this.#current
+    const request = { method, path, headers, query: { ...query, session: id }, node }
     for (let failures = 0; !signal.aborted; failures++) {
       try {
         await this.#caller.attempt(request, nowTimeoutMs, signal)
@@ -197,12 +210,14 @@ export class Session {
     const query: Record<string, string> = this.#current ? { session: this.#current.id } : { label: this.#label }
     this.#mustPing ||= this.#caller.hasMetProxy
     if (this.#mustPing) query.pings = 'true'
-    const request = { method: 'POST', path: '/v1/sessions', query, headers: { accept: 'text/event-stream' } }
+    const headers = { accept: 'text/event-stream' }
+    const request = { method: 'POST', path: '/v1/sessions', query, headers, node: this.#current?.node }
     const never = Number.POSITIVE_INFINITY
     const timeoutMs = this.#current === null || this.#mustPing ? openTimeoutMs : never
     const parser = new EventParser()
-    const opened: typeof requireEvents = (response) => {
+    const opened: Opened = (response, node) => {
       requireEvents(response)
+      stream.node = node
       stream.connection = connectionOf(response)
       const body = response.body as Partial<IncomingMessage> | undefined
       body?.socket?.unref()
@@ -261,18 +276,24 @@ export class Session {
     }
     stream.offsetMs = offsetMsOf(greeting, stream.askedMs)
     if (pings) void this.#ping(stream, id)
-    this.#current ??= { id, abort: new AbortController(), hasKeys: false }
+    if (this.#current === null && this.#caller.nodes.areSeveral)
+      this.#validity.expectBy(Math.max(stream.askedMs + firstPongMs, nowMs() + leastFirstPongMs))
+    this.#current ??= { id, node: stream.node as Node, abort: new AbortController(), hasKeys: false }
     this.#opened.resolve()
     this.#opened = deferred()
   }
 
   /** With pings, closing the stream frees nothing. So a stream that may be dead is replaced. */
-  async #ping({ abort, pings }: Stream, id: string): Promise<void> {
+  async #ping({ abort, pings, node }: Stream, id: string): Promise<void> {
     while (!abort.signal.aborted && pings.size < maxUnansweredPings) {
       const query = { number: String(++this.#lastPing) }
       pings.set(this.#lastPing, nowMs())
       this.#caller
-        .attempt({ method: 'POST', path: `/v1/sessions/${id}/ping`, query, headers: {} }, pingEveryMs, abort.signal)
+        .attempt(
+          { method: 'POST', path: `/v1/sessions/${id}/ping`, query, headers: {}, node },
+          pingEveryMs,
+          abort.signal,
+        )
         .catch((error) => hasCode(error, 'session-ended') && abort.abort())
       await pause(pingEveryMs)
     }
@@ -282,6 +303,13 @@ export class Session {
   #extend(untilMs: number): void {
     this.#validity.extend(untilMs)
     if (this.isValid) this.#emit('valid', null)
+  }
+
+  #expire(): void {
+    this.#emit('expired', null)
+    if (this.#current === null || !this.#caller.nodes.areSeveral) return
+    this.#caller.nodes.leave(this.#current.node)
+    this.#end()
   }
 
   #fail(error: unknown, isFirst: boolean): void {

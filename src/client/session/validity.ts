@@ -33,6 +33,11 @@ export class Validity {
     this.#checkAt(this.#untilMs)
   }
 
+  /** The time is also over if nothing has extended it by then. */
+  expectBy(atMs: number): void {
+    this.#checkAt(atMs)
+  }
+
   /** Call it after each part of a stream on which the sidecar extends the time without being asked. */
   read(sizeBytes: number): void {
     this.#readMs = nowMs()
