@@ -10,6 +10,10 @@ import { assertHas, type Scenarios } from '../scene.ts'
 
 const transactions = /^POST \/v1\/(transactions|jobs)/
 
+async function missingNode(): Promise<string> {
+  return `http://127.0.0.1:${await freePorts(1)}`
+}
+
 export const connections: Scenarios = {
   async 'a client uses a unix socket and a token, which is given or a credential of its service'(s) {
     const directory = await temporaryDirectory(s.t)
@@ -26,8 +30,23 @@ export const connections: Scenarios = {
     await Promise.all(calls.map((call) => assert.rejects(call, { code: 'unauthorized' })))
   },
 
+  async 'a client finds its sidecar in RAFT_SIDECAR_URL, unless it is given an address'(s) {
+    await s.start({}, { RAFT_SIDECAR_URL: s.url })
+    await s.add('a')
+    await s.start({ url: s.url }, { RAFT_SIDECAR_URL: await missingNode() })
+    assertHas(await s.queue('get', { id: 'a' }), { data: 'a' })
+  },
+
+  async 'a client with several addresses passes over a missing node, for calls and for its session'(s) {
+    const urls = [await missingNode(), s.url]
+    for (const [at, url] of [urls, urls.join(', ')].entries()) {
+      await s.start({ url })
+      await Promise.all([s.add(`job-${at}`), s.lock({ name: `${s.name}-${at}` }).next()])
+    }
+  },
+
   async 'a call to a missing sidecar ends with unreachable when its time is over'(s) {
-    await s.start({ url: `http://127.0.0.1:${await freePorts(1)}` })
+    await s.start({ url: await missingNode() })
     await assert.rejects(s.queue('add', { data: 1, timeout: 300 }), { code: 'unreachable' })
   },
 
