@@ -129,8 +129,9 @@ export function assertHas(actual: unknown, expected: Fields | readonly Fields[])
   assert.deepEqual(picked, expected)
 }
 
-export function runScenarios(language: Language, groups: readonly Scenarios[]): void {
-  describe(`the client for ${language.name}`, { concurrency: 12, skip: language.whyNot() }, () => {
+/** The rounds run one after the other. */
+export function runScenarios(language: Language, rounds: readonly Scenarios[]): void {
+  describe(`the client for ${language.name}`, { skip: language.whyNot() }, () => {
     let cluster: ClusterProcesses
     let launch: Launch
     let shared: Driver | undefined
@@ -146,10 +147,15 @@ export function runScenarios(language: Language, groups: readonly Scenarios[]): 
       await cluster.close()
     })
 
-    for (const [at, [title, run]] of groups.flatMap((group) => Object.entries(group)).entries()) {
-      if (title.startsWith('python: ') && !language.name.startsWith('python')) continue
-      if (!title.includes(process.env.SCENARIO ?? '')) continue
-      it(title, (t) => run(new Scene(t, `s${at}-x`, cluster.get('n1').apiUrl, shared as Driver, launch)))
+    const isChosen = (title: string) =>
+      title.includes(process.env.SCENARIO ?? '') &&
+      (!title.startsWith('python: ') || language.name.startsWith('python'))
+    let count = 0
+    for (const [at, round] of rounds.entries()) {
+      describe(`round ${at + 1}`, { concurrency: 12 }, () => {
+        for (const [title, run] of Object.entries(round).filter(([title]) => isChosen(title)))
+          it(title, (t) => run(new Scene(t, `s${++count}-x`, cluster.get('n1').apiUrl, shared as Driver, launch)))
+      })
     }
   })
 }

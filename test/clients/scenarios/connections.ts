@@ -138,7 +138,10 @@ export const connections: Scenarios = {
     const changes = watch.items.filter(({ type }) => type !== 'synced')
     assertHas(changes, [{ value: 1 }, { value: 2 }, { type: 'deleted', key: `${s.name}-a` }])
   },
+}
 
+/** The node must return within a few seconds, so no other scenario may take the processors meanwhile. */
+export const restarts: Scenarios = {
   async 'a restart of the sidecar ends no call, no lock, no place in a line and no job'(s) {
     const cluster = await s.startCluster({ size: 1 })
     await Promise.all([cluster.serve(), s.start()])

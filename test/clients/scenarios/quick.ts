@@ -1,10 +1,10 @@
 // The scenarios that wait for no long time. Those with nodes of their own take longest, so they start first.
 
-import { connections } from './connections.ts'
+import { connections, restarts } from './connections.ts'
 import { jobs } from './jobs.ts'
 import { locks } from './locks.ts'
 import { steps } from './steps.ts'
 import { store } from './store.ts'
 import { workers } from './workers.ts'
 
-export const quick = [connections, store, workers, steps, locks, jobs]
+export const quick = [{ ...connections, ...store, ...workers, ...steps, ...locks, ...jobs }, restarts]
