@@ -40,6 +40,7 @@ const slow = [
   'test/sim/bugs/smoke',
   'test/cluster/members/rivals',
   'test/cluster/members/fleet',
+  'test/cluster/containers/',
   'test/cluster/demo',
   'test/cluster/scenarios/',
   'test/cluster/several-addresses',

@@ -31,6 +31,8 @@ const programs = [
   'test/apps/task-queue/main.ts',
   'test/clients/drivers/driver.ts',
   'test/cluster/application/main.ts',
+  'test/cluster/containers/application.ts',
+  'test/cluster/containers/inside.ts',
   'test/cluster/scenarios/actor-process.ts',
   'test/faults/programs/application.ts',
   'test/faults/programs/main.ts',

@@ -40,6 +40,16 @@ export function heapShortage(
   }
 }
 
+/**
+ * Node.js fits its heap to the limit of a cgroup, but not to a small one, and not with --max-old-space-size. Null when
+ * the heap fits. Without a limit, `memoryBytes` is undefined, 0 or huge, depending on the version of Node.js.
+ */
+export function memoryShortage(id: string, heapLimitBytes: number, memoryBytes: number | undefined): string | null {
+  if (!memoryBytes || memoryBytes > heapLimitBytes) return null
+  const [heap, memory] = [heapLimitBytes, memoryBytes].map((bytes) => Math.round(bytes / MiB))
+  return `The heap of ${id} may grow to ${heap} MiB, but its memory is limited to ${memory} MiB, so the kernel may kill it before the store is full. Raise the limit, or lower --max-old-space-size in NODE_OPTIONS.`
+}
+
 function roundedDown(bytes: number): number {
   const step = bytes < defaultStepBytes ? MiB : defaultStepBytes
   return Math.floor(bytes / step) * step

@@ -2,6 +2,7 @@
 // in the opposite order, and exits immediately after a fatal error.
 
 import { randomBytes } from 'node:crypto'
+import { constants } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { type Api, createApi } from '../api/server.ts'
@@ -12,7 +13,7 @@ import type { Application } from '../delivery/application.ts'
 import { exitCodes, FatalError } from '../errors.ts'
 import { answerAsMember } from '../founding/member.ts'
 import type { Surroundings } from '../node/core.ts'
-import { defaultStoreBytes, heapShortage } from '../node/heap.ts'
+import { defaultStoreBytes, heapShortage, memoryShortage } from '../node/heap.ts'
 import { RaftNode } from '../node/node.ts'
 import type { Newcomer } from '../node/peer-messages.ts'
 import { Diagnosis, summarize } from '../node/status/diagnosis.ts'
@@ -39,10 +40,12 @@ import { createServiceNotifier, type ServiceNotifier } from '../telemetry/system
 import { version } from '../version.ts'
 import { setEngineFlags } from './engine-flags.ts'
 import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
+import { awaitOwnNames } from './late-names.ts'
 import { openFileLimit } from './open-file-limit.ts'
 import { CredentialFiles, readCredentials } from './peer-credentials.ts'
 import { TokenFile } from './token-file.ts'
 
+const stopSignals = ['SIGTERM', 'SIGINT'] as const
 const mebibyte = 1024 * 1024
 const heapLimitBytes = getHeapStatistics().heap_size_limit
 
@@ -76,12 +79,20 @@ interface Sidecar {
  * process.
  */
 export async function runSidecar(): Promise<void> {
-  const config = await withReachableListeners(loadConfig(undefined, undefined, defaultStoreBytes(heapLimitBytes)))
-  const { cluster, nodeId: node, logLevel: level, serviceManager } = config
+  // The kernel drops a signal to the first process of a container, unless that process handles it. A start may wait
+  // for days, and can be ended at any moment.
+  const endStart = (signal: NodeJS.Signals) => process.exit(128 + constants.signals[signal])
+  if (process.pid === 1) for (const signal of stopSignals) process.on(signal, endStart)
+  const given = loadConfig(undefined, undefined, defaultStoreBytes(heapLimitBytes))
+  const { cluster, nodeId: node, logLevel: level, serviceManager } = given
   const logger = createLogger({ level, cluster, node, journal: serviceManager.logsToJournal })
+  await awaitOwnNames(given, logger)
+  const config = await withReachableListeners(given)
   for (const warning of config.warnings) logger.warn({ event: 'settings' }, warning)
   const shortage = heapShortage(node, config.maxStoreBytes, heapLimitBytes)
   if (shortage !== null) logger.warn({ event: 'heap-small', heapLimitBytes }, `${shortage.what} ${shortage.next}`)
+  const overdraft = memoryShortage(node, heapLimitBytes, process.constrainedMemory())
+  if (overdraft !== null) logger.warn({ event: 'memory-small', heapLimitBytes }, overdraft)
   const notifier = createServiceNotifier({ ...serviceManager, logger })
   let answerClients = async () => {}
   const onFatal = (error: FatalError) => {
@@ -126,11 +137,12 @@ export async function runSidecar(): Promise<void> {
     process.exit(0)
   }
   let isStopping = false
-  for (const signal of ['SIGTERM', 'SIGINT'] as const) {
+  for (const signal of stopSignals) {
     process.on(signal, () => {
       if (!isStopping) void shutDown(signal)
       isStopping = true
     })
+    process.off(signal, endStart)
   }
   let told = sidecar.sample()
   setInterval(() => {
