@@ -28,7 +28,10 @@ export class DrainError extends Error {
 const pollMs = 3
 /** A worker that has just been started needs a moment. Test runners give up after 5 s, without naming a cause. */
 const workerGraceMs = 2000
-/** A handler that runs this long may be waiting for the result of a delayed job. */
+/**
+ * A handler that runs this long may be waiting for a delayed job that it has added. Older jobs keep their order, until
+ * nothing has happened for a third of the time-out.
+ */
 const handlerGraceMs = 1000
 
 export async function drain(url: string, options?: DrainOptions): Promise<void> {
@@ -56,6 +59,7 @@ async function runAll(
   const time = new SkippedTime(client)
   const endMs = nowMs() + timeoutMs
   let seen = { counts: '', sinceMs: nowMs() }
+  const unservedSinceMs = new Map<string, number>()
   for (; ; await pause(pollMs)) {
     // One answer shows all queues at the same moment, so a job that adds another one cannot slip through.
     const askedMs = nowMs()
@@ -70,12 +74,18 @@ async function runAll(
     const quietMs = askedMs - seen.sinceMs
     const isRunning = open.some(({ running }) => running > 0)
     const unserved = open.find(({ waiting, slots, settings }) => waiting > 0 && (slots === 0 || settings.paused))
+    if (unserved === undefined) unservedSinceMs.clear()
+    else {
+      const sinceMs = unservedSinceMs.get(unserved.name) ?? nowMs()
+      unservedSinceMs.set(unserved.name, sinceMs)
+      if (askedMs - sinceMs < workerGraceMs) continue
+    }
     if (isRunning && quietMs < handlerGraceMs) continue
-    if (unserved?.settings.paused === false && quietMs < workerGraceMs) continue
 
     const delayed = open.filter((queue) => queue.delayed > 0).map(({ name }) => name)
     if (delayed.length > 0) {
-      const endless = await time.skip(delayed)
+      const addedFrom = isRunning && quietMs < timeoutMs / 3 ? await earliestStart(client, open) : ''
+      const endless = addedFrom === null ? null : await time.skip(delayed, addedFrom)
       if (endless === null) continue
       // It may be waiting for what another job does.
       if (isRunning) continue
@@ -84,8 +94,16 @@ async function runAll(
       const advice = 'Provide what it waits for, give its name a handler, or remove it'
       throw new DrainError('endless', `${job} snoozes again and again. ${advice}`)
     }
-    if (unserved !== undefined && !isRunning && quietMs >= workerGraceMs) throw unservedError(unserved)
+    if (unserved !== undefined && !isRunning) throw unservedError(unserved)
   }
+}
+
+/** The time at which the oldest running attempt began. Null when all have ended meanwhile. */
+async function earliestStart(client: Client, open: readonly QueueInfo[]): Promise<string | null> {
+  const times: string[] = []
+  for (const { name } of open.filter(({ running }) => running > 0))
+    for await (const { at } of client.queue(name).list({ state: 'running' })) times.push(at)
+  return times.sort()[0] ?? null
 }
 
 /** Resolves with whether it has changed a queue. `lifted` gets the settings to restore. */

@@ -31,12 +31,15 @@ export class SkippedTime {
     this.#client = client
   }
 
-  /** Makes the next delayed jobs of these queues due. If all snooze endlessly, it resolves with one of them instead. */
-  async skip(queues: readonly string[]): Promise<JobInfo | null> {
-    const all: Delayed[] = []
+  /**
+   * Makes the next delayed jobs of these queues due, among those that were added at `addedFrom` or later. If all of
+   * them snooze endlessly, it resolves with one instead.
+   */
+  async skip(queues: readonly string[], addedFrom: string): Promise<JobInfo | null> {
+    const found: Delayed[] = []
     for (const name of queues)
-      for await (const job of this.#client.queue(name).list({ state: 'delayed' })) all.push(this.#note(job))
-    all.sort((a, b) => a.dueMs - b.dueMs)
+      for await (const job of this.#client.queue(name).list({ state: 'delayed' })) found.push(this.#note(job))
+    const all = found.filter(({ job }) => (job.addedAt ?? '') >= addedFrom).sort((a, b) => a.dueMs - b.dueMs)
     const others = all.filter(({ snoozes }) => snoozes < pollingAfter)
     if (others.length > 0) for (const one of all) one.snoozes = Math.min(one.snoozes, pollingAfter)
     const last = others[Math.floor(others.length * leastShare)] ?? all.at(-1)
