@@ -27,6 +27,7 @@ export function addDevCommand(program: Command, environment: CliEnvironment, don
       parsePort,
     )
     .option('--hooks <path>', 'send webhooks to this path on the PORT of each copy, such as /raft', parseHooksPath)
+    .option('--verbose', 'show every line of the nodes, not only leaders and problems')
     .option('--json', 'print only {"url":…,"urls":[…]} when writes succeed, and end when a piped standard input closes')
     .showHelpAfterError('Put -- before the program, so that its options are not taken for those of dev.')
     .addHelpText(

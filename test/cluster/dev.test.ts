@@ -93,7 +93,10 @@ test('dev keeps data between runs, and the command line finds it by RAFT_SIDECAR
     run.child.stdin.end()
     const [, url = ''] = await run.printed(/^dev {2}\| Ready\. The dashboard is at (\S+)\n/m)
     assert.match(await (await fetch(url)).text(), /<html/)
-    const answer = await desk.start(args, { RAFT_SIDECAR_URL: url, API_LISTEN: `127.0.0.1:${unused}` }).ended
+    const answer = await desk.start(args, {
+      RAFT_SIDECAR_URL: `http://127.0.0.1:${unused}, ${url}`,
+      API_LISTEN: `127.0.0.1:${unused}`,
+    }).ended
     assert.deepEqual([answer.exitCode, answer.stderr], [0, ''])
     assert.match(answer.stdout, expected)
     run.child.kill('SIGTERM')
@@ -191,6 +194,8 @@ test('three nodes serve their own copies while leaders are killed, and nothing s
   const [, killed] = await run.printed(/Killed the leader n(\d)/)
   await desk.clientAt(urls[Number(killed) - 1]).propose('afterwards', { wait: 'committed', timeoutMs: 120_000 })
   for (const n of [1, 2, 3]) await run.printed(new RegExp(`^app${n} \\| applied afterwards$`, 'm'))
+
+  await run.printed(/^n\d {3}\| Became leader/m)
 
   run.child.kill('SIGKILL')
   await until('the deletion of the data', () => desk.temporary().length === 0)

@@ -42,7 +42,7 @@ export async function dev(command: readonly string[], options: DevOptions, envir
   const stopListening = listenForEnd(stop, hurry, options.json === true)
   const log = new CombinedLog(environment, options.json === true)
   const run = { guard: new Guard(temporary), log, stopping: stop.signal, hurrying: hurry.signal }
-  const nodes = places.map((place) => new LocalNode(place, log))
+  const nodes = places.map((place) => new LocalNode(place, log, options.verbose === true))
   const failures: unknown[] = []
   function fail(error: unknown): void {
     failures.push(error)

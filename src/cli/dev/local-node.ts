@@ -21,15 +21,17 @@ export class LocalNode {
   readonly id: string
   readonly #place: Place
   readonly #log: CombinedLog
+  readonly #isVerbose: boolean
   readonly #client: Client
   #program: GuardedProgram | null = null
   /** Until the node says so, another program may be what answers at its port. */
   #isListening = false
 
-  constructor(place: Place, log: CombinedLog) {
+  constructor(place: Place, log: CombinedLog, isVerbose: boolean) {
     this.id = place.id
     this.#place = place
     this.#log = log
+    this.#isVerbose = isVerbose
     this.#client = createClient({ url: place.url, retryUnreachable: false, onError: () => {} })
   }
 
@@ -79,10 +81,15 @@ export class LocalNode {
   }
 
   #show(line: string): void | Promise<void> {
-    const { level, event, msg } = Object(parseJson(line))
+    const { level, event, role, peer, msg } = Object(parseJson(line))
     if (typeof msg !== 'string') return this.#log.write(this.id, printable(line))
     if (event === 'started') this.#isListening = true
-    if (level === 'info') return this.#log.inform(this.id, printable(msg))
-    return this.#log.write(this.id, printable(`${level}: ${msg}`))
+    const text = printable(level === 'info' ? msg : `${level}: ${msg}`)
+    if (this.#isVerbose) return this.#log.write(this.id, text)
+    // Each start and each kill causes a dozen lines about connections, which would hide those of the application.
+    if (event === 'peer' || peer !== undefined) return
+    if (level !== 'info') return this.#log.write(this.id, text)
+    if ((event === 'role' && role === 'leader') || String(event).endsWith('-resumed'))
+      return this.#log.inform(this.id, text)
   }
 }

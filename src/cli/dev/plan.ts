@@ -15,6 +15,7 @@ export interface DevOptions {
   readonly kill?: number
   readonly appPort?: number
   readonly hooks?: string
+  readonly verbose?: boolean
   readonly json?: boolean
 }
 

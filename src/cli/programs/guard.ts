@@ -34,14 +34,14 @@ const restartMs = 100
 /** Create it before the client opens its session. */
 export class Guard {
   readonly #pids = new Set<number>()
-  readonly #temporary: string
+  readonly #temporary: readonly string[]
   #socket: Socket | null = null
   #shell: ChildProcess | null = null
   #isClosed = false
 
   /** The guard deletes the `temporary` directory after the programs have ended. */
-  constructor(temporary = '') {
-    this.#temporary = temporary
+  constructor(temporary?: string) {
+    this.#temporary = temporary === undefined ? [] : [temporary]
     subscribe(requests, this.#onRequest)
   }
 
@@ -84,7 +84,7 @@ export class Guard {
     if (this.#isClosed) return
     const socket = this.#socket?.destroyed === false ? this.#socket : null
     // Detached, so that a signal to the process group of this process does not reach it.
-    const shell = spawn('/bin/sh', ['-c', script, 'guard', this.#temporary], {
+    const shell = spawn('/bin/sh', ['-c', script, 'guard', ...this.#temporary], {
       stdio: ['pipe', 'ignore', 'ignore', socket ?? 'ignore'],
       detached: true,
     })
