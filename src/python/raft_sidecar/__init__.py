@@ -1,0 +1,42 @@
+"""The client of raft-sidecar. `Sidecar` is for threads, and `AsyncSidecar` has the same calls for asyncio."""
+
+from ._aio.client import AsyncSidecar
+from ._aio.job import AsyncJob
+from ._aio.keys import AsyncKeys
+from ._aio.lock import AsyncHeldLock
+from ._aio.queue import AsyncQueue
+from ._aio.worker import AsyncWorker
+from ._answers import AddedJob, Answer, Event, Item, JobInfo, TransactionResult
+from ._errors import ChildrenError, CompactedError, ConditionFailedError, JobError, JobSuspended, SidecarError
+from ._threads.client import HeldLock, Keys, Sidecar
+from ._threads.job import Job
+from ._threads.queue import Queue, Worker
+from ._values import Duration
+
+__all__ = [
+    "AddedJob",
+    "Answer",
+    "AsyncHeldLock",
+    "AsyncJob",
+    "AsyncKeys",
+    "AsyncQueue",
+    "AsyncSidecar",
+    "AsyncWorker",
+    "ChildrenError",
+    "CompactedError",
+    "ConditionFailedError",
+    "Duration",
+    "Event",
+    "HeldLock",
+    "Item",
+    "Job",
+    "JobError",
+    "JobInfo",
+    "JobSuspended",
+    "Keys",
+    "Queue",
+    "Sidecar",
+    "SidecarError",
+    "TransactionResult",
+    "Worker",
+]

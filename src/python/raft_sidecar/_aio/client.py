@@ -1,0 +1,290 @@
+"""The client for asyncio."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, aclosing
+from typing import Any, Literal, TypeVar
+
+from .._answers import Answer, Event, TransactionResult
+from .._calls.batch import Batch
+from .._calls.caller import TIMEOUT
+from .._calls.connection import Request
+from .._calls.event_stream import subscribe
+from .._calls.transactions import needs_records
+from .._core import Cores
+from .._errors import SidecarError, changed
+from .._jobs import signals
+from .._reports import OnError
+from .._values import Duration, Fields, Time, api_fields, dumps, seconds, segment
+from .keys import AsyncKeys, Consistency, read_of
+from .lock import AsyncHeldLock, holding
+from .queue import AsyncQueue
+from .worker import StopBySignal
+
+T = TypeVar("T")
+
+_NO_COMMAND: Any = object()
+
+
+class AsyncSidecar:
+    """Use one for a process. Until their `timeout`, calls outlast a missing sidecar or leader. They raise SidecarError.
+
+    `url` is `http://host:port` or `unix:/path`, or several as a list or with commas. By default it is RAFT_SIDECAR_URL,
+    or http://127.0.0.1:4001. `token` is by default the credential API_TOKEN of a systemd service.
+    `on_error(error, job)` replaces the logger `raft_sidecar`. Give `pings` for a proxy between two unix sockets.
+    """
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        token: str | None = None,
+        label: str | None = None,
+        pings: bool = False,
+        on_error: OnError | None = None,
+        retry_unreachable: bool = True,
+    ) -> None:
+        self._cores = Cores(url, token, label, pings, on_error, retry_unreachable)
+        self.kv = AsyncKeys(self._cores)
+
+    async def __aenter__(self) -> AsyncSidecar:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Releases running jobs without a grace, stops the work under locks, and then ends the session."""
+        await self._cores.close()
+
+    def queue(self, name: str) -> AsyncQueue:
+        """A queue needs no declaration, and this call sends nothing."""
+        return AsyncQueue(self._cores, name)
+
+    async def queues(self, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT) -> list[Answer]:
+        return list(
+            map(Answer, (await self._cores().caller.call(read_of("/v1/queues", consistency), timeout))["queues"])
+        )
+
+    async def run_until_signal(self) -> None:
+        """Waits for SIGTERM or SIGINT. Then it stops all workers of this client, each with its grace, and returns."""
+        stop = StopBySignal(self._cores())
+        with signals.stop_on_signals(stop, signals.require_main_thread()):
+            await stop.wait()
+
+    async def transaction(
+        self,
+        *changes: Fields,
+        only_if: Iterable[Fields] = (),
+        idempotency_key: str | None = None,
+        timeout: Duration = TIMEOUT,
+    ) -> TransactionResult:
+        """Makes all changes, such as {"add_job": "mails", "data": 1}, together if all conditions hold."""
+        conditions, converted = list(map(api_fields, only_if)), list(map(api_fields, changes))
+        line = dumps({"if": conditions, "then": converted} if conditions else {"then": converted})
+        is_later = needs_records(*conditions, *converted)
+        return TransactionResult(await self._cores().transactions.send(line, timeout, is_later, idempotency_key))
+
+    # Locks and sessions
+
+    def lock(self, name: str, *, wait: Duration | None = None) -> AbstractAsyncContextManager[AsyncHeldLock]:
+        """Waits in line, and holds the lock during the block. Raises `lock-held` after `wait`, or `lock-lost`."""
+        return holding(self._cores, name, wait)
+
+    async def run_locked(
+        self, name: str, work: Callable[[AsyncHeldLock], Awaitable[T]], *, wait: Duration | None = None
+    ) -> T:
+        """Like `lock`, but work that has lost its lock waits in line and runs again."""
+        while True:
+            held = None
+            try:
+                async with self.lock(name, wait=wait) as held:
+                    return await work(held)
+            except SidecarError as error:
+                if held is None or held.reason is None or error.code != "lock-lost":
+                    raise
+                self._cores().caller.report(held.reason)
+
+    async def locks(
+        self, prefix: str = "", *, page_size: int | None = None, timeout: Duration = TIMEOUT
+    ) -> AsyncGenerator[Answer, None]:
+        request = Request("GET", "/v1/locks", {"prefix": prefix or None, "limit": page_size})
+        async for lock in self._cores().caller.pages(request, "locks", timeout):
+            yield Answer(lock)
+
+    async def revoke_lock(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
+        """Takes the lock from its holder. Returns whether it had one."""
+        return bool(
+            (await self._cores().caller.write(Request("DELETE", f"/v1/locks/{segment(name)}"), timeout))["existed"]
+        )
+
+    async def session(self, *, timeout: Duration = TIMEOUT) -> str:
+        """The secret id of this client's session. Opens one if necessary."""
+        return (await self._cores().session.open(seconds(timeout))).id
+
+    async def session_ended(self, id: str) -> None:
+        """Returns when the session with this id has ended, and its keys with it."""
+        await self._cores().session.ended(id)
+
+    async def sessions(self, *, timeout: Duration = TIMEOUT) -> list[Answer]:
+        return list(map(Answer, (await self._cores().caller.call(Request("GET", "/v1/sessions"), timeout))["sessions"]))
+
+    # Schedules
+
+    async def schedule(
+        self,
+        name: str,
+        *,
+        cron: str | None = None,
+        timezone: object = None,
+        every: Duration | None = None,
+        at: Time | None = None,
+        missed: Literal["run-once", "skip"] | None = None,
+        job: Fields | None = None,
+        command: Any = _NO_COMMAND,
+        timeout: Duration = TIMEOUT,
+    ) -> Answer:
+        """Give `cron`, `every` or `at`, and `command` or `job={"queue": "chores", "data": 1}`.
+
+        `timezone` is a name or a ZoneInfo. With the same timing as before, the due times stay.
+        """
+        core, own = self._cores(), job and api_fields(job)
+        zone = None if timezone is None else str(timezone)
+        fields = api_fields({"cron": cron, "timezone": zone, "every": every, "at": at, "missed": missed, "job": own})
+        if command is not _NO_COMMAND:
+            fields["command"] = command
+        answer = core.caller.write(Request("PUT", f"/v1/schedules/{segment(name)}", body=dumps(fields)), timeout)
+        is_later = needs_records(own or {})
+        return Answer(
+            await (core.transactions.explain_earlier("this option of a schedule's job", answer) if is_later else answer)
+        )
+
+    async def set_schedules(
+        self, prefix: str, schedules: Mapping[str, Fields], *, timeout: Duration = TIMEOUT
+    ) -> list[str]:
+        """Sets each schedule under the prefix plus its name. Deletes the others with the prefix, and names them."""
+        wanted = {prefix + name: schedule for name, schedule in schedules.items()}
+        for name, schedule in wanted.items():
+            try:
+                await self.schedule(name, **schedule, timeout=timeout)
+            except SidecarError as error:
+                raise changed(error, f"Cannot set the schedule {name}: {error}") from error.__cause__
+        names = [schedule["name"] async for schedule in self.schedules(timeout=timeout)]
+        removed = [name for name in names if name.startswith(prefix) and name not in wanted]
+        for name in removed:
+            await self.unschedule(name, timeout=timeout)
+        return removed
+
+    async def unschedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
+        """Returns whether the schedule existed."""
+        return bool(
+            (await self._cores().caller.write(Request("DELETE", f"/v1/schedules/{segment(name)}"), timeout))["existed"]
+        )
+
+    async def schedules(
+        self, *, page_size: int | None = None, timeout: Duration = TIMEOUT
+    ) -> AsyncGenerator[Answer, None]:
+        async for schedule in self._cores().caller.pages(
+            Request("GET", "/v1/schedules", {"limit": page_size}), "schedules", timeout
+        ):
+            yield Answer(schedule)
+
+    # Commands
+
+    async def propose(
+        self,
+        command: Any,
+        *,
+        key: str | None = None,
+        wait: Literal["applied", "committed"] = "applied",
+        traceparent: str | None = None,
+        timeout: Duration = TIMEOUT,
+    ) -> Answer:
+        """Sends bytes or JSON to the applications of all nodes, exactly once. The answer has `index` and `result`."""
+        core = self._cores()
+        headers = {}
+        if traceparent is not None:
+            if not re.fullmatch(r"[!-~]+", traceparent):
+                raise ValueError(f"Cannot use {traceparent!r} as a traceparent: give the header of W3C Trace Context")
+            headers["traceparent"] = traceparent
+        if isinstance(command, (bytes, bytearray)):
+            headers["content-type"] = "application/octet-stream"
+        body = bytes(command) if "content-type" in headers else dumps(command)
+
+        def alone(_line: str, left: float) -> Awaitable[Any]:
+            return core.caller.write(Request("POST", "/v1/commands", {"wait": wait}, body, headers), left, key)
+
+        # A request has only one key and one trace context.
+        if isinstance(body, bytes) or headers or key is not None or wait not in core.proposals:
+            return Answer(await alone("", seconds(timeout)))
+        return Answer(await core.proposals[wait].add(body, seconds(timeout), alone))
+
+    async def propose_batch(
+        self,
+        commands: Sequence[Any],
+        *,
+        key: str | None = None,
+        wait: Literal["applied", "committed"] = "applied",
+        timeout: Duration = TIMEOUT,
+    ) -> list[Answer | SidecarError]:
+        """Proposes up to 10,000 commands in order. Each gets an answer or an error. Raises when none got one."""
+        lines = list(map(dumps, commands))
+        answers: dict[int, Any] = {}
+        batch = Batch(
+            self._cores().caller, Request("POST", "/v1/commands/batch", {"wait": wait}), lines, answers.__setitem__
+        )
+        if lines and (failure := await batch.send(timeout, key)) is not None:
+            raise failure
+        return [
+            one if isinstance(one, SidecarError) else Answer(one)
+            for _, one in sorted({**answers, **batch.errors}.items())
+        ]
+
+    async def watch(self, *, after: int = 0) -> AsyncGenerator[Answer, None]:
+        """Committed commands in order, each once. Raises CompactedError when the log no longer holds the next one."""
+        async with aclosing(
+            subscribe(self._cores().caller, Request("GET", "/v1/commands", {"after": after}))
+        ) as events:
+            async for kind, command in events:
+                # After an interruption, the sidecar may repeat commands that were already yielded.
+                if kind == "command" and command["index"] > after:
+                    after = command["index"]
+                    if "bytes" in command:
+                        command["command"] = base64.b64decode(command.pop("bytes"))
+                    yield Answer({"key": None, "traceparent": None, "skipped": False, **command})
+
+    async def barrier(
+        self, *, mode: Literal["read-index", "lease"] | None = None, timeout: Duration = TIMEOUT
+    ) -> Answer:
+        """After this, reads from this node's application are linearizable."""
+        return Answer(await self._cores().caller.call(Request("GET", "/v1/barrier", {"mode": mode}), timeout))
+
+    async def skip(self, index: int, *, force: bool = False, timeout: Duration = TIMEOUT) -> Answer:
+        """Skips a command that applications reject, on every node."""
+        request = Request("POST", f"/v1/commands/{index:d}/skip", {"force": "true" if force else None})
+        return Answer(await self._cores().caller.call(request, timeout))
+
+    # The cluster
+
+    async def leader(self, *, timeout: Duration = 5) -> Answer | None:
+        """None when this node knows no leader, or when it led and a quorum no longer confirms it."""
+        try:
+            return Answer(await self._cores().caller.once(Request("GET", "/v1/leader"), timeout))
+        except SidecarError as error:
+            if error.code != "no-leader":
+                raise
+            return None
+
+    async def is_leader(self, *, timeout: Duration = 5) -> bool:
+        """Whether this node leads, and a quorum has recently confirmed it."""
+        return (await self.leader(timeout=timeout) or Answer()).get("self") is True
+
+    async def status(self, *, timeout: Duration = 5) -> Answer:
+        return Answer(await self._cores().caller.once(Request("GET", "/v1/status"), timeout))
+
+    def events(self) -> AsyncGenerator[Event, None]:
+        """The state of the cluster as this node sees it, and then every change."""
+        return subscribe(self._cores().caller, Request("GET", "/v1/events"))

@@ -1,0 +1,60 @@
+"""A job, as a handler with asyncio gets it."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Callable, Iterable
+from typing import Any, NoReturn
+
+from .._jobs.attempt import Attempt
+from .._jobs.job import BaseJob
+from .._jobs.steps import Work
+from .._values import Duration, Fields
+
+
+class AsyncJob(BaseJob):
+    """When the outcome no longer counts, `cancelled` is set, and the handler's task is cancelled."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        super().__init__(attempt)
+        self.cancelled = asyncio.Event()
+        self._task = asyncio.current_task()
+        attempt.on_abort = self._abort
+
+    async def step(self, name: str, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead."""
+        steps = self._attempt.steps
+        own = Work(steps, name)
+        try:
+            if (saved := await steps.begin(own)) is not None:
+                return saved.get("result")
+            with own.running():
+                result = work(*args, **kwargs)
+                result = await result if inspect.isawaitable(result) else result
+            return await steps.save(own, result)
+        finally:
+            steps.end(own)
+
+    async def sleep(self, name: str, duration: Duration) -> None:
+        """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns."""
+        await self._attempt.steps.sleep(name, duration)
+
+    async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
+        """Adds jobs such as {"queue": "encode", "data": 1}, and waits like `sleep` for their results."""
+        return await self._attempt.steps.children(name, jobs)
+
+    async def snooze(self, duration: Duration) -> NoReturn:
+        """Ends the attempt with JobSuspended, without spending it. The job keeps its place in its group."""
+        await self._attempt.steps.snooze(duration)
+
+    async def progress(self, value: Any) -> None:
+        """Call it as often as you like: the newest value is written twice a second."""
+        await self._attempt.steps.progress(value)
+
+    def _abort(self) -> None:
+        self.cancelled.set()
+        # In the other cases, a call of the handler raises an error.
+        is_suspended = self.reason is not None and self.reason.code == "job-suspended"
+        if self._task is not None and self._task is not asyncio.current_task() and not is_suspended:
+            self._task.cancel()

@@ -1,0 +1,337 @@
+"""The calls for one queue of jobs."""
+
+from __future__ import annotations
+
+import builtins
+import inspect
+import math
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any, Literal, TypeAlias
+from uuid import UUID
+
+from .._answers import AddedJob, Answer, Event, JobInfo
+from .._calls.caller import TIMEOUT
+from .._calls.connection import Request
+from .._calls.event_stream import subscribe
+from .._calls.transactions import needs_records, parts_of
+from .._core import Cores
+from .._errors import SidecarError
+from .._jobs import signals
+from .._jobs.attempt import Attempt
+from .._jobs.children import CHILD_OPTIONS
+from .._jobs.handlers import handler_of, surrounded
+from .._jobs.workers import GRACE
+from .._reports import OnError
+from .._values import Duration, Fields, Time, api_fields, dumps, refuse_unknown, seconds, segment
+from .job import AsyncJob
+from .keys import Consistency, read_of
+from .worker import AsyncWorker, StopBySignal
+
+AsyncHandler: TypeAlias = Callable[[AsyncJob], Any]
+Name: TypeAlias = str | int | UUID
+
+_SHARED_OPTIONS = (*CHILD_OPTIONS, "unique", "replace", "max_delay")
+_FILTERS = {
+    "state": "state",
+    "name": "name",
+    "group": "group",
+    "unique": "unique",
+    "since": "from",
+    "before": "to",
+    "search": "search",
+}
+_LATER_SETTINGS = frozenset(("keepData", "fair", "groupConcurrency", "groupRate", "maxWaiting", "maxBytes"))
+_UNCHANGED: Any = object()
+
+
+class AsyncQueue:
+    """Filters are `state`, `name`, `group`, `unique`, `search`, and the times `since` and `before`."""
+
+    def __init__(self, cores: Cores, name: str) -> None:
+        self.name = name
+        self._cores = cores
+        self._jobs, self._settings = f"/v1/jobs/{segment(name)}", f"/v1/queues/{segment(name)}"
+
+    async def add(
+        self,
+        data: Any = None,
+        *,
+        id: Name | None = None,
+        name: str | None = None,
+        delay: Duration | None = None,
+        at: Time | None = None,
+        group: Name | None = None,
+        priority: int | None = None,
+        unique: Name | None = None,
+        replace: bool | None = None,
+        max_delay: Duration | None = None,
+        attempts: int | None = None,
+        min_backoff: Duration | None = None,
+        max_backoff: Duration | None = None,
+        max_run: Duration | None = None,
+        keep: Duration | None = None,
+        meta: Fields | None = None,
+        timeout: Duration = TIMEOUT,
+    ) -> AddedJob:
+        """Adds the job exactly once, however often the request is sent."""
+        options = {
+            "id": id,
+            "name": name,
+            "delay": delay,
+            "at": at,
+            "group": group,
+            "priority": priority,
+            "unique": unique,
+            "replace": replace,
+            "max_delay": max_delay,
+            "attempts": attempts,
+            "min_backoff": min_backoff,
+            "max_backoff": max_backoff,
+            "max_run": max_run,
+            "keep": keep,
+            "meta": meta,
+        }
+        given = {option: value for option, value in options.items() if value is not None}
+        fields = given and api_fields(given)
+        line = dumps({"then": [{"addJob": self.name, **fields, "data": data}]})
+        return AddedJob((await self._cores().transactions.send(line, timeout, needs_records(fields)))["results"][0])
+
+    async def add_many(
+        self,
+        items: Iterable[Any],
+        *,
+        each: Callable[[Any, int], Fields | None] | None = None,
+        timeout: Duration = TIMEOUT,
+        **options: Any,
+    ) -> builtins.list[AddedJob]:
+        """Adds jobs in this order, up to 128 in each transaction. After an error, those of earlier ones stay.
+
+        The options are those of `add`. `each(data, index)` returns the options of one job, which may include `id`.
+        """
+        return await self._add_all(self._adds_of(items, each, options), timeout)
+
+    def start(
+        self,
+        handler: AsyncHandler | Mapping[str, AsyncHandler],
+        *,
+        slots: int = 1,
+        grace: Duration = GRACE,
+        on_error: OnError | None = None,
+        around: Callable[[AsyncJob], AbstractContextManager[Any]] | None = None,
+    ) -> AsyncWorker:
+        """Starts a worker on the running event loop. A dict has a handler for each name of a job.
+
+        What a handler returns is the result, and what it raises fails the attempt. `around(job)` surrounds it.
+        """
+
+        async def run(chosen: AsyncHandler, attempt: Attempt) -> Any:
+            job = AsyncJob(attempt)
+            with nullcontext() if around is None else surrounded(around(job)):
+                result = chosen(job)
+                return await result if inspect.isawaitable(result) else result
+
+        return AsyncWorker(self._cores(), self.name, handler_of(handler, run), slots, grace, on_error)
+
+    async def work(
+        self,
+        handler: AsyncHandler | Mapping[str, AsyncHandler],
+        *,
+        slots: int = 1,
+        grace: Duration = GRACE,
+        on_error: OnError | None = None,
+        around: Callable[[AsyncJob], AbstractContextManager[Any]] | None = None,
+        stop_on_signals: bool = True,
+    ) -> None:
+        """Like `start`, but it waits. A cancellation stops it. SIGTERM and SIGINT stop all workers of the client."""
+        stop = StopBySignal(self._cores())
+        with signals.stop_on_signals(stop, stop_on_signals):
+            async with self.start(handler, slots=slots, grace=grace, on_error=on_error, around=around) as worker:
+                await stop.wait(worker)
+
+    async def result(self, id: Name, *, timeout: Duration | None = None) -> Any:
+        """Waits until the job is done. Raises `job-failed`, `job-cancelled`, `job-not-found`, or `job-pending`."""
+        return await self._cores().results.wait(
+            self.name, _id_of(id), math.inf if timeout is None else seconds(timeout)
+        )
+
+    async def get(
+        self, id: Name, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT
+    ) -> JobInfo | None:
+        try:
+            return JobInfo(await self._cores().caller.call(read_of(self._path_of(id), consistency), timeout))
+        except SidecarError as error:
+            if error.code != "job-not-found":
+                raise
+            return None
+
+    async def list(
+        self,
+        /,
+        *,
+        order: Literal["oldest", "newest"] | None = None,
+        page_size: int | None = None,
+        consistency: Consistency = "linearizable",
+        timeout: Duration = TIMEOUT,
+        **filters: Any,
+    ) -> AsyncGenerator[JobInfo, None]:
+        request = read_of(self._jobs, consistency, order=order, limit=page_size, **_query_of("list", filters))
+        async for job in self._cores().caller.pages(request, "jobs", timeout, "search" in filters):
+            yield JobInfo(job)
+
+    async def count(
+        self, /, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT, **filters: Any
+    ) -> int:
+        caller, request = (
+            self._cores().caller,
+            read_of(self._jobs, consistency, count="true", limit=1, **_query_of("count", filters)),
+        )
+        return int(
+            (await caller.repeat(timeout, lambda limit: caller.attempt(request, limit), "search" in filters))["count"]
+        )
+
+    async def children(
+        self, id: Name, *, step: str | None = None, page_size: int | None = None, timeout: Duration = TIMEOUT
+    ) -> AsyncGenerator[Answer, None]:
+        """The children of a job, by step and position, until that job is done."""
+        core = self._cores()
+        await core.transactions.require_records("children")
+        request = Request("GET", f"{self._path_of(id)}/children", {"step": step, "limit": page_size})
+        async for child in core.caller.pages(request, "children", timeout):
+            yield Answer(child)
+
+    def events(self, *, job: Name = _UNCHANGED) -> AsyncGenerator[Event, None]:
+        """Follows the queue, or one job. After `reset`, events may be missing, and the stream begins again."""
+        # A page that shows one job must not get those of other users because its id is missing.
+        query = {} if job is _UNCHANGED else {"job": _id_of(job)}
+        return subscribe(self._cores().caller, Request("GET", f"{self._settings}/events", query))
+
+    async def update(
+        self,
+        id: Name,
+        *,
+        data: Any = _UNCHANGED,
+        meta: Fields | None = None,
+        delete_meta: Sequence[str] | None = None,
+        priority: int | None = None,
+        delay: Duration | None = None,
+        at: Time | None = None,
+        retry: bool = False,
+        timeout: Duration = TIMEOUT,
+    ) -> None:
+        """Changes what is given. `delay=0` runs the job now."""
+        fields = {
+            "meta": meta,
+            "delete_meta": delete_meta,
+            "priority": priority,
+            "delay": delay,
+            "at": at,
+            "retry": retry or None,
+        }
+        change = {"updateJob": _id_of(id), "queue": self.name, **api_fields(fields)}
+        if data is not _UNCHANGED:
+            change["data"] = data
+        await self._cores().transactions.send(dumps({"then": [change]}), timeout, True)
+
+    async def retry(self, id: Name, *, timeout: Duration = TIMEOUT) -> int:
+        """Gives a failed job all its attempts again, or ends the pause after a failed attempt. Returns 1 or 0."""
+        return int((await self._cores().caller.write(Request("POST", f"{self._path_of(id)}/retry"), timeout))["count"])
+
+    async def remove(self, id: Name, *, timeout: Duration = TIMEOUT) -> bool:
+        """Cancels the job, or deletes it if it has ended. Returns whether it existed."""
+        return bool((await self._cores().caller.write(Request("DELETE", self._path_of(id)), timeout))["existed"])
+
+    async def retry_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> Answer:
+        """Like `retry`, for all jobs that match. The answer has their `count`."""
+        return await self._change_all("retry_all", Request("POST", f"{self._jobs}/retry"), filters, timeout)
+
+    async def cancel_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> Answer:
+        """Cancels the jobs that match and have not ended. It needs a filter."""
+        answer = self._change_all("cancel_all", Request("POST", f"{self._jobs}/cancel"), filters, timeout)
+        return Answer(await self._cores().transactions.explain_earlier("cancel_all", answer))
+
+    async def run_all_now(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> Answer:
+        """Makes the delayed jobs that match due now. It needs a filter."""
+        answer = self._change_all("run_all_now", Request("POST", f"{self._jobs}/run"), filters, timeout)
+        return Answer(await self._cores().transactions.explain_earlier("run_all_now", answer))
+
+    async def remove_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> Answer:
+        """Like `remove`, for all jobs that match. It needs a filter."""
+        return await self._change_all("remove_all", Request("DELETE", self._jobs), filters, timeout)
+
+    async def info(self, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT) -> Answer:
+        return Answer(await self._cores().caller.call(read_of(self._settings, consistency), timeout))
+
+    async def configure(self, /, *, timeout: Duration = TIMEOUT, **settings: Any) -> Answer:
+        """Settings that are not named stay as they are. None removes a limit."""
+        core, fields = self._cores(), api_fields(settings, keeps_none=True)
+        answer = core.caller.write(Request("PUT", self._settings, body=dumps(fields)), timeout)
+        later = ", ".join(_LATER_SETTINGS.intersection(fields))
+        return Answer(await (core.transactions.explain_earlier(f"the setting {later}", answer) if later else answer))
+
+    async def pause(self, *, timeout: Duration = TIMEOUT) -> Answer:
+        """No job starts until `resume`. Running jobs continue."""
+        return await self.configure(paused=True, timeout=timeout)
+
+    async def resume(self, *, timeout: Duration = TIMEOUT) -> Answer:
+        return await self.configure(paused=False, timeout=timeout)
+
+    async def delete(self, *, timeout: Duration = TIMEOUT) -> bool:
+        """Deletes the queue with its jobs, ids and settings. Returns whether it existed."""
+        core = self._cores()
+        answer = core.caller.write(Request("DELETE", self._settings), timeout)
+        return bool((await core.transactions.explain_earlier("delete", answer))["existed"])
+
+    def _path_of(self, id: Name) -> str:
+        return f"{self._jobs}/{segment(_id_of(id))}"
+
+    def _adds_of(
+        self, items: Iterable[Any], each: Callable[[Any, int], Fields | None] | None, options: Fields
+    ) -> builtins.list[dict[str, Any]]:
+        if isinstance(items, (str, bytes, Mapping)):
+            raise TypeError("Cannot call add_many with a text or a dict: give a list with the data of each job")
+        refuse_unknown("add_many", options, _SHARED_OPTIONS)
+        shared, adds = api_fields(options), []
+        for index, data in enumerate(items):
+            own = (each(data, index) if each else None) or {}
+            adds.append({"addJob": self.name, **shared, **api_fields(own), "data": data})
+            refuse_unknown("add_many", own, ("id", *_SHARED_OPTIONS))
+        return adds
+
+    async def _add_all(self, adds: Sequence[Fields], timeout: Duration) -> builtins.list[AddedJob]:
+        added: builtins.list[AddedJob] = []
+        is_later = needs_records(*adds)
+        for part in parts_of([(dumps(add), add.get("id")) for add in adds]):
+            answer = await self._cores().transactions.send(f'{{"then":[{",".join(part)}]}}', timeout, is_later)
+            added += map(AddedJob, answer["results"])
+        return added
+
+    async def _change_all(self, call: str, request: Request, filters: Fields, timeout: Duration) -> Answer:
+        """These requests take no idempotency key. A repeat could hit jobs that came after the first one."""
+        for name, value in filters.items():
+            if value is None:  # `group=user.tenant` without a tenant would reach the jobs of all tenants.
+                raise TypeError(f"Cannot call {call} with {name}=None: give a value, or leave the option out")
+        caller, request.query = self._cores().caller, _query_of(call, filters)
+
+        async def attempt(limit: float) -> Answer | SidecarError:
+            try:
+                return Answer(await caller.attempt(request, limit))
+            except SidecarError as error:
+                if error.outcome in (None, "not_applied"):
+                    raise
+                return error
+
+        if isinstance(answer := await caller.repeat(timeout, attempt, is_slow=True), SidecarError):
+            raise answer
+        return answer
+
+
+def _id_of(id: Name) -> str:
+    if not isinstance(id, (str, int, UUID)) or id == "":
+        raise TypeError(f"Cannot use {id!r} as the id of a job: give a string that is not empty, such as added.id")
+    return str(id)
+
+
+def _query_of(call: str, filters: Fields) -> dict[str, Any]:
+    refuse_unknown(call, filters, _FILTERS)
+    return api_fields({_FILTERS[name]: value for name, value in filters.items()})

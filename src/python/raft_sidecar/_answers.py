@@ -1,0 +1,84 @@
+"""What calls return: the JSON of the HTTP API, whose fields are also attributes in snake case."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from ._values import camel
+
+_OF_THE_APPLICATION = frozenset(("data", "result", "value", "meta", "progress", "command"))
+
+
+class Answer(dict[str, Any]):
+    """`answer.modified_index` is `answer["modifiedIndex"]`. A declared field that the sidecar left out is None."""
+
+    __slots__ = ()
+
+    def __getattr__(self, name: str) -> Any:
+        try:
+            value = self[camel(name)]
+        except KeyError:
+            if name in _OF_THE_APPLICATION or name in getattr(type(self), "__annotations__", ()):
+                return None
+            raise AttributeError(f"The answer has no {name}: it has {', '.join(self)}") from None
+        return value if name in _OF_THE_APPLICATION else _wrapped(value)
+
+
+def _wrapped(value: Any) -> Any:
+    if isinstance(value, list):
+        return [_wrapped(one) for one in value]
+    return Answer(value) if isinstance(value, dict) else value
+
+
+class AddedJob(Answer):
+    """With `existed`, the id or the unique key had a job, so nothing was added."""
+
+    id: str
+    existed: bool
+
+
+class JobInfo(Answer):
+    queue: str
+    id: str
+    name: str | None
+    state: str
+    at: str
+    added_at: str | None
+    version: str
+    group: str | None
+    priority: int
+    unique: str | None
+    settings: Answer | None
+    parent: Answer | None
+    open_children: int | None
+    attempts: int
+    error: str | None
+    history: list[Answer]
+    progress: Any
+    meta: dict[str, Any] | None
+    data: Any
+    result: Any
+
+
+class Item(Answer):
+    """A key. `modified_index` is its version."""
+
+    key: str
+    value: Any
+    created_index: int
+    modified_index: int
+
+
+class TransactionResult(Answer):
+    """If a condition did not hold, nothing was changed, and `failed.condition` is its position."""
+
+    succeeded: bool
+    index: int
+    results: list[Answer]
+    failed: Answer | None
+    duplicate: bool | None
+
+
+class Event(NamedTuple):
+    type: str
+    data: Answer

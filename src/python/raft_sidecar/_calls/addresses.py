@@ -1,0 +1,74 @@
+"""The nodes that a client may call, and the one that it calls now."""
+
+from __future__ import annotations
+
+import base64
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import unquote, urlsplit
+
+
+@dataclass(frozen=True)
+class Address:
+    name: str
+    """The URL without a password, for messages."""
+    host: str
+    port: int | None
+    """None for a unix socket, whose path is `host`."""
+    prefix: str
+    headers: str = field(repr=False)
+
+
+class Addresses:
+    def __init__(self, url: str | Sequence[str] | None, token: str | None) -> None:
+        if url is None:
+            url = os.environ.get("RAFT_SIDECAR_URL", "").strip() or "http://127.0.0.1:4001"
+        urls = [one.strip() for one in (url.split(",") if isinstance(url, str) else url) if one.strip()]
+        if not urls:
+            raise ValueError("Cannot create a client without an address: give one, or None for the default")
+        if token is not None and not re.fullmatch(r"[!-~]+", token):
+            raise ValueError("Cannot use this token: give visible ASCII characters, without a line break")
+        self.all = [_address_of(one, token) for one in urls]
+        self.are_several = len(self.all) > 1
+        self._at = 0
+
+    @property
+    def current(self) -> Address:
+        return self.all[self._at]
+
+    def leave(self, address: Address) -> None:
+        """Calls that fail together move on by one node, and not by one each."""
+        if address is self.current:
+            self._at = (self._at + 1) % len(self.all)
+
+
+def _address_of(url: str, token: str | None) -> Address:
+    parts = urlsplit(url)
+    name = re.sub(r"//[^/]*@", "//", url).rstrip("/")
+    if token is None and parts.username is not None:
+        password = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
+        headers = f"authorization: Basic {base64.b64encode(password.encode()).decode()}\r\n"
+    else:
+        token = token or _token_of_service()
+        headers = f"authorization: Bearer {token}\r\n" if token else ""
+    if parts.scheme == "unix" and parts.path:
+        return Address(name, parts.path, None, "", f"host: localhost\r\n{headers}")
+    if parts.scheme != "http" or not parts.hostname:
+        raise ValueError(f"Cannot use the address {name!r}: give http://host:port or unix:/path")
+    host = parts.netloc.rpartition("@")[2]
+    return Address(name, parts.hostname, parts.port or 80, parts.path.rstrip("/"), f"host: {host}\r\n{headers}")
+
+
+def _token_of_service() -> str | None:
+    """The token that systemd hands to a service with `LoadCredential=API_TOKEN:…`."""
+    if not (directory := os.environ.get("CREDENTIALS_DIRECTORY")):
+        return None
+    try:
+        token = Path(directory, "API_TOKEN").read_text("utf-8").strip()
+    except (OSError, ValueError):
+        return None
+    # A credential of this name may be meant for another API, and must not make every request invalid.
+    return token if re.fullmatch(r"[!-~]{16,512}", token) else None

@@ -1,0 +1,214 @@
+"""The common part of all calls: open connections, one deadline for all attempts, and the change to another node.
+
+A call is repeated only when that is safe: it proposes nothing, or it carries its idempotency key.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable
+from time import monotonic
+from typing import Any, TypeVar
+
+from .._errors import SidecarError, after_earlier, closed_error, error_of
+from .._reports import OnError, report
+from .._tasks import spawn, within
+from .._values import Duration, loads, seconds
+from .addresses import Address, Addresses
+from .connection import Connection, Request
+from .numbered_keys import NumberedKeys
+from .retries import backoff, is_away, is_from_proxy, is_of_node, is_transient
+
+T = TypeVar("T")
+
+TIMEOUT = 30
+QUIET_OUTAGE = 3
+"""An ordinary restart of the sidecar takes less time, and is not worth a message."""
+_MAX_CONNECTIONS = 256
+
+
+class Caller:
+    def __init__(self, addresses: Addresses, on_error: OnError | None, retry_unreachable: bool) -> None:
+        self.addresses, self.on_error = addresses, on_error
+        self.keys = NumberedKeys()
+        self.has_met_proxy = self.is_closed = False
+        self._retry_unreachable = retry_unreachable
+        self._is_outage_reported = False
+        self._idle: dict[str, list[Connection]] = {}
+        self._busy: set[Connection] = set()
+        self._places = asyncio.Semaphore(_MAX_CONNECTIONS)
+        # With several nodes, a finish must get through another one before the session of a silent one ends.
+        self._longest_attempt, self._grace = (2, 1) if addresses.are_several else (10, 2)
+
+    def close(self) -> None:
+        self.is_closed = True
+        for connection in self._busy:
+            connection.interrupt()
+        while self._idle:
+            for connection in self._idle.popitem()[1]:
+                connection.close()
+
+    def report(self, error: BaseException) -> None:
+        report(self.on_error, error)
+
+    def report_outage(self, error: BaseException) -> None:
+        """Reports only once until the sidecar answers again, however many calls wait."""
+        if not self._is_outage_reported:
+            self._is_outage_reported = True
+            self.report(error)
+
+    def may_repeat(self, error: SidecarError, failures: int) -> bool:
+        has_tried_all_once = failures == len(self.addresses.all) - 1
+        return is_transient(error) and (self._retry_unreachable or not is_away(error) or not has_tried_all_once)
+
+    def pause_after(self, error: SidecarError, failures: int) -> float:
+        """Each node gets an attempt before the first pause."""
+        rounds, rest = divmod(failures + 1, len(self.addresses.all))
+        return 0 if rest and is_of_node(error) else backoff(max(rounds - 1, 0), error.retry_after)
+
+    async def call(self, request: Request, timeout: Duration) -> Any:
+        return await self.repeat(timeout, lambda limit: self.attempt(request, limit))
+
+    async def write(self, request: Request, timeout: Duration, key: str | None = None) -> Any:
+        with self.keys.use(1, key) as request.headers["idempotency-key"]:
+            return await self.call(request, timeout)
+
+    async def pages(self, request: Request, field: str, timeout: Duration, is_slow: bool = False) -> AsyncIterator[Any]:
+        while True:
+            page = await self.repeat(timeout, lambda limit: self.attempt(request, limit), is_slow)
+            for item in page[field]:
+                yield item
+            if not isinstance(page.get("next"), str):
+                return
+            request.query["after"] = page["next"]
+
+    async def repeat(self, timeout: Duration, attempt: Callable[[float], Awaitable[T]], is_slow: bool = False) -> T:
+        """Raises the last error with the outcome of all attempts. A repeat would begin a slow search again."""
+        started = monotonic()
+        deadline = started + seconds(timeout)
+        failure: SidecarError | None = None
+        failures = 0
+        while True:
+            # A cluster that is only slow gets more time with each round.
+            longest = min(self._longest_attempt * (1 + failures // len(self.addresses.all)), 10)
+            try:
+                return await attempt(min(max(deadline - monotonic(), 0.1), 60 if is_slow else longest))
+            except SidecarError as raised:
+                error = raised
+            failure = after_earlier(failure, error)
+            pause = self.pause_after(error, failures)
+            if not self.may_repeat(error, failures) or monotonic() + pause >= deadline:
+                raise failure
+            failures += 1
+            await asyncio.sleep(pause)
+            if is_away(error) and monotonic() - started >= QUIET_OUTAGE:
+                self.report_outage(error)
+
+    async def attempt(self, request: Request, limit: float, address: Address | None = None) -> Any:
+        """Asks the sidecar to answer within the limit. Every method but GET may propose something."""
+        query = {"timeout": f"{round(limit * 1000)}ms"}
+        if address is not None:  # The pings of a session must not wait behind other calls.
+            return await self._ask(address, request, query, limit)
+        async with self._places:
+            return await self._ask(self.addresses.current, request, query, limit)
+
+    async def once(self, request: Request, timeout: Duration) -> Any:
+        """For the current state: each node gets at most one attempt."""
+        for _ in self.addresses.all[1:]:
+            try:
+                return await self._ask(self.addresses.current, request, {}, seconds(timeout))
+            except SidecarError as error:
+                if not is_of_node(error):
+                    raise
+        return await self._ask(self.addresses.current, request, {}, seconds(timeout))
+
+    async def _ask(self, address: Address, request: Request, query: dict[str, Any], limit: float) -> Any:
+        outcome = None if request.method == "GET" else "unknown"
+        async with self.open(address, request, query, limit + self._grace, outcome) as connection:
+            body = await connection.read_all()
+        try:
+            return loads(body) if connection.status != 204 else None
+        except (ValueError, RecursionError) as error:
+            message = "The sidecar sent something that Python cannot read as JSON"
+            raise SidecarError(message, "malformed-answer", outcome, connection.status) from error
+
+    @contextlib.asynccontextmanager
+    async def open(
+        self, address: Address, request: Request, query: dict[str, Any], limit: float, outcome: str | None = None
+    ) -> AsyncIterator[Connection]:
+        """Sends a request, and lets the block read a successful answer. Every failure becomes a SidecarError."""
+        message = request.bytes_for(address, query)
+        connection = None
+        try:
+            started = monotonic()
+            connection = await self._connection_to(address, min(limit, 10))
+            self._busy.add(connection)
+            if self.is_closed:
+                raise ConnectionAbortedError
+            connection.limit(max(started + limit - monotonic(), 0.1))
+            await connection.ask(message)
+            if connection.status >= 300:
+                raise self._problem_of(connection, await connection.read_all(), outcome)
+            self._is_outage_reported = False
+            yield connection
+        except OSError as cause:
+            self.addresses.leave(address)
+            raise self._failure_of(address, connection, outcome) from cause
+        except SidecarError as error:
+            if is_of_node(error):
+                self.addresses.leave(address)
+            raise
+        finally:
+            if connection is not None:
+                self._busy.discard(connection)
+                connection.limit(math.inf)
+                if not self.is_closed and connection.is_reusable:
+                    self._idle.setdefault(address.name, []).append(connection)
+                else:
+                    connection.close()
+
+    async def _connection_to(self, address: Address, limit: float) -> Connection:
+        if self.is_closed:
+            raise ConnectionAbortedError
+        idle = self._idle.get(address.name)
+        while idle:
+            if (connection := idle.pop()).is_reusable:
+                return connection
+            connection.close()
+        opening = spawn(Connection.open(address))
+        try:
+            if not await within(limit, opening):
+                raise TimeoutError
+            return opening.result()
+        except BaseException:
+            if not opening.cancel() and not opening.cancelled() and opening.exception() is None:
+                opening.result().close()
+            raise
+
+    def _failure_of(self, address: Address, connection: Connection | None, outcome: str | None) -> SidecarError:
+        if connection is None:
+            outcome = outcome and "not_applied"
+        if self.is_closed:
+            return SidecarError(str(closed_error()), "client-closed", outcome)
+        if connection is None:
+            return SidecarError(f"Cannot connect to the sidecar at {address.name}", "unreachable", outcome)
+        if connection.has_timed_out:
+            return SidecarError("No answer arrived in time", "no-answer", outcome)
+        return SidecarError("The connection ended before an answer arrived", "no-answer", outcome)
+
+    def _problem_of(self, connection: Connection, body: bytes, outcome: str | None) -> SidecarError:
+        status = connection.status
+        advice = "check the address, and that a proxy in between reaches the sidecar"
+        error = SidecarError(
+            f"The answer {status} is not from a sidecar: {advice}", "malformed-answer", outcome, status
+        )
+        with contextlib.suppress(ValueError, TypeError, KeyError):
+            problem = loads(body)
+            if isinstance(problem["code"], str) and isinstance(problem["detail"], str):
+                error = error_of(problem, status)
+        if (retry_after := connection.headers.get("retry-after", "")).isdecimal():
+            error.retry_after = int(retry_after)
+        self.has_met_proxy |= is_from_proxy(error)
+        return error

@@ -1,0 +1,191 @@
+"""One connection of HTTP/1.1, for one request after the other. The standard library has no client for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import socket
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from .._forks import keep_from_children
+from .._values import encoded
+from .addresses import Address
+
+_MAX_LINE_BYTES = 64 * 1024
+
+
+@dataclass
+class Request:
+    method: str
+    path: str
+    query: dict[str, Any] = field(default_factory=dict)
+    """Parameters that are None are left out."""
+    body: str | bytes | None = None
+    headers: dict[str, str] = field(default_factory=dict)
+
+    def bytes_for(self, address: Address, more_query: dict[str, Any]) -> bytes:
+        query = {name: value for name, value in {**self.query, **more_query}.items() if value is not None}
+        search = f"?{urlencode(query, quote_via=quote)}" if query else ""
+        body = encoded(self.body) if isinstance(self.body, str) else self.body or b""
+        headers = self.headers if self.body is None else {"content-type": "application/json", **self.headers}
+        lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+        if self.method != "GET":
+            lines += f"content-length: {len(body)}\r\n"
+        return (
+            f"{self.method} {address.prefix}{self.path}{search} HTTP/1.1\r\n{address.headers}{lines}\r\n".encode()
+            + body
+        )
+
+
+class Connection:
+    """Its methods raise OSError."""
+
+    def __init__(self, connected: socket.socket) -> None:
+        self.status = 0
+        self.headers: dict[str, str] = {}
+        self.has_timed_out = False
+        self._socket = connected
+        self._loop = asyncio.get_running_loop()
+        self._buffer = bytearray()
+        self._timer: asyncio.TimerHandle | None = None
+        self._is_chunked = self._is_complete = False
+        self._left: float = 0
+        """The bytes that the body or its current chunk still has."""
+
+    @staticmethod
+    async def open(address: Address) -> Connection:
+        loop = asyncio.get_running_loop()
+        failure = OSError("The name has no address")
+        for family, target in await _targets_of(address):
+            with contextlib.ExitStack() as cleanup:
+                try:
+                    opening = cleanup.enter_context(keep_from_children(socket.socket(family)))
+                    opening.setblocking(False)
+                    await loop.sock_connect(opening, target)
+                    if address.port is not None:
+                        opening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                except OSError as error:
+                    failure = error
+                    continue
+                cleanup.pop_all()
+                return Connection(opening)
+        raise failure
+
+    @property
+    def own_port(self) -> int | None:
+        name = self._socket.getsockname()
+        return name[1] if isinstance(name, tuple) else None
+
+    @property
+    def is_reusable(self) -> bool:
+        """A request on a connection that the other side has closed would have an unknown outcome."""
+        if not self._is_complete or self._buffer or self.headers.get("connection", "").lower() == "close":
+            return False
+        try:
+            self._socket.recv(1, socket.MSG_PEEK)
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
+        return False
+
+    def limit(self, seconds: float) -> None:
+        """Interrupts the connection after this time, unless another limit replaces it."""
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = None if math.isinf(seconds) else self._loop.call_later(seconds, self._time_out)
+
+    def interrupt(self) -> None:
+        """Wakes the task that uses the connection, which then closes it."""
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        self.limit(math.inf)
+        self._socket.close()
+
+    async def ask(self, request: bytes) -> None:
+        """Returns when the status and the headers have arrived."""
+        self._is_complete = False
+        # A server that refuses a large body may close before it has read all of it. Its answer says why.
+        with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+            await self._loop.sock_sendall(self._socket, request)
+        self.status = 0
+        while self.status < 200:
+            first, *lines = (await self._until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
+            self.status = _number(first[9:12] if first.startswith("HTTP/1.") else "", 10)
+        self.headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        self._is_chunked = "chunked" in self.headers.get("transfer-encoding", "").lower()
+        if self._is_chunked or self.status in (204, 304):
+            self._left = 0
+        else:
+            self._left = _number(self.headers["content-length"], 10) if "content-length" in self.headers else math.inf
+
+    async def read(self) -> bytes:
+        """The next part of the body, or no bytes at its end."""
+        if self._left == 0 and self._is_chunked:
+            # The line break that ends the previous chunk comes first.
+            size = await self._until(b"\r\n") or await self._until(b"\r\n")
+            self._left = _number(size.partition(b";")[0].decode("latin-1"), 16)
+            if self._left == 0:
+                self._is_chunked = False
+                while await self._until(b"\r\n"):
+                    pass
+        if self._left == 0:
+            self._is_complete = True
+            return b""
+        if not self._buffer and not await self._receive():
+            if math.isinf(self._left) and not self.has_timed_out:
+                return b""
+            raise ConnectionError("The connection ended within an answer")
+        count = int(min(self._left, len(self._buffer)))
+        part = bytes(self._buffer[:count])
+        del self._buffer[:count]
+        self._left -= count
+        return part
+
+    async def read_all(self) -> bytes:
+        parts = []
+        while part := await self.read():
+            parts.append(part)
+        return b"".join(parts)
+
+    async def _until(self, end: bytes) -> bytes:
+        while (at := self._buffer.find(end)) < 0:
+            if len(self._buffer) > _MAX_LINE_BYTES or not await self._receive():
+                raise ConnectionError("The connection ended before an answer of HTTP")
+        text = bytes(self._buffer[:at])
+        del self._buffer[: at + len(end)]
+        return text
+
+    async def _receive(self) -> bool:
+        part = await self._loop.sock_recv(self._socket, 64 * 1024)
+        self._buffer += part
+        return bool(part)
+
+    def _time_out(self) -> None:
+        self.has_timed_out = True
+        self.interrupt()
+
+
+async def _targets_of(address: Address) -> list[tuple[int, Any]]:
+    if address.port is None:
+        return [(socket.AF_UNIX, address.host)]
+    found: Sequence[Any]
+    try:
+        found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+    except socket.gaierror:
+        try:
+            found = await asyncio.get_running_loop().getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+        except RuntimeError:  # A process that exits has no threads for this, but its last jobs still need finishing.
+            found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+    return [(family, target) for family, _, _, _, target in found]
+
+
+def _number(text: str, base: int) -> int:
+    try:
+        return abs(int(text, base))
+    except ValueError:
+        raise ConnectionError("The answer is not HTTP") from None

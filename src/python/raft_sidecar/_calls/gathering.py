@@ -1,0 +1,146 @@
+"""Calls that are made while requests are in progress travel together in the next one.
+
+A call never waits for company: with a free place, it leaves in the next turn of the event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from time import monotonic
+from typing import Any, TypeAlias
+
+from .._errors import SidecarError, changed
+from .._tasks import spawn
+
+_MAX_REQUESTS = 2
+"""More and smaller requests are slower."""
+_SLOW = 0.05
+"""A request that takes longer gives up its place, so that one call that hangs does not delay the others."""
+_MAX_CALLS = 1000
+_MAX_LENGTH = 256 * 1024
+_MAX_CALLS_IN_PROGRESS = 10_000
+"""Further calls wait in the client, because the sidecar would refuse them."""
+
+
+@dataclass(slots=True)
+class Call:
+    line: str
+    """The call as one line of a shared request."""
+    version: int
+    """A cluster below this version would refuse the whole request because of this line."""
+    alone: Alone
+    deadline: float
+    answer: asyncio.Future[Any]
+
+    def settle(self, answer: Any) -> None:
+        if self.answer.done():
+            return
+        if isinstance(answer, Exception):
+            self.answer.set_exception(changed(answer) if isinstance(answer, SidecarError) else answer)
+        else:
+            self.answer.set_result(answer)
+
+
+Alone: TypeAlias = Callable[[str, float], Awaitable[Any]]
+"""Makes the call of this line in a request of its own, within this time."""
+Together: TypeAlias = Callable[[list[Call], float], Awaitable[list[Call]]]
+"""Settles the calls with one request. Returns those that had no effect, and must travel alone to get their answer."""
+
+
+@dataclass
+class _Lane:
+    """Calls with the same time-out."""
+
+    timeout: float
+    waiting: deque[Call] = field(default_factory=deque)
+    places: int = _MAX_REQUESTS
+    is_scheduled: bool = False
+
+
+class Gathering:
+    def __init__(self, together: Together) -> None:
+        self._together = together
+        self._loop = asyncio.get_running_loop()
+        self._lanes: dict[float, _Lane] = {}
+        self._in_progress = 0
+
+    def add(self, line: str, timeout: float, alone: Alone, version: int = 0) -> Awaitable[Any]:
+        if len(line) > _MAX_LENGTH:
+            return alone(line, timeout)
+        lane = self._lanes.get(timeout) or self._lanes.setdefault(timeout, _Lane(timeout))
+        answer = self._loop.create_future()
+        lane.waiting.append(Call(line, version, alone, monotonic() + timeout, answer))
+        self._schedule(lane)
+        return answer
+
+    def _schedule(self, lane: _Lane) -> None:
+        if not lane.is_scheduled and lane.places:
+            lane.is_scheduled = True
+            self._loop.call_soon(self._depart, lane)
+
+    def _depart(self, lane: _Lane) -> None:
+        lane.is_scheduled = False
+        while lane.places and lane.waiting:
+            if calls := _take(lane.waiting):
+                lane.places -= 1
+                spawn(self._send(lane, calls))
+        if lane.places == _MAX_REQUESTS:
+            del self._lanes[lane.timeout]
+
+    async def _send(self, lane: _Lane, calls: list[Call]) -> None:
+        has_place = True
+        timer: asyncio.TimerHandle
+
+        def leave() -> None:
+            nonlocal has_place
+            if has_place:
+                has_place = False
+                lane.places += 1
+                self._schedule(lane)
+
+        def leave_if_slow() -> None:
+            nonlocal timer
+            if self._in_progress < _MAX_CALLS_IN_PROGRESS:
+                leave()
+            else:
+                timer = self._loop.call_later(_SLOW, leave_if_slow)
+
+        self._in_progress += len(calls)
+        timer = self._loop.call_later(_SLOW, leave_if_slow)
+        try:
+            if len(calls) == 1:
+                await _send_alone(calls[0])
+            elif rest := await self._together(calls, calls[0].deadline - monotonic()):
+                await asyncio.gather(*map(_send_alone, rest))
+        except Exception as error:
+            for call in calls:
+                call.settle(error)
+        except asyncio.CancelledError:
+            for call in calls:
+                call.answer.cancel()
+            raise
+        finally:
+            timer.cancel()
+            self._in_progress -= len(calls)
+        leave()
+
+
+def _take(waiting: deque[Call]) -> list[Call]:
+    """The oldest calls that fit into one request, without those that were cancelled."""
+    calls: list[Call] = []
+    length = 0
+    while waiting and len(calls) < _MAX_CALLS and (length := length + len(waiting[0].line)) <= _MAX_LENGTH:
+        if not (call := waiting.popleft()).answer.done():
+            calls.append(call)
+    return calls
+
+
+async def _send_alone(call: Call) -> None:
+    try:
+        if not call.answer.done():
+            call.settle(await call.alone(call.line, call.deadline - monotonic()))
+    except Exception as error:
+        call.settle(error)

@@ -1,0 +1,53 @@
+"""Idempotency keys of the form ~CLIENT.NUMBER.FLOOR.
+
+The floor is the oldest request in progress, so the cluster can forget all earlier ones.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from collections.abc import Iterator
+
+# One request that hangs holds the floor down. After so many later ones, the client continues under a new name.
+_MAX_REQUESTS = 1000
+_MAX_COMMANDS = 20_000
+
+
+class _Series:
+    def __init__(self) -> None:
+        self.client = os.urandom(12).hex()
+        self.number = self.commands = 0
+        self.open: dict[int, int] = {}
+        """The requests in progress, oldest first, each with the number of commands before it."""
+
+
+class NumberedKeys:
+    def __init__(self) -> None:
+        self._series = _Series()
+
+    @contextlib.contextmanager
+    def use(self, commands: int, chosen: str | None = None) -> Iterator[str]:
+        """The header for a request of so many commands. After the block, a numbered key must not be sent again."""
+        if chosen is not None:
+            yield _header_of(chosen)
+            return
+        series = self._series
+        number = series.number = series.number + 1
+        series.open[number] = series.commands
+        series.commands += commands
+        floor, commands_before = next(iter(series.open.items()))
+        if number - floor >= _MAX_REQUESTS or series.commands - commands_before >= _MAX_COMMANDS:
+            self._series = _Series()
+        try:
+            yield f"~{series.client}.{number}.{floor}"
+        finally:
+            del series.open[number]
+
+
+def _header_of(key: str) -> str:
+    if not re.fullmatch(r"[!-~]{1,255}", key):
+        raise ValueError(f"Cannot use {key!r} as an idempotency key: give 1 to 255 visible ASCII characters")
+    # A key that begins like a quoted string would be parsed as one, so it is quoted.
+    return '"' + re.sub(r'["\\]', r"\\\g<0>", key) + '"' if key.startswith('"') else key

@@ -1,0 +1,53 @@
+"""Which errors may pass, and how long a call waits before its next attempt."""
+
+from __future__ import annotations
+
+import random
+
+from .._errors import SidecarError
+
+_PASSING = frozenset(
+    (
+        "unreachable",
+        "no-answer",
+        "no-leader",
+        "shutting-down",
+        "too-many-proposals",
+        "commit-timeout",
+        "leadership-lost",
+        "apply-pending",
+        "read-timeout",
+        "index-not-reached",
+    )
+)
+
+
+def is_from_proxy(error: SidecarError) -> bool:
+    """A proxy answers like this while the sidecar restarts, or when it limits requests."""
+    return error.code == "malformed-answer" and (error.status >= 500 or error.status in (408, 429))
+
+
+def is_away(error: SidecarError) -> bool:
+    return error.code == "unreachable" or is_from_proxy(error)
+
+
+def is_transient(error: SidecarError) -> bool:
+    """Whether the same request may succeed later. A request that proposes something must carry its key."""
+    return (
+        error.code in _PASSING or is_from_proxy(error) or (error.status in (429, 503) and error.retry_after is not None)
+    )
+
+
+def is_of_node(error: SidecarError) -> bool:
+    """Whether another node may do better."""
+    return is_transient(error) and error.status != 429
+
+
+def jitter() -> float:
+    """It leaves the application's own sequence of random numbers alone."""
+    return random.SystemRandom().random()
+
+
+def backoff(failures: int, retry_after: float | None = None) -> float:
+    """It is random, so that clients that failed together do not retry together."""
+    return (retry_after or 0) + jitter() * min(2, 0.05 * (1 << min(failures, 10)))

@@ -1,0 +1,94 @@
+"""The errors that calls raise, and those that a handler raises or lets pass."""
+
+from __future__ import annotations
+
+import copy
+from typing import Any
+
+from ._answers import Answer
+from ._values import Duration
+
+
+class SidecarError(Exception):
+    """`code` is the sidecar's stable code, or one of the client, such as `unreachable`, `lock-lost` or `job-failed`.
+
+    `outcome` says what became of a write over all attempts: `not_applied`, `unknown` or `committed`.
+    `status` is that of HTTP, or 0 without an answer. `details` has the whole answer of the sidecar.
+    """
+
+    def __init__(self, message: str, code: str = "", outcome: str | None = None, status: int = 0) -> None:
+        super().__init__(message)
+        self.code, self.outcome, self.status = code, outcome, status
+        self.retry_after: float | None = None
+        self.details: dict[str, Any] = {}
+
+
+class ConditionFailedError(SidecarError):
+    """`if_match` or `if_absent` did not hold, so the write changed nothing."""
+
+    @property
+    def modified_index(self) -> int | None:
+        """The version that the key had, or 0 if it did not exist."""
+        return self.details.get("modifiedIndex")
+
+
+class CompactedError(SidecarError):
+    """The log no longer holds the requested commands. Begin again after `first_index - 1`."""
+
+    @property
+    def first_index(self) -> int | None:
+        return self.details.get("firstIndex")
+
+
+class JobError(Exception):
+    """A handler raises it to choose the pause before the next attempt: a duration, or "never"."""
+
+    def __init__(self, message: str, retry_in: Duration | None = None) -> None:
+        super().__init__(message)
+        self.retry_in = retry_in
+
+
+class JobSuspended(BaseException):
+    """`sleep`, `snooze` and `children` end the attempt with it. Like a cancellation, it passes `except Exception`."""
+
+
+class ChildrenError(Exception):
+    """Some children are not done. `failed` has the `position` and `error` of each, and `results` has None for them."""
+
+    def __init__(self, step: str, failed: list[Answer], results: list[Any]) -> None:
+        named = "; ".join(f"position {child.position}: {child.error[:300]}" for child in failed[:3])
+        super().__init__(f'{len(failed)} of the {len(results)} children of "{step}" failed ({named})')
+        self.step, self.failed, self.results = step, failed, results
+
+
+_CLASSES = {"condition-failed": ConditionFailedError, "compacted": CompactedError}
+
+
+def error_of(problem: dict[str, Any], status: int) -> SidecarError:
+    """The error for a problem that the sidecar describes."""
+    code = problem.get("code", "malformed-answer")
+    message = problem.get("detail", f"The sidecar answered with {status}")
+    error = _CLASSES.get(code, SidecarError)(message, code, problem.get("outcome"), problem.get("status", status))
+    error.details = problem
+    return error
+
+
+def closed_error() -> SidecarError:
+    return SidecarError("The client is closed", "client-closed")
+
+
+def changed(error: SidecarError, message: str | None = None, **fields: Any) -> SidecarError:
+    """A copy. Each call needs its own, because an exception collects the frames that it passes."""
+    other = copy.copy(error)
+    other.args = (message or str(error),)
+    other.__cause__ = error.__cause__
+    vars(other).update(fields)
+    return other
+
+
+def after_earlier(earlier: SidecarError | None, later: SidecarError) -> SidecarError:
+    """Combines the errors of two attempts. A refusal of the later one says nothing about what the earlier one did."""
+    is_about_the_write = later.outcome == "committed" or later.code in ("command-skipped", "condition-failed")
+    if is_about_the_write or earlier is None or earlier.outcome not in ("unknown", "committed"):
+        return later
+    return changed(later, outcome=earlier.outcome, details={**earlier.details, **later.details})

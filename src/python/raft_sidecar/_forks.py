@@ -1,0 +1,34 @@
+"""Keeps a forked child away from the connections of its parent.
+
+A copy of a session's socket would keep the parent's locks and jobs after the parent's death.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import socket
+import weakref
+
+_sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+
+
+def keep_from_children(own: socket.socket) -> socket.socket:
+    _watch_forks()
+    _sockets.add(own)
+    return own
+
+
+@functools.cache
+def _watch_forks() -> None:
+    if hasattr(os, "register_at_fork"):
+        os.register_at_fork(after_in_child=_leave_parent)
+
+
+def _leave_parent() -> None:
+    # Without its descriptor, an object can neither shut the parent's connection down nor close an unrelated file.
+    for inherited in list(_sockets):
+        with contextlib.suppress(OSError):
+            os.close(inherited.detach())
+    _sockets.clear()

@@ -1,0 +1,1 @@
+"""Workers, and the attempts that they run."""

@@ -1,0 +1,174 @@
+"""One attempt of a job, and how its outcome reaches the cluster.
+
+A handler that has succeeded never gets another attempt from here: its outcome is kept until it is accepted, or it fails
+the job for good.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Literal, TypeAlias
+
+from .._answers import Answer
+from .._calls.caller import Caller
+from .._calls.transactions import Transactions, needs_records
+from .._errors import JobError, SidecarError
+from .._reports import OnError, report, text_of
+from .._values import Fields, api_fields, dumps
+from .outcomes import (
+    FIRST_PAUSE,
+    LONGEST_PAUSE,
+    Outcome,
+    failure_of,
+    is_final,
+    kept_because,
+    released,
+    replacement_of,
+    unstorable,
+)
+from .steps import Steps
+
+Handler: TypeAlias = Callable[["Attempt"], Awaitable[Any]]
+State: TypeAlias = Literal["open", "aborted", "finishing", "cancelled", "over"]
+"""`aborted`: the worker stops, and releases the job when the handler has returned. `finishing`: the outcome is on its
+way. `cancelled`: the cluster wants no outcome, but keeps the place of the job until `free_place`."""
+
+
+class Attempt:
+    def __init__(self, job: dict[str, Any], caller: Caller, transactions: Transactions) -> None:
+        self.job, self.caller, self.transactions = job, caller, transactions
+        self.key = key_of(job)
+        self.state: State = "open"
+        self.reason: SidecarError | None = None
+        """Why the outcome of the handler no longer counts."""
+        self.on_abort: Callable[[], object] | None = None
+        self.on_error: OnError | None = caller.on_error
+        self.has_returned = False
+        self._changes: list[Fields] = []
+        self._steps: Steps | None = None
+
+    @property
+    def steps(self) -> Steps:
+        self._steps = self._steps or Steps(self)
+        return self._steps
+
+    def report(self, error: BaseException) -> None:
+        report(self.on_error, error, Answer(self.job))
+
+    def abort(self, reason: SidecarError) -> None:
+        if self.reason is None:
+            self.reason = reason
+            if self._steps is not None:
+                self._steps.abort()
+            if self.on_abort is not None and not self.has_returned:
+                self.on_abort()
+
+    def add_changes(self, changes: Sequence[Fields]) -> None:
+        """Any thread may call it."""
+        if self._steps is not None and (work := self._steps.work) is not None:
+            work.changes += changes
+        elif self.has_returned and self.reason is None:
+            raise RuntimeError(
+                "Cannot add changes to a job that is finished: call on_finish before the handler returns"
+            )
+        else:
+            self._changes += changes
+
+    async def run(self, handler: Handler) -> Outcome:
+        result = raised = None
+        try:
+            if "isUnreadable" in self.job:
+                raise JobError("Cannot read the job, because its JSON is nested too deeply for Python", "never")
+            result = await handler(self)
+        except GeneratorExit:
+            raise
+        except BaseException as error:  # After sys.exit() in a handler, the job would otherwise stay running.
+            raised = error
+        self.has_returned = True
+        if self._steps is not None:
+            await self._steps.close()
+        if self.state != "open" or _is_shutdown(raised):
+            return released()
+        if self._steps is not None and self._steps.suspension is not None:
+            try:
+                await self.transactions.require_records("a wait of a job")
+                return self._steps.suspension
+            except SidecarError as error:
+                raised = error
+        if raised is not None:
+            self.report(raised)
+            return failure_of(raised, self._steps.failed_step_of(raised) if self._steps else None)
+        try:
+            changes = self._changes = [api_fields(change) for change in self._changes]
+            line = self._line_of({} if result is None else {"result": result}, changes)
+            return Outcome("done", line=line, needs_records=needs_records(*changes))
+        except Exception as error:
+            failure = unstorable(f"its result or a change of on_finish is not JSON: {text_of(error)}")
+            self.report(TypeError(failure.fields["error"]))
+            return failure
+
+    async def finish(self, outcome: Outcome) -> None:
+        """Sends the outcome until the cluster has it, or no longer wants it."""
+        self.state = "finishing"
+        pause = FIRST_PAUSE
+        while self.state == "finishing":
+            if "stack" in outcome.fields and not await self.transactions.has_records():
+                del outcome.fields["stack"]
+            try:
+                await self.transactions.send(
+                    outcome.line or self._line_of(outcome.fields), is_later=outcome.needs_records
+                )
+                return self._accepted(outcome)
+            except SidecarError as raised:
+                error = raised
+            is_about_job = error.code in ("job-finished", "job-passed-on")
+            if is_about_job and outcome.kind == "done" and any("finishJob" in change for change in self._changes):
+                # It may be about the other job. If it is not, the failure is refused too.
+                outcome = replacement_of(outcome, error) or outcome
+            elif error.code == "job-finished":  # An earlier copy has arrived.
+                self._accepted(outcome)
+            elif error.code in ("job-passed-on", "client-closed"):
+                if error.code == "job-passed-on" and outcome.kind != "released":
+                    self.report(error)
+                self.state = "over"
+            elif is_final(error) and (replacement := replacement_of(outcome, error)) is not None:
+                self.report(error)
+                outcome = replacement
+            else:
+                if pause == FIRST_PAUSE:
+                    self.report(kept_because("the outcome", error))
+                await asyncio.sleep(pause)
+                pause = min(2 * pause, LONGEST_PAUSE)
+
+    async def free_place(self) -> None:
+        """Tells the cluster that a cancelled attempt has stopped, so that the next job of its group may start.
+
+        The answer is always a refusal. Without this call, the cluster frees the place after 10 s.
+        """
+        with contextlib.suppress(SidecarError):
+            await self.transactions.send(self._line_of(released().fields))
+
+    def _line_of(self, fields: Fields, changes: Sequence[Fields] = ()) -> str:
+        """The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed."""
+        queue, token, job_id = self.key
+        return dumps({"then": [{"finishJob": job_id, "queue": queue, "token": token, **fields}, *changes]})
+
+    def _accepted(self, outcome: Outcome) -> None:
+        self.state = "over"
+        for change in self._changes if outcome.kind == "done" else ():
+            if (change.get("addJob"), change.get("id")) == (self.job["queue"], self.job["id"]):
+                message = (
+                    "The follow-up job was not added, because it has the id of this job: give it another id, or none"
+                )
+                self.report(SidecarError(message, "follow-up-dropped"))
+
+
+def key_of(job: dict[str, Any]) -> tuple[str, int, str]:
+    return job["queue"], job["token"], job["id"]
+
+
+def _is_shutdown(error: BaseException | None) -> bool:
+    """An event loop that closes cancels all tasks, which is no fault of the job. Python 3.10 cannot tell."""
+    return isinstance(error, asyncio.CancelledError) and bool(getattr(asyncio.current_task(), "cancelling", int)())

@@ -1,0 +1,38 @@
+"""What a handler sees of its job, with threads and with asyncio."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from .._answers import Answer
+from .._errors import SidecarError
+from .._values import Fields
+from .attempt import Attempt
+
+
+class BaseJob:
+    def __init__(self, attempt: Attempt) -> None:
+        job = attempt.job
+        self.queue: str = job["queue"]
+        self.id: str = job["id"]
+        self.token: int = job["token"]
+        self.attempt: int = job["attempt"]
+        """It counts from 1."""
+        self.name: str | None = job.get("name")
+        self.group: str | None = job.get("group")
+        self.data: Any = job.get("data")
+        self.meta: dict[str, Any] = job.get("meta", {})
+        self.parent: Answer | None = Answer(job["parent"]) if "parent" in job else None
+        self._attempt = attempt
+
+    def __repr__(self) -> str:
+        return f"<job {self.id!r} in {self.queue}, attempt {self.attempt}>"
+
+    @property
+    def reason(self) -> SidecarError | None:
+        """Why the outcome of the handler no longer counts. Its code is such as `job-cancelled` or `job-timed-out`."""
+        return self._attempt.reason
+
+    def on_finish(self, *changes: Fields) -> None:
+        """These changes take effect in one step with the result. Within the work of a step, they belong to that."""
+        self._attempt.add_changes(changes)

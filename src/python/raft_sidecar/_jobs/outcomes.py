@@ -1,0 +1,134 @@
+"""What an attempt sends to the cluster, and what it sends instead when the sidecar refuses that."""
+
+from __future__ import annotations
+
+import traceback
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from .._errors import JobError, SidecarError, changed
+from .._reports import text_of
+from .._values import duration_text
+
+FIRST_PAUSE = 0.25
+LONGEST_PAUSE = 2
+"""A refusal by the store is an entry in the log, so repeats slow down."""
+
+# The sidecar keeps no more.
+_MAX_ERROR_LENGTH = 2000
+_MAX_STACK_LENGTH = 8000
+_SHORT_ERROR_LENGTH = 100
+"""For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error."""
+# No repeat can change the first five. The others may pass, but `max_run` would run the job again meanwhile.
+_FINAL_CODES = frozenset(
+    (
+        "invalid-command",
+        "invalid-parameter",
+        "key-not-found",
+        "session-ended",
+        "meta-too-large",
+        "too-many-queues",
+        "job-ambiguous",
+        "job-not-found",
+        "job-not-failed",
+        "job-not-waiting",
+        "job-running",
+        "job-ended",
+        "unique-in-use",
+    )
+)
+
+
+@dataclass(slots=True)
+class Outcome:
+    kind: Literal["done", "failed", "suspended", "released"]
+    fields: dict[str, Any] = field(default_factory=dict)
+    """The fields of the finish."""
+    line: str = ""
+    """For `done`: the whole transaction, so that later changes of the result's objects do not count."""
+    needs_records: bool = False
+
+
+def released() -> Outcome:
+    return Outcome("released", {"release": True})
+
+
+def failure_of(error: BaseException, failed_step: str | None = None) -> Outcome:
+    """Never raises. The values of variables stay out, because they may be credentials."""
+    names = [": ".join(filter(None, (type(one).__name__, text_of(one)))) for one in causes_of(error, False)[:6]]
+    if type(error) is JobError:
+        names[0] = text_of(error) or names[0]
+    fields = {"error": ", from ".join(names)[:_MAX_ERROR_LENGTH]}
+    if stack := _stack_of(error):
+        fields["stack"] = stack
+    if isinstance(error, JobError) and (retry_in := getattr(error, "retry_in", None)) is not None:
+        try:
+            fields["retryIn"] = duration_text(retry_in)
+        except ValueError:  # The sidecar then says what is wrong with it.
+            fields["retryIn"] = repr(retry_in)[:100]
+    if failed_step is not None:
+        fields["failedStep"] = failed_step
+    return Outcome("failed", fields)
+
+
+def causes_of(error: BaseException, with_context: bool = True) -> list[BaseException]:
+    """The error, and all that it holds as causes or as parts of a group."""
+    found = [error]
+    for one in found:
+        parts = getattr(one, "exceptions", ())
+        context = one.__context__ if with_context and not one.__suppress_context__ else None
+        for inner in (one.__cause__, context, *(parts if isinstance(parts, tuple) else ())):
+            if isinstance(inner, BaseException) and len(found) < 1000 and not any(inner is known for known in found):
+                found.append(inner)
+    return found
+
+
+def _stack_of(error: BaseException) -> str:
+    try:
+        # A long message must leave room for the frames.
+        text = "".join(part if len(part) < 600 else f"{part[:600]}…\n" for part in traceback.format_exception(error))
+    except Exception:
+        return ""
+    # The first cause is at the beginning, and the place of the error at the end.
+    half = _MAX_STACK_LENGTH // 2 - 2
+    return text if len(text) <= _MAX_STACK_LENGTH else f"{text[:half]}\n…\n{text[-half:]}"
+
+
+def is_final(error: SidecarError) -> bool:
+    """A proxy also answers with 413."""
+    return error.code in _FINAL_CODES or error.status == 413
+
+
+def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
+    """What to send instead of an outcome that the sidecar will never accept. None when nothing simpler exists."""
+    fields = dict(outcome.fields)
+    if outcome.kind == "released":
+        return None
+    if outcome.kind == "done":
+        return unstorable(f"the sidecar refused its outcome (change 1 is the result): {refusal}")
+    if outcome.kind == "suspended":
+        return for_good(f"The sidecar refused the wait: {refusal}")
+    if "retryIn" in fields and "`retryIn`" in str(refusal):
+        note = f"\nThe pause that the handler asked for was ignored: {refusal}"[: _MAX_ERROR_LENGTH // 2]
+        fields["error"] = fields["error"][: _MAX_ERROR_LENGTH - len(note)] + note
+        del fields["retryIn"]
+    elif "stack" in fields:
+        del fields["stack"]
+    elif len(fields["error"]) > _SHORT_ERROR_LENGTH:
+        fields["error"] = fields["error"][:_SHORT_ERROR_LENGTH]
+    else:
+        return None
+    return Outcome("failed", fields)
+
+
+def unstorable(reason: str) -> Outcome:
+    """Another attempt would repeat work that has succeeded, and most likely end the same way."""
+    return for_good(f"The handler has succeeded, but {reason}")
+
+
+def for_good(error: str) -> Outcome:
+    return Outcome("failed", {"error": error[:_MAX_ERROR_LENGTH], "retryIn": "never"})
+
+
+def kept_because(what: str, error: SidecarError) -> SidecarError:
+    return changed(error, f"The worker keeps {what}, and sends it until it is accepted. {error}")

@@ -1,0 +1,1 @@
+"""The session of a client, and its locks."""

@@ -1,0 +1,1 @@
+"""The same calls for threads. They run those for asyncio on an event loop in the background."""

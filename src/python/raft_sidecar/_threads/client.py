@@ -1,0 +1,143 @@
+"""The client for threads."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from typing import TypeVar
+
+from .._aio.client import AsyncSidecar
+from .._aio.keys import AsyncKeys
+from .._aio.lock import BaseHeldLock, wait_of
+from .._aio.worker import StopBySignal
+from .._errors import SidecarError, changed
+from .._jobs import signals
+from .._reports import OnError
+from .._session.locks import Claim
+from .._values import Duration
+from .bridge import Bridge, blocking, iterating
+from .job import refuse_awaitable
+from .queue import Queue, off_loop
+
+T = TypeVar("T")
+
+
+class HeldLock(BaseHeldLock):
+    """`lost` is set before another process can get the lock. Long work must check it, and stop."""
+
+    def __init__(self, claim: Claim) -> None:
+        super().__init__(claim)
+        self.lost = threading.Event()
+        claim.on_loss = self.lost.set
+
+
+class Keys:
+    def __init__(self, inner: AsyncKeys) -> None:
+        self._inner = inner
+
+    get = blocking(AsyncKeys.get)
+    set = blocking(AsyncKeys.set)
+    delete = blocking(AsyncKeys.delete)
+    delete_prefix = blocking(AsyncKeys.delete_prefix)
+    list = iterating(AsyncKeys.list)
+    watch = iterating(AsyncKeys.watch)
+
+
+class Sidecar:
+    """It has the options and the calls of AsyncSidecar. Threads may share it, and a forked child may keep using it."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        token: str | None = None,
+        label: str | None = None,
+        pings: bool = False,
+        on_error: OnError | None = None,
+        retry_unreachable: bool = True,
+    ) -> None:
+        self._inner = AsyncSidecar(
+            url, token=token, label=label, pings=pings, on_error=off_loop(on_error), retry_unreachable=retry_unreachable
+        )
+        self.kv = Keys(self._inner.kv)
+
+    def __enter__(self) -> Sidecar:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def queue(self, name: str) -> Queue:
+        """A queue needs no declaration, and this call sends nothing."""
+        return Queue(self._inner.queue(name))
+
+    def run_until_signal(self) -> None:
+        """Waits for SIGTERM or SIGINT. Then it stops all workers of this client, each with its grace, and returns."""
+        bridge = Bridge.current()
+        stop = bridge.call(lambda: StopBySignal(self._inner._cores()))
+        with signals.stop_on_signals(stop, signals.require_main_thread()):
+            bridge.run(stop.wait())
+
+    @contextlib.contextmanager
+    def lock(self, name: str, *, wait: Duration | None = None) -> Iterator[HeldLock]:
+        """Waits in line, and holds the lock during the block. Raises `lock-held` after `wait`, or `lock-lost`."""
+        bridge, cores = Bridge.current(), self._inner._cores
+        taken: list[HeldLock] = []
+
+        async def acquire() -> None:
+            taken.append(HeldLock(await cores().locks.acquire(name, wait_of(wait))))
+
+        async def release() -> None:
+            for held in taken:
+                await cores().locks.release(held._claim)
+
+        try:
+            bridge.run(acquire())
+            try:
+                yield taken[0]
+            except Exception as error:
+                if taken[0].reason is None:
+                    raise
+                raise changed(taken[0].reason) from error
+            if taken[0].reason is not None:
+                raise changed(taken[0].reason)
+        finally:
+            if bridge.pid == os.getpid():
+                bridge.run(release())
+
+    def run_locked(self, name: str, work: Callable[[HeldLock], T], *, wait: Duration | None = None) -> T:
+        """Like `lock`, but work that has lost its lock waits in line and runs again."""
+        while True:
+            held = None
+            try:
+                with self.lock(name, wait=wait) as held:
+                    result: T = refuse_awaitable(work(held))
+                    return result
+            except SidecarError as error:
+                if held is None or held.reason is None or error.code != "lock-lost":
+                    raise
+                Bridge.current().call(self._inner._cores).caller.report(held.reason)
+
+    close = blocking(AsyncSidecar.close)
+    queues = blocking(AsyncSidecar.queues)
+    transaction = blocking(AsyncSidecar.transaction)
+    locks = iterating(AsyncSidecar.locks)
+    revoke_lock = blocking(AsyncSidecar.revoke_lock)
+    session = blocking(AsyncSidecar.session)
+    session_ended = blocking(AsyncSidecar.session_ended)
+    sessions = blocking(AsyncSidecar.sessions)
+    schedule = blocking(AsyncSidecar.schedule)
+    set_schedules = blocking(AsyncSidecar.set_schedules)
+    unschedule = blocking(AsyncSidecar.unschedule)
+    schedules = iterating(AsyncSidecar.schedules)
+    propose = blocking(AsyncSidecar.propose)
+    propose_batch = blocking(AsyncSidecar.propose_batch)
+    watch = iterating(AsyncSidecar.watch)
+    barrier = blocking(AsyncSidecar.barrier)
+    skip = blocking(AsyncSidecar.skip)
+    leader = blocking(AsyncSidecar.leader)
+    is_leader = blocking(AsyncSidecar.is_leader)
+    status = blocking(AsyncSidecar.status)
+    events = iterating(AsyncSidecar.events)

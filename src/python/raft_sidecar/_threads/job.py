@@ -1,0 +1,67 @@
+"""A job, as a handler in a thread gets it."""
+
+from __future__ import annotations
+
+import inspect
+import threading
+from collections.abc import Callable, Iterable
+from typing import Any, NoReturn
+
+from .._jobs.attempt import Attempt
+from .._jobs.job import BaseJob
+from .._jobs.steps import Work
+from .._values import Duration, Fields
+from .bridge import Bridge
+
+
+class Job(BaseJob):
+    """When the outcome no longer counts, `cancelled` is set. Long work must check it, and stop."""
+
+    def __init__(self, attempt: Attempt, bridge: Bridge) -> None:
+        super().__init__(attempt)
+        self.cancelled = threading.Event()
+        self._bridge = bridge
+        attempt.on_abort = self.cancelled.set
+
+    def step(self, name: str, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead."""
+        steps = self._bridge.call(lambda: self._attempt.steps)
+        own = Work(steps, name)
+        try:
+            if (saved := self._bridge.run(steps.begin(own))) is not None:
+                return saved.get("result")
+            with own.running():
+                result = refuse_awaitable(work(*args, **kwargs))
+            return self._bridge.run(steps.save(own, result))
+        finally:
+            self._bridge.post(lambda: steps.end(own))
+
+    def sleep(self, name: str, duration: Duration) -> None:
+        """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns."""
+        self._bridge.run(self._bridge.call(lambda: self._attempt.steps).sleep(name, duration))
+
+    def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
+        """Adds jobs such as {"queue": "encode", "data": 1}, and waits like `sleep` for their results."""
+        listed = list(jobs)
+        return self._bridge.run(self._bridge.call(lambda: self._attempt.steps).children(name, listed))
+
+    def snooze(self, duration: Duration) -> NoReturn:
+        """Ends the attempt with JobSuspended, without spending it. The job keeps its place in its group."""
+        self._bridge.run(self._bridge.call(lambda: self._attempt.steps).snooze(duration))
+
+    def progress(self, value: Any) -> None:
+        """Call it as often as you like: the newest value is written twice a second."""
+
+        async def write() -> None:
+            await self._attempt.steps.progress(value)
+
+        self._bridge.run(write())
+
+
+def refuse_awaitable(result: Any) -> Any:
+    """Nothing would await it, so its work would never run."""
+    if inspect.isawaitable(result):
+        if inspect.iscoroutine(result):
+            result.close()
+        raise TypeError("Cannot run an async function with Sidecar: use AsyncSidecar, or a plain function")
+    return result

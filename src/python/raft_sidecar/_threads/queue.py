@@ -1,0 +1,172 @@
+"""The calls for one queue of jobs, and workers whose handlers run in threads."""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import contextvars
+import inspect
+import os
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import AbstractContextManager
+from typing import Any, TypeAlias
+
+from .._aio.queue import AsyncQueue
+from .._aio.worker import AsyncWorker, StopBySignal
+from .._answers import AddedJob
+from .._calls.caller import TIMEOUT
+from .._jobs import signals
+from .._jobs.attempt import Attempt
+from .._jobs.handlers import handler_of, surrounded
+from .._jobs.workers import GRACE
+from .._reports import OnError, report
+from .._tasks import future, settle
+from .._values import Duration, Fields
+from .bridge import Bridge, blocking, iterating
+from .job import Job, refuse_awaitable
+
+Handler: TypeAlias = Callable[[Job], Any]
+
+
+class Worker:
+    """The end of a `with` block stops it. So does the exit of the process."""
+
+    def __init__(self, inner: AsyncWorker, bridge: Bridge) -> None:
+        self._inner, self._bridge = inner, bridge
+        bridge.before_exit.add(inner.stop)
+        inner._local.stopped.add_done_callback(lambda _: bridge.before_exit.discard(inner.stop))
+
+    def __enter__(self) -> Worker:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def ready(self) -> None:
+        """Returns when the cluster knows the worker. Raises if it is refused, or stops before that."""
+        self._bridge.run(self._inner.ready())
+
+    def wait(self) -> None:
+        """Returns when the worker has stopped. Raises if it was refused."""
+        self._bridge.run(self._inner.wait())
+
+    def stop(self, grace: Duration | None = None) -> None:
+        """Takes no more jobs. Those that still run after the grace are cancelled, and lose no attempt."""
+        if self._bridge.pid == os.getpid():
+            self._bridge.run(self._inner.stop(grace))
+
+
+class Queue:
+    """Filters are `state`, `name`, `group`, `unique`, `search`, and the times `since` and `before`."""
+
+    def __init__(self, inner: AsyncQueue) -> None:
+        self.name = inner.name
+        self._inner = inner
+
+    def add_many(
+        self,
+        items: Iterable[Any],
+        *,
+        each: Callable[[Any, int], Fields | None] | None = None,
+        timeout: Duration = TIMEOUT,
+        **options: Any,
+    ) -> builtins.list[AddedJob]:
+        """Adds jobs in this order, up to 128 in each transaction. After an error, those of earlier ones stay.
+
+        The options are those of `add`. `each(data, index)` returns the options of one job, which may include `id`.
+        """
+        # The application's code runs in its own thread, where it may use its connection to a database.
+        return Bridge.current().run(self._inner._add_all(self._inner._adds_of(items, each, options), timeout))
+
+    def start(
+        self,
+        handler: Handler | Mapping[str, Handler],
+        *,
+        slots: int = 1,
+        grace: Duration = GRACE,
+        on_error: OnError | None = None,
+        around: Callable[[Job], AbstractContextManager[Any]] | None = None,
+    ) -> Worker:
+        """Starts a worker in the background, with a thread for each slot. A dict has a handler for each name of a job.
+
+        What a handler returns is the result, and what it raises fails the attempt. `around(job)` surrounds it.
+        """
+        if any(map(inspect.iscoroutinefunction, handler.values() if isinstance(handler, Mapping) else [handler])):
+            raise TypeError("Cannot run an async handler with Sidecar: use AsyncSidecar, or a plain function")
+        bridge = Bridge.current()
+
+        async def run(chosen: Handler, attempt: Attempt) -> Any:
+            job, ended, context = Job(attempt, bridge), future(), contextvars.copy_context()
+
+            def in_thread() -> None:
+                outcome: tuple[Any, BaseException | None]
+                try:
+                    with contextlib.nullcontext() if around is None else surrounded(around(job)):
+                        outcome = refuse_awaitable(chosen(job)), None
+                except BaseException as raised:
+                    outcome = None, raised
+                bridge.post(lambda: settle(ended, outcome))
+
+            bridge.pool.submit(lambda: context.run(in_thread))
+            result, error = await ended
+            if error is not None:
+                raise error
+            return result
+
+        def begin() -> Worker:
+            inner = AsyncWorker(
+                self._inner._cores(), self.name, handler_of(handler, run), slots, grace, off_loop(on_error)
+            )
+            return Worker(inner, bridge)
+
+        return bridge.call(begin)
+
+    def work(
+        self,
+        handler: Handler | Mapping[str, Handler],
+        *,
+        slots: int = 1,
+        grace: Duration = GRACE,
+        on_error: OnError | None = None,
+        around: Callable[[Job], AbstractContextManager[Any]] | None = None,
+        stop_on_signals: bool = True,
+    ) -> None:
+        """Like `start`, but it waits. In the main thread, SIGTERM and SIGINT stop all workers of the client."""
+        bridge = Bridge.current()
+        stop = bridge.call(lambda: StopBySignal(self._inner._cores()))
+        # The first handler may run before `start` returns, so the signals come first.
+        with (
+            signals.stop_on_signals(stop, stop_on_signals),
+            self.start(handler, slots=slots, grace=grace, on_error=on_error, around=around) as worker,
+        ):
+            bridge.run(stop.wait(worker._inner))
+
+    add = blocking(AsyncQueue.add)
+    result = blocking(AsyncQueue.result)
+    get = blocking(AsyncQueue.get)
+    list = iterating(AsyncQueue.list)
+    count = blocking(AsyncQueue.count)
+    children = iterating(AsyncQueue.children)
+    events = iterating(AsyncQueue.events)
+    update = blocking(AsyncQueue.update)
+    retry = blocking(AsyncQueue.retry)
+    remove = blocking(AsyncQueue.remove)
+    retry_all = blocking(AsyncQueue.retry_all)
+    cancel_all = blocking(AsyncQueue.cancel_all)
+    run_all_now = blocking(AsyncQueue.run_all_now)
+    remove_all = blocking(AsyncQueue.remove_all)
+    info = blocking(AsyncQueue.info)
+    configure = blocking(AsyncQueue.configure)
+    pause = blocking(AsyncQueue.pause)
+    resume = blocking(AsyncQueue.resume)
+    delete = blocking(AsyncQueue.delete)
+
+
+def off_loop(on_error: OnError | None) -> OnError | None:
+    """The application's function may block, or make calls. On the loop, it would hold up the session."""
+
+    def pass_on(error: BaseException, job: Any) -> None:
+        context = contextvars.copy_context()
+        Bridge.current().pool.submit(lambda: context.run(report, on_error, error, job))
+
+    return None if on_error is None else pass_on

@@ -1,0 +1,133 @@
+"""Applies delivered commands in order and once each. The caller ensures that nothing else changes the state."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Literal
+
+from .._answers import Answer
+from .._values import dumps
+from ._requests import Refusal
+
+
+class PoisonCommand(Exception):
+    """Rejects a command. Delivery stops before it until the application accepts it, or `raft-sidecar skip` skips it.
+
+    If every node can see that a command is invalid, return a result that says so. `apply_batch` must name the `index`.
+    """
+
+    def __init__(self, reason: str, index: int | None = None) -> None:
+        super().__init__(reason)
+        self.index = index
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    command: Any
+    """JSON, or bytes."""
+    index: int
+    term: int
+    timestamp: datetime
+    """The same on every node. Use it, never a clock, for everything that the state depends on."""
+    key: str | None
+    traceparent: str | None
+    schedule: Answer | None
+    """For the command of a schedule: its `name`, and when it was `due`."""
+
+
+@dataclass(frozen=True)
+class LeadershipChange:
+    event: Literal["acquired", "lost", "changed"]
+    leader: str | None
+    term: int
+    fencing_token: int
+
+
+def leadership_of(body: Any) -> LeadershipChange:
+    match body:
+        case {"event": "acquired" | "lost" | "changed", "leader": str() | None, "term": int(), "fencingToken": int()}:
+            return LeadershipChange(body["event"], body["leader"], body["term"], body["fencingToken"])
+    raise Refusal(400, "The body is not a change of leadership")
+
+
+def batch_of(body: Any) -> tuple[int, list[Entry]]:
+    """Checks the whole batch before its first command is applied. A later sidecar may add fields."""
+    try:
+        after, entries = body["after"], [_entry_of(one) for one in body["commands"]]
+        indexes = [after, *(entry.index for entry in entries)]
+        if entries and all(type(index) is int for index in indexes) and after >= 0 and indexes == sorted(set(indexes)):
+            return after, entries
+    except (KeyError, TypeError, ValueError, AttributeError):
+        pass
+    raise Refusal(400, "The body is not a batch of commands")
+
+
+def _entry_of(one: dict[str, Any]) -> Entry:
+    command = base64.b64decode(one["bytes"]) if "bytes" in one else one.get("command")
+    timestamp = datetime.fromisoformat(one["timestamp"].replace("Z", "+00:00"))
+    schedule = Answer(one["schedule"]) if one.get("schedule") else None
+    return Entry(command, one["index"], one["term"], timestamp, one.get("key"), one.get("traceparent"), schedule)
+
+
+class Delivery:
+    def __init__(
+        self,
+        apply: Callable[..., Any] | None,
+        apply_batch: Callable[..., Any] | None,
+        position: Callable[[], Any] | None,
+        report: Callable[[BaseException], None],
+    ) -> None:
+        self._apply, self._apply_batch, self._read_position, self._report = apply, apply_batch, position, report
+        self._position = 0
+        self._unfinished: tuple[list[int], list[str]] = ([], [])
+        """The positions and results of a batch in which `apply` failed, for when the sidecar sends it again."""
+
+    def position(self) -> int:
+        position = self._position if self._read_position is None else self._read_position()
+        if type(position) is not int or position < 0:
+            raise TypeError(
+                f"position() returned {position!r}: return the index of the last command in the state, or 0"
+            )
+        return position
+
+    def restored(self, position: int) -> None:
+        self._position, self._unfinished = position, ([], [])
+
+    def take(self, after: int, entries: list[Entry]) -> tuple[int, str]:
+        """Returns the status and the body of the answer. Raises what `apply` raised."""
+        position, indexes = self.position(), [after, *(entry.index for entry in entries)]
+        reached, results = ([after], []) if position == after else self._unfinished
+        if reached[-1:] != [position] or reached != indexes[: len(reached)]:
+            return 409, dumps({"position": position})
+        try:
+            if self._apply is not None:
+                self._unfinished = reached, results
+                for entry in entries[len(results) :]:
+                    results.append(self._json_of(self._apply(entry.command, entry)))
+                    reached.append(entry.index)
+                    self._position = entry.index
+                self._unfinished = ([], [])
+            elif self._apply_batch is not None:
+                returned = self._apply_batch(entries)
+                self._position = indexes[-1]  # The function returned, so the commands are applied.
+                results = ["null"] * len(entries) if returned is None else list(map(self._json_of, returned))
+                if len(results) != len(entries):
+                    raise TypeError(f"apply_batch did not return one result for each of {len(entries)} commands")
+        except PoisonCommand as error:
+            index = error.index or (entries[len(results)].index if self._apply or len(entries) == 1 else None)
+            if index not in indexes[1:]:
+                raise TypeError(
+                    "A PoisonCommand from apply_batch must name the index of one of its commands"
+                ) from error
+            return 422, dumps({"index": index, "reason": str(error)})
+        return 200, f'{{"results":[{",".join(results)}]}}'
+
+    def _json_of(self, result: Any) -> str:
+        try:
+            return dumps(result)
+        except Exception as error:  # The command counts as applied.
+            self._report(error)
+            return "null"

@@ -1,0 +1,278 @@
+"""Serves the hooks. Requests that read or change the state take turns, so no snapshot is made within a batch."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import io
+import math
+import re
+import shutil
+import socket
+import socketserver
+import tempfile
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from http.server import BaseHTTPRequestHandler
+from typing import IO, Any
+
+from .._forks import keep_from_children
+from .._reports import OnError, report, text_of
+from .._threads.job import refuse_awaitable
+from .._values import dumps, encoded, loads
+from ._delivery import Delivery, Entry, LeadershipChange, batch_of, leadership_of
+from ._requests import Refusal, SenderIsGone, Signatures, parts_of, read_body
+
+_METHODS = {"position": ("GET",), "apply": ("POST",), "snapshot": ("POST", "PUT"), "leadership": ("POST",)}
+
+
+class _BaseHooks:
+    def __init__(
+        self,
+        apply: Callable[[Any, Entry], Any] | None = None,
+        *,
+        apply_batch: Callable[[list[Entry]], Any] | None = None,
+        position: Callable[[], Any] | None = None,
+        snapshot: Callable[[], Any] | None = None,
+        restore: Callable[[IO[bytes], int], object] | None = None,
+        leadership: Callable[[LeadershipChange], object] | None = None,
+        secret: str | Sequence[str] | None = None,
+        max_body_bytes: int = 32 * 1024 * 1024,
+        on_error: OnError | None = None,
+    ) -> None:
+        """`apply(command, entry)` returns the result. `apply_batch(entries)` applies all or none, and returns a list.
+
+        `position()` returns the index of the last command in a stored state. Without it, the state starts empty.
+        `snapshot()` returns bytes, a binary file, an iterator of bytes, or JSON. `restore(file, position)` replaces
+        the state, and is called only when all of it has arrived. `secret` is APP_SECRET of the sidecar.
+        """
+        if (apply is None) == (apply_batch is None):
+            raise TypeError("Cannot create hooks: give either apply or apply_batch")
+        if (snapshot is None) != (restore is None):
+            raise TypeError("Cannot create hooks: give both snapshot and restore, or neither")
+        self._snapshot, self._restore, self._leadership = map(self._adapted, (snapshot, restore, leadership))
+        self._on_error, self._max_body_bytes, self._signatures = on_error, max_body_bytes, Signatures(secret)
+        self._delivery = Delivery(
+            self._adapted(apply), self._adapted(apply_batch), self._adapted(position), self._report
+        )
+        self._state_turn, self._leadership_turn = threading.Lock(), threading.Lock()
+        self._server: _Server | None = None
+
+    def _adapted(self, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
+        raise NotImplementedError
+
+    def _report(self, error: BaseException) -> None:
+        report(self._on_error, error)
+
+    def _listen(self, port: int, host: str) -> int:
+        self._server = _Server(host, port, self._handle)
+        threading.Thread(target=self._server.serve_forever, args=(0.1,), name="raft-sidecar hooks", daemon=True).start()
+        return int(self._server.server_address[1])
+
+    def _close(self) -> None:
+        server, self._server = self._server, None
+        if server is not None:
+            server.close()
+
+    def _handle(self, request: BaseHTTPRequestHandler) -> None:
+        headers: dict[str, object] = {"content-type": "application/json"}
+        body: str | IO[bytes]
+        try:
+            status, body = self._answer(request, headers)
+        except SenderIsGone:
+            request.close_connection = True
+            return
+        except Refusal as refusal:
+            status, body = refusal.status, dumps({"error": str(refusal)})
+        except (Exception, SystemExit) as error:
+            self._report(error)
+            status, body = 500, dumps({"error": text_of(error) or type(error).__name__})
+        if status >= 400:
+            headers["connection"] = "close"  # Otherwise, an unread rest of the body would count as the next request.
+        with io.BytesIO(encoded(body)) if isinstance(body, str) else body as file:
+            if status != 204:
+                headers["content-length"] = file.seek(0, io.SEEK_END)
+            file.seek(0)
+            try:
+                request.send_response_only(status)
+                for name, value in headers.items():
+                    request.send_header(name, str(value))
+                request.end_headers()
+                shutil.copyfileobj(file, request.wfile)
+            except OSError:
+                request.close_connection = True
+
+    def _answer(self, request: BaseHTTPRequestHandler, headers: dict[str, object]) -> tuple[int, str | IO[bytes]]:
+        name = request.path.partition("?")[0].rpartition("/")[2]
+        if name not in _METHODS:
+            raise Refusal(404, "There is no such hook")
+        if {"snapshot": self._snapshot, "leadership": self._leadership}.get(name, True) is None:
+            raise Refusal(501, f"This application does not offer the hook {name}")
+        if request.command not in _METHODS[name]:
+            headers["allow"] = ", ".join(_METHODS[name])
+            raise Refusal(405, f"The hook {name} takes {headers['allow']}")
+        if request.command == "PUT":
+            self._receive_state(request)
+            return 204, ""
+        # The body is read before its turn, so that a slow request does not delay others.
+        body = read_body(request, self._max_body_bytes)
+        self._signatures.check(request.headers, body)
+        if name == "leadership" and self._leadership is not None:
+            change = leadership_of(_json_in(body))
+            with _turn(self._leadership_turn, request):
+                self._leadership(change)
+            return 204, ""
+        batch = batch_of(_json_in(body)) if name == "apply" else None
+        with _turn(self._state_turn, request):
+            if batch is not None:
+                return self._delivery.take(*batch)
+            position = self._delivery.position()
+            if name == "position" or self._snapshot is None:
+                return 200, dumps({"position": position})
+            file = _file_of(self._snapshot())
+            headers.update({"raft-position": position, "content-type": "application/octet-stream"})
+            return 200, file
+
+    def _receive_state(self, request: BaseHTTPRequestHandler) -> None:
+        # The signature covers only the position, because the state is a stream.
+        text = request.headers.get("raft-position", "")
+        self._signatures.check(request.headers, text.encode())
+        if not re.fullmatch("[0-9]{1,15}", text) or self._restore is None:
+            raise Refusal(400, "The header raft-position is not an index")
+        with tempfile.NamedTemporaryFile() as file:
+            file.writelines(parts_of(request, math.inf))
+            file.seek(0)
+            with _turn(self._state_turn, request):
+                self._restore(file, int(text))
+                self._delivery.restored(int(text))
+
+
+class Hooks(_BaseHooks):
+    """Calls plain functions in the threads of a server. Under gunicorn, only one process may hold the state."""
+
+    def listen(self, port: int, host: str = "127.0.0.1") -> int:
+        """Serves the hooks under any path, in the background. Returns the port."""
+        return self._listen(port, host)
+
+    def handle(self, request: BaseHTTPRequestHandler) -> None:
+        """Answers a request for a hook in the application's own `http.server`."""
+        self._handle(request)
+
+    def close(self) -> None:
+        """Close the application's own server first, because its requests wait for results of `apply`."""
+        self._close()
+
+    def _adapted(self, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
+        if inspect.iscoroutinefunction(function):
+            raise TypeError("Cannot call an async function from Hooks: use AsyncHooks, or a plain function")
+        return None if function is None else lambda *arguments: refuse_awaitable(function(*arguments))
+
+
+class AsyncHooks(_BaseHooks):
+    """Calls its functions on the event loop of `listen`, and awaits what they return."""
+
+    async def listen(self, port: int, host: str = "127.0.0.1") -> int:
+        """Serves the hooks under any path, in the background. Returns the port."""
+        self._loop = asyncio.get_running_loop()
+        return self._listen(port, host)
+
+    async def close(self) -> None:
+        """Close the application's own server first, because its requests wait for results of `apply`."""
+        await asyncio.to_thread(self._close)
+
+    def _adapted(self, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
+        async def call(*arguments: Any) -> Any:
+            result = function(*arguments) if function else None
+            return await result if inspect.isawaitable(result) else result
+
+        return function and (lambda *arguments: asyncio.run_coroutine_threadsafe(call(*arguments), self._loop).result())
+
+
+class _Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address = daemon_threads = True
+
+    def __init__(self, host: str, port: int, handle: Callable[[BaseHTTPRequestHandler], None]) -> None:
+        self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        self.answer = handle
+        self.open: dict[socket.socket, threading.Thread] = {}
+        super().__init__((host, port), _Handler)
+        keep_from_children(self.socket)
+
+    def close(self) -> None:
+        """Requests in progress get their answers."""
+        self.shutdown()
+        self.server_close()
+        for connection, thread in list(self.open.items()):
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RD)
+            if thread is not threading.current_thread():
+                thread.join()
+
+
+class _Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    timeout = 300
+    server: _Server
+
+    def handle(self) -> None:
+        self.server.open[self.connection] = threading.current_thread()
+        keep_from_children(self.connection)
+        try:
+            with contextlib.suppress(OSError):
+                super().handle()
+        finally:
+            del self.server.open[self.connection]
+
+    def do_GET(self) -> None:
+        self.server.answer(self)
+
+    do_POST = do_PUT = do_DELETE = do_PATCH = do_GET
+
+    def log_message(self, format: str, *args: Any) -> None:
+        """The sidecar asks for the position every second, which is not worth a line."""
+
+
+@contextlib.contextmanager
+def _turn(lock: threading.Lock, request: BaseHTTPRequestHandler) -> Iterator[None]:
+    """A sender that has given up while it waited has sent newer requests, which this one must not follow."""
+    has_waited = not lock.acquire(blocking=False) and lock.acquire()
+    try:
+        if has_waited and _has_left(request.connection):
+            raise SenderIsGone
+        yield
+    finally:
+        lock.release()
+
+
+def _has_left(connection: socket.socket) -> bool:
+    timeout = connection.gettimeout()
+    try:
+        connection.setblocking(False)
+        return not connection.recv(1, socket.MSG_PEEK)
+    except OSError as error:
+        return not isinstance(error, BlockingIOError)
+    finally:
+        connection.settimeout(timeout)
+
+
+def _json_in(body: bytes) -> Any:
+    try:
+        return loads(body)
+    except ValueError:
+        raise Refusal(400, "The body is not JSON") from None
+
+
+def _file_of(state: Any) -> IO[bytes]:
+    """Later commands must not change it, so an iterator is read to its end now."""
+    if hasattr(state, "read"):
+        file: IO[bytes] = state
+        return file
+    if not isinstance(state, Iterator):
+        return io.BytesIO(state if isinstance(state, (bytes, bytearray)) else encoded(dumps(state)))
+    with contextlib.ExitStack() as cleanup:
+        file = cleanup.enter_context(tempfile.TemporaryFile())
+        file.writelines(state)
+        cleanup.pop_all()
+        return file

@@ -1,0 +1,122 @@
+"""Runs all jobs to their end, with the public API alone. Whenever no job runs, the next delayed jobs become due.
+
+So a debounced job runs once, and a reminder after an hour comes before the expiry after a day.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from time import monotonic
+from typing import Any
+
+from .._aio.client import AsyncSidecar
+from .._answers import Answer
+from .._values import Duration, seconds
+from ._skipped_time import SkippedTime
+
+_POLL = 0.003
+_WORKER_GRACE = 2
+"""A worker that has just been started needs a moment."""
+_HANDLER_GRACE = 1
+"""A handler that runs this long may be waiting for the result of a delayed job."""
+
+
+class DrainError(Exception):
+    """`code` is `no-workers`, `paused`, `endless` or `timeout`."""
+
+    def __init__(self, code: str, reason: str) -> None:
+        super().__init__(f"Cannot drain: {reason}")
+        self.code = code
+
+
+async def drain(url: str, queues: Sequence[str] | None, timeout: Duration) -> None:
+    if isinstance(queues, str):
+        raise TypeError("Cannot call drain with these queues: give a list of names")
+    lifted: dict[str, dict[str, Any]] = {}
+    # The test may have closed its own client. A node that has stopped does not come back.
+    async with AsyncSidecar(url, retry_unreachable=False) as client:
+        try:
+            await _run_all(client, queues, seconds(timeout), lifted)
+        finally:
+            for name, rates in lifted.items():
+                await client.queue(name).configure(**rates)
+
+
+async def _run_all(
+    client: AsyncSidecar, names: Sequence[str] | None, timeout: float, lifted: dict[str, dict[str, Any]]
+) -> None:
+    time, end = SkippedTime(client), monotonic() + timeout
+    seen: object = None
+    since = monotonic()
+    while True:
+        await asyncio.sleep(_POLL)
+        asked = monotonic()
+        # One answer shows all queues at the same moment, so a job that adds another one cannot slip through.
+        left = [
+            queue for queue in await client.queues() if (names is None or queue.name in names) and _counts_of(queue)
+        ]
+        if not left:
+            return
+        if asked > end:
+            raise _timeout_error(left, timeout)
+        if await _lift_rates(client, left, lifted):
+            continue
+
+        if (counts := [(queue.name, _counts_of(queue), queue.done, queue.failed) for queue in left]) != seen:
+            seen, since = counts, monotonic()
+        quiet = asked - since
+        is_running = any(queue.running for queue in left)
+        unserved = next((queue for queue in left if queue.waiting and (not queue.slots or queue.settings.paused)), None)
+        if (is_running and quiet < _HANDLER_GRACE) or (
+            unserved and not unserved.settings.paused and quiet < _WORKER_GRACE
+        ):
+            continue
+
+        if delayed := [queue.name for queue in left if queue.delayed]:
+            # An endless job may be waiting for what another job does.
+            if (endless := await time.skip(delayed)) is None or is_running:
+                continue
+            if unserved is not None:
+                raise _unserved_error(unserved)
+            advice = "Provide what it waits for, give its name a handler, or remove it"
+            raise DrainError(
+                "endless", f'the job "{endless.id}" of the queue {endless.queue} snoozes again and again. {advice}'
+            )
+        if unserved is not None and not is_running and quiet >= _WORKER_GRACE:
+            raise _unserved_error(unserved)
+
+
+async def _lift_rates(client: AsyncSidecar, left: list[Answer], lifted: dict[str, dict[str, Any]]) -> bool:
+    """Returns whether it has changed a queue. `lifted` gets the settings to restore."""
+    limited = [queue for queue in left if queue.waiting and (queue.settings.rate or queue.settings.group_rate)]
+    for queue in limited:
+        lifted[queue.name] = {"rate": queue.settings.rate, "group_rate": queue.settings.group_rate}
+        await client.queue(queue.name).configure(rate=None, group_rate=None)
+    return bool(limited)
+
+
+def _counts_of(queue: Answer) -> str:
+    """Such as `2 waiting, 1 running`. Empty when all jobs have ended."""
+    return ", ".join(
+        f"{queue[state]} {state}" for state in ("waiting", "delayed", "running", "blocked") if queue.get(state)
+    )
+
+
+def _unserved_error(queue: Answer) -> DrainError:
+    subject, otherwise = (
+        f"the queue {queue.name} ({_counts_of(queue)})",
+        "or name the other queues in the option queues",
+    )
+    if queue.settings.paused:
+        return DrainError("paused", f"{subject} is paused. Resume it, {otherwise}")
+    return DrainError("no-workers", f"{subject} has no worker. Start one with a client of this sidecar, {otherwise}")
+
+
+def _timeout_error(left: list[Answer], timeout: float) -> DrainError:
+    def text_of(queue: Answer) -> str:
+        note = "; paused" if queue.settings.paused else "" if queue.workers else "; no worker"
+        return f"{queue.name} ({_counts_of(queue)}{note})"
+
+    causes = "A handler may hang, or jobs or schedules may keep adding jobs. Otherwise, raise the timeout"
+    return DrainError("timeout", f"jobs are left after {timeout:g} s in {', '.join(map(text_of, left))}. {causes}")

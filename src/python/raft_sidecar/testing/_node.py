@@ -1,0 +1,113 @@
+"""Runs `raft-sidecar dev`, which cleans up when its standard input closes. So nothing outlasts the test's process."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from .._aio.client import AsyncSidecar
+from .._calls.caller import TIMEOUT
+from .._forks import keep_from_children
+from .._threads.bridge import Bridge
+from .._threads.client import Sidecar
+from .._values import Duration
+from ._drain import drain
+
+_MAX_LOG_LENGTH = 4000
+
+
+class AsyncTestSidecar:
+    def __init__(self, url: str) -> None:
+        self.url = url
+        self.client = AsyncSidecar(url)
+
+    async def drain(self, *, queues: Sequence[str] | None = None, timeout: Duration = TIMEOUT) -> None:
+        """Runs delayed jobs, retries and sleeps without their waits, in the order of their times.
+
+        It returns when all jobs have ended, also as failed, and raises DrainError when they cannot. It lifts rate
+        limits meanwhile. Schedules keep real time.
+        """
+        await drain(self.url, queues, timeout)
+
+
+class TestSidecar:
+    __test__ = False  # Otherwise pytest takes the class for a test.
+
+    def __init__(self, url: str) -> None:
+        self.url = url
+        self.client = Sidecar(url)
+
+    def drain(self, *, queues: Sequence[str] | None = None, timeout: Duration = TIMEOUT) -> None:
+        """See `AsyncTestSidecar.drain`."""
+        Bridge.current().run(drain(self.url, queues, timeout))
+
+
+class _Start:
+    def __init__(self, options: list[str]) -> None:
+        self._options = options
+        self._cleanup = contextlib.AsyncExitStack()
+        self._blocking_cleanup = contextlib.ExitStack()
+
+    def __enter__(self) -> TestSidecar:
+        sidecar = TestSidecar(self._blocking_cleanup.enter_context(_node(self._options)))
+        self._blocking_cleanup.enter_context(sidecar.client)
+        return sidecar
+
+    def __exit__(self, *_: object) -> None:
+        self._blocking_cleanup.close()
+
+    async def __aenter__(self) -> AsyncTestSidecar:
+        sidecar = AsyncTestSidecar(await asyncio.to_thread(self._blocking_cleanup.enter_context, _node(self._options)))
+        self._cleanup.push_async_callback(asyncio.to_thread, self._blocking_cleanup.close)
+        await self._cleanup.enter_async_context(sidecar.client)
+        return sidecar
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._cleanup.aclose()
+
+
+def start_sidecar(*, app_port: int | None = None, hooks: str = "/raft") -> _Start:
+    """A node with empty data on a free port, for `with` or `async with`. It has `url`, `client` and `drain()`.
+
+    The end of the block closes `client` with its workers. For your own state machine, give the port of its hooks.
+    """
+    return _Start([] if app_port is None else ["--app-port", str(app_port), "--hooks", hooks])
+
+
+@contextlib.contextmanager
+def _node(options: list[str]) -> Iterator[str]:
+    command = [*_program(), "dev", "--port", "0", "--json", *options]
+    # Unlike a pipe, a socket can be ended for all children that the test has forked.
+    ours, theirs = socket.socketpair()
+    with keep_from_children(ours), theirs, tempfile.TemporaryFile() as log:
+        with subprocess.Popen(command, stdin=theirs.fileno(), stdout=subprocess.PIPE, stderr=log) as child:
+            try:
+                if child.stdout is not None and (line := child.stdout.readline()):
+                    yield json.loads(line)["url"]
+                    return
+            finally:
+                with contextlib.suppress(OSError):
+                    ours.shutdown(socket.SHUT_WR)
+        log.seek(0)
+        reason = log.read().decode(errors="replace").strip()[-_MAX_LOG_LENGTH:]
+        raise RuntimeError(f"Cannot start a sidecar: {reason or f'it has ended with exit code {child.returncode}'}")
+
+
+def _program() -> list[str]:
+    if given := os.environ.get("RAFT_SIDECAR_BIN"):
+        if not (shutil.which(given) or os.path.isfile(given)):
+            raise RuntimeError(f"Cannot start a sidecar: RAFT_SIDECAR_BIN is {given}, which does not exist. Correct it")
+        return [given] if shutil.which(given) else ["node", given]
+    folders = [str(folder / "node_modules" / ".bin") for folder in (Path.cwd(), *Path.cwd().parents)]
+    if found := shutil.which("raft-sidecar") or shutil.which("raft-sidecar", path=os.pathsep.join(folders)):
+        return [found]
+    advice = "Install its npm package in this project or globally, or set RAFT_SIDECAR_BIN"
+    raise RuntimeError(f"Cannot start a sidecar: the program raft-sidecar is missing. {advice}")
