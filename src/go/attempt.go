@@ -1,0 +1,154 @@
+// One attempt of a job, and how its outcome reaches the cluster. A handler that has succeeded never gets another
+// attempt from here: its outcome is kept until it is accepted, or it fails the job for good.
+
+package raftsidecar
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+type attemptKey struct {
+	Queue, ID string
+	Token     int64
+}
+
+type attemptState int
+
+const (
+	attemptOpen attemptState = iota
+	// The worker stops, and releases the job when the handler has returned.
+	attemptAborted
+	// The outcome is on its way.
+	attemptFinishing
+	// The cluster wants no outcome, but keeps the place of the job until `freePlace`.
+	attemptCancelled
+	// Nothing is left to send.
+	attemptOver
+)
+
+type attempt struct {
+	all *workers
+	key attemptKey
+	job *RawJob
+	// worker and ctx are nil while the job has no slot.
+	worker *Worker
+	ctx    *abortable
+	// state is guarded by the mutex of the session.
+	state attemptState
+	steps steps
+}
+
+func (a *attempt) is(state attemptState) bool {
+	a.all.session.mutex.Lock()
+	defer a.all.session.mutex.Unlock()
+	return a.state == state
+}
+
+// drop is for a job that the session no longer has. It needs the mutex.
+func (a *attempt) drop(state attemptState, reason *Error) {
+	if a.state == attemptCancelled || a.state == attemptOver {
+		return
+	}
+	if a.state == attemptOpen && a.ctx != nil {
+		a.ctx.abort(reason)
+	}
+	a.state = state
+}
+
+func (a *attempt) report(err error) {
+	if a.worker != nil {
+		a.worker.report(err, a.job)
+	} else {
+		a.all.session.caller.report(err, a.job)
+	}
+}
+
+// run returns nil when the outcome of the handler does not count.
+func (a *attempt) run() *outcome {
+	own := &scope{attempt: a, changes: &finishChanges{}}
+	var result any
+	err := isolate(func() (err error) {
+		result, err = a.worker.handler(context.WithValue(a.ctx, scopeKey{}, own), a.job)
+		return err
+	})
+	suspension := own.closeAttempt(err)
+	if !a.is(attemptOpen) {
+		return nil
+	}
+	if suspension != nil {
+		// A snooze ends the attempt at once, so only now is there time to ask for the version of the cluster.
+		pending := a.all.transactions.version.require(context.Background(), suspension.what)
+		if pending == nil {
+			return suspension
+		}
+		err = pending
+	}
+	if err != nil {
+		a.report(err)
+		return failureOf(err)
+	}
+	text, problem := encode(result)
+	if problem == nil {
+		problem = own.changes.list.summary.err
+	}
+	if problem != nil {
+		failure := unstorable("its result or a change of OnFinish is not JSON: " + problem.Message)
+		a.report(errors.New(failure.error))
+		return failure
+	}
+	return &outcome{kind: outcomeDone, result: text, changes: own.changes}
+}
+
+// finish sends the outcome until the cluster has it, or no longer wants it. It needs the mutex, and releases it meanwhile.
+func (a *attempt) finish(result *outcome) {
+	mutex := &a.all.session.mutex
+	a.state = attemptFinishing
+	mutex.Unlock()
+	isOver := a.send(result)
+	mutex.Lock()
+	if isOver {
+		a.state = attemptOver
+	}
+}
+
+func (a *attempt) send(result *outcome) (isOver bool) {
+	ctx, transactions := context.Background(), a.all.transactions
+	for wait, isReported := firstPause, false; ; {
+		hasStack := result.stack != "" && transactions.version.hasRecords(ctx)
+		_, err := transactions.send(ctx, result.transactionOf(a.key, hasStack), sending{isOfAttempt: true})
+		replacement := (*outcome)(nil)
+		if isFinal(err) {
+			replacement = result.replacement(err)
+		}
+		switch {
+		case err.has(ErrJobFinished, ErrJobPassedOn) && result.kind == outcomeDone && result.changes.finishesOtherJob:
+			// The failure is refused too if the refusal was about this job.
+			result = result.replacement(err)
+		case err == nil || err.has(ErrJobFinished): // An earlier copy has arrived.
+			if result.kind == outcomeDone && result.changes.addsOwnID {
+				const message = "The follow-up job was not added, because it has the id of this job: give it another id, or none"
+				a.report(newError(ErrFollowUpDropped, message))
+			}
+			return true
+		case err.has(ErrJobPassedOn, ErrClosed):
+			if err.has(ErrJobPassedOn) && result.kind != outcomeReleased {
+				a.report(err)
+			}
+			return true
+		case replacement != nil:
+			a.report(err)
+			result = replacement
+		default:
+			if !isReported {
+				a.report(keptBecause("the outcome", err))
+			}
+			time.Sleep(wait)
+			wait, isReported = clamp(2*wait, 0, longestPause), true
+		}
+		if !a.is(attemptFinishing) {
+			return false
+		}
+	}
+}

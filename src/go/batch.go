@@ -1,0 +1,167 @@
+// A request with one write on each line. It is always repeated whole and with the same key, so the sidecar recognises
+// the lines that have taken effect.
+
+package raftsidecar
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+)
+
+const ndjson = "application/x-ndjson"
+
+type batch struct {
+	request *request
+	count   int
+	// answered is called as soon as a line has its answer, or an error that no repeat can change.
+	answered func(at int, answer []byte, err *Error)
+	// givesUpWhenBusy: after a 429 without an effect, the lines may fit one by one.
+	givesUpWhenBusy bool
+
+	// errors has the error of each line without an answer, with the outcome of all attempts.
+	errors     map[int]*Error
+	isDone     []bool
+	hasResults bool
+	// wasAccepted: an error of the whole request has said that its lines may have taken effect.
+	wasAccepted bool
+}
+
+// send returns an error only if the sidecar has never looked at the lines.
+func (b *batch) send(ctx context.Context, c *caller, deadline time.Time) *Error {
+	b.errors, b.isDone = map[int]*Error{}, make([]bool, b.count)
+	b.request.contentType = ndjson
+	err := c.repeat(ctx, deadline, func(limit time.Duration) *Error { return b.attempt(ctx, c, limit) })
+	if err != nil && err.isTimeUp {
+		for at, own := range b.errors {
+			b.errors[at] = own.with(func(e *Error) { e.isTimeUp = e.isTransient() })
+		}
+	}
+	if b.hasResults {
+		return nil
+	}
+	return err
+}
+
+func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Error {
+	var answer struct{ Results []json.RawMessage }
+	asked := *b.request
+	asked.node = c.nodes.pick()
+	text, err := c.attempt(ctx, &asked, limit)
+	if err == nil {
+		err = parse(text, &answer, true)
+	}
+	if err == nil && len(answer.Results) != b.count {
+		err = malformed(true, fmt.Errorf("it has %d results for %d lines", len(answer.Results), b.count))
+	}
+	if err != nil {
+		return b.refused(err)
+	}
+	b.hasResults = true
+	var transient *Error
+	for at, result := range answer.Results {
+		if b.isDone[at] {
+			continue
+		}
+		err := problemOfLine(result)
+		// A refused line is not final, because it may take effect when the request is repeated for another line.
+		if err == nil || err.Code == ErrCommandSkipped || err.Outcome == Committed && !err.isTransient() {
+			b.isDone[at] = true
+			delete(b.errors, at)
+			b.answered(at, result, err)
+			continue
+		}
+		b.errors[at] = afterEarlier(b.errors[at], err)
+		if transient == nil && err.isTransient() {
+			transient = err
+		}
+	}
+	if transient != nil && transient.isOfNode() {
+		c.nodes.leave(asked.node)
+	}
+	return transient
+}
+
+func (b *batch) refused(err *Error) *Error {
+	// An invalid request was invalid in earlier attempts, too. So those whose answer was lost had no effect.
+	if !b.hasResults && !b.wasAccepted && err.isInvalid() {
+		b.errors = map[int]*Error{}
+	}
+	b.wasAccepted = b.wasAccepted || err.Status != 0 && err.Outcome != NotApplied
+	for at, isDone := range b.isDone {
+		if !isDone {
+			b.errors[at] = afterEarlier(b.errors[at], err)
+		}
+	}
+	if b.givesUpWhenBusy && err.Status == 429 && !b.hasResults && b.errors[0].Outcome == NotApplied {
+		return nil
+	}
+	return err
+}
+
+func problemOfLine(result []byte) *Error {
+	if !bytes.Contains(result, []byte(`"code"`)) {
+		return nil
+	}
+	var problem Error
+	if json.Unmarshal(result, &problem) != nil || problem.Code == "" {
+		return nil
+	}
+	if problem.Status == 0 {
+		problem.Status = statusOf(problem.Code)
+	}
+	return &problem
+}
+
+// The errors in a batch of commands have no status. A call gets the one that it would have had alone.
+func statusOf(code Code) int {
+	switch code {
+	case ErrCommandSkipped, "idempotency-key-reused":
+		return 422
+	case "too-many-proposals", "too-many-keys":
+		return 429
+	case "commit-timeout", "apply-pending", "result-unknown":
+		return 504
+	case "storage-full":
+		return 507
+	}
+	return 503
+}
+
+// writeTogether sends gathered writes to a route that takes lines.
+func writeTogether(c *caller, route request) together {
+	return func(ctx context.Context, deadline time.Time, calls []*call) (refused []*call) {
+		r := route
+		for _, one := range calls {
+			r.body = append(append(r.body, one.line...), '\n')
+		}
+		var done func()
+		r.isUrgent = true
+		r.key, done = c.keys.take(len(calls))
+		defer done()
+		b := batch{request: &r, count: len(calls), givesUpWhenBusy: true}
+		b.answered = func(at int, answer []byte, err *Error) { calls[at].settle(answer, err) }
+		b.send(ctx, c, deadline)
+		for at, one := range calls {
+			switch err := b.errors[at]; {
+			case err == nil:
+			case err.Outcome == NotApplied && (!err.isTransient() || err.Status == 429):
+				// Another line may have caused the refusal.
+				refused = append(refused, one)
+			case err.isInvalid() || err.Status == 413:
+				one.settle(nil, refusedRepeat(err))
+			default:
+				one.settle(nil, err)
+			}
+		}
+		return refused
+	}
+}
+
+// The refusal may be about another call, so it must not tell this call that it is invalid.
+func refusedRepeat(refusal *Error) *Error {
+	const message = "The call got no result, and the sidecar refused the repeat of the request that it shared with others"
+	return &Error{Code: ErrNoAnswer, Message: message, Outcome: refusal.Outcome}
+}

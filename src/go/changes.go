@@ -1,0 +1,314 @@
+// The conditions and changes of transactions, and their form in the API.
+
+package raftsidecar
+
+import "time"
+
+// Condition is KeyIs, LockIsHeld or JobIs.
+type Condition interface{ writeCondition(*object) }
+
+// KeyIs holds if the key has this version. 0 means that it does not exist.
+type KeyIs struct {
+	Key           string
+	ModifiedIndex int64
+}
+
+// LockIsHeld holds while the holder with this token has the lock.
+type LockIsHeld struct {
+	Lock         string
+	FencingToken int64
+}
+
+// JobIs holds if the job exists, and has all that is given.
+type JobIs struct {
+	Queue, ID string
+	Token     int64 // It runs in this attempt.
+	State     JobState
+	Version   string
+	LacksMeta string // Its meta has no entry with this name.
+}
+
+func (c KeyIs) writeCondition(o *object) {
+	o.string("key", c.Key)
+	o.int("modifiedIndex", c.ModifiedIndex)
+}
+
+func (c LockIsHeld) writeCondition(o *object) {
+	o.string("lock", c.Lock)
+	o.int("fencingToken", c.FencingToken)
+}
+
+func (c JobIs) writeCondition(o *object) {
+	o.needsRecords = true
+	o.string("job", c.ID)
+	o.string("queue", c.Queue)
+	o.maybeInt("token", c.Token)
+	o.maybeString("state", string(c.State))
+	o.maybeString("version", c.Version)
+	o.maybeString("lacksMeta", c.LacksMeta)
+}
+
+// Change is SetKey, DeleteKey, ExtendKey, AddJob, FinishJob, UpdateJob, CancelJob or DeleteJob.
+type Change interface{ writeChange(*object, trace) }
+
+// trace has the entries of a job's meta that carry its trace. It is nil without one.
+type trace map[string]any
+
+// SetKey writes a key. Without TTL and Session, it is permanent.
+type SetKey struct {
+	Key     string
+	Value   any
+	TTL     time.Duration
+	Session string // the id of a session
+}
+
+// DeleteKey deletes a key.
+type DeleteKey struct{ Key string }
+
+// ExtendKey lets a key live for at least this long from now, without a new version.
+type ExtendKey struct {
+	Key string
+	TTL time.Duration
+}
+
+// AddJob adds a job.
+type AddJob struct {
+	Queue   string
+	Data    any
+	Options JobOptions
+}
+
+// JobOptions may be empty.
+type JobOptions struct {
+	// While a job with this ID exists, and for 24 hours after its end, adding it again adds nothing.
+	ID string
+	// Name is the kind of job, by which a worker chooses its handler.
+	Name  string
+	Delay time.Duration
+	At    time.Time
+	// Jobs of one group start in the order of adding, and one at a time by default.
+	Group string
+	// A higher priority starts first.
+	Priority int
+	// While a job with this key has not started, nothing is added. While one runs, the new job waits for it.
+	Unique string
+	// Replace gives this data and this due time to the job of Unique that has not started.
+	Replace bool
+	// With Replace, the job is due at most this long after its first add.
+	MaxDelay time.Duration
+	// Meta has JSON values that the job carries beside its data.
+	Meta map[string]any
+
+	// These replace the settings of the queue.
+	Attempts                       int
+	MinBackoff, MaxBackoff, MaxRun time.Duration
+	// Keep says how long the job and its ID stay when it is done or cancelled.
+	Keep time.Duration
+}
+
+// FinishJob ends an attempt: with Error, Release or Snooze if one is set, and otherwise with Result.
+type FinishJob struct {
+	Queue, ID  string
+	Token      int64
+	Result     any
+	Error      string
+	RetryIn    time.Duration // with Error; also None or Never
+	Release    bool
+	Snooze     time.Duration
+	Meta       map[string]any
+	DeleteMeta []string
+}
+
+// UpdateJob changes a job.
+type UpdateJob struct {
+	Queue, ID string
+	Update    JobUpdate
+}
+
+// JobUpdate changes what is not zero.
+type JobUpdate struct {
+	// New data clears the saved steps, and cancels the children. A running job refuses it.
+	Data       any
+	Meta       map[string]any // sets these entries; the others stay
+	DeleteMeta []string
+	Priority   *int
+	Delay      time.Duration // None runs it now.
+	At         time.Time
+	Retry      bool // gives a failed job all its attempts again
+}
+
+// CancelJob cancels a job that has not ended.
+type CancelJob struct{ Queue, ID string }
+
+// DeleteJob deletes a job in any state, and frees its id.
+type DeleteJob struct{ Queue, ID string }
+
+func (c SetKey) writeChange(o *object, _ trace) {
+	o.string("set", c.Key)
+	o.value("value", c.Value)
+	o.maybeDuration("ttl", c.TTL)
+	o.maybeString("session", c.Session)
+}
+
+func (c DeleteKey) writeChange(o *object, _ trace) { o.string("delete", c.Key) }
+
+func (c ExtendKey) writeChange(o *object, _ trace) {
+	o.string("extend", c.Key)
+	o.string("ttl", durationText(c.TTL))
+}
+
+func (c AddJob) writeChange(o *object, trace trace) {
+	o.string("addJob", c.Queue)
+	c.Options.write(o, trace)
+	o.value("data", c.Data)
+}
+
+func (j JobOptions) write(o *object, trace trace) {
+	o.maybeString("id", j.ID)
+	o.maybeDelay("delay", j.Delay)
+	o.maybeTime("at", j.At)
+	o.maybeString("group", j.Group)
+	o.maybeInt("priority", int64(j.Priority))
+	meta := j.Meta
+	if trace != nil && meta["traceparent"] == nil {
+		meta = map[string]any{}
+		for _, entries := range []map[string]any{j.Meta, trace} {
+			for name, value := range entries {
+				meta[name] = value
+			}
+		}
+	}
+	o.recordFields(func() {
+		o.maybeString("name", j.Name)
+		o.maybeString("unique", j.Unique)
+		o.maybeTrue("replace", j.Replace)
+		o.maybeDuration("maxDelay", j.MaxDelay)
+		o.maybeInt("attempts", int64(j.Attempts))
+		o.maybeDuration("minBackoff", j.MinBackoff)
+		o.maybeDuration("maxBackoff", j.MaxBackoff)
+		o.maybeDuration("maxRun", j.MaxRun)
+		o.maybeDuration("keep", j.Keep)
+	})
+	writeMeta(o, meta, nil)
+}
+
+func writeMeta(o *object, meta map[string]any, deleted []string) {
+	o.recordFields(func() {
+		if len(meta) > 0 {
+			o.value("meta", meta)
+		}
+		if len(deleted) > 0 {
+			o.value("deleteMeta", deleted)
+		}
+	})
+}
+
+func (c FinishJob) writeChange(o *object, _ trace) {
+	o.string("finishJob", c.ID)
+	o.maybeString("queue", c.Queue)
+	o.int("token", c.Token)
+	if c.Result != nil {
+		o.value("result", c.Result)
+	}
+	o.maybeString("error", c.Error)
+	if c.RetryIn != 0 {
+		o.string("retryIn", retryInText(c.RetryIn))
+	}
+	o.maybeTrue("release", c.Release)
+	o.recordFields(func() { o.maybeDelay("snooze", c.Snooze) })
+	writeMeta(o, c.Meta, c.DeleteMeta)
+}
+
+func (c UpdateJob) writeChange(o *object, _ trace) {
+	writeJobChange(o, "updateJob", c.Queue, c.ID)
+	update := c.Update
+	if update.Data != nil {
+		o.value("data", update.Data)
+	}
+	writeMeta(o, update.Meta, update.DeleteMeta)
+	if update.Priority != nil {
+		o.int("priority", int64(*update.Priority))
+	}
+	o.maybeDelay("delay", update.Delay)
+	o.maybeTime("at", update.At)
+	o.maybeTrue("retry", update.Retry)
+}
+
+func (c CancelJob) writeChange(o *object, _ trace) { writeJobChange(o, "cancelJob", c.Queue, c.ID) }
+func (c DeleteJob) writeChange(o *object, _ trace) { writeJobChange(o, "deleteJob", c.Queue, c.ID) }
+
+func writeJobChange(o *object, kind, queue, id string) {
+	o.needsRecords = true
+	o.string(kind, id)
+	o.string("queue", queue)
+}
+
+// changeList has changes as JSON, so that they no longer depend on the values that they were made of.
+type changeList struct {
+	texts [][]byte
+	// summary has their first error, and their needs.
+	summary object
+}
+
+func (l *changeList) add(trace trace, changes ...Change) {
+	for _, change := range changes {
+		var o object
+		if change == nil {
+			o.fail(invalid("Cannot send a change that is nil: leave it out"))
+		} else {
+			change.writeChange(&o, trace)
+		}
+		l.addObject(&o)
+	}
+}
+
+func (l *changeList) addObject(o *object) { l.texts = append(l.texts, l.summary.absorb(o)) }
+
+func (l *changeList) addList(other *changeList) {
+	l.summary.absorb(&other.summary)
+	l.texts = append(l.texts, other.texts...)
+}
+
+// part has the changes in this range.
+func (l *changeList) part(from, to int) *changeList {
+	return &changeList{texts: l.texts[from:to], summary: l.summary}
+}
+
+// Limits for one transaction of many adds.
+const (
+	maxChanges          = 128
+	maxTransactionBytes = 64 << 10
+)
+
+// endOfPart returns where the transaction ends that begins with this change. It may name each id only once.
+func (l *changeList) endOfPart(from int, idOf func(at int) string) int {
+	ids := map[string]bool{}
+	for at, size := from, 0; at < len(l.texts); at++ {
+		id := idOf(at)
+		if size += len(l.texts[at]); at > from && (at-from == maxChanges || size > maxTransactionBytes || ids[id]) {
+			return at
+		}
+		ids[id] = id != ""
+	}
+	return len(l.texts)
+}
+
+// transactionOf returns the transaction with these changes.
+func (l *changeList) transactionOf(conditions ...Condition) *object {
+	o := &object{err: l.summary.err, needsRecords: l.summary.needsRecords}
+	if len(conditions) > 0 {
+		texts := make([][]byte, len(conditions))
+		for at, condition := range conditions {
+			var one object
+			if condition == nil {
+				one.fail(invalid("Cannot send a condition that is nil: leave it out"))
+			} else {
+				condition.writeCondition(&one)
+			}
+			texts[at] = o.absorb(&one)
+		}
+		o.list("if", texts)
+	}
+	o.list("then", l.texts)
+	return o
+}

@@ -1,0 +1,168 @@
+// The children of one step: the changes that add them, and what their states mean for the parent.
+
+package raftsidecar
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+)
+
+const (
+	maxChildren      = 100_000
+	childrenPageSize = 1000
+	// About as many children as one entry of the log takes.
+	partsAtOnce = 7
+)
+
+// ChildInfo is a child of a job. Its state may also be "deleted".
+type ChildInfo struct {
+	Step     string          `json:"step"`
+	Position int             `json:"position"` // its place in the list that Children got, from 0
+	Queue    string          `json:"queue"`
+	ID       string          `json:"id"`
+	State    JobState        `json:"state"`
+	Result   json.RawMessage `json:"result,omitempty"`
+	Error    string          `json:"error,omitempty"`
+}
+
+// ChildrenError says that all children have ended, and some are not done. If the handler returns it, also wrapped, the
+// job fails at once. A retry of the job then runs only these children again.
+type ChildrenError struct {
+	Step   string
+	Failed []ChildInfo
+	Count  int // of all children
+	// ownStep is empty in an error that the application has made.
+	ownStep string
+}
+
+func (e *ChildrenError) Error() string {
+	var named []string
+	for at := 0; at < len(e.Failed) && at < 3; at++ {
+		named = append(named, fmt.Sprintf("position %d: %.300s", e.Failed[at].Position, e.Failed[at].Error))
+	}
+	return fmt.Sprintf("%d of the %d children of %q failed (%s)", len(e.Failed), e.Count, e.Step, strings.Join(named, "; "))
+}
+
+// Children adds the jobs, each once, and waits for them like Sleep: return its error. When all have ended, it returns
+// their results in order. With a *ChildrenError, the results of the other children are still there.
+// Every run must give the same list. A child cannot have an ID or a unique key.
+func Children[Result any](ctx context.Context, name string, jobs []AddJob) (results []Result, err error) {
+	own, err := enterScope(ctx, "Children")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { own.leave(err) }()
+	if _, err := own.claim(ctx, "Children", name); err != nil {
+		return nil, err
+	}
+	ended, err := own.completeChildren(ctx, name, jobs)
+	if err != nil {
+		return nil, err
+	}
+	results = make([]Result, len(ended))
+	failure := &ChildrenError{Step: name, Count: len(ended), ownStep: name}
+	for at, child := range ended {
+		if child.State != Done {
+			if child.Error == "" {
+				child.Error = "The child was " + string(child.State)
+			}
+			failure.Failed = append(failure.Failed, child)
+		} else if err := decode(fmt.Sprint("the result of the child at position ", at), child.Result, &results[at]); err != nil {
+			return nil, err
+		}
+	}
+	if len(failure.Failed) > 0 {
+		return results, failure
+	}
+	return results, nil
+}
+
+// completeChildren adds those that are missing. It returns all if they have ended, and otherwise the error of a wait.
+func (s *scope) completeChildren(ctx context.Context, step string, jobs []AddJob) ([]ChildInfo, error) {
+	a, what := s.attempt, fmt.Sprintf("the children %q", step)
+	if len(jobs) > maxChildren {
+		return nil, invalid("Cannot add %s: they are %d, so divide them into steps of at most %d", what, len(jobs), maxChildren)
+	}
+	if len(jobs) == 0 {
+		return nil, nil
+	}
+	// An outage must not cost the job an attempt.
+	patient, cancel := context.WithDeadline(withoutCallOptions{a.ctx}, never())
+	defer cancel()
+	found, err := listChildren(patient, a.all.session.caller, a.key.Queue, a.key.ID, step).All()
+	if err != nil {
+		return nil, err
+	}
+	isKnown, isOpen := map[int]bool{}, len(found) < len(jobs)
+	for _, child := range found {
+		if child.Position >= len(jobs) {
+			const format = "Cannot wait for %s: an earlier attempt has added more than these %d. Make the list from the job's data or from a step"
+			return nil, invalid(format, what, len(jobs))
+		}
+		isKnown[child.Position] = true
+		isOpen = isOpen || !child.State.HasEnded() && child.State != "deleted"
+	}
+	if !isOpen {
+		return found, nil
+	}
+	if err := a.addChildren(step, jobs, isKnown, a.all.transactions.traceOf(ctx)); err != nil {
+		return nil, err
+	}
+	return nil, s.addWait(wait{name: step})
+}
+
+func (a *attempt) addChildren(step string, jobs []AddJob, isKnown map[int]bool, trace trace) error {
+	var adds changeList
+	var positions []int
+	atOnce := partsAtOnce
+	for position, job := range jobs {
+		if job.Options.ID != "" || job.Options.Unique != "" {
+			return invalid("Cannot add the children %q: the one at position %d has an ID or Unique, so leave it out", step, position)
+		}
+		// Parts that travel together may overtake each other, but the children of a group must keep their order.
+		if job.Options.Group != "" {
+			atOnce = 1
+		}
+		if isKnown[position] {
+			continue
+		}
+		var add, parent object
+		job.writeChange(&add, trace)
+		a.isRunning().writeCondition(&parent)
+		parent.string("step", step)
+		parent.int("position", int64(position))
+		add.child("parent", &parent)
+		adds.addObject(&add)
+		positions = append(positions, position)
+	}
+	if err := adds.summary.err; err != nil {
+		return err.after(fmt.Sprintf("Cannot add the children %q: ", step))
+	}
+	type part struct {
+		from, to int
+		err      error
+	}
+	for from := 0; from < len(positions); {
+		var parts []*part
+		for ; from < len(positions) && len(parts) < atOnce; from = parts[len(parts)-1].to {
+			parts = append(parts, &part{from: from, to: adds.endOfPart(from, func(int) string { return "" })})
+		}
+		inParallel(parts, func(p *part) {
+			what := fmt.Sprintf("the children %q (positions %d to %d)", step, positions[p.from], positions[p.to-1])
+			p.err = a.write(what, adds.part(p.from, p.to).transactionOf(a.isRunning()))
+		})
+		for _, p := range parts {
+			if p.err != nil {
+				return p.err
+			}
+		}
+	}
+	return nil
+}
+
+func listChildren(ctx context.Context, c *caller, queue, id, step string) *Iterator[ChildInfo] {
+	r := newRequest("GET", "/v1/jobs/*/*/children", queue, id).with("step", step)
+	return newIterator[ChildInfo](ctx, c, r, "children", childrenPageSize)
+}

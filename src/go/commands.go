@@ -1,0 +1,185 @@
+// Commands for the state machine of the application. All attempts of a proposal have the same idempotency key.
+
+package raftsidecar
+
+import (
+	"context"
+	"encoding/json"
+	"strconv"
+	"time"
+)
+
+// Bytes is a command that is proposed as opaque bytes. Any other value is proposed as JSON.
+type Bytes []byte
+
+// ProposeOptions may be empty.
+type ProposeOptions struct {
+	// Only one of all proposals with the same key takes effect. By default, each call has a new one.
+	IdempotencyKey string
+	// OnlyCommit answers without waiting for the application, and so without a result.
+	OnlyCommit bool
+	// Traceparent travels through the log to the hooks.
+	Traceparent string
+}
+
+// Applied is a command's place in the log, and what the application has returned for it.
+type Applied[Result any] struct {
+	Index     int64     `json:"index"`
+	Term      int64     `json:"term"`
+	Timestamp time.Time `json:"timestamp"`
+	Duplicate bool      `json:"duplicate,omitempty"`
+	Result    Result    `json:"result"`
+	// Err is set only by ProposeBatch, for a command without a result.
+	Err error `json:"-"`
+}
+
+// Command is a committed command.
+type Command struct {
+	Index int64 `json:"index"`
+	Term  int64 `json:"term"`
+	// Timestamp is the same on every node, and never goes back. Use it for all that the state depends on, never a clock.
+	Timestamp time.Time `json:"timestamp"`
+	// JSON is nil if the command was proposed as bytes.
+	JSON        json.RawMessage `json:"command,omitempty"`
+	Bytes       []byte          `json:"bytes,omitempty"`
+	Key         string          `json:"key,omitempty"`
+	Traceparent string          `json:"traceparent,omitempty"`
+	// Schedule is nil unless a schedule has proposed the command.
+	Schedule *DueTime `json:"schedule,omitempty"`
+	// Skipped is set only in a watch.
+	Skipped bool `json:"skipped,omitempty"`
+}
+
+// DueTime names one run of a schedule.
+type DueTime struct {
+	Name string    `json:"name"`
+	Due  time.Time `json:"due"`
+}
+
+// Decode reads the JSON of the command into the target.
+func (c Command) Decode(target any) error {
+	if c.JSON == nil {
+		return newError(ErrWrongType, "Cannot read command %d as JSON: it was proposed as bytes", c.Index)
+	}
+	return decode("the command", c.JSON, target).orNil()
+}
+
+func (o ProposeOptions) requestOf(path string, maxKeyLength int) *request {
+	r := newRequest("POST", path).withKey(o.IdempotencyKey, maxKeyLength).withHeader("Traceparent", o.Traceparent)
+	if o.OnlyCommit {
+		r.with("wait", "committed")
+	}
+	return r
+}
+
+func gatherProposals(c *caller, onlyCommit bool) *gathering {
+	route := ProposeOptions{OnlyCommit: onlyCommit}.requestOf("/v1/commands/batch", 0)
+	return newGathering(c, true, writeTogether(c, *route))
+}
+
+// Propose sends a command to the applications of all nodes. It takes effect exactly once.
+func Propose[Result any](ctx context.Context, client *Client, command any, options ProposeOptions) (Applied[Result], error) {
+	r := options.requestOf("/v1/commands", maxKeyLength)
+	bytes, isBytes := command.(Bytes)
+	var text []byte
+	var err *Error
+	if isBytes {
+		r.body, r.contentType = append([]byte{}, bytes...), "application/octet-stream"
+	} else if r.body, err = encode(command); err != nil {
+		return Applied[Result]{}, err
+	}
+	alone := func(ctx context.Context, deadline time.Time) ([]byte, *Error) {
+		return client.caller.writeUntil(ctx, deadline, r)
+	}
+	// A request has only one key and one trace context.
+	if isBytes || options.IdempotencyKey != "" || options.Traceparent != "" {
+		text, err = alone(ctx, client.caller.deadlineOf(ctx))
+	} else {
+		text, err = client.proposals[options.OnlyCommit].add(ctx, &call{line: r.body, alone: alone})
+	}
+	applied, err := appliedOf[Result](text, err)
+	return applied, err.orNil()
+}
+
+func appliedOf[Result any](text []byte, err *Error) (applied Applied[Result], _ *Error) {
+	if err != nil {
+		return applied, err
+	}
+	var raw Applied[json.RawMessage]
+	if err = parse(text, &raw, true); err != nil {
+		return applied, err
+	}
+	applied = Applied[Result]{Index: raw.Index, Term: raw.Term, Timestamp: raw.Timestamp, Duplicate: raw.Duplicate}
+	if err = decode("the result of the command", raw.Result, &applied.Result); err != nil {
+		err.Outcome, err.Index, err.Term = Committed, raw.Index, raw.Term
+	}
+	return applied, err
+}
+
+// ProposeBatch proposes up to 10,000 JSON commands in their order. It is not a transaction: check Err of each item.
+// Command i, counted from 1, has the idempotency key KEY/i. The call fails only when no command got an answer.
+func ProposeBatch[Result, Item any](ctx context.Context, client *Client, commands []Item, options ProposeOptions) ([]Applied[Result], error) {
+	r := options.requestOf("/v1/commands/batch", maxKeyLength-len("/10000"))
+	for _, command := range commands {
+		if _, isBytes := any(command).(Bytes); isBytes {
+			return nil, invalid("Cannot send bytes in a batch: only Propose takes them")
+		}
+		line, err := encode(command)
+		if err != nil {
+			return nil, err
+		}
+		r.body = append(append(r.body, line...), '\n')
+	}
+	results := make([]Applied[Result], len(commands))
+	if len(commands) == 0 {
+		return results, nil
+	}
+	if r.key == "" {
+		var done func()
+		r.key, done = client.caller.keys.take(len(commands))
+		defer done()
+	}
+	b := batch{request: r, count: len(commands), answered: func(at int, answer []byte, err *Error) {
+		results[at], err = appliedOf[Result](answer, err)
+		results[at].Err = err.orNil()
+	}}
+	if err := b.send(ctx, client.caller, client.caller.deadlineOf(ctx)); err != nil {
+		return nil, err
+	}
+	for at, err := range b.errors {
+		results[at].Err = err
+	}
+	return results, nil
+}
+
+// WatchCommands passes on the committed commands after this index, each once and in order, also after interruptions.
+// It returns ErrCompacted when the log no longer holds the next one.
+func (c *Client) WatchCommands(ctx context.Context, after int64, take func(Command) error) error {
+	r := newRequest("GET", "/v1/commands").with("after", strconv.FormatInt(after, 10))
+	return endOfWatch(c.caller.subscribe(ctx, r, func(name string, data []byte) error {
+		if name != "command" {
+			return nil
+		}
+		var command Command
+		// After an interruption, the sidecar may repeat commands.
+		if err := parse(data, &command, false); err != nil || command.Index <= after {
+			return err.orNil()
+		}
+		after = command.Index
+		return take(command)
+	}))
+}
+
+// Barrier waits until this node's application has every acknowledged command. A read of its state is then linearizable.
+func (c *Client) Barrier(ctx context.Context) (index int64, _ error) {
+	var answer struct{ Index int64 }
+	err := c.caller.call(ctx, &request{method: "GET", path: "/v1/barrier"}, &answer)
+	return answer.Index, err.orNil()
+}
+
+// Skip skips a command that applications reject, on every node. With force, it does so even if one has applied it.
+func (c *Client) Skip(ctx context.Context, index int64, force bool) error {
+	r := newRequest("POST", "/v1/commands/*/skip", strconv.FormatInt(index, 10))
+	// A repeated request cannot skip another command.
+	return c.caller.call(ctx, r.with("force", strconv.FormatBool(force)), &struct{}{}).orNil()
+}

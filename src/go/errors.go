@@ -1,0 +1,206 @@
+// The errors of calls, and how the outcomes of several attempts combine.
+
+package raftsidecar
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// Code is the stable name of an error. Test it with errors.Is, also one without a constant: Code("too-many-keys").
+type Code string
+
+func (c Code) Error() string { return string(c) }
+
+// Codes of the sidecar.
+const (
+	ErrCommandSkipped  Code = "command-skipped"
+	ErrCompacted       Code = "compacted"
+	ErrConditionFailed Code = "condition-failed"
+	ErrJobFinished     Code = "job-finished"
+	ErrJobNotFound     Code = "job-not-found"
+	ErrJobPassedOn     Code = "job-passed-on"
+	ErrKeyNotFound     Code = "key-not-found"
+	ErrLockHeld        Code = "lock-held"
+	ErrNoLeader        Code = "no-leader"
+	ErrQueueFull       Code = "queue-full"
+	ErrSessionEnded    Code = "session-ended"
+	ErrStoreFull       Code = "store-full"
+	ErrUpgradePending  Code = "upgrade-pending"
+)
+
+// Codes of the client.
+const (
+	ErrClosed          Code = "client-closed"
+	ErrFollowUpDropped Code = "follow-up-dropped"
+	ErrHandlerLingers  Code = "handler-lingers"
+	ErrInterrupted     Code = "interrupted" // The context has ended. The error also wraps that of the context.
+	ErrInvalidArgument Code = "invalid-argument"
+	ErrJobCancelled    Code = "job-cancelled"
+	ErrJobFailed       Code = "job-failed"
+	ErrJobPending      Code = "job-pending"
+	ErrJobSuspended    Code = "job-suspended"
+	ErrJobTimedOut     Code = "job-timed-out"
+	ErrLockLost        Code = "lock-lost"
+	ErrMalformedAnswer Code = "malformed-answer"
+	ErrNoAnswer        Code = "no-answer"
+	ErrUnreachable     Code = "unreachable"
+	ErrWorkerStopped   Code = "worker-stopped"
+	ErrWrongType       Code = "wrong-type" // A stored value does not fit the type that should receive it.
+)
+
+// Outcome says what became of a write, over all its attempts. It is empty when nothing was proposed.
+type Outcome string
+
+// The outcomes of a write that has failed.
+const (
+	NotApplied Outcome = "not_applied" // The write had no effect.
+	Unknown    Outcome = "unknown"     // It may still take effect. Repeat it only with the same idempotency key.
+	Committed  Outcome = "committed"   // It is in the log, at Index and Term.
+)
+
+// Error is what calls return. If a call has run out of time, it also matches context.DeadlineExceeded.
+type Error struct {
+	Code          Code
+	Message       string `json:"detail"`
+	Outcome       Outcome
+	Status        int // HTTP status, or 0 without an answer
+	Index, Term   int64
+	FirstIndex    int64         // for ErrCompacted: the first entry that the node still holds
+	ModifiedIndex int64         // for ErrConditionFailed: the version of the key, or 0 if it did not exist
+	RetryAfter    time.Duration `json:"-"`
+
+	hasRetryAfter bool
+	isTimeUp      bool
+	cause         error
+}
+
+func (e *Error) Error() string { return e.Message }
+func (e *Error) Unwrap() error { return e.cause }
+
+// Is matches the code.
+func (e *Error) Is(target error) bool {
+	return target == error(e.Code) || e.isTimeUp && target == context.DeadlineExceeded
+}
+
+func newError(code Code, format string, values ...any) *Error {
+	return &Error{Code: code, Message: fmt.Sprintf(format, values...)}
+}
+
+func invalid(format string, values ...any) *Error {
+	return newError(ErrInvalidArgument, format, values...)
+}
+
+func closedError() *Error { return newError(ErrClosed, "The client is closed") }
+
+// interrupted is the error of a call whose context has ended.
+func interrupted(ctx context.Context, outcome Outcome) *Error {
+	reason := Reason(ctx)
+	err := newError(ErrInterrupted, "The call was interrupted: %v", reason)
+	err.Outcome, err.cause = outcome, bothErrors{reason, ctx.Err()}
+	return err
+}
+
+// bothErrors matches two errors, which fmt.Errorf cannot do before Go 1.20.
+type bothErrors struct{ first, second error }
+
+func (e bothErrors) Error() string        { return e.first.Error() }
+func (e bothErrors) Unwrap() error        { return e.second }
+func (e bothErrors) Is(target error) bool { return errors.Is(e.first, target) }
+
+// with returns a changed copy, because several calls may share one error.
+func (e Error) with(change func(*Error)) *Error {
+	change(&e)
+	return &e
+}
+
+func (e *Error) after(prefix string) *Error {
+	return e.with(func(e *Error) { e.Message = prefix + e.Message })
+}
+
+// orNil keeps a nil *Error from becoming an error that is not nil.
+func (e *Error) orNil() error {
+	if e == nil {
+		return nil
+	}
+	return e
+}
+
+func (e *Error) has(codes ...Code) bool {
+	for _, code := range codes {
+		if e != nil && e.Code == code {
+			return true
+		}
+	}
+	return false
+}
+
+// A proxy answers like this while the sidecar restarts, or when it limits requests.
+func (e *Error) isFromProxy() bool {
+	return e.Code == ErrMalformedAnswer && (e.Status >= 500 || e.Status == 408 || e.Status == 429)
+}
+
+func (e *Error) isAway() bool { return e.Code == ErrUnreachable || e.isFromProxy() }
+
+func (e *Error) isInvalid() bool { return e.has("invalid-command", "invalid-parameter") }
+
+// isOfNode says whether another node may do better.
+func (e *Error) isOfNode() bool {
+	return e.isAway() || e.has(ErrNoAnswer, ErrNoLeader, "shutting-down", "commit-timeout", "read-timeout")
+}
+
+// isTransient says whether the same request may succeed later.
+func (e *Error) isTransient() bool {
+	return e.isOfNode() || e.has("too-many-proposals", "leadership-lost", "apply-pending", "index-not-reached") ||
+		(e.Status == 429 || e.Status == 503) && e.hasRetryAfter
+}
+
+// afterEarlier combines the errors of two attempts. A refusal says nothing about what the earlier attempt did.
+func afterEarlier(earlier, later *Error) *Error {
+	isAboutCommand := later.Outcome == Committed || later.has(ErrCommandSkipped, ErrConditionFailed)
+	if isAboutCommand || earlier == nil || earlier.Outcome != Unknown && earlier.Outcome != Committed {
+		return later
+	}
+	return later.with(func(e *Error) { e.Outcome, e.Index, e.Term = earlier.Outcome, earlier.Index, earlier.Term })
+}
+
+// problemIn returns nil for anything but a problem document. The error page of a proxy may be JSON, too.
+func problemIn(text []byte) *Error {
+	var problem Error
+	if json.Unmarshal(text, &problem) != nil || problem.Code == "" || problem.Message == "" {
+		return nil
+	}
+	return &problem
+}
+
+func problemOf(status int, retryAfter string, text []byte, proposes bool) *Error {
+	problem := problemIn(text)
+	if problem == nil {
+		const advice = "check the URL, and that a proxy in between reaches the sidecar"
+		problem = newError(ErrMalformedAnswer, "The answer %d is not from a sidecar: %s", status, advice)
+		// The proxy may have passed the request on before it failed.
+		problem.Outcome = outcomeIf(proposes, Unknown)
+	}
+	problem.Status = status
+	if seconds, err := strconv.ParseUint(retryAfter, 10, 31); err == nil {
+		problem.RetryAfter, problem.hasRetryAfter = time.Duration(seconds)*time.Second, true
+	}
+	return problem
+}
+
+func malformed(proposes bool, cause error) *Error {
+	err := newError(ErrMalformedAnswer, "Cannot read the answer of the sidecar: %v", cause)
+	err.Status, err.Outcome, err.cause = 200, outcomeIf(proposes, Unknown), cause
+	return err
+}
+
+func outcomeIf(proposes bool, outcome Outcome) Outcome {
+	if proposes {
+		return outcome
+	}
+	return ""
+}

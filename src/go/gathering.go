@@ -1,0 +1,209 @@
+// Calls that are made while requests are in progress travel together in the next one. A call never waits for company:
+// with a free place, it leaves at once.
+
+package raftsidecar
+
+import (
+	"context"
+	"math"
+	"runtime"
+	"sync"
+	"time"
+)
+
+const (
+	// More and smaller requests are slower.
+	maxRequests = 2
+	// A request that takes longer gives up its place, so that one call that hangs does not delay the others.
+	slowRequest = 50 * time.Millisecond
+	// Limits for one request.
+	maxCalls     = 1000
+	maxCallBytes = 256 << 10
+	// Further calls wait in the client, because the sidecar would refuse them.
+	maxCallsInProgress = 10_000
+)
+
+// alone makes a call in a request of its own.
+type alone func(ctx context.Context, deadline time.Time) ([]byte, *Error)
+
+// together sends calls in one request, and settles them. It returns those that had no effect, and must travel alone to
+// get their own answer.
+type together func(ctx context.Context, deadline time.Time, calls []*call) []*call
+
+type call struct {
+	line     []byte
+	ctx      context.Context
+	deadline time.Time
+	alone    alone
+	// isOfAttempt: it finishes a job or saves a step.
+	isOfAttempt bool
+	// trip is nil while the call waits.
+	trip   *trip
+	done   chan struct{}
+	answer []byte
+	err    *Error
+}
+
+// trip is one request with all its repeats. It ends early when no caller waits for it any more.
+type trip struct {
+	callers int
+	cancel  context.CancelFunc
+}
+
+// lane has calls whose time-outs differ by less than a tenth. A request ends with the first deadline of its calls.
+type lane struct {
+	class   int
+	waiting []*call
+	senders int
+}
+
+type gathering struct {
+	caller   *caller
+	together together
+	proposes bool
+
+	mutex      sync.Mutex
+	lanes      map[int]*lane
+	inProgress int
+}
+
+func newGathering(caller *caller, proposes bool, together together) *gathering {
+	return &gathering{caller: caller, together: together, proposes: proposes, lanes: map[int]*lane{}}
+}
+
+func (c *call) settle(answer []byte, err *Error) {
+	c.answer, c.err = answer, err
+	close(c.done)
+}
+
+// add takes a call with its line and `alone`, and returns its answer.
+func (g *gathering) add(ctx context.Context, c *call) ([]byte, *Error) {
+	c.ctx, c.deadline, c.done = ctx, g.caller.deadlineOf(ctx), make(chan struct{})
+	if minIndexOf(ctx) > 0 || ctx.Err() != nil || len(c.line) > maxCallBytes {
+		return c.alone(ctx, c.deadline)
+	}
+	class := int(10.5 * math.Log(float64(clamp(time.Until(c.deadline), time.Millisecond, math.MaxInt64))))
+	g.mutex.Lock()
+	own := g.lanes[class]
+	if own == nil {
+		own = &lane{class: class}
+		g.lanes[class] = own
+	}
+	own.waiting = append(own.waiting, c)
+	if own.senders < maxRequests {
+		own.senders++
+		go g.sendAll(own)
+	}
+	g.mutex.Unlock()
+
+	select {
+	case <-c.done:
+		return c.answer, c.err
+	case <-ctx.Done():
+	}
+	g.mutex.Lock()
+	defer g.mutex.Unlock()
+	select {
+	case <-c.done:
+		return c.answer, c.err
+	default:
+	}
+	// A call that still waits is never sent, because its context has ended.
+	if c.trip == nil {
+		return nil, interrupted(ctx, outcomeIf(g.proposes, NotApplied))
+	}
+	if c.trip.callers--; c.trip.callers == 0 {
+		c.trip.cancel()
+	}
+	return nil, interrupted(ctx, outcomeIf(g.proposes, Unknown))
+}
+
+// sendAll has one place of the lane. It ends when no call waits, or when a slow request has passed the place on.
+func (g *gathering) sendAll(own *lane) {
+	for hasPlace := true; hasPlace; {
+		// The callers that the last answer has woken get the chance to join.
+		runtime.Gosched()
+		ctx, cancel := context.WithCancel(context.Background())
+		calls := g.take(own, &trip{cancel: cancel})
+		if len(calls) == 0 {
+			cancel()
+			return
+		}
+		hasPlace = g.send(ctx, own, calls)
+		cancel()
+	}
+}
+
+// take returns the oldest calls that fit into one request. Without any, it gives up the place.
+func (g *gathering) take(own *lane, trip *trip) (calls []*call) {
+	g.mutex.Lock()
+	defer g.mutex.Unlock()
+	for size := 0; len(own.waiting) > 0 && len(calls) < maxCalls; {
+		next := own.waiting[0]
+		if size += len(next.line); size > maxCallBytes && len(calls) > 0 {
+			break
+		}
+		own.waiting[0], own.waiting = nil, own.waiting[1:]
+		if next.ctx.Err() == nil {
+			next.trip, calls = trip, append(calls, next)
+		}
+	}
+	trip.callers = len(calls)
+	g.inProgress += len(calls)
+	if len(calls) == 0 {
+		if own.senders--; own.senders == 0 {
+			delete(g.lanes, own.class)
+		}
+	}
+	return calls
+}
+
+// send returns whether it still has its place.
+func (g *gathering) send(ctx context.Context, own *lane, calls []*call) bool {
+	hasPlace, isOver := true, false
+	var slow *time.Timer
+	g.mutex.Lock()
+	slow = time.AfterFunc(slowRequest, func() {
+		g.mutex.Lock()
+		defer g.mutex.Unlock()
+		if !isOver && g.inProgress >= maxCallsInProgress {
+			slow.Reset(slowRequest)
+		} else if !isOver {
+			hasPlace = false
+			go g.sendAll(own)
+		}
+	})
+	g.mutex.Unlock()
+
+	sendAlone := func(c *call) { c.settle(c.alone(c.ctx, c.deadline)) }
+	if len(calls) == 1 {
+		sendAlone(calls[0])
+	} else {
+		deadline := calls[0].deadline
+		for _, c := range calls {
+			if c.deadline.Before(deadline) {
+				deadline = c.deadline
+			}
+		}
+		inParallel(g.together(ctx, deadline, calls), sendAlone)
+	}
+
+	g.mutex.Lock()
+	defer g.mutex.Unlock()
+	slow.Stop()
+	isOver = true
+	g.inProgress -= len(calls)
+	return hasPlace
+}
+
+func inParallel[Item any](items []Item, act func(Item)) {
+	var all sync.WaitGroup
+	all.Add(len(items))
+	for _, item := range items {
+		go func(item Item) {
+			defer all.Done()
+			act(item)
+		}(item)
+	}
+	all.Wait()
+}

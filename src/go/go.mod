@@ -1,0 +1,3 @@
+module raft-sidecar.invalid/raftsidecar
+
+go 1.19

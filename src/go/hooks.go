@@ -1,0 +1,277 @@
+// The hooks that a sidecar calls in its application. They keep the contract: commands in order and once each, results,
+// rejected commands, signatures, and no snapshot in the middle of a batch.
+
+package raftsidecar
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// No batch of a sidecar is larger.
+const defaultMaxBodyBytes = 32 << 20
+
+// HooksOptions needs one of Apply and ApplyBatch. Only one of the functions about the state runs at a time.
+type HooksOptions struct {
+	// Apply applies one command, and returns its result. What fails on one instance usually fails on all, and then stops
+	// all delivery. So return a result for a command that is invalid, and an error only for a failure that passes.
+	// An error or a panic must leave the state unchanged, because the command comes again.
+	Apply func(ctx context.Context, command Command) (result any, err error)
+	// ApplyBatch applies all commands or none. It returns one result for each, or nil if all are null.
+	ApplyBatch func(ctx context.Context, commands []Command, after int64) (results []any, err error)
+	// Position returns the index of the last command in the state, which is stored in the same transaction.
+	// Without it, the state is in memory and starts empty.
+	Position func(ctx context.Context) (int64, error)
+	// Snapshot returns the whole state at the time of the call. Commands are applied while it is read, and must not
+	// change it. It is closed if it is an io.Closer. It needs Restore.
+	Snapshot func(ctx context.Context) (io.Reader, error)
+	// Restore replaces the state. Read the new one to its end before you change anything, because it may break off.
+	Restore func(ctx context.Context, state io.Reader, position int64) error
+	// Leadership gets changes in order, independently of the commands.
+	Leadership func(ctx context.Context, change LeadershipChange) error
+	// Secret is APP_SECRET of the sidecar, or the old and the new one with a comma between them. Without it, every
+	// program on this machine can apply commands, and replace the whole state.
+	Secret string
+	// MaxBodyBytes is 32 MiB by default.
+	MaxBodyBytes int64
+	// OnError gets the errors and panics of these functions. By default, they go to the standard logger.
+	OnError func(error)
+}
+
+// LeadershipChange has the event "acquired" when this node leads and its application has all earlier commands,
+// "lost" when that has ended, and "changed" when another leader is known, or none.
+type LeadershipChange struct {
+	Event  string `json:"event"`
+	Leader string `json:"leader"` // empty when none is known
+	Term   int64  `json:"term"`
+	// FencingToken rises with each leader.
+	FencingToken int64 `json:"fencingToken"`
+}
+
+// Hooks serves …/apply, …/position, …/snapshot and …/leadership under any path. Its server must have no ReadTimeout or
+// WriteTimeout that is too short for a snapshot. Stop it last, because calls of Propose wait for results of Apply.
+type Hooks struct {
+	options HooksOptions
+	secrets secrets
+	report  OnError
+
+	stateMutex, leadershipMutex sync.Mutex
+	delivery                    delivery
+}
+
+// NewHooks refuses options that contradict each other.
+func NewHooks(options HooksOptions) (*Hooks, error) {
+	if (options.Apply == nil) == (options.ApplyBatch == nil) {
+		return nil, invalid("Cannot create the hooks: give either Apply or ApplyBatch")
+	}
+	if (options.Snapshot == nil) != (options.Restore == nil) {
+		return nil, invalid("Cannot create the hooks: give both Snapshot and Restore, or neither")
+	}
+	secrets, err := secretsOf(options.Secret)
+	if err != nil {
+		return nil, err
+	}
+	if options.MaxBodyBytes <= 0 {
+		options.MaxBodyBytes = defaultMaxBodyBytes
+	}
+	h := &Hooks{options: options, secrets: secrets, report: reporterOf(nil)}
+	if options.OnError != nil {
+		h.report = reporterOf(func(err error, _ *RawJob) { options.OnError(err) })
+	}
+	h.delivery = delivery{options: &h.options, report: h.report}
+	return h, nil
+}
+
+// reply is an answer other than 204. As an error, it says that the request is not valid.
+type reply struct {
+	status int
+	body   any
+}
+
+func (r *reply) Error() string { return fmt.Sprint(r.body) }
+
+func refusal(status int, format string, values ...any) *reply {
+	return &reply{status, map[string]string{"error": fmt.Sprintf(format, values...)}}
+}
+
+func (h *Hooks) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var answer *reply
+	var snapshot io.Reader
+	err := protect(func() (err error) {
+		answer, snapshot, err = h.answer(w.Header(), r)
+		return err
+	})
+	if refused, isRefusal := err.(*reply); isRefusal {
+		answer = refused
+	} else if err != nil {
+		// A sender that is gone will send the request again.
+		if r.Context().Err() == nil || errors.As(err, new(*PanicError)) {
+			h.report(err, nil)
+		}
+		answer = refusal(500, "%v", err)
+	}
+	switch {
+	case answer != nil:
+		text, _ := encode(answer.body)
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Content-Length", strconv.Itoa(len(text)))
+		w.WriteHeader(answer.status)
+		w.Write(text)
+	case snapshot != nil:
+		h.sendSnapshot(w, r, snapshot)
+	default:
+		w.WriteHeader(http.StatusNoContent)
+	}
+}
+
+func (h *Hooks) answer(header http.Header, r *http.Request) (answer *reply, snapshot io.Reader, err error) {
+	name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
+	allowed := map[string]string{"position": "GET", "apply": "POST", "snapshot": "POST, PUT", "leadership": "POST"}[name]
+	switch hook := r.Method + " " + name; {
+	case allowed == "":
+		return nil, nil, refusal(404, "There is no such hook")
+	case name == "snapshot" && h.options.Snapshot == nil, name == "leadership" && h.options.Leadership == nil:
+		return nil, nil, refusal(501, "This application does not offer the hook %s", name)
+	case hook == "GET position":
+		answer, err = h.position(r)
+	case hook == "POST apply":
+		answer, err = h.apply(r)
+	case hook == "POST snapshot":
+		snapshot, err = h.snapshot(header, r)
+	case hook == "PUT snapshot":
+		err = h.restore(r)
+	case hook == "POST leadership":
+		err = h.leadership(r)
+	default:
+		header.Set("Allow", allowed)
+		err = refusal(405, "The hook %s takes %s", name, allowed)
+	}
+	return answer, snapshot, err
+}
+
+// inTurn does nothing if the sender has given up before its turn, because it will send the request again.
+func inTurn(mutex *sync.Mutex, r *http.Request, work func(context.Context) error) error {
+	mutex.Lock()
+	defer mutex.Unlock()
+	if err := r.Context().Err(); err != nil {
+		return err
+	}
+	// Work that has begun is completed, so that a slow command is not begun and abandoned indefinitely.
+	return work(valuesOf{r.Context()})
+}
+
+// readJSON checks the signature. It runs before the turn of the request, so that a slow one does not delay others.
+func (h *Hooks) readJSON(r *http.Request, target any) error {
+	body, err := io.ReadAll(io.LimitReader(r.Body, h.options.MaxBodyBytes+1))
+	if err != nil {
+		return refusal(400, "The body has not arrived completely: %v", err)
+	}
+	if int64(len(body)) > h.options.MaxBodyBytes {
+		// The rest is read and dropped, so that the sender can read the answer.
+		io.Copy(io.Discard, r.Body)
+		return refusal(413, "The body is larger than MaxBodyBytes, which is %d", h.options.MaxBodyBytes)
+	}
+	if err := h.secrets.check(r.Header, body); err != nil {
+		return err
+	}
+	if err := json.Unmarshal(body, target); err != nil {
+		return refusal(400, "The body is not what this hook takes: %v", err)
+	}
+	return nil
+}
+
+func (h *Hooks) position(r *http.Request) (answer *reply, err error) {
+	if err := h.secrets.check(r.Header, nil); err != nil {
+		return nil, err
+	}
+	err = inTurn(&h.stateMutex, r, func(ctx context.Context) error {
+		position, err := h.delivery.position(ctx)
+		answer = &reply{200, map[string]int64{"position": position}}
+		return err
+	})
+	return answer, err
+}
+
+func (h *Hooks) apply(r *http.Request) (answer *reply, err error) {
+	var batch deliveredBatch
+	if err := h.readJSON(r, &batch); err != nil {
+		return nil, err
+	}
+	if err := batch.check(); err != nil {
+		return nil, err
+	}
+	err = inTurn(&h.stateMutex, r, func(ctx context.Context) (err error) {
+		answer, err = h.delivery.take(ctx, *batch.After, batch.Commands)
+		return err
+	})
+	return answer, err
+}
+
+func (h *Hooks) snapshot(header http.Header, r *http.Request) (state io.Reader, err error) {
+	if err := h.secrets.check(r.Header, nil); err != nil {
+		return nil, err
+	}
+	err = inTurn(&h.stateMutex, r, func(ctx context.Context) error {
+		position, err := h.delivery.position(ctx)
+		if err != nil {
+			return err
+		}
+		if state, err = h.options.Snapshot(ctx); err == nil && state == nil {
+			return errors.New("Snapshot has returned no state: return a reader")
+		}
+		header.Set("Raft-Position", strconv.FormatInt(position, 10))
+		return err
+	})
+	return state, err
+}
+
+func (h *Hooks) sendSnapshot(w http.ResponseWriter, r *http.Request, state io.Reader) {
+	if closer, isCloser := state.(io.Closer); isCloser {
+		defer closer.Close()
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if _, err := io.Copy(w, state); err != nil {
+		if r.Context().Err() == nil {
+			h.report(err, nil)
+		}
+		// An orderly end would make a part of the state pass for all of it.
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func (h *Hooks) restore(r *http.Request) error {
+	text := r.Header.Get("Raft-Position")
+	if err := h.secrets.check(r.Header, []byte(text)); err != nil {
+		return err
+	}
+	position, err := strconv.ParseUint(text, 10, 53)
+	if err != nil {
+		return refusal(400, "The header raft-position is not an index")
+	}
+	return inTurn(&h.stateMutex, r, func(ctx context.Context) error {
+		if err := h.options.Restore(ctx, r.Body, int64(position)); err != nil {
+			return err
+		}
+		h.delivery.restored(int64(position))
+		_, err := io.Copy(io.Discard, r.Body)
+		return err
+	})
+}
+
+func (h *Hooks) leadership(r *http.Request) error {
+	var change LeadershipChange
+	if err := h.readJSON(r, &change); err != nil {
+		return err
+	}
+	if change.Event != "acquired" && change.Event != "lost" && change.Event != "changed" {
+		return refusal(400, "`event` is not known")
+	}
+	return inTurn(&h.leadershipMutex, r, func(ctx context.Context) error { return h.options.Leadership(ctx, change) })
+}

@@ -1,0 +1,51 @@
+// The events of a queue or a job.
+
+package raftsidecar
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+)
+
+// JobEvent has a type such as "added", "started", "progress" or "done". A later release may send more types.
+// "synced" begins the events of a queue, and "state" or "missing" those of a job. After "reset", events may be missing.
+type JobEvent[Result any] struct {
+	Type     string          `json:"-"`
+	Queue    string          `json:"queue"`
+	ID       string          `json:"id"`
+	Name     string          `json:"name"`
+	Group    string          `json:"group"`
+	State    JobState        `json:"state"`
+	At       time.Time       `json:"at"`
+	Attempts int             `json:"attempts"`
+	Error    string          `json:"error"`
+	Progress json.RawMessage `json:"progress,omitempty"`
+	Result   Result          `json:"result"`
+	// TooLarge says that the progress or the result was left out. Get has it.
+	TooLarge bool `json:"tooLarge,omitempty"`
+}
+
+// Events passes on the events of all jobs, also after restarts, until the context ends or the function returns an error.
+func (q Queue[Data, Result]) Events(ctx context.Context, take func(JobEvent[Result]) error) error {
+	return q.follow(ctx, newRequest("GET", "/v1/queues/*/events", q.name), take)
+}
+
+// EventsOf is like Events, for one job.
+func (q Queue[Data, Result]) EventsOf(ctx context.Context, id string, take func(JobEvent[Result]) error) error {
+	// A page that shows one job must not get those of other users because its id is missing.
+	if id == "" {
+		return invalid("Cannot follow a job with an empty id: give one, or call Events")
+	}
+	return q.follow(ctx, newRequest("GET", "/v1/queues/*/events", q.name).with("job", id), take)
+}
+
+func (q Queue[Data, Result]) follow(ctx context.Context, r *request, take func(JobEvent[Result]) error) error {
+	return endOfWatch(q.client.caller.subscribe(ctx, r, func(name string, data []byte) error {
+		event := JobEvent[Result]{Type: name}
+		if err := decode("an event of a job", data, &event); err != nil {
+			return err
+		}
+		return take(event)
+	}))
+}

@@ -1,0 +1,115 @@
+// The calls of a queue that take a filter: finding jobs, and changing all that match.
+
+package raftsidecar
+
+import (
+	"context"
+	"time"
+)
+
+// JobFilter matches the jobs that have all that is given.
+//
+// Name, Group, Unique and Search are pointers, so that a value that is empty by mistake is refused. Otherwise a missing
+// tenant would reach the jobs of all tenants. Write Group: Ptr(tenant).
+type JobFilter struct {
+	State               JobState
+	Name, Group, Unique *string
+	// Search is a text in the data, the result or the error. Case, accents and the escapes of JSON do not matter.
+	Search *string
+	// From and To limit the job's At. To is excluded.
+	From, To time.Time
+}
+
+// JobListing chooses and sorts jobs.
+type JobListing struct {
+	JobFilter
+	// Order is "oldest" or "newest", over all states. By default, one state follows the other.
+	Order    string
+	PageSize int
+}
+
+// JobCount is the answer to a change of jobs.
+type JobCount struct {
+	Count int `json:"count"`
+	// Skipped jobs have changed after they matched, or their unique key is in use.
+	Skipped int `json:"skipped,omitempty"`
+}
+
+func (f JobFilter) requestOf(method, path, queue string) *request {
+	r := newRequest(method, path, queue).with("state", string(f.State))
+	r.isLong = true
+	for name, value := range map[string]*string{"name": f.Name, "group": f.Group, "unique": f.Unique, "search": f.Search} {
+		if value != nil && *value == "" {
+			r.err = invalid("Cannot filter jobs by an empty %s: give a value, or leave it out", name)
+		} else if value != nil {
+			r.with(name, *value)
+		}
+	}
+	for name, value := range map[string]time.Time{"from": f.From, "to": f.To} {
+		if !value.IsZero() {
+			r.with(name, timeText(value))
+		}
+	}
+	return r
+}
+
+// List yields the jobs that match. A job that changes between two pages may be on both, or on neither.
+func (q Queue[Data, Result]) List(ctx context.Context, listing JobListing) *Iterator[JobInfo[Data, Result]] {
+	r := listing.requestOf("GET", "/v1/jobs/*", q.name).with("order", listing.Order)
+	return newIterator[JobInfo[Data, Result]](ctx, q.client.caller, r, "jobs", listing.PageSize)
+}
+
+// Count returns the number of jobs that match.
+func (q Queue[Data, Result]) Count(ctx context.Context, filter JobFilter) (int, error) {
+	var answer JobCount
+	err := q.client.caller.call(ctx, filter.requestOf("GET", "/v1/jobs/*", q.name).with("count", "true").with("limit", "1"), &answer)
+	return answer.Count, err.orNil()
+}
+
+// RetryAll is like Retry, for the jobs that match and have failed, or pause after a failed attempt.
+func (q Queue[Data, Result]) RetryAll(ctx context.Context, filter JobFilter) (JobCount, error) {
+	count, err := q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/retry", q.name))
+	return count, err.orNil()
+}
+
+// CancelAll cancels the jobs that match and have not ended. The filter must not be empty.
+func (q Queue[Data, Result]) CancelAll(ctx context.Context, filter JobFilter) (JobCount, error) {
+	count, err := q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/cancel", q.name))
+	return count, q.client.transactions.version.explain(ctx, "CancelAll", err).orNil()
+}
+
+// RunAllNow makes the delayed jobs that match due now. The filter must not be empty.
+func (q Queue[Data, Result]) RunAllNow(ctx context.Context, filter JobFilter) (JobCount, error) {
+	count, err := q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/run", q.name))
+	return count, q.client.transactions.version.explain(ctx, "RunAllNow", err).orNil()
+}
+
+// RemoveAll is like Remove, for the jobs that match. The filter must not be empty.
+func (q Queue[Data, Result]) RemoveAll(ctx context.Context, filter JobFilter) (JobCount, error) {
+	count, err := q.client.changeJobs(ctx, filter.requestOf("DELETE", "/v1/jobs/*", q.name))
+	return count, err.orNil()
+}
+
+// changeJobs repeats only a request that had no effect. It has no idempotency key, so a repeat could hit later jobs.
+func (c *Client) changeJobs(ctx context.Context, r *request) (count JobCount, err *Error) {
+	deadline := c.caller.deadlineOf(ctx)
+	// The request gets no second chance, so it must not go to a node that hangs.
+	if c.caller.nodes.areSeveral() && r.err == nil {
+		c.caller.askNow(ctx, "/v1/leader", probeEvery, &Leader{})
+	}
+	var text []byte
+	failure := c.caller.repeat(ctx, deadline, func(time.Duration) *Error {
+		text, err = c.caller.attempt(ctx, r, clamp(time.Until(deadline), shortestTimeout, longestTimeout))
+		if err != nil && (err.Outcome == "" || err.Outcome == NotApplied) {
+			return err
+		}
+		return nil
+	})
+	if failure != nil {
+		return count, failure
+	}
+	if err == nil {
+		err = parse(text, &count, true)
+	}
+	return count, err
+}

@@ -1,0 +1,158 @@
+// The nodes that a client may call, its connections to them, and the one that it uses at the moment.
+
+package raftsidecar
+
+import (
+	"context"
+	"encoding/base64"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	defaultURL = "http://127.0.0.1:4001"
+	// Further ordinary calls wait for a connection.
+	maxConnections = 64
+	// The sidecar closes an idle connection after 75 s, and a request must not meet that close.
+	maxIdle = time.Minute
+)
+
+type node struct {
+	address       string // without a password, for messages
+	base          string
+	authorization string
+	transport     http.RoundTripper
+	isOwn         bool // whether the transport is that of this package
+	connections   chan struct{}
+}
+
+type nodes struct {
+	all     []*node
+	current atomic.Int64
+}
+
+func newNodes(options Options) (*nodes, error) {
+	addresses := addressesIn(append([]string{options.URL}, options.URLs...)...)
+	if len(addresses) == 0 {
+		addresses = addressesIn(os.Getenv("RAFT_SIDECAR_URL"))
+	}
+	if len(addresses) == 0 {
+		addresses = []string{defaultURL}
+	}
+	if options.Token != "" && !isVisible(options.Token) {
+		return nil, invalid("Cannot use this token: give only visible ASCII characters, without a line break")
+	}
+	result := &nodes{}
+	for _, address := range addresses {
+		one, err := newNode(address, options)
+		if err != nil {
+			return nil, err
+		}
+		result.all = append(result.all, one)
+	}
+	return result, nil
+}
+
+// addressesIn returns each address once. A comma within a password or the path of a socket separates nothing.
+func addressesIn(texts ...string) (addresses []string) {
+	separated := regexp.MustCompile(`(?i)[,\s]+(https?://|unix:)`).ReplaceAllString(strings.Join(texts, "\x00"), "\x00$1")
+	isKnown := map[string]bool{"": true}
+	for _, address := range strings.Split(separated, "\x00") {
+		if address = strings.TrimRight(strings.Trim(address, ", \t\r\n"), "/"); !isKnown[address] {
+			isKnown[address], addresses = true, append(addresses, address)
+		}
+	}
+	return addresses
+}
+
+func newNode(address string, options Options) (*node, error) {
+	one := &node{address: address, transport: options.Transport, connections: make(chan struct{}, maxConnections)}
+	dialer := &net.Dialer{Timeout: longestAttempt}
+	dial := dialer.DialContext
+	if path := strings.TrimPrefix(address, "unix:"); path != address && path != "" {
+		if options.Transport != nil {
+			return nil, invalid("Cannot reach a unix socket with Transport: leave out one of them")
+		}
+		one.base = "http://localhost"
+		dial = func(ctx context.Context, _, _ string) (net.Conn, error) { return dialer.DialContext(ctx, "unix", path) }
+	} else {
+		target, err := url.Parse(address)
+		if err != nil || target.Scheme != "http" && target.Scheme != "https" || target.Hostname() == "" ||
+			strings.Trim(target.Path, "/") != "" && options.Transport == nil || strings.Contains(target.Host, ",") {
+			shown := regexp.MustCompile(`[^/]*@`).ReplaceAllString(address, "")
+			const wanted = "give http://host:port or unix:/path for each node, in URL or RAFT_SIDECAR_URL"
+			return nil, invalid("Cannot reach a sidecar at %q: %s", shown, wanted)
+		}
+		if user := target.User; user != nil {
+			password, _ := user.Password()
+			one.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password))
+		}
+		one.base = target.Scheme + "://" + target.Host + strings.TrimRight(target.EscapedPath(), "/")
+		one.address = one.base
+	}
+	token := options.Token
+	// A password in the URL needs the same header.
+	if token == "" && one.authorization == "" {
+		token = tokenOfService()
+	}
+	if token != "" {
+		one.authorization = "Bearer " + token
+	}
+	if one.isOwn = one.transport == nil; one.isOwn {
+		one.transport = &http.Transport{
+			DialContext:         dial,
+			MaxIdleConnsPerHost: 2 * maxConnections,
+			IdleConnTimeout:     maxIdle,
+			TLSHandshakeTimeout: longestAttempt,
+			DisableCompression:  true,
+			ReadBufferSize:      32 << 10,
+			WriteBufferSize:     32 << 10,
+		}
+	}
+	return one, nil
+}
+
+// tokenOfService returns what systemd hands to a service with `LoadCredential=API_TOKEN:…`.
+func tokenOfService() string {
+	directory := os.Getenv("CREDENTIALS_DIRECTORY")
+	if directory == "" {
+		return ""
+	}
+	// Without the file, a node with tokens says that the token is missing.
+	content, _ := os.ReadFile(filepath.Join(directory, "API_TOKEN"))
+	// A credential of this name may be meant for another API, and must not make every request invalid.
+	if token := strings.TrimSpace(string(content)); len(token) >= 16 && len(token) <= 512 && isVisible(token) {
+		return token
+	}
+	return ""
+}
+
+func isVisible(text string) bool {
+	return strings.IndexFunc(text, func(char rune) bool { return char < '!' || char > '~' }) < 0
+}
+
+func (n *nodes) areSeveral() bool { return len(n.all) > 1 }
+
+func (n *nodes) pick() *node { return n.all[n.current.Load()] }
+
+// leave moves on to the next node. Calls that fail together move only once.
+func (n *nodes) leave(failed *node) {
+	if at := n.current.Load(); n.all[at] == failed {
+		n.current.CompareAndSwap(at, (at+1)%int64(len(n.all)))
+	}
+}
+
+func (n *nodes) closeIdleConnections() {
+	for _, one := range n.all {
+		if one.isOwn {
+			one.transport.(*http.Transport).CloseIdleConnections()
+		}
+	}
+}

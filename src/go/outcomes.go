@@ -1,0 +1,154 @@
+// What an attempt sends to the cluster, and what it does when the sidecar refuses that.
+
+package raftsidecar
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+const (
+	firstPause = 250 * time.Millisecond
+	// A refusal by the store is an entry in the log, so repeats slow down.
+	longestPause = 2 * time.Second
+	// The sidecar keeps no more.
+	maxErrorBytes = 2000
+	maxStackBytes = 8000
+	// For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error.
+	shortErrorBytes = 100
+)
+
+type outcomeKind int
+
+const (
+	outcomeDone outcomeKind = iota
+	outcomeFailed
+	// The attempt ends without being spent.
+	outcomeSuspended
+	outcomeReleased
+)
+
+type outcome struct {
+	kind outcomeKind
+
+	// When it is done:
+	result  []byte
+	changes *finishChanges
+
+	// When it has failed:
+	error, stack, retryIn string
+	failedStep            string // The children of this step are the cause.
+
+	// When it is suspended. `what` names the call in messages.
+	what  string
+	write func(*object)
+}
+
+// finishChanges are those that OnFinish has collected for a job or a step.
+type finishChanges struct {
+	list                        changeList
+	addsOwnID, finishesOtherJob bool
+	isClosed                    bool
+}
+
+// transactionOf puts the finish first, so that a repeat is refused with `job-finished`, whatever else has changed.
+func (o *outcome) transactionOf(key attemptKey, hasStack bool) *object {
+	var finish object
+	var changes changeList
+	FinishJob{Queue: key.Queue, ID: key.ID, Token: key.Token}.writeChange(&finish, nil)
+	switch o.kind {
+	case outcomeDone:
+		finish.raw("result", o.result)
+	case outcomeFailed:
+		finish.string("error", o.error)
+		if hasStack {
+			finish.string("stack", o.stack)
+		}
+		finish.maybeString("retryIn", o.retryIn)
+		finish.maybeString("failedStep", o.failedStep)
+	case outcomeSuspended:
+		finish.recordFields(func() { o.write(&finish) })
+	case outcomeReleased:
+		finish.bool("release", true)
+	}
+	changes.addObject(&finish)
+	if o.changes != nil {
+		changes.addList(&o.changes.list)
+	}
+	return changes.transactionOf()
+}
+
+func failureOf(err error) *outcome {
+	// Sprint survives an Error method that panics, as that of a nil pointer may.
+	failure := &outcome{kind: outcomeFailed, error: cut(fmt.Sprint(err), maxErrorBytes)}
+	if strings.TrimSpace(failure.error) == "" {
+		failure.error = fmt.Sprintf("An error of the type %T without a message", err)
+	}
+	// The same goes for Unwrap.
+	_ = protect(func() error {
+		if chosen := (*JobError)(nil); errors.As(err, &chosen) && chosen.RetryIn != 0 {
+			failure.retryIn = retryInText(chosen.RetryIn)
+		}
+		if children := (*ChildrenError)(nil); errors.As(err, &children) {
+			failure.failedStep = children.ownStep
+		}
+		if panicked := (*PanicError)(nil); errors.As(err, &panicked) {
+			failure.stack = cut(panicked.Stack, maxStackBytes)
+		}
+		return nil
+	})
+	return failure
+}
+
+// cut returns valid UTF-8 of at most this size.
+func cut(text string, size int) string {
+	if text = strings.ToValidUTF8(text, "\uFFFD"); len(text) > size {
+		return strings.ToValidUTF8(text[:size], "")
+	}
+	return text
+}
+
+// isFinal says whether no repeat of the same transaction can succeed. A proxy also answers with 413.
+func isFinal(err *Error) bool {
+	return err != nil && (err.isInvalid() || err.Status == 413 ||
+		err.has(ErrKeyNotFound, ErrSessionEnded, "meta-too-large", ErrInvalidArgument) ||
+		// These may pass, but maxRun would run the job again meanwhile.
+		err.has("too-many-queues", "job-ambiguous", ErrJobNotFound, "job-not-failed", "job-not-waiting") ||
+		err.has("job-running", "job-ended", "unique-in-use"))
+}
+
+// replacement is what to send instead of an outcome that the sidecar will never accept. It is nil if nothing is simpler.
+func (o *outcome) replacement(refusal *Error) *outcome {
+	simpler := *o
+	switch {
+	case o.kind == outcomeReleased:
+		return nil
+	case o.kind == outcomeDone:
+		return unstorable("the sidecar refused its outcome (change 1 is the result): " + refusal.Message)
+	case o.kind == outcomeSuspended:
+		return failureOf(Permanent(fmt.Errorf("The sidecar refused %s: %w", o.what, refusal)))
+	case o.retryIn != "" && strings.Contains(refusal.Message, "`retryIn`"):
+		note := cut("\nThe pause that the handler asked for was ignored: "+refusal.Message, maxErrorBytes/2)
+		simpler.error, simpler.retryIn = cut(o.error, maxErrorBytes-len(note))+note, ""
+	case o.stack != "":
+		simpler.stack = ""
+	case len(o.error) > shortErrorBytes:
+		simpler.error = cut(o.error, shortErrorBytes)
+	case o.failedStep != "":
+		simpler.failedStep = ""
+	default:
+		return nil
+	}
+	return &simpler
+}
+
+// unstorable fails the job, because another attempt would repeat work that has succeeded, and end the same way.
+func unstorable(reason string) *outcome {
+	return failureOf(Permanent(errors.New("The handler has succeeded, but " + reason)))
+}
+
+func keptBecause(what string, err *Error) *Error {
+	return err.after("The worker keeps " + what + ", and sends it until it is accepted. ")
+}

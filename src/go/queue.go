@@ -1,0 +1,187 @@
+// The calls for single jobs of one queue.
+
+package raftsidecar
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+)
+
+// Queue has jobs whose data and results have these types.
+type Queue[Data, Result any] struct {
+	client *Client
+	name   string
+}
+
+// NewQueue sends nothing, because a queue needs no declaration.
+func NewQueue[Data, Result any](client *Client, name string) Queue[Data, Result] {
+	return Queue[Data, Result]{client, name}
+}
+
+// Name returns the name of the queue.
+func (q Queue[Data, Result]) Name() string { return q.name }
+
+// JobState is where a job is in its life.
+type JobState string
+
+// The states of a job.
+const (
+	Waiting   JobState = "waiting"
+	Delayed   JobState = "delayed"
+	Running   JobState = "running"
+	Blocked   JobState = "blocked" // It waits for its children.
+	Done      JobState = "done"
+	Failed    JobState = "failed"
+	Cancelled JobState = "cancelled"
+)
+
+// HasEnded says whether the job is done, failed or cancelled.
+func (s JobState) HasEnded() bool { return s == Done || s == Failed || s == Cancelled }
+
+// Added is the answer to an add.
+type Added struct {
+	ID string `json:"id"`
+	// Existed says that the id or the unique key had a job, so nothing was added. ID is that job.
+	Existed bool `json:"existed"`
+}
+
+// JobInfo is the record of a job.
+type JobInfo[Data, Result any] struct {
+	Queue string   `json:"queue"`
+	ID    string   `json:"id"`
+	Name  string   `json:"name"`
+	State JobState `json:"state"`
+	// At is when it got its state. While it is delayed, it is when it is due.
+	At      time.Time  `json:"at"`
+	AddedAt *time.Time `json:"addedAt"`
+	// Version changes with the job. JobIs can test it.
+	Version  string `json:"version"`
+	Group    string `json:"group"`
+	Priority int    `json:"priority"`
+	Unique   string `json:"unique"`
+	// Settings has those that replace the settings of its queue.
+	Settings     map[string]any `json:"settings,omitempty"`
+	Parent       *Parent        `json:"parent,omitempty"`
+	OpenChildren int            `json:"openChildren,omitempty"`
+	Attempts     int            `json:"attempts"`
+	// WaitsFor is the id of the job that must end first.
+	WaitsFor string       `json:"waitsFor"`
+	Worker   *SessionInfo `json:"worker"`
+	// Error says why the last failed attempt has failed.
+	Error    string                     `json:"error"`
+	History  []AttemptInfo              `json:"history"`
+	Progress json.RawMessage            `json:"progress,omitempty"`
+	Meta     map[string]json.RawMessage `json:"meta,omitempty"`
+	// Data is zero when the job is cancelled, or done and beyond KeepData.
+	Data   Data   `json:"data"`
+	Result Result `json:"result"`
+}
+
+// AttemptInfo is an attempt that has ended.
+type AttemptInfo struct {
+	Outcome   string     `json:"outcome"`
+	Error     string     `json:"error"`
+	Stack     string     `json:"stack,omitempty"`
+	Worker    string     `json:"worker,omitempty"`
+	StartedAt *time.Time `json:"startedAt,omitempty"`
+	EndedAt   time.Time  `json:"endedAt"`
+}
+
+// Add adds the job exactly once, however often the request is sent.
+func (q Queue[Data, Result]) Add(ctx context.Context, data Data, options JobOptions) (Added, error) {
+	added, err := q.AddEach(ctx, []Data{data}, func(int) JobOptions { return options })
+	if err != nil {
+		return Added{}, err
+	}
+	return added[0], nil
+}
+
+// AddMany adds the jobs in this order, up to 128 in each transaction. With an error, it returns those that were added.
+func (q Queue[Data, Result]) AddMany(ctx context.Context, list []Data, options JobOptions) ([]Added, error) {
+	if options.ID != "" {
+		return nil, invalid("Cannot add many jobs with one ID: give each its own with AddEach")
+	}
+	return q.AddEach(ctx, list, func(int) JobOptions { return options })
+}
+
+// AddEach is like AddMany, with options for the job at each place of the list.
+func (q Queue[Data, Result]) AddEach(ctx context.Context, list []Data, optionsOf func(at int) JobOptions) ([]Added, error) {
+	var adds changeList
+	ids, trace := make([]string, len(list)), q.client.transactions.traceOf(ctx)
+	for at, data := range list {
+		options := optionsOf(at)
+		ids[at] = options.ID
+		adds.add(trace, AddJob{q.name, data, options})
+	}
+	added := make([]Added, 0, len(list))
+	for len(added) < len(list) {
+		from := len(added)
+		to := adds.endOfPart(from, func(at int) string { return ids[at] })
+		answer, err := q.client.transactions.send(ctx, adds.part(from, to).transactionOf(), sending{})
+		if err == nil && len(answer.Results) != to-from {
+			err = malformed(true, errors.New("it lacks the ids of the jobs"))
+		}
+		if err != nil {
+			return added, err
+		}
+		for _, result := range answer.Results {
+			added = append(added, Added{result.ID, result.Existed})
+		}
+	}
+	return added, nil
+}
+
+// Get returns ErrJobNotFound if the queue has no such job.
+func (q Queue[Data, Result]) Get(ctx context.Context, id string) (job JobInfo[Data, Result], _ error) {
+	var text json.RawMessage
+	err := q.client.caller.call(ctx, newRequest("GET", "/v1/jobs/*/*", q.name, id), &text)
+	if err == nil {
+		err = decode("the job "+id, text, &job)
+	}
+	return job, err.orNil()
+}
+
+// Result waits until the job is done. It returns ErrJobFailed, ErrJobCancelled or ErrJobNotFound, and ErrJobPending at
+// the deadline of the context. Without a deadline, the wait has no end.
+func (q Queue[Data, Result]) Result(ctx context.Context, id string) (result Result, _ error) {
+	job, err := q.client.waits.untilEnded(ctx, q.name, id)
+	switch {
+	case err != nil:
+	case job.State == Failed:
+		err = newError(ErrJobFailed, "The job %q has failed: %s", id, job.Error)
+	case job.State == Cancelled:
+		err = newError(ErrJobCancelled, "The job %q was cancelled", id)
+	default:
+		err = decode("the result of the job "+id, job.Result, &result)
+	}
+	return result, err.orNil()
+}
+
+// Update returns ErrJobNotFound, or a code that names the state that forbids the change.
+func (q Queue[Data, Result]) Update(ctx context.Context, id string, update JobUpdate) error {
+	_, err := q.client.Transact(ctx, Transaction{Then: []Change{UpdateJob{q.name, id, update}}})
+	return err
+}
+
+// Remove cancels the job, or deletes it if it has ended. It returns whether the job existed.
+func (q Queue[Data, Result]) Remove(ctx context.Context, id string) (bool, error) {
+	existed, err := q.client.caller.delete(ctx, "/v1/jobs/*/*", q.name, id)
+	return existed, err.orNil()
+}
+
+// Retry gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now.
+func (q Queue[Data, Result]) Retry(ctx context.Context, id string) (JobCount, error) {
+	var count JobCount
+	err := q.client.caller.write(ctx, newRequest("POST", "/v1/jobs/*/*/retry", q.name, id), &count)
+	return count, err.orNil()
+}
+
+// Children yields the children of a job by step and position, until that job is done. An empty step means all.
+func (q Queue[Data, Result]) Children(ctx context.Context, id, step string) *Iterator[ChildInfo] {
+	if err := q.client.transactions.version.require(ctx, "Children"); err != nil {
+		return &Iterator[ChildInfo]{err: err}
+	}
+	return listChildren(ctx, q.client.caller, q.name, id, step)
+}

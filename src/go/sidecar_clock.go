@@ -1,0 +1,42 @@
+// Decides whether a session can do without pings, and translates the sidecar's clock. Without pings, the sidecar takes
+// the end of the connection for the death of this process. That is true only on one machine, with no proxy in between.
+
+package raftsidecar
+
+import (
+	"os"
+	"time"
+)
+
+// greeting is the first event of a session. A sidecar of an earlier release names no host, so its sessions ping.
+type greeting struct {
+	ID         string
+	Pings      bool
+	NowMs      float64
+	UnixMs     int64
+	Host       string
+	ClientPort int64
+}
+
+func (g greeting) isDirect(s *stream) bool {
+	header := s.response.Header
+	host, err := os.Hostname()
+	return err == nil && g.Host == host && g.ClientPort == s.exchange.localPort.Load() &&
+		header.Get("Via") == "" && header.Get("Server") == ""
+}
+
+// clockStart is when the sidecar's clock was at zero, or earlier. Package time hides the value of the monotonic clock,
+// so the wall clock says when the greeting was sent. Otherwise the time for opening the stream would shorten every lock.
+func (g greeting) clockStart(asked time.Time) time.Time {
+	read := time.Now()
+	// Both readings of the wall clock are rounded down.
+	sent := read.Add(-time.Duration(read.UnixMilli()-g.UnixMs+1) * time.Millisecond)
+	if sent.Before(asked) || !sent.Before(read) {
+		sent = asked
+	}
+	return sent.Add(-milliseconds(g.NowMs))
+}
+
+func milliseconds(count float64) time.Duration {
+	return time.Duration(count * float64(time.Millisecond))
+}

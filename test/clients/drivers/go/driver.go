@@ -1,0 +1,158 @@
+// The driver of the Go package: its messages and scopes. ../../protocol.ts describes what it does.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"raft-sidecar.invalid/raftsidecar"
+)
+
+type fields = map[string]any
+
+type request struct {
+	ID, Scope int
+	Call      string
+	Args      args
+}
+
+var (
+	raft *raftsidecar.Client
+	// stopping ends with SIGTERM.
+	stopping context.Context
+
+	mutex   sync.Mutex
+	inboxes = map[int]chan request{}
+	workers = map[string][]*raftsidecar.Worker{}
+)
+
+func main() {
+	stopping, _ = signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	go func() {
+		<-stopping.Done()
+		for _, worker := range workersOf("") {
+			worker.Wait()
+		}
+		raft.Close()
+		os.Exit(0)
+	}()
+	input := json.NewDecoder(os.Stdin)
+	input.UseNumber()
+	for input.More() {
+		var next request
+		if err := input.Decode(&next); err != nil {
+			panic(err)
+		}
+		mutex.Lock()
+		inbox := inboxes[next.Scope]
+		mutex.Unlock()
+		if inbox != nil {
+			inbox <- next
+		} else {
+			go answer(context.Background(), next, call)
+		}
+	}
+}
+
+// workersOf returns all workers for an empty name.
+func workersOf(queue string) []*raftsidecar.Worker {
+	mutex.Lock()
+	defer mutex.Unlock()
+	return workers[queue]
+}
+
+func send(message fields) {
+	mutex.Lock()
+	defer mutex.Unlock()
+	if err := json.NewEncoder(os.Stdout).Encode(message); err != nil {
+		panic(err)
+	}
+}
+
+func answer(ctx context.Context, r request, act func(context.Context, request) (any, error)) error {
+	value, err := act(ctx, r)
+	if err == nil {
+		send(fields{"id": r.ID, "value": value})
+		return nil
+	}
+	shown := fields{"code": codeOf(err), "message": err.Error()}
+	if children := (*raftsidecar.ChildrenError)(nil); errors.As(err, &children) {
+		shown["failed"] = each(children.Failed, func(child raftsidecar.ChildInfo) int { return child.Position })
+	}
+	send(fields{"id": r.ID, "error": shown})
+	return err
+}
+
+func codeOf(err error) any {
+	if own := (*raftsidecar.Error)(nil); errors.As(err, &own) {
+		return own.Code
+	}
+	return nil
+}
+
+func runScope(ctx context.Context, id int, given fields) (any, error) {
+	inbox := make(chan request, 1000)
+	mutex.Lock()
+	scope := len(inboxes) + 1
+	inboxes[scope] = inbox
+	mutex.Unlock()
+	send(fields{"id": id, "scope": scope, "given": given})
+	var failure error
+	for {
+		switch r := <-inbox; r.Call {
+		case "return":
+			if r.Args.Invalid {
+				return make(chan int), nil
+			}
+			return r.Args.Value, nil
+		case "fail":
+			return nil, &raftsidecar.JobError{Err: errors.New(r.Args.Message), RetryIn: time.Duration(r.Args.RetryIn)}
+		case "throw":
+			panic(r.Args.Message)
+		case "rethrow":
+			return nil, failure
+		default:
+			if err := answer(ctx, r, callWithin); err != nil {
+				failure = err
+			}
+		}
+	}
+}
+
+func callWithin(ctx context.Context, r request) (any, error) {
+	a := r.Args
+	switch r.Call {
+	case "aborted":
+		<-ctx.Done()
+		return codeOf(raftsidecar.Reason(ctx)), nil
+	case "onFinish":
+		raftsidecar.OnFinish(ctx, each(a.Changes, change.convert)...)
+		return nil, nil
+	case "progress":
+		raftsidecar.Progress(ctx, a.Value)
+		return nil, nil
+	case "snooze":
+		return nil, raftsidecar.Snooze(ctx, time.Duration(a.Duration))
+	case "step":
+		return raftsidecar.Step(ctx, a.Name, func(ctx context.Context) (any, error) { return runScope(ctx, r.ID, fields{}) })
+	case "sleep":
+		return nil, raftsidecar.Sleep(ctx, a.Name, time.Duration(a.Duration))
+	case "children":
+		return raftsidecar.Children[any](ctx, a.Name, a.Jobs)
+	}
+	return nil, errors.New("There is no call " + r.Call)
+}
+
+func each[From, To any](list []From, convert func(From) To) []To {
+	converted := make([]To, len(list))
+	for at, item := range list {
+		converted[at] = convert(item)
+	}
+	return converted
+}
