@@ -286,8 +286,9 @@ describe('the limiter in Go', { skip: whyNoGo() }, () => {
   const build = (program: string) => execFileSync('go', ['build', program, 'raft_sidecar.go'], { cwd: directory })
   before(() => {
     directory = mkdtempSync(join(tmpdir(), 'raft-sidecar-go-'))
-    cpSync(join(import.meta.dirname, 'go'), directory, { recursive: true })
-    build('limiter.go')
+    // The limiter uses the package. The other programs here use the file that users have copied.
+    cpSync(join(import.meta.dirname, 'go/raft_sidecar.go'), join(directory, 'raft_sidecar.go'))
+    execFileSync('go', ['build', '-buildvcs=false', '-o', directory], { cwd: join(import.meta.dirname, 'go/limiter') })
   })
   after(() => rmSync(directory, { recursive: true }))
   const start = (t: TestContext, options: ServiceOptions) =>
