@@ -25,7 +25,9 @@ for (const readme of pages) {
   const find = (name: string) => [dirname(readme), 'src', '.'].map((from) => join(from, name)).find(existsSync)
 
   test(`every link in ${readme} leads to a file and a heading`, () => {
-    for (const [, target = ''] of text.matchAll(/\]\(([^)]+)\)/g)) {
+    // A generic call in Go looks like a link.
+    const prose = text.replace(/^```.*?^```$/gms, '')
+    for (const [, target = ''] of prose.matchAll(/\]\(([^)]+)\)/g)) {
       if (/^https?:/.test(target)) continue
       const [path = '', heading] = target.split('#')
       const file = path === '' ? readme : join(dirname(readme), path)

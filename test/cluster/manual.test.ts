@@ -39,7 +39,10 @@ test('the examples of the README print what they say', async () => {
   for (const example of examples) await check(example)
 })
 
-for (const page of readdirSync('docs').filter((name) => name.endsWith('.md') && name !== 'testing.md')) {
+/** test/go/install.test.ts runs the example for Go, after it has installed the package. */
+const runElsewhere = ['testing.md', 'go.md']
+
+for (const page of readdirSync('docs').filter((name) => name.endsWith('.md') && !runElsewhere.includes(name))) {
   const [example] = examplesOf(join('docs', page))
   const skip = example?.language === 'python' && spawnSync('python3', ['-V']).status !== 0 && 'needs python3'
   test(`the first example of docs/${page} prints what it says`, { skip }, async () => {

@@ -52,7 +52,8 @@ test('the package holds the programs, the client, licences, manuals and examples
       .replace(/^dist\/[a-z-]+-[A-Z0-9]{8}\.js$/, 'dist/part-of-main.js')
       .replace(/^dist\/types\/.*/, 'dist/types')
       .replace(/^docs\/.*\.(md|png)$/, 'docs')
-      .replace(/^(test\/apps\/[a-z-]+)\/.*\.(go|py|ts)$/, '$1'),
+      .replace(/^src\/(go|python)\/(.*\.(go|py)|.*py\.typed|LICENSE|README\.md)$/, 'src/$1')
+      .replace(/^(test\/apps\/(go\/limiter|task-queue))\/.*\.(go|mod|ts)$/, '$1'),
   )
   assert.deepEqual([...new Set(parts)].sort(), [
     '.env.example',
@@ -73,6 +74,10 @@ test('the package holds the programs, the client, licences, manuals and examples
     'docs',
     'package.json',
     'scripts/install.sh',
+    'src/go',
+    'src/go/go.mod',
+    'src/python',
+    'src/python/pyproject.toml',
     'systemd/alerts.yml',
     'systemd/application@.service',
     'systemd/dashboard.json',
@@ -80,8 +85,7 @@ test('the package holds the programs, the client, licences, manuals and examples
     'systemd/raft-sidecar-backup@.service',
     'systemd/raft-sidecar-backup@.timer',
     'systemd/raft-sidecar@.service',
-    'test/apps/go',
-    'test/apps/python',
+    'test/apps/go/limiter',
     'test/apps/task-queue',
   ])
 })
@@ -89,7 +93,9 @@ test('the package holds the programs, the client, licences, manuals and examples
 test('every link between the pages of the package leads to a file in it', async () => {
   const installed = join(directory, 'node_modules/raft-sidecar')
   for (const page of files.map(({ path }) => path).filter((path) => path.endsWith('.md'))) {
-    for (const [, target = ''] of (await readFile(join(installed, page), 'utf8')).matchAll(/\]\(([^)#]+)[^)]*\)/g)) {
+    // A generic call in Go looks like a link.
+    const prose = (await readFile(join(installed, page), 'utf8')).replace(/^```.*?^```$/gms, '')
+    for (const [, target = ''] of prose.matchAll(/\]\(([^)#]+)[^)]*\)/g)) {
       if (/^https?:/.test(target)) continue
       assert.ok(existsSync(join(installed, dirname(page), target)), `${page} links to ${target}`)
     }

@@ -73,8 +73,12 @@ func (l *limiter) snapshot(context.Context) (io.Reader, error) {
 }
 
 func (l *limiter) restore(_ context.Context, state io.Reader, _ int64) error {
+	text, err := io.ReadAll(state) // A json.Decoder would not notice that the request breaks off.
+	if err != nil {
+		return err
+	}
 	var restored usage
-	if err := json.NewDecoder(state).Decode(&restored); err != nil {
+	if err := json.Unmarshal(text, &restored); err != nil {
 		return err
 	}
 	l.mutex.Lock()

@@ -1,0 +1,78 @@
+package tests
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	rs "raft-sidecar.invalid/raftsidecar"
+)
+
+func clientOf(t *testing.T, options rs.Options, serve func(*httptest.Server, http.ResponseWriter, *http.Request)) *rs.Client {
+	server := httptest.NewUnstartedServer(nil)
+	server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serve(server, w, r) })
+	server.Start()
+	t.Cleanup(server.Close)
+	options.URL = server.URL
+	client := must(rs.New(options))
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// net/http repeats such a request on a new connection, and reports only that it cannot connect.
+func TestAWriteThatANodeTookBeforeItDiedHasAnUnknownOutcome(t *testing.T) {
+	client := clientOf(t, rs.Options{FailUnreachable: true}, func(server *httptest.Server, w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/second") {
+			server.Listener.Close()
+			panic(http.ErrAbortHandler)
+		}
+		fmt.Fprint(w, "{}")
+	})
+	keys := rs.NewKeys[int](client)
+	must(keys.Set(ctx, "first", 1, rs.SetOptions{}))
+	equal(t, errorOf(keys.Set(ctx, "second", 1, rs.SetOptions{})).(*rs.Error).Outcome, rs.Unknown)
+	err := errorOf(keys.Set(ctx, "third", 1, rs.SetOptions{}))
+	is(t, err, rs.ErrUnreachable)
+	equal(t, err.(*rs.Error).Outcome, rs.NotApplied)
+}
+
+func TestACancelledWriteEndsItsRequest(t *testing.T) {
+	own, cancel := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	client := clientOf(t, rs.Options{}, func(_ *httptest.Server, _ http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		cancel()
+		<-r.Context().Done()
+		close(ended)
+	})
+	err := errorOf(rs.NewQueue[int, int](client, "queue").Add(own, 1, rs.JobOptions{}))
+	is(t, err, context.Canceled)
+	equal(t, err.(*rs.Error).Outcome, rs.Unknown)
+	<-ended
+}
+
+func TestAnEarlierClusterGivesUpgradePending(t *testing.T) {
+	client := clientOf(t, rs.Options{}, func(_ *httptest.Server, w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/status" {
+			fmt.Fprint(w, `{"clusterVersion":8}`)
+			return
+		}
+		w.WriteHeader(400)
+		fmt.Fprint(w, `{"code":"invalid-command","detail":"The field is unknown.","outcome":"not_applied"}`)
+	})
+	queue := rs.NewQueue[int, int](client, "queue")
+	is(t, errorOf(queue.Add(ctx, 1, rs.JobOptions{Unique: "key"})), rs.ErrUpgradePending)
+	is(t, errorOf(queue.Add(ctx, 1, rs.JobOptions{Group: "group"})), rs.Code("invalid-command"))
+}
+
+func TestAnAddressThatCannotWorkIsRefusedWithoutItsPassword(t *testing.T) {
+	for _, url := range []string{"127.0.0.1:1", "http://127.0.0.1:1,127.0.0.1:2", "http://ada:secret@127.0.0.1:1/v1", "unix:"} {
+		err := errorOf(rs.New(rs.Options{URL: url}))
+		is(t, err, rs.ErrInvalidArgument)
+		equal(t, strings.Contains(err.Error(), "secret"), false)
+	}
+}

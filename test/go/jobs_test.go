@@ -1,0 +1,222 @@
+package tests
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	rs "raft-sidecar.invalid/raftsidecar"
+	"raft-sidecar.invalid/raftsidecar/sidecartest"
+)
+
+type job = rs.Job[int]
+
+func TestJobs(t *testing.T) {
+	t.Parallel()
+	sidecar, count := sidecartest.Start(t), 0
+	run := func(title string, test func(*testing.T, rs.Queue[int, int])) {
+		count++
+		queue := rs.NewQueue[int, int](sidecar.Client, fmt.Sprint("queue-", count))
+		t.Run(title, func(t *testing.T) {
+			t.Parallel()
+			test(t, queue)
+		})
+	}
+	drained := func(t *testing.T, queue rs.Queue[int, int], options rs.JobOptions) rs.JobInfo[int, int] {
+		t.Helper()
+		id := must(queue.Add(ctx, 1, options)).ID
+		is(t, sidecar.TryDrain(ctx, queue.Name()), nil)
+		return must(queue.Get(ctx, id))
+	}
+
+	run("Together saves steps and adds children before the longest sleep begins", func(t *testing.T, queue rs.Queue[int, int]) {
+		var steps atomic.Int64
+		napped, suspended := make(chan struct{}, 9), make(chan error, 9)
+		child := rs.NewQueue[int, int](sidecar.Client, queue.Name()+"-children")
+		queue.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, _ *job) (sum int, err error) {
+			var parts []int
+			err = rs.Together(ctx,
+				func(ctx context.Context) error {
+					defer func() { napped <- struct{}{} }()
+					return rs.Sleep(ctx, "short", time.Hour)
+				},
+				func(ctx context.Context) error { return rs.Sleep(ctx, "long", 5*time.Hour) },
+				func(ctx context.Context) (err error) {
+					<-napped
+					sum, err = rs.Step(ctx, "count", func(context.Context) (int, error) { return int(steps.Add(1)), nil })
+					return err
+				},
+				func(ctx context.Context) (err error) {
+					parts, err = rs.Children[int](ctx, "parts", []rs.AddJob{{Queue: child.Name(), Data: 20}})
+					return err
+				})
+			if err != nil {
+				suspended <- err
+				return 0, err
+			}
+			return sum + parts[0], nil
+		})
+		id := must(queue.Add(ctx, 0, rs.JobOptions{Attempts: 1})).ID
+		is(t, <-suspended, rs.ErrJobSuspended)
+		is(t, queue.EventsOf(ctx, id, func(event rs.JobEvent[int]) error {
+			if event.State != rs.Delayed {
+				return nil
+			}
+			equal(t, time.Until(event.At).Round(time.Hour), 5*time.Hour)
+			return rs.StopWatching
+		}), nil)
+		equal(t, steps.Load(), 1)
+		equal(t, len(must(queue.Children(ctx, id, "").All())), 1)
+		child.Start(ctx, rs.WorkOptions{}, func(_ context.Context, job *job) (int, error) { return 2 * job.Data, nil })
+		is(t, sidecar.TryDrain(ctx, queue.Name(), child.Name()), nil)
+		equal(t, must(queue.Result(ctx, id)), 41)
+	})
+
+	run("a failure in Together counts, although another branch sleeps", func(t *testing.T, queue rs.Queue[int, int]) {
+		queue.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, _ *job) (int, error) {
+			return 0, rs.Together(ctx,
+				func(ctx context.Context) error { return rs.Sleep(ctx, "nap", time.Hour) },
+				func(context.Context) error { panic("broken") })
+		})
+		failed := drained(t, queue, rs.JobOptions{Attempts: 1})
+		equal(t, []any{failed.Error, len(failed.Meta)}, []any{"panic: broken", 0})
+		equal(t, strings.Contains(failed.History[0].Stack, "jobs_test.go"), true)
+	})
+
+	run("every way to leave a handler fails only its attempt", func(t *testing.T, queue rs.Queue[int, int]) {
+		queue.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, job *job) (int, error) {
+			switch job.Attempt {
+			case 1:
+				runtime.Goexit()
+			case 2:
+				panic(nil)
+			case 3:
+				return 0, (*rs.JobError)(nil)
+			case 4:
+				return 0, errors.New("")
+			case 5:
+				return 0, errors.New("\xff" + strings.Repeat("ü", 3000))
+			case 6:
+				return rs.Step(ctx, "step", func(context.Context) (int, error) { panic("in a step") })
+			}
+			return 0, fmt.Errorf("wrapped: %w", rs.Permanent(errors.New("hopeless")))
+		})
+		failed := drained(t, queue, rs.JobOptions{})
+		equal(t, []any{failed.State, failed.Attempts, failed.Error}, []any{rs.Failed, 7, "wrapped: hopeless"})
+	})
+
+	run("data of another type fails the attempt with the cause", func(t *testing.T, queue rs.Queue[int, int]) {
+		texts := rs.NewQueue[json.RawMessage, any](sidecar.Client, queue.Name())
+		texts.Start(ctx, rs.WorkOptions{}, rs.ByName(map[string]rs.RawHandler{
+			"text": rs.Raw(func(_ context.Context, job *rs.Job[string]) (string, error) { return job.Data, nil }),
+		}))
+		equal(t, strings.Contains(drained(t, queue, rs.JobOptions{Name: "text", Attempts: 1}).Error, "type string"), true)
+		id := must(texts.Add(ctx, []byte(`"seven"`), rs.JobOptions{Name: "text"})).ID
+		is(t, errorOf(queue.Result(ctx, id)), rs.ErrWrongType)
+	})
+
+	run("Around passes on values and the trace, and sees no sleep as a failure", func(t *testing.T, queue rs.Queue[int, int]) {
+		type key struct{}
+		const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+		client := must(rs.New(rs.Options{URL: sidecar.URL, Trace: func(context.Context) (string, string) { return parent, "" }}))
+		defer client.Close()
+		queue, ends := rs.NewQueue[int, int](client, queue.Name()), make(chan string, 9)
+		around := func(ctx context.Context, job *rs.RawJob, run func(context.Context) error) error {
+			err := run(context.WithValue(ctx, key{}, ctx.Value(key{}).(int)+1))
+			ends <- fmt.Sprintf("%s %v", job.Meta["traceparent"], err)
+			return nil
+		}
+		queue.Start(context.WithValue(ctx, key{}, 6), rs.WorkOptions{Around: around}, func(ctx context.Context, _ *job) (int, error) {
+			return ctx.Value(key{}).(int), rs.Sleep(ctx, "nap", time.Hour)
+		})
+		equal(t, drained(t, queue, rs.JobOptions{}).Result, 7)
+		equal(t, []string{<-ends, <-ends}, []string{`"` + parent + `" <nil>`, `"` + parent + `" <nil>`})
+	})
+
+	run("Work lets its jobs finish after the end of its context", func(t *testing.T, queue rs.Queue[int, int]) {
+		stop, cancel := context.WithCancel(ctx)
+		id := must(queue.Add(ctx, 1, rs.JobOptions{})).ID
+		is(t, queue.Work(stop, rs.WorkOptions{}, func(ctx context.Context, _ *job) (int, error) {
+			cancel()
+			for must(queue.Info(ctx)).Slots > 0 {
+			}
+			return 7, ctx.Err()
+		}), nil)
+		equal(t, must(queue.Get(ctx, id)).Result, 7)
+	})
+
+	run("an empty name never widens a call", func(t *testing.T, queue rs.Queue[int, int]) {
+		must(queue.Add(ctx, 1, rs.JobOptions{}))
+		is(t, errorOf(queue.CancelAll(ctx, rs.JobFilter{State: rs.Waiting, Group: rs.Ptr("")})), rs.ErrInvalidArgument)
+		is(t, errorOf(queue.Remove(ctx, "")), rs.ErrInvalidArgument)
+		is(t, queue.EventsOf(ctx, "", nil), rs.ErrInvalidArgument)
+		is(t, errorOf(queue.Add(ctx, 1, rs.JobOptions{ID: "\xff"})), rs.ErrInvalidArgument)
+		equal(t, must(queue.Count(ctx, rs.JobFilter{State: rs.Waiting})), 1)
+	})
+
+	run("the end of a context ends waits, and says so", func(t *testing.T, queue rs.Queue[int, int]) {
+		id := must(queue.Add(ctx, 1, rs.JobOptions{})).ID
+		is(t, sidecar.Client.Lock(ctx, queue.Name(), rs.LockOptions{}, func(context.Context, int64) error {
+			short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+			defer cancel()
+			is(t, errorOf(queue.Result(short, id)), context.DeadlineExceeded)
+			is(t, sidecar.Client.Lock(short, queue.Name(), rs.LockOptions{}, func(context.Context, int64) error { return nil }), context.DeadlineExceeded)
+			return nil
+		}), nil)
+		over, cancel := context.WithCancel(ctx)
+		cancel()
+		err := errorOf(queue.Add(over, 1, rs.JobOptions{}))
+		is(t, err, rs.ErrInterrupted, context.Canceled)
+		equal(t, err.(*rs.Error).Outcome, rs.NotApplied)
+	})
+
+	run("a panic under a lock releases it", func(t *testing.T, queue rs.Queue[int, int]) {
+		func() {
+			defer func() { equal[any](t, recover(), "broken") }()
+			sidecar.Client.Lock(ctx, queue.Name(), rs.LockOptions{}, func(context.Context, int64) error { panic("broken") })
+		}()
+		is(t, sidecar.Client.Lock(ctx, queue.Name(), rs.LockOptions{}, func(context.Context, int64) error { return nil }), nil)
+	})
+
+	run("None lifts limits, and zero keeps settings", func(t *testing.T, queue rs.Queue[int, int]) {
+		must(queue.Configure(ctx, rs.QueueSettings{Concurrency: 2, MaxWaiting: 5, MaxBytes: 1 << 20, Fair: rs.Ptr(true)}))
+		shown := must(queue.Configure(ctx, rs.QueueSettings{Concurrency: rs.None, KeepData: rs.None, MinBackoff: rs.None})).Settings
+		equal(t, []any{shown.Concurrency, shown.KeepData, shown.MaxWaiting, shown.Fair, shown.Attempts}, []any{0, 0, 5, true, 10})
+		equal(t, must(queue.Delete(ctx)), true)
+	})
+
+	run("SetSchedules deletes only the others of its prefix", func(t *testing.T, queue rs.Queue[int, int]) {
+		daily := rs.Schedule{Every: 24 * time.Hour, Job: &rs.AddJob{Queue: queue.Name()}}
+		must(sidecar.Client.Schedule(ctx, "other", daily))
+		must(sidecar.Client.SetSchedules(ctx, "own.", map[string]rs.Schedule{"a": daily, "b": daily}))
+		equal(t, must(sidecar.Client.SetSchedules(ctx, "own.", map[string]rs.Schedule{"b": daily})), []string{"own.a"})
+	})
+
+	run("Drain runs delayed jobs in the order of their times, and restores the rate", func(t *testing.T, queue rs.Queue[int, int]) {
+		must(queue.Configure(ctx, rs.QueueSettings{Rate: rs.Rate{Jobs: 1, Per: 36 * time.Hour}}))
+		before, hours, order := must(queue.Info(ctx)).Settings, []int{3, 1, 48, 2}, make(chan int, 9)
+		must(queue.AddEach(ctx, hours, func(at int) rs.JobOptions { return rs.JobOptions{Delay: time.Duration(hours[at]) * time.Hour} }))
+		queue.Start(ctx, rs.WorkOptions{}, func(_ context.Context, job *job) (int, error) { order <- job.Data; return 0, nil })
+		is(t, sidecar.TryDrain(ctx, queue.Name()), nil)
+		equal(t, []int{len(order), <-order, <-order, <-order, <-order}, []int{4, 1, 2, 3, 48})
+		equal(t, must(queue.Info(ctx)).Settings, before)
+	})
+
+	run("Drain names why jobs cannot end", func(t *testing.T, queue rs.Queue[int, int]) {
+		must(queue.Add(ctx, 1, rs.JobOptions{}))
+		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+		defer cancel()
+		is(t, sidecar.TryDrain(short, queue.Name()), sidecartest.ErrTimeout)
+		is(t, sidecar.TryDrain(ctx, queue.Name()), sidecartest.ErrNoWorkers)
+		queue.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, _ *job) (int, error) { return 0, rs.Snooze(ctx, time.Hour) })
+		long, cancel := context.WithTimeout(ctx, 4*time.Minute)
+		defer cancel()
+		is(t, sidecar.TryDrain(long, queue.Name()), sidecartest.ErrEndless)
+	})
+}
