@@ -7,6 +7,7 @@ import { cpus } from 'node:os'
 import { basename, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { applicationCases, measureApplication } from './bench/application.ts'
+import { measureClients } from './bench/clients.ts'
 import { pin } from './bench/cores.ts'
 import { measureFailOver } from './bench/fail-over.ts'
 import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
@@ -30,14 +31,14 @@ interface Part {
 const usage = `npm run bench -- [OPTIONS]
   --against DIR     another checkout of raft-sidecar with its packages installed; it is built first
   --without NAMES   leaves out some of floor, etcd, bullmq and pg-boss: --without floor,etcd
-  --part PART       throughput (default), jobs, store, fleet, fail-over, log or snapshots
+  --part PART       throughput (default), jobs, clients, store, fleet, fail-over, log or snapshots
   --rounds N        default 12, 6 where there are cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
-Only for --part throughput, jobs, store and fleet:
+Only for --part throughput, jobs, clients, store and fleet:
   --load KIND       for throughput: application (one process with the client library), or plain connections that
                     send commands (default), keys, reads or batches
-  --clients N,N,…   calls at a time: default 1,64,256, or 256 for an application, or 64 for jobs and watches
+  --clients N,N,…   calls at a time: default 1,64,256, or 256 for an application, or 64 for jobs, clients and watches
   --seconds N       length of one measurement, default 1, or 2 where there are cases
   --profile DIR     writes CPU profiles of nodes and clients from 5 more seconds, and lists the costliest functions
   --case NAMES      some of the cases below; default: all
@@ -58,6 +59,7 @@ Cases of --part jobs:
   children            10,000 children of one parent, beside as many plain jobs
   turns               1,000,000 waiting jobs in 100 fair groups: the starts until a new group has its first
   empty               a node without data: time until it is ready, and its memory
+--part clients compares the clients for Go and Python with that for TypeScript: adding jobs, and working them too.
 Cases of --part store:
   expiry              1,000,000 expiring keys, of which none is due
   locks               10,000 idle locks, ten in each session
@@ -95,8 +97,9 @@ if (options.help) {
   process.exit()
 }
 const part = options.part === 'throughput' && options.load === 'application' ? 'application' : options.part
-const hasCases = ['application', 'jobs', 'store', 'fleet'].includes(part)
-if (options.case !== undefined && !hasCases) refuse('--case without --load application, or --part jobs, store or fleet')
+const hasCases = ['application', 'jobs', 'clients', 'store', 'fleet'].includes(part)
+if (options.case !== undefined && (!hasCases || part === 'clients'))
+  refuse('--case without --load application, or --part jobs, store or fleet')
 const rounds = positive(options.rounds ?? (part === 'fail-over' ? '50' : hasCases ? '6' : '12'))
 const seconds = positive(options.seconds ?? (hasCases ? '2' : '1'))
 const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive(options['warm-up']) * 1000 }
@@ -145,6 +148,13 @@ const parts: Readonly<Record<string, Part>> = {
         return measureQueues(systems, others, slots, name === 'speed' ? 'leader' : 'followers', turns)
       }),
   },
+  clients: {
+    columns: 'done/s: from the first add to the last stored result. µs: CPU time of one process per job.',
+    measure() {
+      const [slots = 0, ...more] = clients
+      return more.length > 0 ? refuse('several numbers of --clients for clients') : measureClients(ours, slots, turns)
+    },
+  },
   store: {
     columns: `CPU %: share of one core. new entries: growth of the log. events %: changes that one watch got as events; after
 a reset, it got the current items instead. lag: time from the end of the load until all watches have a last write.`,
@@ -186,7 +196,7 @@ const systems: System[] = [ours]
 const other = options.against === undefined ? null : buildCheckout(resolve(options.against))
 if (other !== null) systems.push(other)
 if (!without.includes('floor')) systems.push(floor)
-if (!without.includes('etcd') && !['jobs', 'store', 'fleet'].includes(part)) {
+if (!without.includes('etcd') && !['jobs', 'clients', 'store', 'fleet'].includes(part)) {
   const etcd = installedEtcd()
   if (etcd === null) console.log('etcd is left out because it is not installed: run "apt-get install etcd-server"')
   else systems.push(etcd)
@@ -196,10 +206,11 @@ const measurements = await measure(systems.map((system) => ({ ...system, cores }
 const names = systems.map(({ name }) => name)
 const results = [...new Set(measurements.map((one) => one.case))].flatMap((name) => {
   const own = measurements.filter((one) => one.case === name)
-  return summarize(own, [...new Set([...names, ...own.map(({ system }) => system)])])
+  return summarize(own, [...new Set([...names, ...own.map(({ system }) => system)])], part === 'clients')
 })
+const ratio = part === 'clients' ? 'the line above it ÷ the first line' : 'the first line ÷ the line above it'
 if (options.part === 'fail-over') console.log(`${distributions(measurements, names)}\n\n${columns}`)
-else console.log(`${table(results)}\n\nMedians ± noise. ratio: the first line ÷ the line above it.\n${columns}`)
+else console.log(`${table(results)}\n\nMedians ± noise. ratio: ${ratio}.\n${columns}`)
 if (other !== null) console.log(differences(results, other.name))
 if (options.json !== undefined) {
   const machine = { node: process.version, cpu: cpus()[0]?.model, cores: cpus().length }

@@ -26,6 +26,18 @@ interface Subject {
 const idlePauseMs = 10
 const fewJobs = 1_000
 
+export async function addAndWork({ adder, worker }: Subject, slots: number, forMs: number): Promise<Figures> {
+  const before = { adder: cpuMs(adder.pid), worker: cpuMs(worker.pid), ms: performance.now() }
+  const { requests, perSecond } = await adder.call('add', { callers: slots, forMs, pauseMs: 0 })
+  await worker.call('finish', requests)
+  return {
+    'done/s': (1000 * requests) / (performance.now() - before.ms),
+    'added/s': perSecond,
+    'adder µs': (1000 * (cpuMs(adder.pid) - before.adder)) / requests,
+    'worker µs': (1000 * (cpuMs(worker.pid) - before.worker)) / requests,
+  }
+}
+
 /**
  * One process adds, and one works. Both have `slots` jobs in progress. Both use the leader, or each uses a follower.
  */
@@ -36,17 +48,7 @@ export function measureQueues(
   through: 'leader' | 'followers',
   { rounds, forMs, warmUpMs }: Turns,
 ): Promise<Measurement[]> {
-  async function busy({ adder, worker }: Subject, forMs: number): Promise<Figures> {
-    const before = { adder: cpuMs(adder.pid), worker: cpuMs(worker.pid), ms: performance.now() }
-    const { requests, perSecond } = await adder.call('add', { callers: slots, forMs, pauseMs: 0 })
-    await worker.call('finish', requests)
-    return {
-      'done/s': (1000 * requests) / (performance.now() - before.ms),
-      'added/s': perSecond,
-      'adder µs': (1000 * (cpuMs(adder.pid) - before.adder)) / requests,
-      'worker µs': (1000 * (cpuMs(worker.pid) - before.worker)) / requests,
-    }
-  }
+  const busy = (subject: Subject, forMs: number) => addAndWork(subject, slots, forMs)
 
   async function idle({ adder, worker }: Subject, forMs: number): Promise<Figures> {
     const { requests } = await adder.call('add', { callers: 1, forMs, pauseMs: idlePauseMs })

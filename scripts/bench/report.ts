@@ -14,8 +14,11 @@ export interface Result {
 const nameWidth = 16
 const figureWidth = 14
 
-/** Each case is compared with the first of `names` that took part in it. */
-export function summarize(measurements: readonly Measurement[], names: readonly string[]): Result[] {
+/**
+ * Each case is compared with the first of `names` that took part in it. With `isInverse`, the ratios divide by that
+ * system's figures.
+ */
+export function summarize(measurements: readonly Measurement[], names: readonly string[], isInverse = false): Result[] {
   const results: Result[] = []
   for (const name of new Set(measurements.map((measurement) => measurement.case))) {
     const ofSystem = (system?: string) => measurements.filter((one) => one.case === name && one.system === system)
@@ -25,7 +28,9 @@ export function summarize(measurements: readonly Measurement[], names: readonly 
       const own = ofSystem(system)
       const pairs = own.flatMap(({ round, figures }) => {
         const ours = reference.get(round)
-        return ours === undefined || system === systems[0] ? [] : [divide(ours, figures)]
+        return ours === undefined || system === systems[0]
+          ? []
+          : [isInverse ? divide(figures, ours) : divide(ours, figures)]
       })
       const figures = estimateEach(own.map((measurement) => measurement.figures))
       results.push({ case: name, system, figures, ratios: estimateEach(pairs) })

@@ -12,7 +12,7 @@ import { whyNoGo } from '../apps/service-process.ts'
 import { temporaryDirectory } from '../apps/temporary-directory.ts'
 
 const run = promisify(execFile)
-const modules = ['src/go', 'test/go', 'test/clients/drivers/go', 'test/apps/go/limiter']
+const modules = ['src/go', 'test/go', 'test/clients/drivers/go', 'test/apps/go/limiter', 'scripts/bench/programs/go']
 const has = (program: string) => spawnSync(program, ['--help']).error === undefined
 
 test('gofmt would change no file', { skip: !has('gofmt') && 'needs gofmt' }, async () => {

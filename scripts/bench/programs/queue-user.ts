@@ -1,5 +1,5 @@
-// A process that adds jobs or works on them. Its arguments are the library, its directory, and the port of its server.
-// Every library keeps finished jobs, and gets one call for each job that is added.
+// A process that adds jobs or works on them. Its arguments are the library, its directory, the port of its server, and
+// the queue. Every library keeps finished jobs, and gets one call for each job that is added.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import type { AddOptions } from '../../../src/client/jobs/queue.ts'
@@ -44,9 +44,8 @@ type PgBoss = new (
   getQueueSize(name: string, options: object): Promise<number>
 }
 
-const [library, directory = '', port] = process.argv.slice(2)
+const [library, directory = '', port, name = 'bench'] = process.argv.slice(2)
 const connection = { host: '127.0.0.1', port: Number(port) }
-const name = 'bench'
 /** Makes the JSON of a job about 128 bytes long. */
 const text = 'x'.repeat(92)
 
