@@ -18,7 +18,7 @@ import { appliedAt } from '../api/fake-node.ts'
 import { startApi } from '../api/running-api.ts'
 import { startFakeSidecar } from '../cli/fake-sidecar.ts'
 import { FakeSidecar } from './fake-sidecar.ts'
-import { type Answer, type ServiceOptions, ServiceProcess, whyNoGo, whyNoPython } from './service-process.ts'
+import { type Answer, pythonEnv, type ServiceOptions, ServiceProcess, whyNoGo, whyNoPython } from './service-process.ts'
 import { temporaryDirectory } from './temporary-directory.ts'
 
 interface Example {
@@ -47,7 +47,7 @@ async function startKeys(
   variables: Readonly<Record<string, string>> = { API_TOKEN: token },
 ): Promise<() => Promise<unknown>> {
   const [program, ...given] = await keys()
-  const env = { ...process.env, ...variables }
+  const env = { ...process.env, ...pythonEnv, ...variables }
   const child = spawn(program, [...given, url], { stdio: ['ignore', 'pipe', 'inherit'], env })
   t.after(() => child.kill('SIGKILL'))
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
@@ -166,8 +166,8 @@ function keepsTheContract({ commands, start, change, effects, startRejecting, ke
     const body = JSON.stringify({
       after: 0,
       commands: [
-        { index: 1, schedule, command: 1 },
-        { index: 2, command: 2 },
+        { index: 1, term: 1, timestamp: schedule.due, schedule, command: 1 },
+        { index: 2, term: 1, timestamp: schedule.due, command: 2 },
       ],
     })
     const response = await fetch(`${hooks}/apply`, { method: 'POST', body })
@@ -205,37 +205,39 @@ describe('the inventory in Python', { skip: whyNoPython() }, () => {
     effects: async (service) => ((await service.get('/articles/bolt')).body as { readonly stock: number }).stock,
     keys: async () => {
       const program = `
-import json, sys
-sys.path.append(sys.argv[1])
-from raft_sidecar import Problem, Sidecar
-sidecar = Sidecar(sys.argv[2])
-result = sidecar.propose("next")
-sidecar.set("a/%", result)
-sidecar.set("a/ü b", 1)
-sidecar.set("b", 1)
+import json, os, sys
+from raft_sidecar import ConditionFailedError, Sidecar
+raft = Sidecar(sys.argv[1], token=os.environ.get("API_TOKEN"))
+result = raft.propose("next").result
+raft.kv.set("a/%", result)
+raft.kv.set("a/ü b", 1)
+raft.kv.set("b", 1)
 status = None
 try:
-    sidecar.set("a/%", 1, if_index=0)
-except Problem as problem:
-    status = problem.status
-value, keys = sidecar.get("a/%")["value"], [item["key"] for item in sidecar.list("a/")]
-print(json.dumps([result, value, status, keys, sidecar.delete("a/%"), sidecar.get("a/%")]), flush=True)
-for items in sidecar.watch("a/"):
-    print(json.dumps(sorted(items)), flush=True)`
-      return ['python3', '-c', program, join(import.meta.dirname, 'python')]
+    raft.kv.set("a/%", 1, if_absent=True)
+except ConditionFailedError as error:
+    status = error.status
+value, keys = raft.kv.get("a/%").value, [item.key for item in raft.kv.list("a/")]
+print(json.dumps([result, value, status, keys, raft.kv.delete("a/%"), raft.kv.get("a/%")]), flush=True)
+keys, is_complete = set(), False
+for type, data in raft.kv.watch("a/"):
+    is_complete = type == "synced" or (is_complete and type != "reset")
+    keys = set() if type == "reset" else keys | {data.key} if type == "set" else keys - {data.get("key")}
+    if is_complete:
+        print(json.dumps(sorted(keys)), flush=True)`
+      return ['python3', '-c', program]
     },
     startRejecting: async (t, options) => {
       const program = `
-import os, sys
-sys.path.append(sys.argv[1])
-from raft_sidecar import App, Problem
-def apply(database, command, entry):
+import threading
+from raft_sidecar.hooks import Hooks, PoisonCommand
+def apply(command, entry):
     if command == 13:
-        raise Problem(422, reason="this release is too old")
-    return "{name} {due:.10}".format(**entry["schedule"]) if "schedule" in entry else None
-App(os.path.join(sys.argv[2], "database"), "", apply).serve(0, None)`
-      const folders = [join(import.meta.dirname, 'python'), await temporaryDirectory(t)] as const
-      return await ServiceProcess.start(t, ['python3', '-c', program, ...folders], options)
+        raise PoisonCommand("this release is too old")
+    return entry.schedule and f"{entry.schedule.name} {entry.schedule.due:.10}"
+print(f"http://127.0.0.1:{Hooks(apply).listen(0)}", flush=True)
+threading.Event().wait()`
+      return await ServiceProcess.start(t, ['python3', '-c', program], options)
     },
   })
 
@@ -250,22 +252,12 @@ App(os.path.join(sys.argv[2], "database"), "", apply).serve(0, None)`
     assert.equal(sidecar.log.length, 3)
   })
 
-  it('gives integers of any length to the application and its database, and returns them', async (t) => {
-    const program = `
-import os, sys
-sys.path.append(sys.argv[1])
-from raft_sidecar import App
-def apply(database, command, entry):
-    database.execute("INSERT INTO seen VALUES (?)", (command,))
-    return [command, database.execute("SELECT value FROM seen WHERE value = ?", (command,)).fetchone()[0]]
-App(os.path.join(sys.argv[2], "database"), "CREATE TABLE IF NOT EXISTS seen (value)", apply).serve(0, None)`
-    const folders = [join(import.meta.dirname, 'python'), await temporaryDirectory(t)] as const
-    const service = await ServiceProcess.start(t, ['python3', '-c', program, ...folders], {})
-    const [id, long] = ['1234567890123456701', '9'.repeat(30)]
-    const commands = [id, long].map((command, at) => `{"index":${at + 1},"term":1,"command":${command}}`)
-    const body = `{"after":0,"commands":[${commands}]}`
-    const response = await fetch(`${service.hooks}/apply`, { method: 'POST', body })
-    assert.equal(await response.text(), `{"results": [[${id}, ${id}], [${long}, "${long}"]]}`)
+  it('answers a command that its database cannot store, instead of stopping the delivery', async (t) => {
+    const { sidecar } = await startBeside(t, { start })
+    sidecar.append({ op: 'receive', article: 'bolt', quantity: 1e20 })
+    sidecar.append({ op: 'receive', article: '\ud800', quantity: 1 })
+    const refused = { ok: false, reason: 'This is not a command of the inventory' }
+    assert.deepEqual(await sidecar.deliver(0), { status: 200, body: { results: [refused, refused] } })
   })
 
   it('keeps its state and its position over a SIGKILL', async (t) => {

@@ -26,7 +26,7 @@ interface CommittedAnswer {
   readonly result: unknown
 }
 
-const noLeader: Answer = { status: 503, body: { code: 'no-leader' } }
+const noLeader: Answer = { status: 503, body: { code: 'no-leader', detail: 'There is no leader.' } }
 
 export class FakeSidecar {
   readonly log: Logged[] = []

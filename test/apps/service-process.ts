@@ -10,6 +10,10 @@ import type { TestContext } from 'node:test'
 const probe =
   'import hmac, http.server, sqlite3, sys; sys.exit(sqlite3.sqlite_version_info < (3, 27) or sys.version_info < (3, 10))'
 
+const pythonPath = join(import.meta.dirname, '../../src/python')
+/** Lets a program import the package for Python from this checkout. */
+export const pythonEnv = { PYTHONPATH: pythonPath, PYTHONDONTWRITEBYTECODE: '1' }
+
 /** Reason to skip a test, or false when Python is installed. */
 export function whyNoPython(): string | false {
   return spawnSync('python3', ['-c', probe]).status === 0
@@ -54,7 +58,7 @@ export class ServiceProcess {
     const sidecar = sidecarUrl === undefined ? [] : ['--sidecar', sidecarUrl]
     const child = spawn(program, [...given, '--port', String(port), ...sidecar], {
       stdio: ['ignore', 'pipe', 'inherit'],
-      env: { ...process.env, APP_SECRET: secrets },
+      env: { ...process.env, ...pythonEnv, APP_SECRET: secrets },
     })
     t.after(() => child.kill('SIGKILL'))
     const [url] = (await once(createInterface(child.stdout as Readable), 'line')) as [string]
@@ -63,7 +67,7 @@ export class ServiceProcess {
 
   /** `directory` holds the database. */
   static inventory(t: TestContext, directory: string, options: ServiceOptions): Promise<ServiceProcess> {
-    const script = join(import.meta.dirname, 'python/inventory.py')
+    const script = join(pythonPath, 'examples/inventory.py')
     return ServiceProcess.start(t, ['python3', script, '--database', join(directory, 'inventory.db')], options)
   }
 

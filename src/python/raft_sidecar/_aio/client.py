@@ -259,8 +259,10 @@ class AsyncSidecar:
     async def barrier(
         self, *, mode: Literal["read-index", "lease"] | None = None, timeout: Duration = TIMEOUT
     ) -> Answer:
-        """After this, reads from this node's application are linearizable."""
-        return Answer(await self._cores().caller.call(Request("GET", "/v1/barrier", {"mode": mode}), timeout))
+        """After this, reads from the application of the first node are linearizable."""
+        return Answer(
+            await self._cores().caller.call(Request("GET", "/v1/barrier", {"mode": mode}, is_for_first=True), timeout)
+        )
 
     async def skip(self, index: int, *, force: bool = False, timeout: Duration = TIMEOUT) -> Answer:
         """Skips a command that applications reject, on every node."""
@@ -271,16 +273,11 @@ class AsyncSidecar:
 
     async def leader(self, *, timeout: Duration = 5) -> Answer | None:
         """None when this node knows no leader, or when it led and a quorum no longer confirms it."""
-        try:
-            return Answer(await self._cores().caller.once(Request("GET", "/v1/leader"), timeout))
-        except SidecarError as error:
-            if error.code != "no-leader":
-                raise
-            return None
+        return await self._leader(False, timeout)
 
     async def is_leader(self, *, timeout: Duration = 5) -> bool:
-        """Whether this node leads, and a quorum has recently confirmed it."""
-        return (await self.leader(timeout=timeout) or Answer()).get("self") is True
+        """Whether the first node leads, and a quorum has recently confirmed it."""
+        return (await self._leader(True, timeout) or Answer()).get("self") is True
 
     async def status(self, *, timeout: Duration = 5) -> Answer:
         return Answer(await self._cores().caller.once(Request("GET", "/v1/status"), timeout))
@@ -288,3 +285,13 @@ class AsyncSidecar:
     def events(self) -> AsyncGenerator[Event, None]:
         """The state of the cluster as this node sees it, and then every change."""
         return subscribe(self._cores().caller, Request("GET", "/v1/events"))
+
+    async def _leader(self, is_for_first: bool, timeout: Duration) -> Answer | None:
+        try:
+            return Answer(
+                await self._cores().caller.once(Request("GET", "/v1/leader", is_for_first=is_for_first), timeout)
+            )
+        except SidecarError as error:
+            if error.code != "no-leader":
+                raise
+            return None

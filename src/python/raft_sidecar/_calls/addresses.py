@@ -26,7 +26,9 @@ class Addresses:
     def __init__(self, url: str | Sequence[str] | None, token: str | None) -> None:
         if url is None:
             url = os.environ.get("RAFT_SIDECAR_URL", "").strip() or "http://127.0.0.1:4001"
-        urls = [one.strip() for one in (url.split(",") if isinstance(url, str) else url) if one.strip()]
+        # A comma within a password or the path of a socket separates nothing.
+        parts = re.split(r"(?i)[,\s]+(?=https?://|unix:)", url if isinstance(url, str) else ",".join(url))
+        urls = list(dict.fromkeys(filter(None, (part.strip(", \t\n").rstrip("/") for part in parts))))
         if not urls:
             raise ValueError("Cannot create a client without an address: give one, or None for the default")
         if token is not None and not re.fullmatch(r"[!-~]+", token):
@@ -56,7 +58,7 @@ def _address_of(url: str, token: str | None) -> Address:
         headers = f"authorization: Bearer {token}\r\n" if token else ""
     if parts.scheme == "unix" and parts.path:
         return Address(name, parts.path, None, "", f"host: localhost\r\n{headers}")
-    if parts.scheme != "http" or not parts.hostname:
+    if parts.scheme != "http" or not parts.hostname or re.search(r"[,\s]", name):
         raise ValueError(f"Cannot use the address {name!r}: give http://host:port or unix:/path")
     host = parts.netloc.rpartition("@")[2]
     return Address(name, parts.hostname, parts.port or 80, parts.path.rstrip("/"), f"host: {host}\r\n{headers}")

@@ -27,6 +27,7 @@ TIMEOUT = 30
 QUIET_OUTAGE = 3
 """An ordinary restart of the sidecar takes less time, and is not worth a message."""
 _MAX_CONNECTIONS = 256
+_GUARDED_FROM = 12
 
 
 class Caller:
@@ -112,10 +113,13 @@ class Caller:
         if address is not None:  # The pings of a session must not wait behind other calls.
             return await self._ask(address, request, query, limit)
         async with self._places:
-            return await self._ask(self.addresses.current, request, query, limit)
+            address = self.addresses.all[0] if request.is_for_first else self.addresses.current
+            return await self._ask(address, request, query, limit)
 
     async def once(self, request: Request, timeout: Duration) -> Any:
         """For the current state: each node gets at most one attempt."""
+        if request.is_for_first:
+            return await self._ask(self.addresses.all[0], request, {}, seconds(timeout))
         for _ in self.addresses.all[1:]:
             try:
                 return await self._ask(self.addresses.current, request, {}, seconds(timeout))
@@ -140,7 +144,7 @@ class Caller:
     ) -> AsyncIterator[Connection]:
         """Sends a request, and lets the block read a successful answer. Every failure becomes a SidecarError."""
         message = request.bytes_for(address, query)
-        connection = None
+        connection = guard = None
         try:
             started = monotonic()
             connection = await self._connection_to(address, min(limit, 10))
@@ -148,6 +152,9 @@ class Caller:
             if self.is_closed:
                 raise ConnectionAbortedError
             connection.limit(max(started + limit - monotonic(), 0.1))
+            # A session never moves, and a short request has its time-out.
+            if self.addresses.are_several and limit > _GUARDED_FROM and request.path != "/v1/sessions":
+                guard = spawn(self._interrupt_if_lost(address, connection))
             await connection.ask(message)
             if connection.status >= 300:
                 raise self._problem_of(connection, await connection.read_all(), outcome)
@@ -161,6 +168,8 @@ class Caller:
                 self.addresses.leave(address)
             raise
         finally:
+            if guard is not None:
+                guard.cancel()
             if connection is not None:
                 self._busy.discard(connection)
                 connection.limit(math.inf)
@@ -168,6 +177,26 @@ class Caller:
                     self._idle.setdefault(address.name, []).append(connection)
                 else:
                     connection.close()
+
+    async def _interrupt_if_lost(self, address: Address, connection: Connection) -> None:
+        """A frozen or cut-off node keeps a watch or a search waiting, and so may a healthy one.
+
+        So the wait ends only if its node names no leader, twice, while another node does.
+        """
+        while True:
+            await asyncio.sleep(1)
+            if await self._serves(address):
+                continue
+            for other in self.addresses.all:
+                if other is not address and await self._serves(other) and not await self._serves(address):
+                    return connection.interrupt()
+
+    async def _serves(self, address: Address) -> bool:
+        try:
+            await self._ask(address, Request("GET", "/v1/leader"), {}, 0)
+        except SidecarError as error:
+            return not is_of_node(error)
+        return True
 
     async def _connection_to(self, address: Address, limit: float) -> Connection:
         if self.is_closed:

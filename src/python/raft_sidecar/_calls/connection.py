@@ -26,6 +26,8 @@ class Request:
     """Parameters that are None are left out."""
     body: str | bytes | None = None
     headers: dict[str, str] = field(default_factory=dict)
+    is_for_first: bool = False
+    """The answer of another node would be wrong for the application beside the first one."""
 
     def bytes_for(self, address: Address, more_query: dict[str, Any]) -> bytes:
         query = {name: value for name, value in {**self.query, **more_query}.items() if value is not None}

@@ -29,8 +29,6 @@ _TRY_AGAIN = 60
 """A node of an earlier release has no such stream, but it may be upgraded."""
 _IDLE = 1
 """A caller that waits for one job after the other keeps its connection."""
-_CHECK_NODE = 3
-"""With several nodes, a stream that is silent for this time must show that its node still has a leader."""
 
 
 @dataclass
@@ -117,9 +115,8 @@ class Results:
                 settle(answer)
 
     async def _read(self, stream: _Stream) -> None:
-        limit = _CHECK_NODE if self._caller.addresses.are_several else 15
         try:
-            async with open_stream(self._caller, stream.address, Request("POST", "/v1/job-waits"), limit) as events:
+            async with open_stream(self._caller, stream.address, Request("POST", "/v1/job-waits")) as events:
                 while True:
                     for kind, number, text in await events.read():
                         if kind == "opened":
@@ -137,17 +134,13 @@ class Results:
     async def _send(self, stream: _Stream) -> None:
         """Sends one request at a time, so that the removal of a wait cannot overtake its addition."""
         path = f"/v1/job-waits/{await stream.opened}"
-        quiet = _CHECK_NODE if self._caller.addresses.are_several else math.inf
         with contextlib.suppress(SidecarError):
             while True:
                 while stream.to_add or stream.to_remove:
                     add = [stream.to_add.pop(number) for number in list(islice(stream.to_add, _MAX_PER_REQUEST))]
                     body = dumps({"add": add, "remove": stream.to_remove[:_MAX_PER_REQUEST]})
                     del stream.to_remove[:_MAX_PER_REQUEST]
-                    await self._caller.attempt(Request("POST", path, body=body), min(quiet, 10), stream.address)
+                    await self._caller.attempt(Request("POST", path, body=body), 10, stream.address)
                 stream.changed = future()
-                if not await within(quiet if stream.waits else _IDLE, stream.changed):
-                    if not stream.waits:
-                        return
-                    request = Request("POST", "/v1/reads", body='{"keys":["-"]}')
-                    await self._caller.attempt(request, 2, stream.address)
+                if not await within(math.inf if stream.waits else _IDLE, stream.changed):
+                    return

@@ -28,8 +28,8 @@ from .validity import Validity
 _MAX_UNANSWERED_PINGS = 4
 _URGENT_OUTAGE = 15
 """A session can be continued for this time, so the client tries often."""
-_LIFETIME = 10
-"""The cluster ends a session this long after its last ping."""
+_LIFETIME = 7.5
+"""With several nodes, a session is given up after this silence. The cluster passes its jobs on only after 10 s."""
 
 
 @dataclass

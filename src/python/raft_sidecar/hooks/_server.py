@@ -15,6 +15,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from http.server import BaseHTTPRequestHandler
+from time import monotonic
 from typing import IO, Any
 
 from .._forks import keep_from_children
@@ -24,6 +25,7 @@ from .._values import dumps, encoded, loads
 from ._delivery import Delivery, Entry, LeadershipChange, batch_of, leadership_of
 from ._requests import Refusal, SenderIsGone, Signatures, parts_of, read_body
 
+_LINGER = 2
 _METHODS = {"position": ("GET",), "apply": ("POST",), "snapshot": ("POST", "PUT"), "leadership": ("POST",)}
 
 
@@ -100,6 +102,8 @@ class _BaseHooks:
                     request.send_header(name, str(value))
                 request.end_headers()
                 shutil.copyfileobj(file, request.wfile)
+                if status >= 400:
+                    _await_close(request.connection)
             except OSError:
                 request.close_connection = True
 
@@ -255,6 +259,14 @@ def _has_left(connection: socket.socket) -> bool:
         return not isinstance(error, BlockingIOError)
     finally:
         connection.settimeout(timeout)
+
+
+def _await_close(connection: socket.socket) -> None:
+    """Closing a connection with unread data resets it, and the sender would never see why it was refused."""
+    end = monotonic() + _LINGER
+    connection.settimeout(_LINGER)
+    while monotonic() < end and connection.recv(64 * 1024):
+        pass
 
 
 def _json_in(body: bytes) -> Any:

@@ -19,7 +19,8 @@ _POLL = 0.003
 _WORKER_GRACE = 2
 """A worker that has just been started needs a moment."""
 _HANDLER_GRACE = 1
-"""A handler that runs this long may be waiting for the result of a delayed job."""
+"""A handler that runs this long may be waiting for a delayed job that it has added. Older jobs keep their order, until
+nothing has happened for a third of the time-out."""
 
 
 class DrainError(Exception):
@@ -49,6 +50,7 @@ async def _run_all(
     time, end = SkippedTime(client), monotonic() + timeout
     seen: object = None
     since = monotonic()
+    unserved_since: dict[str, float] = {}
     while True:
         await asyncio.sleep(_POLL)
         asked = monotonic()
@@ -68,14 +70,17 @@ async def _run_all(
         quiet = asked - since
         is_running = any(queue.running for queue in left)
         unserved = next((queue for queue in left if queue.waiting and (not queue.slots or queue.settings.paused)), None)
-        if (is_running and quiet < _HANDLER_GRACE) or (
-            unserved and not unserved.settings.paused and quiet < _WORKER_GRACE
-        ):
+        if unserved is None:
+            unserved_since.clear()
+        elif asked - unserved_since.setdefault(unserved.name, monotonic()) < _WORKER_GRACE:
+            continue
+        if is_running and quiet < _HANDLER_GRACE:
             continue
 
         if delayed := [queue.name for queue in left if queue.delayed]:
+            added_from = await _earliest_start(client, left) if is_running and quiet < timeout / 3 else ""
             # An endless job may be waiting for what another job does.
-            if (endless := await time.skip(delayed)) is None or is_running:
+            if added_from is None or (endless := await time.skip(delayed, added_from)) is None or is_running:
                 continue
             if unserved is not None:
                 raise _unserved_error(unserved)
@@ -83,8 +88,14 @@ async def _run_all(
             raise DrainError(
                 "endless", f'the job "{endless.id}" of the queue {endless.queue} snoozes again and again. {advice}'
             )
-        if unserved is not None and not is_running and quiet >= _WORKER_GRACE:
+        if unserved is not None and not is_running:
             raise _unserved_error(unserved)
+
+
+async def _earliest_start(client: AsyncSidecar, left: list[Answer]) -> str | None:
+    """The time at which the oldest running attempt began. None when all have ended meanwhile."""
+    names = [queue.name for queue in left if queue.running]
+    return min([job.at for name in names async for job in client.queue(name).list(state="running")], default=None)
 
 
 async def _lift_rates(client: AsyncSidecar, left: list[Answer], lifted: dict[str, dict[str, Any]]) -> bool:

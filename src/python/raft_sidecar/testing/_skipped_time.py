@@ -39,9 +39,13 @@ class SkippedTime:
         self._known: dict[tuple[str, str], _Delayed] = {}
         self._skipped = 0.0
 
-    async def skip(self, queues: list[str]) -> JobInfo | None:
-        """Makes the next delayed jobs of these queues due. If all snooze endlessly, it returns one of them instead."""
+    async def skip(self, queues: list[str], added_from: str) -> JobInfo | None:
+        """Makes the next delayed jobs of these queues due, among those that were added at `added_from` or later.
+
+        If all of them snooze endlessly, it returns one instead.
+        """
         delayed = [self._note(job) for name in queues async for job in self._client.queue(name).list(state="delayed")]
+        delayed = [one for one in delayed if (one.job.added_at or "") >= added_from]
         if not delayed:
             return None
         delayed.sort(key=lambda one: one.due)
