@@ -15,7 +15,7 @@ const whyNo = (tool: string) => spawnSync(tool, ['--version']).status !== 0 && `
 
 /** Before setuptools 70.1, a build also needs the package wheel. */
 const probe = `
-import pip, setuptools, sys
+import setuptools, pip, sys
 version = tuple(map(int, setuptools.__version__.split(".")[:2]))
 assert sys.version_info >= (3, 10) and version >= (64, 0) and (version >= (70, 1) or __import__("wheel"))`
 const builder = ['python3', '/usr/bin/python3'].find((python) => spawnSync(python, ['-c', probe]).status === 0) ?? ''

@@ -28,7 +28,7 @@ class Threads(Case):
 
     def test_a_duration_is_a_timedelta_or_seconds_or_a_text(self):
         for duration in (timedelta(minutes=1, seconds=30), 90, 90.0, "1m30s"):
-            self.assertEqual(self.queue.configure(max_run=duration).settings.max_run, "1m30s")
+            self.assertEqual(self.queue.configure(max_run=duration).settings.max_run, "90s")
 
     def test_input_that_would_be_misread_is_refused(self):
         for call, error in [

@@ -22,7 +22,8 @@ def state():
     handlers = [signal.getsignal(number) for number in signal.valid_signals()]
     loggers = logging.root.handlers[:], sorted(logging.root.manager.loggerDict)
     files = sorted(os.listdir("/dev/fd"))
-    return handlers, loggers, files, threading.active_count(), dict(sqlite3.adapters), atexit._ncallbacks(), random.getstate()
+    counts = threading.active_count(), atexit._ncallbacks()
+    return handlers, loggers, files, counts, dict(sqlite3.adapters), random.getstate()
 before = state()
 os.register_at_fork = None
 import raft_sidecar, raft_sidecar.hooks, raft_sidecar.testing
