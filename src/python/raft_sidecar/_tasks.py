@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import math
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -16,8 +16,8 @@ _running: set[asyncio.Task[Any]] = set()
 
 def spawn(work: Coroutine[Any, Any, T], context: contextvars.Context | None = None) -> asyncio.Task[T]:
     """The task gets a copy of the context. By default it gets none, so that it sees nothing of an unrelated request."""
-    loop = asyncio.get_running_loop()
-    task: asyncio.Task[T] = (contextvars.Context() if context is None else context).run(loop.create_task, work)
+    create: Callable[[Any], asyncio.Task[T]] = asyncio.get_running_loop().create_task
+    task = (contextvars.Context() if context is None else context).run(create, work)
     _running.add(task)
     task.add_done_callback(_running.discard)
     return task

@@ -212,13 +212,13 @@ class AsyncSidecar:
             headers["traceparent"] = traceparent
         if isinstance(command, (bytes, bytearray)):
             headers["content-type"] = "application/octet-stream"
-        body = bytes(command) if "content-type" in headers else dumps(command)
+        body: str | bytes = bytes(command) if "content-type" in headers else dumps(command)
 
         def alone(_line: str, left: float) -> Awaitable[Any]:
             return core.caller.write(Request("POST", "/v1/commands", {"wait": wait}, body, headers), left, key)
 
         # A request has only one key and one trace context.
-        if isinstance(body, bytes) or headers or key is not None or wait not in core.proposals:
+        if not isinstance(body, str) or headers or key is not None or wait not in core.proposals:
             return Answer(await alone("", seconds(timeout)))
         return Answer(await core.proposals[wait].add(body, seconds(timeout), alone))
 

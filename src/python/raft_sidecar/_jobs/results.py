@@ -37,6 +37,8 @@ class _Stream:
     waits: dict[int, asyncio.Future[Any]] = field(default_factory=dict)
     to_add: dict[int, dict[str, Any]] = field(default_factory=dict)
     to_remove: list[int] = field(default_factory=list)
+    confirmed: set[int] = field(default_factory=set)
+    """The waits whose jobs exist, and have not ended."""
     opened: asyncio.Future[str] = field(default_factory=future)
     changed: asyncio.Future[None] = field(default_factory=future)
 
@@ -84,7 +86,7 @@ class Results:
         return monotonic() - self._refused_at >= _TRY_AGAIN
 
     async def _from_stream(self, queue: str, job_id: str, timeout: float) -> Any:
-        """None when the stream cannot tell, or the time is over."""
+        """None when the stream cannot tell."""
         if timeout <= 0 or not self._has_stream:
             return None
         if self._stream is None:
@@ -96,8 +98,13 @@ class Results:
         stream.to_add[number] = {"number": number, "queue": queue, "id": job_id}
         settle(stream.changed)
         try:
-            return answer.result() if await within(timeout, answer) else None
+            if await within(timeout, answer):
+                return answer.result()
+            if number in stream.confirmed:
+                raise SidecarError(f'The job "{job_id}" has not ended yet: wait longer', "job-pending")
+            return None
         finally:
+            stream.confirmed.discard(number)
             del stream.waits[number]
             if stream.to_add.pop(number, None) is None and not answer.done():
                 stream.to_remove.append(number)
@@ -121,6 +128,8 @@ class Results:
                     for kind, number, text in await events.read():
                         if kind == "opened":
                             settle(stream.opened, loads(text)["id"])
+                        elif kind == "waiting":
+                            stream.confirmed.update(stream.waits.keys() & loads(text)["numbers"])
                         elif kind in ("ended", "missing") and (answer := stream.waits.get(int(number))) is not None:
                             with contextlib.suppress(RecursionError):
                                 settle(answer, loads(text) if kind == "ended" else None)

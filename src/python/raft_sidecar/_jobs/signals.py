@@ -87,7 +87,7 @@ def _watch_forks() -> None:
 def _hold() -> None:
     """Python drops a signal that reaches a child before its handlers are back, as from an immediate terminate()."""
     ours = {number for number in _SIGNALS if isinstance(signal.getsignal(number), _Handler)}
-    _forking.held = ours - signal.pthread_sigmask(signal.SIG_BLOCK, ours)
+    _forking.held = ours.difference(signal.pthread_sigmask(signal.SIG_BLOCK, ours))
 
 
 def _resume() -> None:

@@ -42,7 +42,11 @@ class Bridge:
         if (bridge := _bridges.get(os.getpid())) is None:
             created = Bridge()
             if (bridge := _bridges.setdefault(created.pid, created)) is created:
-                bridge._thread.start()
+                try:
+                    bridge._thread.start()
+                except RuntimeError:  # Without its thread, the bridge would make all later calls wait indefinitely.
+                    del _bridges[bridge.pid]
+                    raise
                 atexit.register(bridge._exit)
             else:
                 created.loop.close()
@@ -53,11 +57,7 @@ class Bridge:
         self._inbox.append(act)
         if not self._is_woken:
             self._is_woken = True
-            try:
-                self.loop.call_soon_threadsafe(self._empty_inbox)
-            except BaseException:  # Ctrl-C must not keep all later calls from waking the loop.
-                self._is_woken = False
-                raise
+            self.loop.call_soon_threadsafe(self._empty_inbox)
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Waits for the work. An exception in this thread, such as KeyboardInterrupt, cancels it."""
@@ -83,7 +83,8 @@ class Bridge:
             self.post(lambda: tasks.append(spawn(complete(), context)))
             # Python runs signal handlers in the main thread, but a signal does not always wake that one.
             while not done.acquire(timeout=1):
-                pass
+                if self._inbox:  # A signal has interrupted `post` before it woke the loop.
+                    self.loop.call_soon_threadsafe(self._empty_inbox)
         except BaseException:
             self.post(lambda: [self.loop.call_soon(task.cancel) for task in tasks])
             raise

@@ -116,8 +116,8 @@ class _BaseHooks:
         if request.command not in _METHODS[name]:
             headers["allow"] = ", ".join(_METHODS[name])
             raise Refusal(405, f"The hook {name} takes {headers['allow']}")
-        if request.command == "PUT":
-            self._receive_state(request)
+        if request.command == "PUT" and self._restore is not None:
+            self._receive_state(request, self._restore)
             return 204, ""
         # The body is read before its turn, so that a slow request does not delay others.
         body = read_body(request, self._max_body_bytes)
@@ -138,17 +138,17 @@ class _BaseHooks:
             headers.update({"raft-position": position, "content-type": "application/octet-stream"})
             return 200, file
 
-    def _receive_state(self, request: BaseHTTPRequestHandler) -> None:
+    def _receive_state(self, request: BaseHTTPRequestHandler, restore: Callable[..., Any]) -> None:
         # The signature covers only the position, because the state is a stream.
         text = request.headers.get("raft-position", "")
         self._signatures.check(request.headers, text.encode())
-        if not re.fullmatch("[0-9]{1,15}", text) or self._restore is None:
+        if not re.fullmatch("[0-9]{1,15}", text):
             raise Refusal(400, "The header raft-position is not an index")
         with tempfile.NamedTemporaryFile() as file:
             file.writelines(parts_of(request, math.inf))
             file.seek(0)
             with _turn(self._state_turn, request):
-                self._restore(file, int(text))
+                restore(file, int(text))
                 self._delivery.restored(int(text))
 
 
@@ -287,4 +287,4 @@ def _file_of(state: Any) -> IO[bytes]:
         file = cleanup.enter_context(tempfile.TemporaryFile())
         file.writelines(state)
         cleanup.pop_all()
-        return file
+    return file

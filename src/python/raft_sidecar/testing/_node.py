@@ -65,8 +65,11 @@ class _Start:
         self._blocking_cleanup.close()
 
     async def __aenter__(self) -> AsyncTestSidecar:
-        sidecar = AsyncTestSidecar(await asyncio.to_thread(self._blocking_cleanup.enter_context, _node(self._options)))
-        self._cleanup.push_async_callback(asyncio.to_thread, self._blocking_cleanup.close)
+        def start() -> str:
+            return self._blocking_cleanup.enter_context(_node(self._options))
+
+        sidecar = AsyncTestSidecar(await asyncio.to_thread(start))
+        self._cleanup.push_async_callback(lambda: asyncio.to_thread(self._blocking_cleanup.close))
         await self._cleanup.enter_async_context(sidecar.client)
         return sidecar
 
