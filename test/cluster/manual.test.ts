@@ -82,12 +82,13 @@ async function check(example: Example): Promise<void> {
 async function run({ language, code }: Example, ports: ReadonlyMap<string, number>): Promise<void> {
   const text = code
     .replaceAll('createClient()', "createClient({ url: 'http://127.0.0.1:4001' })")
+    .replaceAll(' Sidecar()', ' Sidecar("http://127.0.0.1:4001")')
     .replace(/(?<=127\.0\.0\.1:|listen\()\d{4}/g, (number) => String(ports.get(number)))
   const [program = '', ...args] = commandOf(language, text)
   const env = {
     PATH: `${shared.directory}:${process.env.PATH}`,
     API_LISTEN: `127.0.0.1:${ports.get('4001')}`,
-    PYTHONPATH: join(project, 'test/apps/python'),
+    PYTHONPATH: join(project, 'src/python'),
   }
   const child = spawn(program, args, { cwd: shared.directory, env, stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''

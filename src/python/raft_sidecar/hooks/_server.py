@@ -170,7 +170,10 @@ class Hooks(_BaseHooks):
     def _adapted(self, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
         if inspect.iscoroutinefunction(function):
             raise TypeError("Cannot call an async function from Hooks: use AsyncHooks, or a plain function")
-        return None if function is None else lambda *arguments: refuse_awaitable(function(*arguments))
+        if function is None:
+            return None
+        given = function
+        return lambda *arguments: refuse_awaitable(given(*arguments))
 
 
 class AsyncHooks(_BaseHooks):
