@@ -25,7 +25,10 @@ func clientOf(t *testing.T, options rs.Options, serve func(*httptest.Server, htt
 
 // net/http repeats such a request on a new connection, and reports only that it cannot connect.
 func TestAWriteThatANodeTookBeforeItDiedHasAnUnknownOutcome(t *testing.T) {
-	client := clientOf(t, rs.Options{FailUnreachable: true}, func(server *httptest.Server, w http.ResponseWriter, r *http.Request) {
+	t.Parallel()
+	untilReported, cancel := context.WithCancel(ctx)
+	options := rs.Options{FailUnreachable: true, OnError: func(error, *rs.RawJob) { cancel() }}
+	client := clientOf(t, options, func(server *httptest.Server, w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/second") {
 			server.Listener.Close()
 			panic(http.ErrAbortHandler)
@@ -34,8 +37,9 @@ func TestAWriteThatANodeTookBeforeItDiedHasAnUnknownOutcome(t *testing.T) {
 	})
 	keys := rs.NewKeys[int](client)
 	must(keys.Set(ctx, "first", 1, rs.SetOptions{}))
-	equal(t, errorOf(keys.Set(ctx, "second", 1, rs.SetOptions{})).(*rs.Error).Outcome, rs.Unknown)
-	err := errorOf(keys.Set(ctx, "third", 1, rs.SetOptions{}))
+	err := errorOf(keys.Set(untilReported, "second", 1, rs.SetOptions{IdempotencyKey: "second"}))
+	equal(t, err.(*rs.Error).Outcome, rs.Unknown)
+	err = errorOf(keys.Set(ctx, "third", 1, rs.SetOptions{}))
 	is(t, err, rs.ErrUnreachable)
 	equal(t, err.(*rs.Error).Outcome, rs.NotApplied)
 }
