@@ -1,9 +1,9 @@
-// The examples in Python and Go, whose helpers others copy. Both must keep the contract and behave well towards their
-// clients.
+// The examples in Python and Go, and the hooks of their packages. Both must keep the contract and behave well towards
+// their clients.
 
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
-import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -28,7 +28,7 @@ interface Example {
   readonly change: (service: ServiceProcess, key?: string) => Promise<Answer>
   /** How often the change took effect. */
   readonly effects: (service: ServiceProcess) => Promise<unknown>
-  /** An application with the same helper, which rejects the command `13`, and returns the schedule of others. */
+  /** An application with the same package, which rejects the command `13`, and returns the schedule of others. */
   readonly startRejecting: Example['start']
   /** Arguments that start `keysProgram` in this language. The URL of the sidecar follows. */
   readonly keys: () => Promise<readonly [string, ...string[]]>
@@ -275,12 +275,20 @@ threading.Event().wait()`
 
 describe('the limiter in Go', { skip: whyNoGo() }, () => {
   let directory = ''
-  const build = (program: string) => execFileSync('go', ['build', program, 'raft_sidecar.go'], { cwd: directory })
+  const limiter = join(import.meta.dirname, 'go/limiter')
+  /** Builds in the limiter's module, which knows where the package is. */
+  const build = (...files: string[]) =>
+    execFileSync('go', ['build', '-buildvcs=false', '-o', directory, ...files], { cwd: limiter })
+  const built = new Set<string>()
+  async function buildText(name: string, program: string): Promise<readonly [string]> {
+    await writeFile(join(directory, `${name}.go`), program)
+    if (!built.has(name)) build(join(directory, `${name}.go`))
+    built.add(name)
+    return [join(directory, name)]
+  }
   before(() => {
     directory = mkdtempSync(join(tmpdir(), 'raft-sidecar-go-'))
-    // The limiter uses the package. The other programs here use the file that users have copied.
-    cpSync(join(import.meta.dirname, 'go/raft_sidecar.go'), join(directory, 'raft_sidecar.go'))
-    execFileSync('go', ['build', '-buildvcs=false', '-o', directory], { cwd: join(import.meta.dirname, 'go/limiter') })
+    build()
   })
   after(() => rmSync(directory, { recursive: true }))
   const start = (t: TestContext, options: ServiceOptions) =>
@@ -294,60 +302,72 @@ describe('the limiter in Go', { skip: whyNoGo() }, () => {
     start,
     change: call,
     effects: callsOf,
-    keys: async () => {
+    keys: () => {
       const program = `package main
-import ("context"; "encoding/json"; "fmt"; "os"; "sort")
+import ("context"; "encoding/json"; "errors"; "os"; "sort"; rs "raft-sidecar.invalid/raftsidecar")
 func main() {
-	sidecar := NewSidecar(os.Args[1])
-	var result any
-	sidecar.Propose("next", &result, "")
-	sidecar.Set("a/%", result, AnyIndex)
-	sidecar.Set("a/ü b", 1, AnyIndex)
-	sidecar.Set("b", 1, AnyIndex)
-	status := 0
-	if _, err := sidecar.Set("a/%", 1, 0); err != nil {
-		status = err.(*Problem).Status
-	}
-	item, _ := sidecar.Get("a/%")
-	items, _ := sidecar.List("a/")
+	ctx, say := context.Background(), json.NewEncoder(os.Stdout).Encode
+	raft, _ := rs.New(rs.Options{URL: os.Args[1], Token: os.Getenv("API_TOKEN")})
+	kv := rs.NewKeys[any](raft)
+	applied, _ := rs.Propose[any](ctx, raft, "next", rs.ProposeOptions{})
+	kv.Set(ctx, "a/%", applied.Result, rs.SetOptions{})
+	kv.Set(ctx, "a/ü b", 1, rs.SetOptions{})
+	kv.Set(ctx, "b", 1, rs.SetOptions{})
+	refusal := &rs.Error{}
+	_, err := kv.Set(ctx, "a/%", 1, rs.SetOptions{IfAbsent: true})
+	errors.As(err, &refusal)
+	item, _ := kv.Get(ctx, "a/%")
+	items, _ := kv.List(ctx, rs.ListOptions{Prefix: "a/"}).All()
 	keys := []string{}
 	for _, item := range items {
 		keys = append(keys, item.Key)
 	}
-	existed, _ := sidecar.Delete("a/%", AnyIndex)
-	missing, _ := sidecar.Get("a/%")
-	line, _ := json.Marshal([]any{result, item.Value, status, keys, existed, missing})
-	fmt.Println(string(line))
-	sidecar.Watch(context.Background(), "a/", func(items map[string]Item) {
+	existed, _ := kv.Delete(ctx, "a/%", rs.DeleteOptions{})
+	missing, _ := kv.Get(ctx, "a/%")
+	say([]any{applied.Result, item.Value, refusal.Status, keys, existed, missing.Value})
+	known, isComplete := map[string]bool{}, false
+	kv.Watch(ctx, "a/", func(event rs.KeyEvent[any]) error {
+		switch event.Type {
+		case "synced":
+			isComplete = true
+		case "reset":
+			known, isComplete = map[string]bool{}, false
+		case "set":
+			known[event.Key] = true
+		default:
+			delete(known, event.Key)
+		}
+		if !isComplete {
+			return nil
+		}
 		keys := []string{}
-		for key := range items {
+		for key := range known {
 			keys = append(keys, key)
 		}
 		sort.Strings(keys)
-		line, _ := json.Marshal(keys)
-		fmt.Println(string(line))
+		return say(keys)
 	})
 }`
-      await writeFile(join(directory, 'keys.go'), program)
-      build('keys.go')
-      return [join(directory, 'keys')]
+      return buildText('keys', program)
     },
     startRejecting: async (t, options) => {
       const program = `package main
+import ("context"; "fmt"; "net"; "net/http"; rs "raft-sidecar.invalid/raftsidecar")
 func main() {
-	Serve(0, NewApp(map[string]int{}, func(_ map[string]int, command Command) any {
-		if string(command.Command) == "13" {
-			return Rejection("this release is too old")
+	hooks, _ := rs.NewHooks(rs.HooksOptions{Apply: func(_ context.Context, command rs.Command) (any, error) {
+		if string(command.JSON) == "13" {
+			return nil, &rs.PoisonCommand{Reason: "this release is too old"}
 		}
 		if command.Schedule != nil {
-			return command.Schedule.Name + command.Schedule.Due.Format(" 2006-01-02")
+			return command.Schedule.Name + command.Schedule.Due.Format(" 2006-01-02"), nil
 		}
-		return nil
-	}, ""))
+		return nil, nil
+	}})
+	listener, _ := net.Listen("tcp", "127.0.0.1:0")
+	fmt.Println("http://" + listener.Addr().String())
+	http.Serve(listener, hooks)
 }`
-      await writeFile(join(directory, 'rejecting.go'), program)
-      build('rejecting.go')
-      return await ServiceProcess.start(t, [join(directory, 'rejecting')], options)
+      return await ServiceProcess.start(t, await buildText('rejecting', program), options)
     },
   })
 

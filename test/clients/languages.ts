@@ -3,8 +3,8 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { compiledPath, project } from '../../scripts/build/compile.ts'
-import { whyNoGo, whyNoPython } from '../apps/service-process.ts'
+import { compiledPath } from '../../scripts/build/compile.ts'
+import { pythonEnv, whyNoGo, whyNoPython } from '../apps/service-process.ts'
 
 export interface Language {
   readonly name: 'typescript' | 'python threads' | 'python asyncio' | 'go'
@@ -27,7 +27,7 @@ export const pythons = (['threads', 'asyncio'] as const).map(
   (manner): Language => ({
     name: `python ${manner}`,
     whyNot: whyNoPython,
-    env: { PYTHONPATH: join(project, 'src/python'), PYTHONDONTWRITEBYTECODE: '1' },
+    env: pythonEnv,
     prepare: async () => ['python3', join(drivers, 'driver.py'), manner],
   }),
 )

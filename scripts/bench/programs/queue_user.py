@@ -1,4 +1,4 @@
-"""What queue-user.ts does, with the Python package. Its arguments are `threads` or `asyncio`, the port, and the queue."""
+"""What queue-user.ts does, in Python. Its arguments are `threads` or `asyncio`, the port, and the queue."""
 
 import asyncio
 import json
