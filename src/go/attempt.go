@@ -65,14 +65,8 @@ func (a *attempt) report(err error) {
 	}
 }
 
-// run returns nil when the outcome of the handler does not count.
-func (a *attempt) run() *outcome {
-	own := &scope{attempt: a, changes: &finishChanges{}}
-	var result any
-	err := isolate(func() (err error) {
-		result, err = a.worker.handler(context.WithValue(a.ctx, scopeKey{}, own), a.job)
-		return err
-	})
+// outcomeOf returns nil when what the handler has returned does not count.
+func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 	suspension := own.closeAttempt(err)
 	if !a.is(attemptOpen) {
 		return nil

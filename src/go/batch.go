@@ -46,22 +46,22 @@ func (b *batch) send(ctx context.Context, c *caller, deadline time.Time) *Error 
 }
 
 func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Error {
-	var answer struct{ Results []json.RawMessage }
+	var results []json.RawMessage
 	asked := *b.request
 	asked.node = c.nodes.pick()
 	text, err := c.attempt(ctx, &asked, limit)
 	if err == nil {
-		err = parse(text, &answer, true)
+		results, err = parseResults(text)
 	}
-	if err == nil && len(answer.Results) != b.count {
-		err = malformed(true, fmt.Errorf("it has %d results for %d lines", len(answer.Results), b.count))
+	if err == nil && len(results) != b.count {
+		err = malformed(true, fmt.Errorf("it has %d results for %d lines", len(results), b.count))
 	}
 	if err != nil {
 		return b.refused(err)
 	}
 	b.hasResults = true
 	var transient *Error
-	for at, result := range answer.Results {
+	for at, result := range results {
 		if b.isDone[at] {
 			continue
 		}

@@ -184,6 +184,10 @@ func decode(what string, text []byte, target any) *Error {
 	if len(text) == 0 {
 		return nil
 	}
+	if raw, isRaw := target.(*json.RawMessage); isRaw {
+		*raw = text
+		return nil
+	}
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	if err := decoder.Decode(target); err != nil {

@@ -43,11 +43,13 @@ func protect(act func() error) (err error) {
 	return err
 }
 
+const errGoexit Code = "The function has called runtime.Goexit"
+
 // isolate also survives runtime.Goexit, which t.Fatal calls.
 func isolate(act func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		var err error = &PanicError{Value: "runtime.Goexit was called"}
+		var err error = errGoexit
 		defer func() { done <- err }()
 		err = protect(act)
 	}()

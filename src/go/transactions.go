@@ -118,7 +118,7 @@ func (t *transactions) send(ctx context.Context, body *object, how sending) (res
 		text, err = t.gathering.add(ctx, &call{line: line, alone: alone, isOfAttempt: how.isOfAttempt})
 	}
 	if err == nil {
-		err = parse(text, &result, true)
+		result, err = parseTransaction(text)
 	} else if body.needsRecords {
 		err = t.version.explain(ctx, "this option or change of a job", err)
 	}

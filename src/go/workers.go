@@ -75,11 +75,11 @@ func (ws *workers) queueOf(name string) *localQueue {
 // Events of the session
 
 func (ws *workers) take(text []byte) *Error {
-	a := &attempt{all: ws, job: &RawJob{}}
-	if err := parse(text, a.job, false); err != nil {
+	job, err := parseJob(text)
+	if err != nil {
 		return err
 	}
-	a.key = attemptKey{a.job.Queue, a.job.ID, a.job.Token}
+	a := &attempt{all: ws, job: job, key: attemptKey{job.Queue, job.ID, job.Token}}
 	if ws.attempts[a.key] != nil || ws.known[a.key] {
 		return nil
 	}
@@ -184,12 +184,24 @@ func (ws *workers) start(queue *localQueue, a *attempt) bool {
 }
 
 func (ws *workers) run(a *attempt) {
+	if !a.is(attemptOpen) {
+		ws.complete(a, nil)
+		return
+	}
+	own := &scope{attempt: a, changes: &finishChanges{}}
+	var result any
+	var err error = errGoexit
+	// A deferred call also runs after runtime.Goexit, and costs less than a goroutine for the handler.
+	defer func() { ws.complete(a, a.outcomeOf(own, result, err)) }()
+	err = protect(func() (err error) {
+		result, err = a.worker.handler(context.WithValue(a.ctx, scopeKey{}, own), a.job)
+		return err
+	})
+}
+
+func (ws *workers) complete(a *attempt, result *outcome) {
 	mutex, w := &ws.session.mutex, a.worker
 	defer a.ctx.cancel()
-	var result *outcome
-	if a.is(attemptOpen) {
-		result = a.run()
-	}
 	mutex.Lock()
 	defer mutex.Unlock()
 	delete(w.running, a)

@@ -151,6 +151,19 @@ func TestJobs(t *testing.T) {
 		equal(t, must(queue.Get(ctx, id)).Result, 7)
 	})
 
+	run("ids, groups and data that look like JSON arrive unchanged", func(t *testing.T, queue rs.Queue[int, int]) {
+		texts := rs.NewQueue[[]string, []string](sidecar.Client, queue.Name())
+		texts.Start(ctx, rs.WorkOptions{}, func(_ context.Context, job *rs.Job[[]string]) ([]string, error) {
+			return append(job.Data, job.ID, job.Group), nil
+		})
+		for _, text := range []string{`plain`, `"}]},`, `\`, `ü\",[{`} {
+			equal(t, must(texts.Add(ctx, []string{text}, rs.JobOptions{ID: text, Group: text})).ID, text)
+			equal(t, must(texts.Result(ctx, text)), []string{text, text, text})
+			id := must(texts.Add(ctx, []string{text}, rs.JobOptions{})).ID
+			equal(t, must(texts.Result(ctx, id)), []string{text, id, ""})
+		}
+	})
+
 	run("an empty name never widens a call", func(t *testing.T, queue rs.Queue[int, int]) {
 		must(queue.Add(ctx, 1, rs.JobOptions{}))
 		is(t, errorOf(queue.CancelAll(ctx, rs.JobFilter{State: rs.Waiting, Group: rs.Ptr("")})), rs.ErrInvalidArgument)
