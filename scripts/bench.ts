@@ -7,16 +7,17 @@ import { cpus } from 'node:os'
 import { basename, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { applicationCases, measureApplication } from './bench/application.ts'
+import { measureBacklog } from './bench/backlog.ts'
 import { measureClients } from './bench/clients.ts'
 import { pin } from './bench/cores.ts'
 import { measureFailOver } from './bench/fail-over.ts'
 import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
 import { measureChildren, measureEmptyNode, measureTurns } from './bench/job-features.ts'
-import { measureBacklog, measureQueues } from './bench/jobs.ts'
-import { installedQueues } from './bench/other-queues.ts'
 import { measureRecovery } from './bench/recovery.ts'
+import { installedRedis, type Redis } from './bench/redis.ts'
 import { differences, distributions, summarize, table } from './bench/report.ts'
 import type { Measurement } from './bench/rounds.ts'
+import { measureService, serviceCases } from './bench/service.ts'
 import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
 import { floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
 import { loads, measureThroughput } from './bench/throughput.ts'
@@ -29,33 +30,35 @@ interface Part {
 }
 
 const usage = `npm run bench -- [OPTIONS]
-  --against DIR     another checkout of raft-sidecar with its packages installed; it is built first
-  --without NAMES   leaves out some of floor, etcd, bullmq and pg-boss: --without floor,etcd
+  --against DIR     another checkout of raft-sidecar with its packages installed, which is built first; may be repeated
+  --no-build        takes the checkouts of --against as they were last built
+  --without NAMES   leaves out some of floor, etcd, bullmq and bullmq-replicas: --without floor,etcd
   --part PART       throughput (default), jobs, clients, store, fleet, fail-over, log or snapshots
-  --rounds N        default 12, 6 where there are cases, 50 for fail-over; four times as many halve the noise
+  --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
 Only for --part throughput, jobs, clients, store and fleet:
   --load KIND       for throughput: application (one process with the client library), or plain connections that
                     send commands (default), keys, reads or batches
-  --clients N,N,…   calls at a time: default 1,64,256, or 256 for an application, or 64 for jobs, clients and watches
-  --seconds N       length of one measurement, default 1, or 2 where there are cases
+  --clients N,N,…   calls at a time: default 1,64,256, or 256 for each application, or 64 for other cases
+  --seconds N       length of one measurement, default 1, or 2 for cases other than jobs
   --profile DIR     writes CPU profiles of nodes and clients from 5 more seconds, and lists the costliest functions
-  --case NAMES      some of the cases below; default: all
-  --warm-up N       seconds of load before the first round of a case, default 4
+  --case NAMES      some of the cases below; default: all, or the first four of jobs
+  --warm-up N       seconds of load before the first round of a case, default 3
   --size N          replaces the first number in the description of a case
-  --packages DIR    the directory of "npm install --prefix DIR bullmq@5 pg-boss@10"
+  --packages DIR    the directory of "npm install --prefix DIR bullmq@6 ioredis"
+  --with-options    gives the jobs of the three instances a name, a group among 10,000, a unique key and attempts
 Cases of --load application, beside the Go client of etcd:
+  every-node          propose, with an application on every node, each through its own sidecar
   propose, follower   propose through the leader, or through a follower
-  hooks               propose through the leader, with an application on every node
   set, set-follower   kv.set
   get, get-follower   kv.get, linearizable
   connections         writes of keys over plain connections instead of the client library
 Cases of --part jobs:
-  speed               from adding to done, and to the start on an idle queue, beside BullMQ and pg-boss
-  followers           the same, but the two processes use the two followers instead of the leader
+  128:1, 128:20,      bytes of a job : adds at a time in each of three instances, which add and work through their own
+  2048:20, 32768:4    sidecars; beside BullMQ on one Redis, and on a Redis whose adds wait for one of two replicas
+  idle                the same instances: time from adding to the start on an idle queue
   backlog             1,000,000 waiting jobs beside 1,000, or beside --against: memory, and the cost of one more
-  options             like speed: jobs with a name, a group among 10,000 and a unique key, beside plain ones
   children            10,000 children of one parent, beside as many plain jobs
   turns               1,000,000 waiting jobs in 100 fair groups: the starts until a new group has its first
   empty               a node without data: time until it is ready, and its memory
@@ -75,7 +78,9 @@ Only for --part log and snapshots:
 const { values: options } = parseArgs({
   options: {
     help: { type: 'boolean' },
-    against: { type: 'string' },
+    against: { type: 'string', multiple: true, default: [] },
+    'no-build': { type: 'boolean' },
+    'with-options': { type: 'boolean', default: false },
     without: { type: 'string', default: '' },
     part: { type: 'string', default: 'throughput' },
     rounds: { type: 'string' },
@@ -88,7 +93,7 @@ const { values: options } = parseArgs({
     case: { type: 'string' },
     size: { type: 'string' },
     packages: { type: 'string' },
-    'warm-up': { type: 'string', default: '4' },
+    'warm-up': { type: 'string', default: '3' },
     writes: { type: 'string' },
   },
 })
@@ -100,8 +105,8 @@ const part = options.part === 'throughput' && options.load === 'application' ? '
 const hasCases = ['application', 'jobs', 'clients', 'store', 'fleet'].includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
   refuse('--case without --load application, or --part jobs, store or fleet')
-const rounds = positive(options.rounds ?? (part === 'fail-over' ? '50' : hasCases ? '6' : '12'))
-const seconds = positive(options.seconds ?? (hasCases ? '2' : '1'))
+const rounds = positive(options.rounds ?? (part === 'fail-over' ? '50' : part === 'jobs' ? '7' : hasCases ? '6' : '12'))
+const seconds = positive(options.seconds ?? (hasCases && part !== 'jobs' ? '2' : '1'))
 const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive(options['warm-up']) * 1000 }
 const clients = (options.clients ?? (part === 'application' ? '256' : hasCases ? '64' : '1,64,256'))
   .split(',')
@@ -121,32 +126,34 @@ const parts: Readonly<Record<string, Part>> = {
     },
   },
   application: {
-    columns: 'µs: CPU time of one process per call. MiB: memory of the largest node, from the first round to the last.',
+    columns:
+      'µs: CPU time per call, of one node or of all clients. MiB: memory of the largest node, from the first round to the last.',
     measure: (systems) =>
       measureCases(Object.keys(applicationCases) as (keyof typeof applicationCases)[], (name) =>
         measureApplication(systems, name, clients, turns),
       ),
   },
   jobs: {
-    columns: 'done/s: from the first add to the last stored result. µs: CPU time of one process per job.',
-    measure: (systems) =>
-      measureCases(['speed', 'followers', 'backlog', 'options', 'children', 'turns', 'empty'], (name) => {
-        const [slots = 0, ...more] = clients
-        if (more.length > 0) refuse('several numbers of --clients for jobs')
-        if (name === 'backlog') return measureBacklog(ours, other, size ?? 1_000_000, slots, turns)
-        if (name === 'children') return measureChildren(ours, size ?? 10_000, slots, rounds)
-        if (name === 'turns') return measureTurns(ours, size ?? 1_000_000, slots, rounds)
-        if (name === 'empty') return measureEmptyNode(systems, rounds)
-        if (name === 'options') {
-          const variants = [
-            { ...ours, name: 'with options', library: 'with-options' } as const,
-            { ...ours, name: 'plain' },
-          ]
-          return measureQueues(variants, [], slots, 'leader', turns)
-        }
-        const others = installedQueues(pathOf(options.packages), without)
-        return measureQueues(systems, others, slots, name === 'speed' ? 'leader' : 'followers', turns)
-      }),
+    columns: `jobs/s: from the first add to the last stored result. nodes µs, clients µs: CPU time per job of all servers, and of
+all instances. peak MiB: memory of the largest server.`,
+    measure(systems) {
+      const loads = Object.keys(serviceCases) as (keyof typeof serviceCases)[]
+      let redis: Redis[] | undefined
+      return measureCases(
+        [...loads, 'backlog', 'children', 'turns', 'empty'],
+        (name) => {
+          const [slots = 0, ...more] = clients
+          if (more.length > 0) refuse('several numbers of --clients for jobs')
+          if (name === 'backlog') return measureBacklog(ours, others[0] ?? null, size ?? 1_000_000, slots, turns)
+          if (name === 'children') return measureChildren(ours, size ?? 10_000, slots, rounds)
+          if (name === 'turns') return measureTurns(ours, size ?? 1_000_000, slots, rounds)
+          if (name === 'empty') return measureEmptyNode(systems, rounds)
+          redis ??= installedRedis(pathOf(options.packages), without)
+          return measureService(systems, redis, name, options['with-options'], turns)
+        },
+        loads.filter((name) => name !== 'idle'),
+      )
+    },
   },
   clients: {
     columns: 'done/s: from the first add to the last stored result. µs: CPU time of one process per job.',
@@ -192,9 +199,8 @@ const { columns, measure } = parts[part] ?? refuse(`--part ${options.part}`)
 // The exit handlers of the clusters end their processes.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1))
 
-const systems: System[] = [ours]
-const other = options.against === undefined ? null : buildCheckout(resolve(options.against))
-if (other !== null) systems.push(other)
+const others = options.against.map((directory) => buildCheckout(resolve(directory)))
+const systems: System[] = [ours, ...others]
 if (!without.includes('floor')) systems.push(floor)
 if (!without.includes('etcd') && !['jobs', 'clients', 'store', 'fleet'].includes(part)) {
   const etcd = installedEtcd()
@@ -211,10 +217,10 @@ const results = [...new Set(measurements.map((one) => one.case))].flatMap((name)
 const ratio = part === 'clients' ? 'the line above it ÷ the first line' : 'the first line ÷ the line above it'
 if (options.part === 'fail-over') console.log(`${distributions(measurements, names)}\n\n${columns}`)
 else console.log(`${table(results)}\n\nMedians ± noise. ratio: ${ratio}.\n${columns}`)
-if (other !== null) console.log(differences(results, other.name))
+for (const { name } of others) console.log(differences(results, name))
 if (options.json !== undefined) {
   const machine = { node: process.version, cpu: cpus()[0]?.model, cores: cpus().length }
-  const commits = [project, options.against ?? project].map(commitOf)
+  const commits = [project, ...options.against].map(commitOf)
   const report = { date: new Date(), machine, commits, options, results, measurements }
   writeFileSync(options.json, JSON.stringify(report, null, 2))
 }
@@ -222,10 +228,11 @@ if (options.json !== undefined) {
 async function measureCases<Name extends string>(
   known: readonly Name[],
   measure: (name: Name) => Promise<Measurement[]>,
+  byDefault = known,
 ): Promise<Measurement[]> {
   const chosen = options.case?.split(',').map((name) => known.find((each) => each === name) ?? refuse(`--case ${name}`))
   const measurements: Measurement[] = []
-  for (const name of chosen ?? known) measurements.push(...(await measure(name)))
+  for (const name of chosen ?? byDefault) measurements.push(...(await measure(name)))
   return measurements
 }
 
@@ -255,8 +262,8 @@ function refuse(what: string): never {
 }
 
 function buildCheckout(directory: string): System {
-  const { status } = spawnSync('npm', ['run', '--silent', 'build'], { cwd: directory, stdio: ['ignore', 2, 2] })
-  if (status === 0) return sidecar(basename(directory), directory)
+  const build = () => spawnSync('npm', ['run', '--silent', 'build'], { cwd: directory, stdio: ['ignore', 2, 2] })
+  if (options['no-build'] || build().status === 0) return sidecar(basename(directory), directory)
   console.error(`Cannot build ${directory}. If its packages are missing, run "npm ci" there.`)
   process.exit(1)
 }

@@ -1,11 +1,11 @@
-// What one application gets: one process with the built client, beside one process with the Go client of etcd.
+// What applications get: processes with the built client, beside as many with the Go client of etcd.
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { compiledDirectory } from '../build/compile.ts'
 import { freePorts } from '../harness/ports.ts'
 import { Cluster } from './cluster.ts'
-import { loadFor, type Served } from './load.ts'
+import { loadFor, type Served, together } from './load.ts'
 import { profile } from './profiles.ts'
 import { Program } from './program.ts'
 import type { Application, Calls } from './programs/application.ts'
@@ -16,17 +16,16 @@ import { commandBytes, keys, measureCalls, send } from './throughput.ts'
 
 interface Case {
   readonly call: Calls['call']
-  readonly through: 'leader' | 'follower'
-  /** Every node delivers to an application, and one of these applications makes the calls. */
-  readonly hasHooks?: true
+  /** With `each`, every node has an application, which makes calls and applies all commands. etcd delivers none. */
+  readonly through: 'leader' | 'follower' | 'each'
   /** Each caller has an HTTP connection instead of the client, so the floor takes part. etcd keeps its Go client. */
   readonly hasConnections?: true
 }
 
 export const applicationCases = {
+  'every-node': { call: 'propose', through: 'each' },
   propose: { call: 'propose', through: 'leader' },
   follower: { call: 'propose', through: 'follower' },
-  hooks: { call: 'propose', through: 'leader', hasHooks: true },
   set: { call: 'set', through: 'leader' },
   'set-follower': { call: 'set', through: 'follower' },
   get: { call: 'get', through: 'leader' },
@@ -38,8 +37,8 @@ interface Subject {
   readonly name: string
   readonly cluster: Cluster
   readonly leader: Node
-  /** The process that makes the calls. */
-  readonly pid: number
+  /** The processes that make the calls. */
+  readonly pids: readonly number[]
   /** Memory of the largest node after each measurement. */
   readonly sizesMiB: number[]
   run(callers: number, forMs: number): Promise<Served>
@@ -67,8 +66,8 @@ export function measureApplication(
       subjects,
       cases,
       rounds,
-      async ({ cluster, leader, pid, run, sizesMiB }, count) => {
-        const figures = await measureCalls(cluster, leader, pid, () => run(count, forMs))
+      async ({ cluster, leader, pids, run, sizesMiB }, count) => {
+        const figures = await measureCalls(cluster, leader, pids, () => run(count, forMs))
         sizesMiB.push(cluster.largestMiB('now'))
         return figures
       },
@@ -89,7 +88,8 @@ export function measureApplication(
         }
       },
     )
-    for (const { cluster, pid, run } of subjects) {
+    for (const { cluster, pids, run } of subjects) {
+      const [pid = process.pid] = pids
       const client = pid === process.pid ? {} : { client: pid }
       for (const [name, count] of cases) await profile(cluster, name, client, (forMs) => run(count, forMs))
     }
@@ -97,7 +97,7 @@ export function measureApplication(
   })
 }
 
-async function start(own: Own, system: System, { call, through, hasHooks, hasConnections }: Case): Promise<Subject> {
+async function start(own: Own, system: System, { call, through, hasConnections }: Case): Promise<Subject> {
   const { name, checkout } = system
   const cluster = own(await Cluster.prepare(system))
   const startClient = async ({ apiPort }: Node) =>
@@ -106,28 +106,34 @@ async function start(own: Own, system: System, { call, through, hasHooks, hasCon
         ? new Program<Application>(etcdClient, [apiPort])
         : await Program.start<Application>('application', [checkout, apiPort], system),
     )
-  const applications = new Map<Node, Program<Application>>()
+  const clients: Program<Application>[] = []
   for (const node of cluster.nodes) {
-    if (hasHooks && checkout !== undefined) {
+    if (through === 'each' && checkout !== undefined) {
       const [port = 0] = await freePorts(1)
       const application = await startClient(node)
       await application.call('listen', port)
-      applications.set(node, application)
+      clients.push(application)
       cluster.start(node, { APP_URL: `http://127.0.0.1:${port}/raft` })
     } else cluster.start(node)
   }
   if (call === 'get') await send(cluster, 'keys', keys)
   const subject = { name, cluster, leader: await cluster.leader(), sizesMiB: [] }
-  const node = await cluster[through]()
   if (hasConnections && name !== 'etcd') {
     const requests = cluster.requests('keys', keys, commandBytes)
-    return { ...subject, pid: process.pid, run: (callers, forMs) => loadFor(node.apiPort, callers, requests, forMs) }
+    const { apiPort } = subject.leader
+    return { ...subject, pids: [process.pid], run: (callers, forMs) => loadFor(apiPort, callers, requests, forMs) }
   }
-  const client = applications.get(node) ?? (await startClient(node))
+  if (clients.length === 0) {
+    for (const node of through === 'each' ? cluster.nodes : [await cluster[through]()])
+      clients.push(await startClient(node))
+  }
   return {
     ...subject,
-    pid: client.pid,
-    run: (callers, forMs) => client.call('run', { call, callers, forMs, keys, bytes: commandBytes }),
+    pids: clients.map(({ pid }) => pid),
+    async run(callers, forMs) {
+      const calls = { call, callers, forMs, keys, bytes: commandBytes }
+      return together(await Promise.all(clients.map((client) => client.call('run', calls))))
+    },
   }
 }
 

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { compiledDirectory, project } from '../build/compile.ts'
 import { cpuMs } from '../harness/process-usage.ts'
 import { Cluster } from './cluster.ts'
-import { addAndWork } from './jobs.ts'
 import { Program } from './program.ts'
 import type { QueueUser } from './programs/queue-user.ts'
 import { builtClient } from './programs/serve.ts'
@@ -48,7 +47,7 @@ export function measureClients(
 
     async function add({ filler }: Subject, forMs: number): Promise<Figures> {
       const beforeMs = cpuMs(filler.pid)
-      const { requests, perSecond } = await filler.call('add', { callers: slots, forMs, pauseMs: 0 })
+      const { requests, perSecond } = await filler.call('add', { callers: slots, forMs })
       const figures = { 'added/s': perSecond, 'adder µs': (1000 * (cpuMs(filler.pid) - beforeMs)) / requests }
       // The next client must find the store as this one did.
       await backlog.delete()
@@ -65,10 +64,22 @@ export function measureClients(
   })
 }
 
+async function addAndWork({ adder, worker }: Subject, slots: number, forMs: number): Promise<Figures> {
+  const before = { adder: cpuMs(adder.pid), worker: cpuMs(worker.pid), ms: performance.now() }
+  const { requests, perSecond } = await adder.call('add', { callers: slots, forMs })
+  await worker.call('finish', requests)
+  return {
+    'done/s': (1000 * requests) / (performance.now() - before.ms),
+    'added/s': perSecond,
+    'adder µs': (1000 * (cpuMs(adder.pid) - before.adder)) / requests,
+    'worker µs': (1000 * (cpuMs(worker.pid) - before.worker)) / requests,
+  }
+}
+
 /** TypeScript comes first, because the others are compared with it. */
 function installedClients(): ReadonlyMap<string, Start> {
   const clients = new Map<string, Start>()
-  clients.set('typescript', (port, queue) => Program.start('queue-user', ['raft-sidecar', project, port, queue]))
+  clients.set('typescript', (port, queue) => Program.start('queue-user', [project, port, queue]))
 
   const built = join(compiledDirectory, 'bench-queue-user')
   const go = spawnSync('go', ['build', '-buildvcs=false', '-o', built, '.'], {

@@ -95,6 +95,19 @@ export async function repeatCalls(
   return servedOf(latenciesMs, performance.now() - beganMs)
 }
 
+/** What several processes were served at the same time. The latencies are those of the slowest. */
+export function together(all: readonly Served[]): Served {
+  const sum = (figure: keyof Served) => all.reduce((sum, served) => sum + served[figure], 0)
+  const worst = (figure: keyof Served) => Math.max(...all.map((served) => served[figure]))
+  return {
+    requests: sum('requests'),
+    perSecond: sum('perSecond'),
+    p50Ms: worst('p50Ms'),
+    p99Ms: worst('p99Ms'),
+    longestMs: worst('longestMs'),
+  }
+}
+
 export function servedOf(latenciesMs: readonly number[], elapsedMs: number): Served {
   const sorted = new Float64Array(latenciesMs).sort()
   return {

@@ -44,8 +44,8 @@ function divide(one: Figures, other: Figures): Figures {
 }
 
 function estimateEach(rounds: readonly Figures[]): Readonly<Record<string, Estimate>> {
-  const names = Object.keys(rounds[0] ?? {})
-  return Object.fromEntries(names.map((name) => [name, estimate(rounds.map((figures) => figures[name] ?? Number.NaN))]))
+  const names = [...new Set(rounds.flatMap(Object.keys))]
+  return Object.fromEntries(names.map((name) => [name, estimate(rounds.flatMap((figures) => figures[name] ?? []))]))
 }
 
 /** One block per case, with one line per system and its ratio below it. */

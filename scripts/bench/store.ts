@@ -142,7 +142,7 @@ export function measureWatches(
         writes++
         return requests(number)
       }
-      const load = measureCalls(cluster, leader, watchers.pid, () => loadFor(leader.apiPort, writers, write, forMs))
+      const load = measureCalls(cluster, leader, [watchers.pid], () => loadFor(leader.apiPort, writers, write, forMs))
       // The watches must close even if the load was interrupted.
       await Promise.allSettled([load])
       const { changes, resets, lagMs } = await watchers.call('close', prefix)

@@ -97,14 +97,17 @@ async function measureLoad(cluster: Cluster, kind: Kind, clients: number, forMs:
   }
 }
 
-/** Runs a load that the process `client` makes, and that was set up for this leader. */
+/** Runs a load that the processes `clients` make, and that was set up for this leader. */
 export async function measureCalls(
   cluster: Cluster,
   leader: Node,
-  client: number,
+  clients: readonly number[],
   run: () => Promise<Served>,
 ): Promise<Figures> {
-  const spentMs = () => ({ ...byRole(cluster, leader, cpuMs), client: cpuMs(client) })
+  const spentMs = () => ({
+    ...byRole(cluster, leader, cpuMs),
+    client: clients.reduce((sum, pid) => sum + cpuMs(pid), 0),
+  })
   await pause(settleMs)
   const before = spentMs()
   const { requests, perSecond, p50Ms, p99Ms } = await run()

@@ -1,0 +1,66 @@
+// The job queue with many waiting jobs, beside itself with few.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import { project } from '../build/compile.ts'
+import { Cluster } from './cluster.ts'
+import { servedOf } from './load.ts'
+import { profile } from './profiles.ts'
+import { builtClient } from './programs/serve.ts'
+import { type Measurement, measureInTurn, type Turns } from './rounds.ts'
+import { inScope, type Own } from './scope.ts'
+import type { System } from './systems.ts'
+import { commandBytes, measureCalls, memoryOf } from './throughput.ts'
+
+const fewJobs = 1_000
+
+/** Without another checkout, the backlog is measured beside a short one. */
+export function measureBacklog(
+  system: System,
+  other: System | null,
+  jobs: number,
+  slots: number,
+  { rounds, forMs, warmUpMs }: Turns,
+): Promise<Measurement[]> {
+  return inScope(async (own) => {
+    const many = await startBacklog(own, system, other === null ? 'many' : system.name, jobs, slots)
+    const subjects = [
+      many,
+      await startBacklog(own, other ?? system, other?.name ?? 'few', other === null ? fewJobs : jobs, slots),
+    ]
+    const memory = (title: string) =>
+      measureInTurn(subjects, new Map([[title, null]]), 1, ({ cluster }) => memoryOf(cluster))
+    const filled = await memory('jobs waiting')
+    for (const { run } of subjects) await run(warmUpMs)
+    const costs = await measureInTurn(subjects, new Map([['add and take', null]]), rounds, ({ run }) => run(forMs))
+    const used = await memory('after the load')
+    await profile(many.cluster, 'backlog', {}, many.run)
+    return [...filled, ...costs, ...used]
+  })
+}
+
+async function startBacklog(own: Own, system: System, label: string, jobs: number, slots: number) {
+  const cluster = own(await Cluster.start(system))
+  const leader = await cluster.leader()
+  const queue = own(builtClient(system.checkout ?? project, leader.apiPort)).queue<string, void>('bench')
+  const data = 'x'.repeat(commandBytes - 2)
+  for (let left = jobs; left > 0; left -= fewJobs) await queue.addMany(new Array(Math.min(left, fewJobs)).fill(data))
+  await cluster.settle()
+
+  /** Each job adds another one, so the number of waiting jobs stays the same. */
+  async function cycle(forMs: number) {
+    const latenciesMs: number[] = []
+    const beganMs = performance.now()
+    const addAnother = async () => {
+      const calledMs = performance.now()
+      await queue.add(data)
+      latenciesMs.push(performance.now() - calledMs)
+    }
+    const worker = queue.work(addAnother, { slots, stopOnSignals: false })
+    await pause(forMs)
+    await worker.stop()
+    return servedOf(latenciesMs, performance.now() - beganMs)
+  }
+
+  const run = (forMs: number) => measureCalls(cluster, leader, [process.pid], () => cycle(forMs))
+  return { name: `${label}: ${jobs.toLocaleString('en')}`, cluster, run }
+}

@@ -1,0 +1,77 @@
+// The servers of BullMQ: a Redis that syncs each write before it answers, alone or with two replicas that do the same.
+// BullMQ is not a dependency of this project, so it comes from a directory that the user names.
+
+import { spawn, spawnSync } from 'node:child_process'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { freePorts } from '../harness/ports.ts'
+import { until } from '../harness/until.ts'
+import { onCores } from './cores.ts'
+import type { Own } from './scope.ts'
+
+export interface Redis {
+  readonly name: 'bullmq' | 'bullmq-replicas'
+  /** Directory in which BullMQ is installed. */
+  readonly packages: string
+  /** Resolves with the port of the primary, and the process ids of all servers. */
+  start(own: Own, cores: readonly string[] | undefined): Promise<{ port: number; pids: number[] }>
+}
+
+/** Says how to install what is missing. */
+export function installedRedis(packages: string | undefined, without: readonly string[]): Redis[] {
+  const names = (['bullmq', 'bullmq-replicas'] as const).filter((name) => !without.includes(name))
+  if (names.length === 0) return []
+  const { stdout } = spawnSync('redis-server', ['--version'], { encoding: 'utf8' })
+  const [, major, minor] = /v=(\d+)\.(\d+)/.exec(stdout ?? '') ?? []
+  const hasWaitAof = Number(major) * 100 + Number(minor) >= 702
+  const isInstalled = (name: string) => existsSync(join(packages ?? '', 'node_modules', name))
+  if (packages !== undefined && hasWaitAof && ['bullmq', 'ioredis'].every(isInstalled))
+    return names.map((name) => ({ name, packages, start: name === 'bullmq' ? startAlone : startWithReplicas }))
+  console.log(
+    'BullMQ is left out: put redis-server 7.2 or later on the PATH, run "npm install --prefix DIR bullmq@6 ioredis", and add "--packages DIR"',
+  )
+  return []
+}
+
+/** The single server gets the cores of all three nodes. */
+async function startAlone(own: Own, cores: readonly string[] | undefined) {
+  const { port, pid } = await startServer(own, cores?.join(','), [], /ready to accept connections/i)
+  return { port, pids: [pid] }
+}
+
+async function startWithReplicas(own: Own, cores: readonly string[] | undefined) {
+  const { port, pid } = await startServer(own, cores?.[0], ['--repl-diskless-sync-delay', '0'], /ready to accept/i)
+  const pids = [pid]
+  for (const number of [1, 2]) {
+    const settings = ['--replicaof', '127.0.0.1', String(port)]
+    pids.push((await startServer(own, cores?.[number], settings, /REPLICA sync: Finished with success/)).pid)
+  }
+  return { port, pids }
+}
+
+async function startServer(own: Own, cores: string | undefined, settings: readonly string[], ready: RegExp) {
+  const directory = mkdtempSync(join(tmpdir(), 'raft-sidecar-bench-'))
+  const [port = 0] = await freePorts(1)
+  const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', '']
+  const command = ['redis-server', '--bind', '127.0.0.1', '--port', String(port), ...durable, ...settings]
+  const child = spawn(...onCores(cores, command), { cwd: directory })
+  const close = () => {
+    process.off('exit', close)
+    child.kill('SIGKILL')
+    rmSync(directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 50 })
+  }
+  process.once('exit', close)
+  own({ close })
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on('data', (text) => {
+      output += text
+    })
+  }
+  await until('Redis to start', () => {
+    if (child.exitCode !== null) throw new Error(`Redis stopped:\n${output}`)
+    return ready.test(output)
+  })
+  return { port, pid: child.pid ?? Number.NaN }
+}
