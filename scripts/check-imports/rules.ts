@@ -90,6 +90,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'json',
       'schema',
       'telemetry',
+      'client/channel/messages.ts',
       'config/address.ts',
       'store/audit/effects.ts',
       'store/audit/signature.ts',

@@ -11,6 +11,7 @@ import { exitCodes, FatalError } from '../errors.ts'
 import { validatorOf } from '../schema.ts'
 import { keepBodiesUnread } from './bodies/body.ts'
 import { BodyBudget } from './bodies/body-budget.ts'
+import { ApiRequest, addChannel } from './channel/upgrade.ts'
 import { addAudit } from './cluster/audit.ts'
 import { addBackups } from './cluster/backups.ts'
 import { addCaller } from './cluster/caller.ts'
@@ -27,7 +28,14 @@ import { addCommandLog } from './commands/command-log.ts'
 import { addCommands } from './commands/commands.ts'
 import { addSkip } from './commands/skip.ts'
 import { addRaftHeaders } from './http/answer.ts'
-import { apiConnections, boundConnections, type ConnectionBound, statusConnections } from './http/connections.ts'
+import {
+  apiConnections,
+  boundConnections,
+  type ConnectionBound,
+  keepAliveTimeoutMs,
+  requestTimeoutMs,
+  statusConnections,
+} from './http/connections.ts'
 import { ErrorLog } from './http/error-log.ts'
 import { refuseGarbage } from './http/garbage.ts'
 import { noGuard, readOnlyGuard, TokenGuard } from './http/guard.ts'
@@ -77,9 +85,6 @@ function validateQuery({ schema }: { readonly schema: TSchema }) {
   }
 }
 
-const keepAliveTimeoutMs = 75_000
-/** Time within which a request must arrive completely. */
-const requestTimeoutMs = 30_000
 /** All headers of a request together have at most 16 KiB, so a path cannot be longer. */
 const maxKeyLength = 16_384
 
@@ -122,6 +127,7 @@ export function createApi(options: ApiOptions): Api {
     const route = routesOf(app, guard ?? noGuard, added)
     addOpenApi(route, version, added)
     for (const add of routes) add(route, context)
+    addChannel(route, context, app)
   })
   const statusHint =
     'STATUS_LISTEN offers only the dashboard without jobs, the health checks, /metrics, /v1/leader, /v1/status and /v1/activity.'
@@ -139,7 +145,7 @@ export function createApi(options: ApiOptions): Api {
   async function closeAll(): Promise<void> {
     closing.abort()
     const cut = setTimeout(() => {
-      for (const { app } of listeners) app.server.closeAllConnections()
+      for (const { sockets } of listeners) for (const socket of sockets) socket.destroy()
     }, closeTimeoutMs)
     await Promise.all(
       listeners.map(({ app, sockets }) => {
@@ -238,6 +244,7 @@ function createListener(
   }
   const app: FastifyInstance = Fastify({
     logger: false,
+    http: { IncomingMessage: ApiRequest },
     keepAliveTimeout: keepAliveTimeoutMs,
     requestTimeout: requestTimeoutMs,
     // The hook below answers with problem+json.

@@ -24,9 +24,9 @@ import {
   type OnceOptions,
   problemOf,
 } from './calls/caller.ts'
-import type { Node } from './calls/http.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { type ApiRequest, call, once, requestOf } from './calls/request.ts'
+import type { Node } from './calls/send.ts'
 import { type Coordination, createCoordination } from './coordination.ts'
 import { ChildrenError, CompactedError, ConditionFailedError, hasCode, JobError, SidecarError } from './error.ts'
 import { createKeyValue, type KeyValue } from './key-value.ts'
@@ -36,9 +36,9 @@ import { type Transaction, type TransactionOptions, type TransactionResponse, Tr
 import { type EventsOptions, type WatchOptions, watchCommands, watchEvents } from './watch.ts'
 
 export * from './answers.ts'
-export type { Fetch } from './calls/http.ts'
 export type { PageOptions } from './calls/pages.ts'
 export type { OnError } from './calls/reports.ts'
+export type { Fetch } from './calls/send.ts'
 export type { Condition, Duration, JobOptions, JobSettings, JobUpdate, TransactionChange } from './changes.ts'
 export type { Schedule } from './coordination.ts'
 export type { FailedChild } from './error.ts'

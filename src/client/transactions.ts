@@ -119,7 +119,7 @@ export class Transactions {
     const alone: Alone = async (left) => {
       const own = { ...options, ...left }
       const request = requestOf('transaction', 'POST /v1/transactions', own, places, line)
-      return await this.#caller.writeRequest({ ...request, isDirect: true }, own)
+      return await this.#caller.writeRequest(request, own)
     }
     if (!isLater || this.hasRecords) return this.gather(line, options, alone)
     return this.explainEarlier('this option or change of a job', this.gather(line, options, alone, recordsVersion))

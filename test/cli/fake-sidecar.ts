@@ -34,6 +34,7 @@ export type Answers = (request: Request) => FakeAnswer | ((response: ServerRespo
 export async function startFakeSidecar(answers: Answers, where: string | number = 0): Promise<FakeSidecar> {
   const requests: Request[] = []
   const server = createServer(async (incoming, response) => {
+    if (incoming.url === '/v1/channel') return response.writeHead(404).end()
     const chunks: Uint8Array[] = []
     for await (const chunk of incoming) chunks.push(chunk)
     const { pathname, searchParams } = new URL(incoming.url ?? '/', 'http://localhost')

@@ -1,16 +1,10 @@
 // Sends requests with unusual values and damaged bytes to the API of a real node. No request may be answered with 500,
 // and the node must continue to store keys.
 
-import { rmSync } from 'node:fs'
-import { mkdtemp } from 'node:fs/promises'
 import { connect } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../../scripts/harness/ports.ts'
-import { until } from '../../scripts/harness/until.ts'
-import { runSidecar } from '../../src/sidecar/sidecar.ts'
 import { Random } from '../random.ts'
+import { mustStore, startNode } from './http/node.ts'
 import { requestBytes, routesOf } from './http/request.ts'
 import type { FuzzOptions } from './target.ts'
 
@@ -37,27 +31,6 @@ export async function run({ inputs, seed, progress }: FuzzOptions): Promise<void
     done += connectionsAtOnce * requestsPerConnection
     progress(Math.min(done, inputs))
   }
-}
-
-/** Starts the node in this process, so that the process ends if the node does. */
-async function startNode(): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-fuzz-'))
-  process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
-  const [peerPort, apiPort] = await freePorts(2)
-  Object.assign(process.env, {
-    NODE_ID: 'n1',
-    MEMBERS: `n1=127.0.0.1:${peerPort}`,
-    API_LISTEN: `127.0.0.1:${apiPort}`,
-    DATA_DIR: directory,
-    SEGMENT_BYTES: '1MiB',
-    DISK_RESERVE_BYTES: '0',
-    MAX_COMMAND_BYTES: '64KiB',
-    SNAPSHOT_THRESHOLD: '1000',
-    MAX_LOG_ENTRIES: '1000',
-    LOG_LEVEL: 'error',
-  })
-  await runSidecar()
-  return `http://127.0.0.1:${apiPort}`
 }
 
 /** A session that requests can name, so that they get locks and jobs. */
@@ -98,14 +71,4 @@ async function exchange(
   // The node writes its log asynchronously, and the log explains the error.
   await sleep(1000)
   throw new Error(`A request was answered with 500 (--inputs ${requestsPerConnection} --seed ${defect.seed})`)
-}
-
-async function mustStore(url: string, value: number): Promise<void> {
-  await until('the node to store a key', async () => {
-    const path = `${url}/v1/kv/fuzz-control`
-    const init = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: String(value) }
-    if (!(await fetch(path, init)).ok) return false
-    const item = (await (await fetch(path)).json()) as { readonly value: unknown }
-    return item.value === value
-  })
 }

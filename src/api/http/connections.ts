@@ -15,6 +15,18 @@ export const apiConnections: ConnectionBound = { share: 1 / 2, most: 10_000 }
 /** Monitors and load balancers need few. */
 export const statusConnections: ConnectionBound = { share: 1 / 8, most: 250 }
 
+export const keepAliveTimeoutMs = 75_000
+/** Time within which a request must arrive completely. */
+export const requestTimeoutMs = 30_000
+
+const idleChannels = new WeakSet<Socket>()
+
+/** To Node, a channel is one answer that never ends. So the channel says when it has no call. */
+export function markIdle(channel: Socket, isIdle: boolean): void {
+  if (isIdle) idleChannels.add(channel)
+  else idleChannels.delete(channel)
+}
+
 /** The limit may change while the process runs, so it is read again after this many connections. */
 const readAgainAfter = 16
 
@@ -49,7 +61,9 @@ export function boundConnections(
  * way. Null: every connection has a request.
  */
 function leastUseful(sockets: ReadonlySet<Socket>, max: number): Socket | null {
-  const idle = [...sockets].filter((socket) => responseOf(socket) === null)
+  const idle = [...sockets].filter(
+    (socket) => responseOf(socket) === null || (idleChannels.has(socket) && socket.writableLength === 0),
+  )
   const silent = idle.filter((socket) => socket.bytesWritten === 0)
   const kept = idle.find((socket) => socket.bytesWritten > 0)
   return (silent.length > max / 2 ? silent[0] : (kept ?? silent[0])) ?? null

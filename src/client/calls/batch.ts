@@ -98,7 +98,7 @@ export function writeTogether(caller: Caller, target: string, query: ApiRequest[
     caller.keys.use(calls.length, async (key) => {
       const body = calls.map(({ line }) => line).join('\n')
       const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
-      const request = { method, path, query, headers, body, isDirect: true }
+      const request = { method, path, query, headers, body }
       const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
       // The sidecar may take fewer commands at a time than the request has.
       const { errors } = await sendBatch(

@@ -7,13 +7,13 @@ import type { Outcome } from '../../errors.ts'
 import { nowMs } from '../clock.ts'
 import { afterEarlier, errorOf, hasCode, isFromProxy, parse, SidecarError } from '../error.ts'
 import { exactJson, type Json } from '../exact-json.ts'
-import type { Fetch, Node, Send, Use } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
 import { Nodes } from './nodes.ts'
 import { NumberedKeys } from './numbered-keys.ts'
 import { type OnError, reporterOf } from './reports.ts'
 import { type ApiRequest, type Body, idempotencyKey, once, type Places, requestOf } from './request.ts'
 import { isTransient, Retries } from './retries.ts'
+import type { Fetch, Node, Send, Use } from './send.ts'
 import { within } from './waiting.ts'
 
 export interface ClientOptions {
@@ -215,8 +215,8 @@ export class Caller {
    * but GET may propose something.
    */
   attempt(request: ApiRequest, attemptMs: number, signal: AbortSignal | undefined) {
-    const { method, path, query, headers, body, isDirect, node } = request
-    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body, isDirect, node }
+    const { method, path, query, headers, body, node } = request
+    const timed = { method, path, query: { ...query, timeout: `${attemptMs}ms` }, headers, body, node }
     return this.#ask(this.json, timed, attemptMs, signal, method !== 'GET')
   }
 
@@ -255,7 +255,7 @@ export class Caller {
     const trip: Trip = { limited, node: request.node ?? this.nodes.current }
     try {
       limited.limit(timeoutMs + graceMs)
-      const response = await this.#open(request, trip, request.isDirect ? 'direct' : 'call')
+      const response = await this.#open(request, trip, 'call')
       if (response.status < 300) this.#isOutageReported = false
       const answer = await textOf(response)
       if (answer.status >= 500 && this.nodes.areSeveral) this.nodes.noteFailure(trip.node, problemOf(answer))

@@ -5,9 +5,9 @@
 import { StringDecoder } from 'node:string_decoder'
 import { errorOf, malformed, parse, SidecarError } from '../error.ts'
 import type { Caller } from './caller.ts'
-import type { Send } from './http.ts'
 import type { ApiRequest } from './request.ts'
 import { Retries } from './retries.ts'
+import type { Send } from './send.ts'
 
 export const openTimeoutMs = 15_000
 /** Larger than any command, including its base64 encoding and the other fields. */

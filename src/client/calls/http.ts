@@ -3,56 +3,18 @@
 
 import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http'
 import { urlToHttpOptions } from 'node:url'
+import { maxIdleMs } from '../channel/channel.ts'
+import { Upgrade } from '../channel/upgrade.ts'
 import { withoutPassword } from './addresses.ts'
-import { DirectConnections, maxIdleMs } from './direct-connections.ts'
-import type { LimitedSignal } from './limited-signal.ts'
-
-/** Uint8Array<ArrayBuffer>, written so that TypeScript before 5.7 also reads the types of the package. */
-export type Bytes = ReturnType<typeof Uint8Array.of>
-
-/** The part of `fetch` that the client needs. The global one fits. */
-export type Fetch = (
-  url: string,
-  init: {
-    method: string
-    headers: Record<string, string>
-    body?: string | Bytes
-    signal: AbortSignal
-  },
-) => Promise<{
-  readonly status: number
-  readonly headers: { get(name: string): string | null }
-  text(): Promise<string>
-  /** Only streams and backups need it: a web stream, or another async iterable of bytes. */
-  readonly body?: unknown
-}>
-
-/** Direct requests and streams have their own connections, so they do not count towards the limit for other calls. */
-export type Use = 'call' | 'direct' | 'stream'
-
-export type Send = (
-  path: string,
-  init: Omit<Parameters<Fetch>[1], 'signal'>,
-  limited: LimitedSignal,
-  use: Use,
-) => ReturnType<Fetch>
-
-/** The way to one node. */
-export interface Node {
-  /** The URL without a password, for messages. */
-  readonly address: string
-  readonly authorization: Readonly<Record<string, string>>
-  readonly send: Send
-}
+import type { Send } from './send.ts'
 
 /** `closing` closes all connections. */
 export function sendOver(url: string, closing: AbortSignal): Send {
   const { hostname, port, auth, socketPath } = targetOf(url)
   const agent = new Agent({ keepAlive: true, timeout: maxIdleMs, maxSockets: 64 })
   closing.addEventListener('abort', () => agent.destroy())
-  const direct = socketPath
-    ? new DirectConnections({ path: socketPath }, 'localhost', closing)
-    : new DirectConnections({ host: hostname as string, port: Number(port ?? 80) }, new URL(url).host, closing)
+  // A password is for a proxy.
+  const upgrade = auth ? null : new Upgrade({ hostname, port, socketPath }, closing)
 
   function throughNode(...[path, { method, headers, body }, limited, use]: Parameters<Send>): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
@@ -69,13 +31,12 @@ export function sendOver(url: string, closing: AbortSignal): Send {
     })
   }
 
-  return async (path, init, limited, use) => {
-    const posted = use === 'direct' && !auth ? direct.post(path, init.headers, init.body as string, limited) : null
-    const response = await (posted ?? throughNode(path, init, limited, use))
-    if (typeof response === 'string') return { status: 200, headers: { get: () => null }, text: async () => response }
+  async function overHttp(...sent: Parameters<Send>): ReturnType<Send> {
+    const response = await throughNode(...sent)
     // An error before the first read must not end the process.
     response.on('error', () => {})
     const { statusCode = 0, headers } = response
+    if (statusCode < 500 && headers['raft-term'] !== undefined) upgrade?.noteSidecar()
     return {
       status: statusCode,
       headers: { get: (name) => (headers[name] as string | undefined) ?? null },
@@ -83,6 +44,13 @@ export function sendOver(url: string, closing: AbortSignal): Send {
       body: response,
     }
   }
+
+  const send: Send = (path, init, limited, use) =>
+    upgrade?.send(path, init, limited, use) ?? overHttp(path, init, limited, use)
+  return (path, init, limited, use) =>
+    use === 'stream' && upgrade !== null
+      ? upgrade.prepare(path, init.headers.authorization, limited).then(() => send(path, init, limited, use))
+      : send(path, init, limited, use)
 }
 
 /** `text` of node:stream/consumers takes several times as long. */

@@ -8,9 +8,10 @@ import { nowMs } from '../clock.ts'
 import { tokenOfService } from '../credential.ts'
 import type { SidecarError } from '../error.ts'
 import { addressesOf, withoutPassword } from './addresses.ts'
-import { type Fetch, type Node, sendOver } from './http.ts'
+import { sendOver } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
 import { isTransient } from './retries.ts'
+import type { Fetch, Node } from './send.ts'
 import { pause } from './waiting.ts'
 
 interface NodeOptions {

@@ -2,8 +2,8 @@
 // others.
 
 import type { Json } from '../exact-json.ts'
-import type { Bytes, Node } from './http.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
+import type { Bytes, Node } from './send.ts'
 
 /** A header, or `?` and a query parameter. Empty for an option that only the client uses. */
 export type Places<Options> = { readonly [Name in keyof Options]-?: string }
@@ -14,8 +14,6 @@ export interface ApiRequest {
   readonly query: Readonly<Record<string, string>>
   readonly headers: Readonly<Record<string, string>>
   readonly body?: string | Bytes | undefined
-  /** Whether it is a POST that may go through direct-connections.ts. */
-  readonly isDirect?: boolean | undefined
   /** The only node that may get it. By default, any node may. */
   readonly node?: Node | undefined
 }

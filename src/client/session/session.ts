@@ -19,9 +19,9 @@ import {
   quietOutageMs,
 } from '../calls/caller.ts'
 import { EventParser, openTimeoutMs, requireEvents } from '../calls/event-stream.ts'
-import type { Node } from '../calls/http.ts'
 import type { ApiRequest } from '../calls/request.ts'
 import { backoffMs, isTransient } from '../calls/retries.ts'
+import type { Node } from '../calls/send.ts'
 import { deferred, pause, within } from '../calls/waiting.ts'
 import { type Cancel, keepProcessAlive, nowMs } from '../clock.ts'
 import { closedError, hasCode, ownError, parse, SidecarError } from '../error.ts'

@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { hostname } from 'node:os'
 import type { SessionEvents } from '../../api/sessions/session-stream.ts'
-import type { Send } from '../calls/http.ts'
+import type { Send } from '../calls/send.ts'
 import { machineOffsetMs, nowMs } from '../clock.ts'
 
 /** Older sidecars send only `nowMs`. */
