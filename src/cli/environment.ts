@@ -2,6 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { fchmodSync, fstatSync } from 'node:fs'
+import { addressesIn } from '../client/calls/addresses.ts'
 import {
   type ClientConfig,
   type DirectoryConfig,
@@ -75,9 +76,12 @@ export function terminalEnvironment(askNodes: AskNodes): CliEnvironment {
 
 /** The message does not repeat the value, which may hold a password. */
 function parseApis(list: string | null): string | undefined {
-  const addresses = list?.split(/[,\s]+(?=\w+:|$)/)
   try {
-    return addresses?.filter(Boolean).map(parseApi).join(',') || undefined
+    return (
+      addressesIn(list ?? '')
+        .map(parseApi)
+        .join(',') || undefined
+    )
   } catch (error) {
     throw new FatalError(exitCodes.configuration, `Cannot use an address in RAFT_SIDECAR_URL. ${messageOf(error)}`)
   }

@@ -3,6 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { createReadStream } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
+import { withScheme } from '../client/calls/addresses.ts'
 import { hasCode, messageOf } from '../errors.ts'
 import { CliFailure, usageError } from './failure.ts'
 import { json } from './number-text.ts'
@@ -205,7 +206,8 @@ export function parseKey(text: string): string {
 /** Parses http://host:port or unix:/path. For commander. */
 export function parseApi(text: string): string {
   if (/^unix:\/./.test(text)) return text
-  const url = URL.canParse(text) ? new URL(text) : null
+  const address = withScheme(text)
+  const url = URL.canParse(address) ? new URL(address) : null
   if (url?.protocol === 'https:')
     throw new InvalidArgumentError(
       'The API has no TLS: give http://host:port. Programs reach one behind a proxy with the option `fetch` of the client.',

@@ -62,10 +62,22 @@ func newNodes(options Options) (*nodes, error) {
 
 // addressesIn returns each address once. A comma within a password or the path of a socket separates nothing.
 func addressesIn(texts ...string) (addresses []string) {
-	separated := regexp.MustCompile(`(?i)[,\s]+(https?://|unix:)`).ReplaceAllString(strings.Join(texts, "\x00"), "\x00$1")
+	const hostAndPort = `(?:[\w.-]+|\[[\da-fA-F:.]+\]):\d+`
+	separator := regexp.MustCompile(`(?i)[,\s]+(https?://|unix:|` + hostAndPort + `/*(?:[,\s\x00]|$))`)
+	separated := strings.Join(texts, "\x00")
+	// A match may include the next separator, so one pass does not find all.
+	for separator.MatchString(separated) {
+		separated = separator.ReplaceAllString(separated, "\x00$1")
+	}
+	lacksScheme := regexp.MustCompile(`^` + hostAndPort + `$`)
 	isKnown := map[string]bool{"": true}
 	for _, address := range strings.Split(separated, "\x00") {
-		if address = strings.TrimRight(strings.Trim(address, ", \t\r\n"), "/"); !isKnown[address] {
+		address = strings.TrimRight(strings.Trim(address, ", \t\r\n"), "/")
+		// API_LISTEN is written as host:port, so people give that to a client, too.
+		if lacksScheme.MatchString(address) && !strings.HasPrefix(address, "unix:") {
+			address = "http://" + address
+		}
+		if !isKnown[address] {
 			isKnown[address], addresses = true, append(addresses, address)
 		}
 	}

@@ -104,7 +104,7 @@ test('an unknown option is refused by name', async (t) => {
 })
 
 test('an address that is neither HTTP nor a unix socket is refused', () => {
-  for (const url of ['127.0.0.1:4001', 'https://localhost', 'http://localhost/raft'])
+  for (const url of ['localhost', '4001', 'https://localhost', 'http://localhost/raft'])
     assert.throws(() => createClient({ url }), /give http:\/\/host:port or unix:\/path/)
 })
 

@@ -45,6 +45,7 @@
 //   listKeys      prefix [pageSize]              → [{key value}]
 //   watchKeys     prefix                         streams {type key value}
 //   transaction   conditions changes [idempotencyKey]  → {succeeded}
+//   leader                                       is sent only once
 //   propose       command [key wait]             → {index result}
 //
 //   options    [id name delay at group priority unique replace maxDelay meta]

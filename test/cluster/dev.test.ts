@@ -94,7 +94,7 @@ test('dev keeps data between runs, and the command line finds it by RAFT_SIDECAR
     const [, url = ''] = await run.printed(/^dev {2}\| Ready\. The dashboard is at (\S+)\n/m)
     assert.match(await (await fetch(url)).text(), /<html/)
     const answer = await desk.start(args, {
-      RAFT_SIDECAR_URL: `http://127.0.0.1:${unused}, ${url}`,
+      RAFT_SIDECAR_URL: `http://127.0.0.1:${unused}, ${new URL(url).host}`,
       API_LISTEN: `127.0.0.1:${unused}`,
     }).ended
     assert.deepEqual([answer.exitCode, answer.stderr], [0, ''])
@@ -124,7 +124,8 @@ test('dev and RAFT_SIDECAR_URL refuse what cannot work, and say what to do', asy
     [[...dev, '--', './missing'], 127, 'there is no such program'],
     [['status'], 78, 'Cannot use an address in RAFT_SIDECAR_URL. Give http://host:port'],
   ] as const) {
-    const ended = await desk.start(args, { RAFT_SIDECAR_URL: `http://127.0.0.1:${port}, 127.0.0.1:${port}` }).ended
+    const ended = await desk.start(args, { RAFT_SIDECAR_URL: `http://127.0.0.1:${port}, ftp://127.0.0.1:${port}` })
+      .ended
     assert.ok(ended.stderr.includes(message), ended.stderr)
     assert.equal(ended.exitCode, exitCode)
   }

@@ -74,7 +74,7 @@ func TestAnEarlierClusterGivesUpgradePending(t *testing.T) {
 }
 
 func TestAnAddressThatCannotWorkIsRefusedWithoutItsPassword(t *testing.T) {
-	for _, url := range []string{"127.0.0.1:1", "http://127.0.0.1:1,127.0.0.1:2", "http://ada:secret@127.0.0.1:1/v1", "unix:"} {
+	for _, url := range []string{"127.0.0.1", "http://127.0.0.1:1,127.0.0.1", "http://ada:secret@127.0.0.1:1/v1", "unix:"} {
 		err := errorOf(rs.New(rs.Options{URL: url}))
 		is(t, err, rs.ErrInvalidArgument)
 		equal(t, strings.Contains(err.Error(), "secret"), false)

@@ -93,7 +93,10 @@ export class TokenGuard implements Guard {
       new Refusal(code, `This request needs a token with the role ${sufficient}, and ${why}.`, { neededRole: needed })
     return (request, { raw: response }, next) => {
       const token = /^bearer +(.+)$/i.exec(request.headers.authorization ?? '')?.[1]
-      if (token === undefined) return next(refuse('unauthorized', 'has no header `Authorization: Bearer TOKEN`'))
+      if (token === undefined)
+        return next(
+          refuse('unauthorized', 'has no header `Authorization: Bearer TOKEN` (in a client, the option `token`)'),
+        )
       const digest = digestOf(token)
       const caller = this.#callers.get(digest)
       if (caller === undefined) return next(refuse('unauthorized', 'this node does not know the token that it has'))

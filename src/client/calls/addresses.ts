@@ -2,7 +2,8 @@
 
 const defaultUrl = 'http://127.0.0.1:4001'
 /** A comma within a password or the path of a socket separates nothing. */
-const separator = /[,\s]+(?=https?:\/\/|unix:)/i
+const separator = /[,\s]+(?=https?:\/\/|unix:|(?:[\w.-]+|\[[\da-f:.]+\]):\d+\/*(?:[,\s]|$))/i
+const hostAndPort = /^(?!unix:)(?:[\w.-]+|\[[\da-f:.]+\]):\d+$/i
 
 /** At least one, each once and without a trailing slash. */
 export function addressesOf(url: string | readonly string[] | undefined): readonly string[] {
@@ -10,13 +11,22 @@ export function addressesOf(url: string | readonly string[] | undefined): readon
   const texts: readonly unknown[] = Array.isArray(given) ? given : [given]
   if (!texts.every((text) => typeof text === 'string'))
     throw new TypeError('Cannot use this `url`: give a text such as http://host:port, or a list of such texts')
-  const addresses = texts
-    .flatMap((text) => text.split(separator))
-    .map((text) => text.replace(/^[,\s]+|[,\s/]+$/g, ''))
-    .filter((text) => text !== '')
+  const addresses = texts.flatMap(addressesIn)
   if (addresses.length > 0) return [...new Set(addresses)]
   // With the option `fetch`, an empty address gives relative URLs.
   return [url === undefined ? defaultUrl : '']
+}
+
+export function addressesIn(list: string): readonly string[] {
+  return list
+    .split(separator)
+    .map((text) => withScheme(text.replace(/^[,\s]+|[,\s/]+$/g, '')))
+    .filter((text) => text !== '')
+}
+
+/** API_LISTEN is written as `host:port`, so people give that to a client, too. */
+export function withScheme(address: string): string {
+  return hostAndPort.test(address) ? `http://${address}` : address
 }
 
 /** For messages. */

@@ -363,7 +363,7 @@ export class Caller {
       return failed('unreachable', `Cannot connect to the sidecar at ${addresses}`, 'not_applied')
     }
     if (trip.limited.hasTimedOut) return failed('no-answer', 'No answer arrived in time')
-    return failed('no-answer', 'The connection ended before an answer arrived')
+    return failed('no-answer', `The connection to ${trip.node.address} ended before an answer arrived`)
   }
 }
 

@@ -23,6 +23,11 @@ test('addresses are read as people write them', () => {
   for (const url of [both, 'http://a:1,http://b:2', ' ,http://a:1/ , ,http://b:2//,\n', 'http://a:1 http://b:2'])
     assert.deepEqual(addressesOf(url), both)
   assert.deepEqual(addressesOf(['http://a:1/', '', 'http://b:2, http://a:1']), both)
+  assert.deepEqual(addressesOf('a:1,b:2/ [::1]:3,http://a:1,http://u:p,w:4@c'), [
+    ...both,
+    'http://[::1]:3',
+    'http://u:p,w:4@c',
+  ])
   assert.deepEqual(addressesOf('unix:/a,b c,http://u:p,w@b:2'), ['unix:/a,b c', 'http://u:p,w@b:2'])
 })
 
@@ -40,7 +45,7 @@ test('RAFT_SIDECAR_URL counts without the option, and an empty one means the def
 })
 
 test('an unusable address is refused, also in a list', () => {
-  for (const url of [[], ',', 'http://a:1,b:2', 'http://a,b', ['http://a:1', 'b:2'], [1 as never]])
+  for (const url of [[], ',', 'http://a:1,b', 'http://a,b', ['http://a:1', 'b'], [1 as never]])
     assert.throws(() => createClient({ url }), { name: 'TypeError', message: /http:\/\/host:port/ })
 })
 

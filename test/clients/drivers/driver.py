@@ -279,6 +279,9 @@ class Calls:
     def transaction(self, _, conditions, changes, **options):
         return raft.transaction(*changes, only_if=conditions, **options)
 
+    def leader(self, _):
+        return raft.leader()
+
     def propose(self, _, command, **options):
         return raft.propose(command, **options)
 

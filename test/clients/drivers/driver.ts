@@ -142,6 +142,7 @@ const calls: Calls = {
   },
   transaction: ({ conditions = [], changes = [], idempotencyKey }) =>
     raft.transaction({ if: conditions, then: changes }, defined({ idempotencyKey })),
+  leader: () => raft.leader(),
   propose: ({ command, ...options }) => raft.propose(command, defined(options)),
 }
 

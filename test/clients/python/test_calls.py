@@ -41,7 +41,8 @@ class Threads(Case):
             (lambda: next(self.queue.events(job=None)), "id of a job"),
             (lambda: self.queue.result(self.queue.add()), "added.id"),
             (lambda: self.raft.kv.set("a", 1, idempotency_key="a\r\nb: c"), "idempotency key"),
-            (lambda: Sidecar("127.0.0.1:4001"), "http://host:port"),
+            (lambda: Sidecar("localhost"), "http://host:port"),
+            (lambda: Sidecar("http://127.0.0.1:4001/v1/"), "without /v1"),
             (lambda: self.queue.start(asyncio.sleep), "use AsyncSidecar"),
         ]:
             self.assertRaisesRegex((TypeError, ValueError), error, call)

@@ -1,7 +1,9 @@
 // How a client finds its sidecar, shares its connections, and outlasts short faults on the way.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
+import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { freePorts } from '../../../scripts/harness/ports.ts'
 import { temporaryDirectory } from '../../apps/temporary-directory.ts'
@@ -28,6 +30,8 @@ export const connections: Scenarios = {
     await s.start({ url, token: `not-${token}` })
     const calls = [s.add('b'), s.lock().value(), s.work().value()]
     await Promise.all(calls.map((call) => assert.rejects(call, { code: 'unauthorized' })))
+    await s.start({ url })
+    await assert.rejects(s.add('b'), { code: 'unauthorized', message: /option `token`/ })
   },
 
   async 'a client finds its sidecar in RAFT_SIDECAR_URL, unless it is given an address'(s) {
@@ -45,9 +49,26 @@ export const connections: Scenarios = {
     }
   },
 
+  async 'a client takes host:port as an address, also in a list'(s) {
+    const list = [await missingNode(), await missingNode(), s.url].join(',')
+    for (const [at, urls] of [s.url, list].entries()) {
+      await s.start({}, { RAFT_SIDECAR_URL: urls.replaceAll('http://', '') })
+      assertHas(await s.add(`job-${at}`), { existed: false })
+    }
+  },
+
   async 'a call to a missing sidecar ends with unreachable when its time is over'(s) {
     await s.start({ url: await missingNode() })
     await assert.rejects(s.queue('add', { data: 1, timeout: 300 }), { code: 'unreachable' })
+  },
+
+  async 'a call names the address of a server that closes its connections without an answer'(s) {
+    const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.destroy()))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    s.t.after(() => void server.close())
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    await s.start({ url })
+    await assert.rejects(s.call('leader'), { code: 'no-answer', message: new RegExp(url) })
   },
 
   async 'calls share open connections, and concurrent ones travel together with their own answers'(s) {

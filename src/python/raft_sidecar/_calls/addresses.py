@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
+_HOST_AND_PORT = r"(?!unix:)(?:[\w.-]+|\[[\da-fA-F:.]+\]):\d+"
+
 
 @dataclass(frozen=True)
 class Address:
@@ -27,8 +29,9 @@ class Addresses:
         if url is None:
             url = os.environ.get("RAFT_SIDECAR_URL", "").strip() or "http://127.0.0.1:4001"
         # A comma within a password or the path of a socket separates nothing.
-        parts = re.split(r"(?i)[,\s]+(?=https?://|unix:)", url if isinstance(url, str) else ",".join(url))
-        urls = list(dict.fromkeys(filter(None, (part.strip(", \t\n").rstrip("/") for part in parts))))
+        separator = rf"(?i)[,\s]+(?=https?://|unix:|{_HOST_AND_PORT}/*(?:[,\s]|$))"
+        parts = re.split(separator, url if isinstance(url, str) else ",".join(url))
+        urls = list(dict.fromkeys(filter(None, (_with_scheme(part.strip(", \t\n").rstrip("/")) for part in parts))))
         if not urls:
             raise ValueError("Cannot create a client without an address: give one, or None for the default")
         if token is not None and not re.fullmatch(r"[!-~]+", token):
@@ -47,6 +50,11 @@ class Addresses:
             self._at = (self._at + 1) % len(self.all)
 
 
+def _with_scheme(url: str) -> str:
+    """API_LISTEN is written as `host:port`, so people give that to a client, too."""
+    return f"http://{url}" if re.fullmatch(_HOST_AND_PORT, url) else url
+
+
 def _address_of(url: str, token: str | None) -> Address:
     parts = urlsplit(url)
     name = re.sub(r"//[^/]*@", "//", url).rstrip("/")
@@ -60,6 +68,9 @@ def _address_of(url: str, token: str | None) -> Address:
         return Address(name, parts.path, None, "", f"host: localhost\r\n{headers}")
     if parts.scheme != "http" or not parts.hostname or re.search(r"[,\s]", name):
         raise ValueError(f"Cannot use the address {name!r}: give http://host:port or unix:/path")
+    # Any other path may be the prefix of a proxy.
+    if parts.path == "/v1":
+        raise ValueError(f"Cannot use the address {name!r}: give it without /v1, which the client adds")
     host = parts.netloc.rpartition("@")[2]
     return Address(name, parts.hostname, parts.port or 80, parts.path.rstrip("/"), f"host: {host}\r\n{headers}")
 

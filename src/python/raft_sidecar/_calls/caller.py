@@ -225,7 +225,7 @@ class Caller:
             return SidecarError(f"Cannot connect to the sidecar at {address.name}", "unreachable", outcome)
         if connection.has_timed_out:
             return SidecarError("No answer arrived in time", "no-answer", outcome)
-        return SidecarError("The connection ended before an answer arrived", "no-answer", outcome)
+        return SidecarError(f"The connection to {address.name} ended before an answer arrived", "no-answer", outcome)
 
     def _problem_of(self, connection: Connection, body: bytes, outcome: str | None) -> SidecarError:
         status = connection.status

@@ -97,6 +97,8 @@ func call(ctx context.Context, r request) (any, error) {
 			send(fields{"id": r.ID, "item": fields{"type": event.Type, "key": event.Key, "value": event.Value}})
 			return nil
 		})
+	case "leader":
+		return raft.Leader(ctx)
 	case "transaction":
 		return raft.Transact(ctx, raftsidecar.Transaction{
 			If: each(a.Conditions, condition.convert), Then: each(a.Changes, change.convert), IdempotencyKey: a.IdempotencyKey,
