@@ -30,6 +30,8 @@ export const since = {
   backups: 9,
   /** Signed commands, and the record of who did what. */
   audit: 9,
+  /** In the short form, the data of every transaction needs no escapes. */
+  unescapedData: 9,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -3,7 +3,7 @@
 
 import { depthProblem, fieldsOf, isIndex, isWellFormed, jsonProblem, maxJsonDepth, parseJson } from '../json.ts'
 import { CoordinationCommand, isInAttempt, type MetaPatch, type TransactionChange } from './coordination-command.ts'
-import { hasLines, parseLines } from './transaction-lines.ts'
+import { hasLines, parseLines, type ReadJson } from './transaction-lines.ts'
 
 export const maxKeyBytes = 1024
 /**
@@ -11,7 +11,7 @@ export const maxKeyBytes = 1024
  * into the list of latest changes, so that every watcher gets each deletion.
  */
 export const maxDeletedKeys = 10_000
-const newline = 0x0a
+const [newline, carriageReturn] = [0x0a, 0x0d]
 
 /**
  * Of a conditional command that `recover` has renumbered: the digest of the command as its client sent it. A repeated
@@ -72,10 +72,7 @@ export function encodeSet(
 /** Returns null when the payload is not a command of the store. Never throws, and depends only on the bytes. */
 export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   const bytes = asBuffer(payload)
-  if (hasLines(bytes)) {
-    const command = { op: 'transactions', list: parseLines(bytes) }
-    return CoordinationCommand(command) ? command : null
-  }
+  if (hasLines(bytes)) return commandOfLines(bytes)
   const end = bytes.indexOf(newline)
   const head = bytes.toString('utf8', 0, end === -1 ? bytes.length : end)
   // Transactions are long, and the store keeps no object of theirs. So their nesting is checked only when forwarded.
@@ -103,22 +100,37 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   return null
 }
 
+function commandOfLines(payload: Buffer, readJson?: ReadJson): StoreCommand | null {
+  const command = { op: 'transactions', list: parseLines(payload, readJson) }
+  return CoordinationCommand(command) ? command : null
+}
+
+/** Stands for a text that was checked as bytes. */
+const checkedJson = '0'
+
 /**
  * Describes what is wrong with a command of the store that another node forwarded. Null when the command is valid.
  * `maxVersion` is the newest cluster version that this release supports: a higher one in the log would stop every node
  * for good.
  */
 export function storeCommandProblem(payload: Uint8Array, maxVersion: number): string | null {
-  const command = parseStoreCommand(payload)
-  if (command === null || (command.op === 'transactions' && !hasLines(payload) && depthProblem(payload) !== null))
+  const bytes = asBuffer(payload)
+  const values: Uint8Array[] = []
+  // The short form is checked where it lies, so that the leader decodes each value only once: to apply it.
+  function takeValue(_: Buffer, start: number, end: number): string {
+    const value = bytes.subarray(start, end)
+    values.push(value)
+    // The store takes no text with a carriage return, and no empty text.
+    return value.includes(carriageReturn) ? '' : checkedJson
+  }
+  const isShort = hasLines(bytes)
+  const command = isShort ? commandOfLines(bytes, takeValue) : parseStoreCommand(bytes)
+  if (command === null || (command.op === 'transactions' && !isShort && depthProblem(payload) !== null))
     return 'it is not a command of the store'
   if (command.op === 'version' && command.version > maxVersion)
     return `it asks for version ${command.version}, and this release supports versions up to ${maxVersion}`
-  const bytes = asBuffer(payload)
-  const values =
-    command.op === 'set'
-      ? [bytes.subarray(bytes.indexOf(newline) + 1)]
-      : jsonTextsOf(command).map((text) => Buffer.from(text))
+  if (command.op === 'set') values.push(bytes.subarray(bytes.indexOf(newline) + 1))
+  for (const text of jsonTextsOf(command)) if (text !== checkedJson) values.push(Buffer.from(text))
   for (const value of values) {
     const problem = jsonProblem(value)
     if (problem !== null) return `its value ${problem}`
@@ -127,12 +139,15 @@ export function storeCommandProblem(payload: Uint8Array, maxVersion: number): st
 }
 
 function jsonTextsOf(command: StoreCommand): readonly string[] {
-  const parts: readonly object[] =
-    command.op === 'transactions' ? command.list.flatMap(({ changes }) => changes) : [command]
-  const texts = parts.flatMap((part) => ('json' in part && typeof part.json === 'string' ? part.json : []))
-  if (command.op !== 'transactions') return texts
-  const patches = command.list.flatMap(({ changes }) => changes.flatMap((change) => patchOf(change) ?? []))
-  return [...texts, ...patches.flatMap(([, json]) => json ?? [])]
+  if (command.op !== 'transactions') return 'json' in command && typeof command.json === 'string' ? [command.json] : []
+  const texts: string[] = []
+  for (const { changes } of command.list) {
+    for (const change of changes) {
+      if ('json' in change && typeof change.json === 'string') texts.push(change.json)
+      for (const [, json] of patchOf(change) ?? []) if (json !== null) texts.push(json)
+    }
+  }
+  return texts
 }
 
 function patchOf(change: TransactionChange): MetaPatch | undefined {

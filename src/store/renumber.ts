@@ -1,11 +1,12 @@
 // Gives the entries that a command of the store names their new indexes, when `recover` appends the command to a new
 // log. A repeated request names the old ones, so a conditional command keeps the digest that it had.
 
+import { since } from '../cluster-version.ts'
 import { signatureOf, signed, unsigned } from './audit/signature.ts'
 import { encodeSet, encodeStoreCommand, parseStoreCommand } from './command.ts'
 import type { Transaction } from './coordination-command.ts'
 import type { Digest } from './store.ts'
-import { encodeLines, hasLines } from './transaction-lines.ts'
+import { encodeLines, hasLines, isKnownAt } from './transaction-lines.ts'
 
 /** `moved` returns the new index of an entry, and 0 for 0. Returns the payload itself when nothing in it changes. */
 export function renumbered(payload: Uint8Array, moved: (index: number) => number, digestOf: Digest): Uint8Array {
@@ -60,7 +61,8 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
       const bounded = (index: number) => Math.min(moved(index), Number.MAX_SAFE_INTEGER)
       const list = command.list.map((transaction) => movedTransaction(transaction, bounded))
       // Only requests that need no digest use the short form.
-      if (hasLines(payload)) return encodeLines(list)
+      if (hasLines(payload))
+        return encodeLines(list, isKnownAt(payload, since.shortForms) ? since.shortForms : since.unescapedData)
       return encodeStoreCommand({ ...command, list, digest: command.digest ?? digestOf('store', payload) })
     }
     case 'unlock':

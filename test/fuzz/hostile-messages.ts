@@ -244,7 +244,7 @@ export class HostileMessages {
     if (this.#store().version === 0) return Buffer.from(`{"op":"version","version":${spokenVersions.newest}}`)
     const command = randomCommand(random, this.#store())
     const isShort = command.op === 'transactions' && random.chance(0.5)
-    const text = isShort ? encodeLines(command.list).toString() : JSON.stringify(command)
+    const text = isShort ? encodeLines(command.list, random.pick(clusterVersions)).toString() : JSON.stringify(command)
     return Buffer.from(random.chance(0.3) ? withOddValue(random, text) : text)
   }
 

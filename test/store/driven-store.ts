@@ -58,7 +58,7 @@ export class DrivenStore {
     const key = random.chance(0.1) ? random.pick([`k${this.index}`, numbered, `${numbered}/3`]) : null
     const command = randomCommand(random, this.store)
     const isShort = command.op === 'transactions' && this.store.version >= since.shortForms && random.chance(0.5)
-    const payload = isShort ? encodeLines(command.list) : commandOf(command)
+    const payload = isShort ? encodeLines(command.list, this.store.version) : commandOf(command)
     const isSigned = !isShort && this.store.version >= since.audit && random.chance(0.2)
     return this.apply({ kind: 'store', key, payload: isSigned ? signed(payload, randomSignature(random)) : payload })
   }

@@ -43,7 +43,7 @@ type AddRow = (driven: DrivenStore, text: (length: number) => string) => void
 function change(driven: DrivenStore, one: TransactionChange): void {
   // Both forms of a transaction are in use, and each has its own parser.
   if (driven.index % 3 === 0) driven.transact([one])
-  else driven.apply({ kind: 'store', payload: encodeLines([{ changes: [one] }]) })
+  else driven.apply({ kind: 'store', payload: encodeLines([{ changes: [one] }], driven.store.version) })
 }
 
 function add(driven: DrivenStore, fields: Partial<AddJob>): void {
@@ -97,7 +97,7 @@ const rows: Readonly<Record<string, AddRow>> = {
       { changes: [{ op: 'add', queue: 'gone', id: 'gone', json: `"${text(2000)}"` }] },
     ] as const
     if (driven.index % 2 === 0) driven.run({ op: 'transactions', list })
-    else driven.apply({ kind: 'store', payload: encodeLines(list) })
+    else driven.apply({ kind: 'store', payload: encodeLines(list, driven.store.version) })
     for (const _ of ['cancel', 'delete']) driven.run({ op: 'remove-job', queue: 'gone', id: 'gone' })
   },
 }

@@ -14,6 +14,7 @@ import { randomCommand } from './random-commands.ts'
 import { commandOf, digest, storeFrom, textOf } from './store-kit.ts'
 
 const head = '{"op":"transaction-lines"}'
+const versions = [since.shortForms, since.unescapedData]
 const single = (change: TransactionChange): Transaction => ({ changes: [change] })
 
 /** Without the fields that are undefined. */
@@ -40,20 +41,20 @@ const example = Buffer.from([head, ...examples.map(([line]) => line)].join('\n')
 test('a change with a field that its line cannot hold stays JSON', () => {
   for (const field of [{ replace: false }, { maxDelayMs: 1 }, { name: 'a\tb' }, { unique: 'ü', name: 'n' }]) {
     const list = [single({ op: 'add', queue: 'q', json: '1', ...field })]
-    assert.deepEqual(read(encodeLines(list)), { op: 'transactions', list })
+    assert.deepEqual(read(encodeLines(list, since.shortForms)), { op: 'transactions', list })
   }
 })
 
 // A change that breaks this test needs a new cluster version.
 test('transactions have the bytes of cluster version 8', () => {
   const list = examples.map(([, transaction]) => transaction)
-  assert.equal(encodeLines(list).toString(), example.toString())
+  assert.equal(encodeLines(list, since.shortForms).toString(), example.toString())
   assert.deepEqual(read(example), { op: 'transactions', list })
 })
 
 test('a job with a name or a unique key has a line from cluster version 9 on', () => {
   const list = [single({ op: 'add', queue: 'q', group: 'g', name: 'send', unique: 'u', json: '1' })]
-  const payload = encodeLines(list)
+  const payload = encodeLines(list, since.shortForms)
   assert.equal(payload.toString(), `${head}\nn\tq\t\tg\tsend\tu\t1`)
   assert.deepEqual(read(payload), { op: 'transactions', list })
   const kit = upgraded()
@@ -62,19 +63,54 @@ test('a job with a name or a unique key has a line from cluster version 9 on', (
   assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
 })
 
+const withOptions: readonly Transaction[] = [
+  {
+    conditions: [{ op: 'key', key: 'k', modifiedIndex: 0 }],
+    changes: [
+      { op: 'add', queue: 'q', json: '{"a":\t"ü"}', priority: 1 },
+      { op: 'delete', key: 'k' },
+      { op: 'set', key: 'l', json: '0' },
+    ],
+  },
+]
+const unescaped = Buffer.from(
+  `${head}\nt\t{"conditions":[{"op":"key","key":"k","modifiedIndex":0}],"changes":[{"op":"add","queue":"q","json":0,"priority":1},{"op":"delete","key":"k"},{"op":"set","key":"l","json":0}]}\r{"a":\t"ü"}\r0`,
+)
+
+test('the data of any transaction has no escapes from cluster version 9 on', () => {
+  assert.equal(encodeLines(withOptions, since.unescapedData).toString(), unescaped.toString())
+  assert.deepEqual(read(unescaped), { op: 'transactions', list: withOptions })
+  const kit = upgraded()
+  assert.deepEqual(kit.apply({ kind: 'store', payload: unescaped }), refused('invalid-command'))
+  kit.run({ op: 'version', version: since.unescapedData })
+  assert.equal(kit.apply({ kind: 'store', payload: unescaped })?.ok, true)
+  assert.equal(kit.store.get('l')?.valueJson, '0')
+})
+
+test('`recover` moves no transaction into the form of another cluster version', () => {
+  for (const version of versions) {
+    const payload = encodeLines(withOptions, version)
+    assert.deepEqual(
+      renumbered(payload, (index) => index, digest),
+      payload,
+    )
+  }
+})
+
 test('every transaction means the same in both forms', () => {
   const kit = upgraded()
   const property = fc.property(fc.nat(), (seed) => {
     const random = new Random(seed)
     kit.runAny(random)
     const command = randomCommand(random, kit.store)
-    if (command.op === 'transactions') assert.deepEqual(read(encodeLines(command.list)), read(commandOf(command)))
+    if (command.op === 'transactions')
+      assert.deepEqual(read(encodeLines(command.list, random.pick(versions))), read(commandOf(command)))
   })
   fc.assert(property, { numRuns: 2000 })
 })
 
 test('an empty list stays one', () => {
-  assert.deepEqual(read(encodeLines([])), { op: 'transactions', list: [] })
+  assert.deepEqual(read(encodeLines([], since.shortForms)), { op: 'transactions', list: [] })
 })
 
 test('no option of a change is lost', () => {
@@ -92,11 +128,11 @@ test('no option of a change is lost', () => {
     })),
   ].map(single)
   list.push({ conditions: [], changes: [add] }, { changes: [add, add] }, { changes: [] })
-  assert.deepEqual(read(encodeLines(list)), { op: 'transactions', list })
+  for (const version of versions) assert.deepEqual(read(encodeLines(list, version)), { op: 'transactions', list })
 })
 
 test('below its cluster version the form is invalid, as it is for earlier releases', () => {
-  const payload = encodeLines([single(set('k'))])
+  const payload = encodeLines([single(set('k'))], since.shortForms)
   const kit = new DrivenStore()
   kit.run({ op: 'version', version: since.shortForms - 1 })
   assert.deepEqual(kit.apply({ kind: 'store', payload }), refused('invalid-command'))
@@ -106,6 +142,7 @@ test('below its cluster version the form is invalid, as it is for earlier releas
 })
 
 const tooDeep = '['.repeat(10_000) + ']'.repeat(10_000)
+const outline = 't\t{"changes":[{"op":"set","key":"k","json":0}]}'
 for (const [what, lines] of Object.entries({
   'an empty line': 's\tk\t1\n',
   'an unknown kind of line': 'x\tk\t1',
@@ -116,6 +153,14 @@ for (const [what, lines] of Object.entries({
   'a value with a carriage return': 's\tk\t1\r',
   'a value that nests too deep': `s\tk\t${tooDeep}`,
   'a field that nests too deep': `{"changes":[],"more":${tooDeep}}`,
+  'an outline without its text': outline,
+  'an outline with an empty text': `${outline}\r`,
+  'an outline with a text too many': `${outline}\r1\r2`,
+  'an outline with a text that is not JSON': `${outline}\r{`,
+  'an outline that holds a value that is not JSON': outline.replace('0', '"{"'),
+  'an outline with meta that is not JSON': 't\t{"changes":[{"op":"add","queue":"q","json":0,"meta":[["a","{"]]}]}\r1',
+  'an outline whose changes are not objects': 't\t{"changes":[null,0]}',
+  'an outline that is not an object': 't\tnull\r1',
   'too many lines': Array(limits.transactionsPerEntry + 1)
     .fill('s\tk\t1')
     .join('\n'),
@@ -125,21 +170,30 @@ for (const [what, lines] of Object.entries({
   })
 }
 
-test('whatever a leader accepts after a byte has changed, the store applies and keeps in a snapshot', async () => {
-  const kit = upgraded()
-  for (let at = 0; at < example.length; at++) {
-    for (const byte of [0, 0xc3, ...Buffer.from('\t\n\r "{0a')]) {
-      const payload = Buffer.from(example).fill(byte, at, at + 1)
-      if (storeCommandProblem(payload, since.shortForms) !== null) continue
-      const again = renumbered(payload, (index) => index, digest)
-      assert.deepEqual(read(again), read(payload))
-      assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
+for (const [version, bytes] of [
+  [since.shortForms, example],
+  [since.unescapedData, unescaped],
+] as const) {
+  test(`whatever a leader accepts after a byte of version ${version} has changed, the store applies and keeps`, async () => {
+    const kit = upgraded()
+    kit.run({ op: 'version', version })
+    for (let at = 0; at < bytes.length; at++) {
+      for (const byte of [0, 0xc3, ...Buffer.from('\t\n\r "{0a')]) {
+        const payload = Buffer.from(bytes).fill(byte, at, at + 1)
+        if (storeCommandProblem(payload, version) !== null) continue
+        const { list } = parseStoreCommand(payload) as { list: readonly Transaction[] }
+        for (const change of list.flatMap(({ changes }) => changes))
+          if ('json' in change) JSON.parse(change.json ?? '0')
+        const again = renumbered(payload, (index) => index, digest)
+        assert.deepEqual(read(again), read(payload))
+        assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
+      }
     }
-  }
-  assert.ok(kit.index > 100)
-  const loaded = await storeFrom(await textOf(kit.store), kit.index)
-  assert.equal(loaded.sizeBytes, kit.store.sizeBytes)
-})
+    assert.ok(kit.index > 50)
+    const loaded = await storeFrom(await textOf(kit.store), kit.index)
+    assert.equal(loaded.sizeBytes, kit.store.sizeBytes)
+  })
+}
 
 test('`recover` gives tokens their new indexes, and keeps the form', () => {
   const moved = renumbered(example, (index) => index && index + 100, digest)

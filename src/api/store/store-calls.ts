@@ -289,7 +289,7 @@ export function keyReused(): Refusal {
 /** A repeat with an ordinary key is compared byte for byte, also across an upgrade. So its form never changes. */
 function transactionsPayload({ node }: ApiContext, key: string | null, list: readonly Transaction[]): Buffer {
   const isShort = node.store.version >= since.shortForms && (key === null || node.store.isNumbered(key))
-  return withinLimit(isShort ? encodeLines(list) : encodeStoreCommand({ op: 'transactions', list }))
+  return withinLimit(isShort ? encodeLines(list, node.store.version) : encodeStoreCommand({ op: 'transactions', list }))
 }
 
 /** Quotes in values may take twice the space here, and a message between nodes has a limit. */

@@ -5,6 +5,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { newestVersion } from '../../../src/cluster-version.ts'
 import { lockDirectory } from '../../../src/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../../src/storage/disk/node-disk.ts'
 import { encodeSet, encodeStoreCommand } from '../../../src/store/command.ts'
@@ -185,7 +186,7 @@ test('`log dump` shows transactions in the short form like the others, and hides
     { changes: [{ op: 'add', queue: 'q', json: '[1.10]' }] },
     { changes: [{ op: 'set', key: 'k', json: '1', session: 'secret' }] },
   ] as const
-  const payloads = [encodeStoreCommand({ op: 'transactions', list }), encodeLines(list)]
+  const payloads = [encodeStoreCommand({ op: 'transactions', list }), encodeLines(list, newestVersion)]
   const entries = payloads.map((payload, at) => entry({ term: 1, index: at + 1, kind: 'store', payload }))
   await save(entries, { currentTerm: 1, votedFor: null })
   await storage.close()
@@ -207,7 +208,7 @@ test('`log dump` shows the meta of a job without escapes, and hides the ids of s
     ['deleted', null],
   ] as const
   const payloads = [
-    encodeLines([{ changes: [{ op: 'update-job', queue: 'q', id: 'a', meta }] }]),
+    encodeLines([{ changes: [{ op: 'update-job', queue: 'q', id: 'a', meta }] }], newestVersion),
     encodeStoreCommand({ op: 'delete-queue', queue: 'q' }),
     encodeStoreCommand({ op: 'silence', sessions: ['secret'], isSilent: true }),
   ]

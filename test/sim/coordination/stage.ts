@@ -76,7 +76,8 @@ export class Stage {
     const batch = await this.call(member, async (node) => {
       // The API refuses these commands in the same way.
       if (node.store.version < since.coordination && commands.some(({ kind }) => kind === 'store')) return null
-      const sent = node.store.version < since.shortForms ? commands : commands.map(inShortForm)
+      const { version } = node.store
+      const sent = version < since.shortForms ? commands : commands.map((one) => inShortForm(one, version))
       if (sent.length > 1) return node.proposeBatch(sent, 'applied', timeoutMs)
       return [await node.propose(sent[0] as NewCommand, timeoutMs)]
     })
@@ -92,7 +93,7 @@ export class Stage {
   #check({ id }: Member, command: NewCommand, { index, result }: AppliedCommand): void {
     const { kind, payload, key = null } = command
     const committed = this.invariants.committed(index)
-    const forms = [payload, inShortForm(command).payload]
+    const forms = [payload, ...[since.shortForms, since.unescapedData].map((one) => inShortForm(command, one).payload)]
     const isIt =
       committed?.entry.key === key && forms.some((form) => Buffer.compare(committed.entry.payload, form) === 0)
     if (isIt && (kind !== 'store' || JSON.stringify(result) === committed.storeResult)) return
@@ -110,9 +111,9 @@ export function storeCommand(command: CoordinationCommand): NewCommand {
 }
 
 /** Like the API, which chooses the form at each attempt. So a repeat can have another form than its first request. */
-function inShortForm(command: NewCommand): NewCommand {
+function inShortForm(command: NewCommand, version: number): NewCommand {
   const { op, list } = command.kind === 'store' ? JSON.parse(Buffer.from(command.payload).toString()) : command
-  return op === 'transactions' ? { ...command, payload: encodeLines(list) } : command
+  return op === 'transactions' ? { ...command, payload: encodeLines(list, version) } : command
 }
 
 /** Whether the store has refused the command, or one of its transactions, with this code. */

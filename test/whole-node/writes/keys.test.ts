@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { newestVersion } from '../../../src/cluster-version.ts'
 import type { NewCommand } from '../../../src/node/contract.ts'
 import type { ForwardedProposal } from '../../../src/node/peer-messages.ts'
 import type { Entry, EntryId } from '../../../src/raft/entry.ts'
@@ -150,7 +151,7 @@ test('a repeat with a numbered key may have another form than its uncommitted fi
     timeoutMs,
   )
   await kit.settle()
-  const repeat = kit.node.propose({ kind: 'store', key, payload: encodeLines(list) }, timeoutMs)
+  const repeat = kit.node.propose({ kind: 'store', key, payload: encodeLines(list, newestVersion) }, timeoutMs)
   await kit.settle()
   await kit.answer('n2')
   assert.deepEqual(await repeat, { ...(await first), duplicate: true })
