@@ -78,6 +78,8 @@ export async function buildPackage(): Promise<void> {
       ...common,
       entryPoints: ['src/main.ts'],
       splitting: true,
+      // Puts constants into the code. A bundle otherwise makes them variables, which the engine reads at each use.
+      minifySyntax: true,
       format: 'esm',
       banner: { js: require },
       external: neverLoaded,

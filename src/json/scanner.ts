@@ -4,11 +4,31 @@
 // Each `…End` function returns the position after what it has read. A negative result is a stop, which `stopOf`
 // explains. A stop is a number so that valid text costs no object.
 
-const [quote, plus, comma, minus, dot, zero, nine, colon] = [0x22, 0x2b, 0x2c, 0x2d, 0x2e, 0x30, 0x39, 0x3a]
-const [openBracket, backslash, closeBracket, openBrace, closeBrace] = [0x5b, 0x5c, 0x5d, 0x7b, 0x7d]
-const [space, tab, lineFeed, carriageReturn] = [0x20, 0x09, 0x0a, 0x0d]
-const [lowerE, upperE, lowerU] = [0x65, 0x45, 0x75]
-const words = ['true', 'false', 'null']
+// Each has its own declaration, so that the build puts its number into the loops.
+const quote = 0x22
+const plus = 0x2b
+const comma = 0x2c
+const minus = 0x2d
+const dot = 0x2e
+const zero = 0x30
+const nine = 0x39
+const colon = 0x3a
+const openBracket = 0x5b
+const backslash = 0x5c
+const closeBracket = 0x5d
+const openBrace = 0x7b
+const closeBrace = 0x7d
+const space = 0x20
+const tab = 0x09
+const lineFeed = 0x0a
+const carriageReturn = 0x0d
+const lowerE = 0x65
+const upperE = 0x45
+const lowerU = 0x75
+const lowerF = 0x66
+const lowerT = 0x74
+/** The parts of a scalar return this instead of a stop, because a wrong scalar is reported at its start. */
+const invalid = -1
 
 const expectations = [
   'a value',
@@ -66,7 +86,7 @@ export function valueEnd(bytes: Uint8Array, start: number, maxDepth: number): nu
   for (let at = start; ; ) {
     if (close === closeBrace) at = nameEnd(bytes, at)
     if (at < 0) return at
-    at = spaceEnd(bytes, at)
+    if (byteAt(bytes, at) <= space) at = spaceEnd(bytes, at)
     const first = byteAt(bytes, at)
     if (first === openBrace || first === openBracket) {
       if (depth === maxDepth) return stop(at, 'fewer levels')
@@ -80,7 +100,7 @@ export function valueEnd(bytes: Uint8Array, start: number, maxDepth: number): nu
     } else {
       at = first === quote ? stringEnd(bytes, at) : scalarEnd(bytes, at)
       if (at < 0 || depth === 0) return at
-      at = spaceEnd(bytes, at)
+      if (byteAt(bytes, at) <= space) at = spaceEnd(bytes, at)
     }
     while (byteAt(bytes, at) === close) {
       if (--depth === 0) return at + 1
@@ -111,9 +131,10 @@ export function listEnd(bytes: Uint8Array, start: number, read: (start: number, 
 
 /** Reads the colon after the name, too. */
 function nameEnd(bytes: Uint8Array, start: number): number {
-  const at = spaceEnd(bytes, start)
+  const at = byteAt(bytes, start) === quote ? start : spaceEnd(bytes, start)
   const end = byteAt(bytes, at) === quote ? stringEnd(bytes, at) : stop(at, 'a name in double quotes')
   if (end < 0) return end
+  if (byteAt(bytes, end) === colon) return end + 1
   const next = spaceEnd(bytes, end)
   return byteAt(bytes, next) === colon ? next + 1 : stop(next, 'a colon')
 }
@@ -123,7 +144,7 @@ export function stringEnd(bytes: Uint8Array, start: number): number {
   const { length } = bytes
   for (let at = start + 1; at < length; at++) {
     const byte = bytes[at] as number
-    if (byte > backslash) continue
+    if (byte > quote && byte !== backslash) continue
     if (byte === quote) return at + 1
     if (byte >= space && byte !== backslash) continue
     if (byte < space || !isEscape(bytes, at)) return stop(at, 'the end of the string')
@@ -146,9 +167,6 @@ function scalarEnd(bytes: Uint8Array, start: number): number {
   return end < 0 ? stop(start, 'a value') : end
 }
 
-/** The parts of a scalar return this instead of a stop, because a wrong scalar is reported at its start. */
-const invalid = -1
-
 function numberEnd(bytes: Uint8Array, start: number): number {
   let at = byteAt(bytes, start) === minus ? start + 1 : start
   at = byteAt(bytes, at) === zero ? at + 1 : digitsEnd(bytes, at)
@@ -166,12 +184,10 @@ function digitsEnd(bytes: Uint8Array, start: number): number {
 }
 
 function wordEnd(bytes: Uint8Array, start: number): number {
-  for (const word of words) {
-    let length = 0
-    while (length < word.length && byteAt(bytes, start + length) === word.charCodeAt(length)) length++
-    if (length === word.length) return start + length
-  }
-  return invalid
+  const first = byteAt(bytes, start)
+  const word = first === lowerT ? 'true' : first === lowerF ? 'false' : 'null'
+  for (let at = 0; at < word.length; at++) if (byteAt(bytes, start + at) !== word.charCodeAt(at)) return invalid
+  return start + word.length
 }
 
 export function spaceEnd(bytes: Uint8Array, start: number): number {

@@ -1,13 +1,15 @@
 // JSON as bytes for the scanner, and as text for those parts that are cut out of it.
 
+import { isAscii } from 'node:buffer'
 import { stringEnd } from './scanner.ts'
 
 export class JsonSource {
   readonly bytes: Buffer
+  /** It is used only if it has one character for each byte. */
   readonly #text: string
 
   /** `text` is the same as `bytes`, which are UTF-8. */
-  constructor(bytes: Buffer, text = bytes.toString()) {
+  constructor(bytes: Buffer, text = isAscii(bytes) ? bytes.toString('latin1') : '') {
     this.bytes = bytes
     this.#text = text
   }

@@ -185,7 +185,9 @@ for (const [version, bytes] of [
         for (const change of list.flatMap(({ changes }) => changes))
           if ('json' in change) JSON.parse(change.json ?? '0')
         const again = renumbered(payload, (index) => index, digest)
-        assert.deepEqual(read(again), read(payload))
+        // `recover` drops unknown fields.
+const known = list.map(({ conditions, changes }) => ({ conditions, changes }))
+assert.deepEqual(read(again), JSON.parse(JSON.stringify({ op: 'transactions', list: known })))
         assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
       }
     }
