@@ -100,6 +100,18 @@ const rows: Readonly<Record<string, AddRow>> = {
     else driven.apply({ kind: 'store', payload: encodeLines(list, driven.store.version) })
     for (const _ of ['cancel', 'delete']) driven.run({ op: 'remove-job', queue: 'gone', id: 'gone' })
   },
+  'small waiting jobs from entries whose large job is deleted': (driven, text) => {
+    const job = () => ({ op: 'add', queue: 'q', json: `"${text(20)}"` }) as const
+    const large = { op: 'add', queue: 'gone', id: 'gone', json: `"${text(8000)}"` } as const
+    // Each has another kind of line. The last one shares its line with the large job.
+    const list = [
+      { changes: [job()] },
+      { changes: [{ ...job(), name: 'a-name-of-some-length', group: 'a-group-of-some-length' }] },
+      { changes: [{ ...job(), name: text(20), settings: { attempts: 3 } }, large] },
+    ]
+    driven.apply({ kind: 'store', payload: encodeLines(list, driven.store.version) })
+    for (const _ of ['cancel', 'delete']) driven.run({ op: 'remove-job', queue: 'gone', id: 'gone' })
+  },
 }
 
 function filled(addRow: AddRow, alphabet: (length: number) => string, hasWorker: boolean): Store {
@@ -120,7 +132,9 @@ function filled(addRow: AddRow, alphabet: (length: number) => string, hasWorker:
 function usedHeap(): number {
   collectGarbage()
   collectGarbage()
-  return process.memoryUsage().heapUsed
+  // A view of an entry would keep its bytes outside the heap.
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return heapUsed + arrayBuffers
 }
 
 /** Measures what the heap loses together with the store, which the list must hold alone. */
