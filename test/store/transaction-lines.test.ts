@@ -186,8 +186,8 @@ for (const [version, bytes] of [
           if ('json' in change) JSON.parse(change.json ?? '0')
         const again = renumbered(payload, (index) => index, digest)
         // `recover` drops unknown fields.
-const known = list.map(({ conditions, changes }) => ({ conditions, changes }))
-assert.deepEqual(read(again), JSON.parse(JSON.stringify({ op: 'transactions', list: known })))
+        const known = list.map(({ conditions, changes }) => ({ conditions, changes }))
+        assert.deepEqual(read(again), JSON.parse(JSON.stringify({ op: 'transactions', list: known })))
         assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
       }
     }
