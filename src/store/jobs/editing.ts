@@ -2,7 +2,7 @@
 
 import type { JobCondition, Now, RefusalCode, UpdateJob } from '../coordination-command.ts'
 import { memoryOf } from '../size.ts'
-import { hasEnded, type Job, jobVersion } from './job.ts'
+import { hasEnded, isPausing, type Job, jobVersion } from './job.ts'
 import { isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
@@ -43,6 +43,8 @@ export function update(queue: Queue, job: Job, change: UpdateJob, { timestampMs 
   const sleepsOrIsBlocked = details.isAway === true && job.runs.history.length > 0 && !hasEnded(job)
   if ((isQueued && hasDueTime(change)) || (sleepsOrIsBlocked && change.json !== undefined)) {
     const dueMs = Math.max(atMs, timestampMs + delayMs)
+    // "Run now" must not wait for the slot that the job's failure has paused.
+    if (dueMs === timestampMs && isPausing(job)) queue.workers.resume(Number.MAX_SAFE_INTEGER)
     queue.enqueue(job, dueMs === timestampMs && job.state === 'waiting' ? job.atMs : dueMs, job.runs, json, details, as)
     return
   }

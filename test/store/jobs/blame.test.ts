@@ -144,6 +144,14 @@ test('a job that asks for a long pause, or for no further attempt, pauses no slo
   }
 })
 
+test('a job that is told to run now after a failure does not wait for its paused slot', () => {
+  const kit = newest('s')
+  kit.work('s', 1)
+  kit.finish(kit.add('a'), 'failed')
+  kit.transact([{ op: 'update-job', queue: 'q', id: 'a', delayMs: 0 }])
+  assert.equal(kit.job('a').state, 'running')
+})
+
 test('a silent session keeps its jobs and gets no others, also after a snapshot and new slots', async () => {
   const kit = newest('s')
   kit.work('s', 2)
