@@ -1,9 +1,12 @@
 // Adapts V8 to a process that runs for months beside an application.
 
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { PerformanceObserver } from 'node:perf_hooks'
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 const largeHeapBytes = 200 * 1024 * 1024
 const checkHeapEveryMs = 5000
+/** V8 doubles the space for new objects until it is larger than this, so it ends at 8 MiB. */
+const youngBytes = 6 * 1024 * 1024
 
 /** Call it after the start, because a changed flag makes Node compile its own modules again. */
 export function setEngineFlags(): void {
@@ -21,4 +24,18 @@ export function setEngineFlags(): void {
   }
   limitGarbage()
   setInterval(limitGarbage, checkHeapEveryMs).unref()
+  // Under load, V8 would grow the space for new objects to 16 MiB, and in Node 24 to 64. It takes that twice, and the
+  // buffers of dead objects are freed only when it is full. A running process cannot set a limit, so it stops the
+  // growth, and allows it again when V8 has shrunk the space. Beside a large store, fewer collections are worth more.
+  let mayGrow = true
+  new PerformanceObserver(() => {
+    const wanted = growthPercent === 25 || youngCapacityBytes() < youngBytes
+    if (wanted !== mayGrow) setFlagsFromString(`--semi-space-growth-factor=${wanted ? 2 : 1}`)
+    mayGrow = wanted
+  }).observe({ type: 'gc' })
+}
+
+function youngCapacityBytes(): number {
+  const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
+  return space === undefined ? 0 : space.space_used_size + space.space_available_size
 }
