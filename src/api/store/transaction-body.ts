@@ -1,11 +1,9 @@
 // Reads the text of a transaction into the changes that the store takes. job-changes.ts has those of jobs.
 
 import { type Static, Type } from 'typebox'
-import { isJson } from '../../json/scanner.ts'
-import { maxJsonDepth } from '../../json.ts'
 import { keyProblem } from '../../store/command.ts'
 import { type Condition, limits, type Transaction, type TransactionChange } from '../../store/coordination-command.ts'
-import { checked, onOneLine, parseExact, quoted } from '../bodies/exact-body.ts'
+import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
 import { Duration, durationOf, nameOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { closed } from '../http/schemas.ts'
@@ -75,35 +73,8 @@ export type TransactionRequest = Static<typeof TransactionRequest>
 
 const exactFields = ['value', 'data', 'result', 'meta']
 
-/** How the client library begins a change with no options but names. The JSON of the user follows, if there is any. */
-const usualChanges = [
-  /set":"([\w ./:@-]+)","value":/,
-  /addJob":"([\w.:-]+)"((?:,"(?:id|group|name|unique)":"[\w ./:@-]+"){0,4}),"data":/,
-  /finishJob":"([\w.:@-]+)","queue":"([\w.:-]+)","token":([1-9]\d{0,14})(,"result":)?/,
-]
-const usualHead = new RegExp(`^\\{"then":\\[\\{"(?:${usualChanges.map(({ source }) => source).join('|')})`)
-const usualEnd = '}]}'
-
-/** Reads a transaction of one such change, in half the time of the general way. Null for every other text. */
-function usualChangeOf(body: Buffer, what: string): TransactionChange | null {
-  const text = body.toString()
-  const found = usualHead.exec(text)
-  // Invalid UTF-8 has become the replacement character.
-  if (found === null || !text.endsWith(usualEnd) || text.includes('\uFFFD')) return null
-  const [{ length }, key, addJob, names, id = '', queue = '', token, result] = found
-  const json = text.slice(length, -usualEnd.length)
-  if (token !== undefined && result === undefined)
-    return json === '' ? finishOf(id, { token: Number(token), queue }, [], what) : null
-  if (!isJson(body.subarray(length, -usualEnd.length), maxJsonDepth)) return null
-  if (key !== undefined) return setOf(keyOf(key, `${what}: change 1`), onOneLine(json), {})
-  if (addJob !== undefined) return additionOf(addJob, onOneLine(json), names ? JSON.parse(`{${names.slice(1)}}`) : {})
-  return finishOf(id, { token: Number(token), queue, result: 0 }, [onOneLine(json)], what)
-}
-
 /** Throws Refusal, with `what` as the subject. */
 export function transactionOf(body: Buffer, what: string): Transaction {
-  const usual = usualChangeOf(body, what)
-  if (usual !== null) return { changes: [usual] }
   const { parsed, texts } = parseExact(body, what, exactFields)
   const outline = checked(Outline, parsed, what)
   const conditions = outline.if?.map((one, at) => conditionOf(one, `${what}: condition ${at + 1}`))

@@ -1,11 +1,13 @@
-// The quick way to read the usual transactions agrees with the general way, on valid and on damaged texts.
+// The reader of transactions takes the values of users out as text. It agrees with JSON.parse, also on damaged texts.
 
 import assert from 'node:assert/strict'
+import { isUtf8 } from 'node:buffer'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Refusal } from '../../../src/api/http/problem.ts'
 import { transactionOf } from '../../../src/api/store/transaction-body.ts'
 import { maxJsonDepth } from '../../../src/json.ts'
+import type { AddJob, Transaction } from '../../../src/store/coordination-command.ts'
 
 const nested = (levels: number) => '['.repeat(levels) + ']'.repeat(levels)
 const names = ['a', '1-2', 'finish', '-', 'a b', 'ü', 'a\\u0062', 'x'.repeat(101), 'x'.repeat(1025)]
@@ -25,26 +27,44 @@ const changes = names.flatMap((name) => [
 ])
 const lines = changes.map((change) => Buffer.from(`{"then":[{${change}}]}`))
 
-/** The text that would enter the log, or the code of the refusal. */
-function read(line: Buffer): string {
+/** The transaction, or the code of the refusal. */
+function read(line: Buffer): Transaction | string {
   try {
-    return JSON.stringify(transactionOf(line, 'The body'))
+    return transactionOf(line, 'The body')
   } catch (error) {
     assert(error instanceof Refusal, String(error))
     return error.code
   }
 }
 
-/** A space at the end rules out the quick way. */
-function assertAgrees(line: Buffer): void {
-  assert.equal(read(line), read(Buffer.concat([line, Buffer.from(' ')])), line.toString())
+/** Whatever is accepted is JSON, and each of its values is kept on one line. Returns whether it was accepted. */
+function assertAgrees(line: Buffer): boolean {
+  const transaction = read(line)
+  if (typeof transaction === 'string') return false
+  assert(isUtf8(line))
+  const { then } = JSON.parse(line.toString())
+  assert.equal(transaction.changes.length, then.length)
+  for (const [at, change] of transaction.changes.entries()) {
+    const json = 'json' in change ? change.json : undefined
+    const { value, data = value, result = data } = then[at]
+    assert.doesNotMatch(json ?? '', /[\r\n]/)
+    assert.deepEqual(json && JSON.parse(json), result, line.toString())
+  }
+  return true
 }
 
-test('both ways give the same entry or the same refusal', () => {
-  for (const line of lines) assertAgrees(line)
+test('the values of a transaction are those that JSON.parse finds', () => {
+  assert(lines.filter(assertAgrees).length > 50)
 })
 
-test('both ways agree after any byte has changed', () => {
+test('a value keeps its digits, and may nest as deep as the limit', () => {
+  const add = (data: string) => read(Buffer.from(`{"then":[{"addJob":"q","name":"n","attempts":2,"data":${data}}]}`))
+  for (const json of ['1.10', '{"data":"ü"}', nested(maxJsonDepth)])
+    assert.equal(((add(json) as Transaction).changes[0] as AddJob).json, json)
+  assert.equal(add(nested(maxJsonDepth + 1)), 'invalid-command')
+})
+
+test('the reader agrees with JSON.parse after any byte has changed', () => {
   const short = fc.constantFrom(...lines.filter(({ length }) => length < 100))
   const byte = fc.oneof(fc.nat(255), fc.constantFrom(...Buffer.from('"\\,:{}[] 0')))
   const property = fc.property(short, fc.nat(), byte, (line, at, byte) => {
