@@ -3,7 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../src/client/client.ts'
 import { project } from '../build/compile.ts'
-import { memoryMiB } from '../harness/process-usage.ts'
+import { cpuMs, memoryMiB } from '../harness/process-usage.ts'
 import { Cluster } from './cluster.ts'
 import { builtClient } from './programs/serve.ts'
 import { type Figures, type Measurement, measureInTurn } from './rounds.ts'
@@ -101,8 +101,9 @@ export function measureEmptyNode(systems: readonly System[], rounds: number): Pr
       )
         await pause(3)
       const readyMs = performance.now() - beganMs
+      const spentMs = cpuMs(cluster.pid(node))
       await pause(emptyForMs)
-      return { 'ready ms': readyMs, MiB: memoryMiB(cluster.pid(node)).now }
+      return { 'ready ms': readyMs, 'CPU ms': spentMs, MiB: memoryMiB(cluster.pid(node)).now }
     })
   })
 }
