@@ -66,13 +66,3 @@ export function parseJson(text: string, maxDepth = maxJsonDepth): unknown {
 export function stringJson(text: string): string {
   return /^[\w ./:@-]*$/.test(text) ? `"${text}"` : JSON.stringify(text)
 }
-
-let lastMillions = { count: 0, text: '' }
-
-/** The digits of an index. The engine prints such a large number slowly, so the digits of its millions are kept. */
-export function indexText(index: number): string {
-  const count = Math.floor(index / 1e6)
-  if (count === 0) return String(index)
-  if (count !== lastMillions.count) lastMillions = { count, text: String(count) }
-  return lastMillions.text + String((index - count * 1e6) | 0).padStart(6, '0')
-}

@@ -1,7 +1,6 @@
 // The body of POST {APP_URL}/apply, assembled from the bytes in the log. A JSON command arrives byte for byte as it was
 // proposed, because a parser could change it (large numbers, repeated keys). Opaque bytes arrive as base64.
 
-import { indexText } from '../json.ts'
 import type { Entry } from '../raft/entry.ts'
 import { dueOf } from '../store/schedules.ts'
 
@@ -49,7 +48,7 @@ export class ApplyBodyEncoder {
     const { index, kind, key, traceparent, payload } = command
     const due = dueOf(command)
     let offset = putText(body, start, '{"index":')
-    offset = putText(body, offset, indexText(index))
+    offset = putText(body, offset, String(index))
     offset = putBytes(body, offset, this.#sharedFields(command))
     if (key !== null) offset = putString(body, putText(body, offset, ',"key":'), key)
     if (traceparent !== null) offset = putString(body, putText(body, offset, ',"traceparent":'), traceparent)

@@ -18,7 +18,7 @@
 
 import { since } from '../cluster-version.ts'
 import { InvalidSnapshotError } from '../errors.ts'
-import { fieldsOf, indexText, isIndex, jsonProblem, parseJson } from '../json.ts'
+import { fieldsOf, isIndex, jsonProblem, parseJson } from '../json.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import { name, unixMs } from './coordination-command.ts'
@@ -110,7 +110,7 @@ function* encodeLines(copy: StoreCopy): Generator<string, void, undefined> {
   for (const { key, valueJson, createdIndex, modifiedIndex, lifetime } of copy.values) {
     const more =
       lifetime === undefined ? '' : `,${lifetime.expiresMs},${JSON.stringify(lifetime.session)},${lifetime.index}`
-    yield `i [${JSON.stringify(key)},${indexText(createdIndex)},${indexText(modifiedIndex)}${more}]\t${valueJson}\n`
+    yield `i [${JSON.stringify(key)},${createdIndex},${modifiedIndex}${more}]\t${valueJson}\n`
   }
 }
 

@@ -2,7 +2,6 @@
 // and set all headers in one call.
 
 import type { FastifyReply } from 'fastify'
-import { indexText } from '../../json.ts'
 import type { AppliedCommand, CommittedCommand } from '../../node/contract.ts'
 import type { ApiContext } from '../options.ts'
 
@@ -57,7 +56,7 @@ export function commandText(
   { index, term, timestampMs, duplicate }: CommittedCommand,
   resultJson: string | undefined,
 ): string {
-  const place = `{"index":${indexText(index)},"term":${term},"timestamp":"${isoTime(timestampMs)}"`
+  const place = `{"index":${index},"term":${term},"timestamp":"${isoTime(timestampMs)}"`
   const end = duplicate ? ',"duplicate":true}' : '}'
   return resultJson === undefined ? place + end : `${place},"result":${resultJson}${end}`
 }
