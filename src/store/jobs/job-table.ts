@@ -1,11 +1,11 @@
 // The jobs of one queue, in every order that the queue needs. `replace` is the only change, so the orders always agree.
 
 import { type JobState, jobStates } from '../coordination-command.ts'
+import { shardOf } from '../key-values.ts'
 import { Ordered } from '../ordered.ts'
 import type { Size } from '../size.ts'
 import { Groups, type Turn } from './groups.ts'
 import { countJob, isPausing, isSuspect, type Job } from './job.ts'
-import { JobIndex } from './job-index.ts'
 import { KeptData } from './kept-data.ts'
 import type { QueueSettings } from './settings.ts'
 import { Stopping, type StoppingAttempt } from './stopping.ts'
@@ -43,7 +43,8 @@ export class JobTable {
   readonly #line = new Ordered<Job>(byPriority)
   readonly #suspectsLine = new Ordered<Job>(byPriority)
   readonly #stopping = new Stopping()
-  readonly #byId = new JobIndex()
+  /** In shards, for the same reason as keys. No shard is empty, so that a small queue stays small. */
+  readonly #byId = new Map<number, Map<string, Job>>()
   readonly #total: Size
   readonly #changed: (old: Job | null, next: Job | null) => void
   #size = 0
@@ -70,13 +71,13 @@ export class JobTable {
   }
 
   get(id: string): Job | undefined {
-    const job = this.#byId.get(id)
+    const job = this.getStored(id)
     return job !== undefined && this.isDeleted(job) ? undefined : job
   }
 
   /** Also finds a job that `isDeleted`. */
   getStored(id: string): Job | undefined {
-    return this.#byId.get(id)
+    return this.#byId.get(shardOf(id))?.get(id)
   }
 
   /** Such a job is still in the orders, until the deletion of its queue reaches it. */
@@ -98,7 +99,7 @@ export class JobTable {
    * group and unique key.
    */
   replace(old: Job | null, next: Job | null): void {
-    const { group, details } = (old ?? next) as Job
+    const { id, group, details } = (old ?? next) as Job
     if (old !== null) {
       this.byState[old.state].remove(old)
       this.#clockOf(old)?.remove(old)
@@ -107,7 +108,7 @@ export class JobTable {
       this.#size--
       if (next === null && old.state === 'done') this.keptData.delete(old)
     }
-    this.#byId.replace(old, next)
+    this.#setById(id, next)
     if (next !== null) {
       this.byState[next.state].add(next)
       this.#clockOf(next)?.add(next)
@@ -123,13 +124,22 @@ export class JobTable {
   /** The attempt keeps its place, or gives it up. */
   setStopping(attempt: StoppingAttempt, isStopping: boolean): void {
     // A new job may have got the id meanwhile, in another group.
-    const job = this.#byId.get(attempt.id)
+    const job = this.getStored(attempt.id)
     if (job !== undefined) this.#lineOf(job)?.remove(job)
     if (isStopping) this.#stopping.add(attempt)
     else this.#stopping.remove(attempt)
     if (job !== undefined) this.#lineOf(job)?.add(job)
     for (const group of [attempt.group, job?.group ?? null]) if (group !== null) this.groups.refresh(group)
     if (attempt.unique !== undefined) this.uniqueKeys.refresh(attempt.unique)
+  }
+
+  #setById(id: string, job: Job | null): void {
+    const shard = shardOf(id)
+    const jobs = this.#byId.get(shard)
+    if (job === null) {
+      if (jobs?.delete(id) && jobs.size === 0) this.#byId.delete(shard)
+    } else if (jobs === undefined) this.#byId.set(shard, new Map([[id, job]]))
+    else jobs.set(id, job)
   }
 
   /** Null when the job has a group, or may not start. */
