@@ -209,7 +209,8 @@ export class ReferenceStore {
         model.version = Math.max(model.version, version)
         return { ok: true }
       case 'transaction-lines':
-        if (model.version < since.shortForms) this.#findings.violated('new entries wait for their version', head)
+        if (model.version < (value.some(hasTexts) ? since.unescapedData : since.shortForms))
+          this.#findings.violated('new entries wait for their version', head)
         return model.execute({ op: 'transactions', list: value.map(transactionOf) }, found)
       default:
         if (model.version < (fairBlameOps.includes(op) ? since.fairBlame : since.coordination))
@@ -219,7 +220,15 @@ export class ReferenceStore {
   }
 }
 
+function hasTexts(line: string): boolean {
+  return line.startsWith('t\t')
+}
+
 function transactionOf(line: string): Transaction {
+  if (hasTexts(line)) {
+    const [outline = '', ...texts] = line.slice(2).split('\r')
+    return JSON.parse(outline, (name, value) => (name === 'json' ? texts.shift() : value))
+  }
   const [kind, ...fields] = line.split('\t')
   const [first, second, third, name, unique] = fields.map((field) => field || undefined)
   const json = fields.slice({ s: 1, n: 5 }[kind as string] ?? 3).join('\t') || undefined
