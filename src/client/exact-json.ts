@@ -53,8 +53,11 @@ const withBigints = createJson(
   (value) => (typeof value === 'bigint' ? String(value) : undefined),
 )
 
-/** Without a quantifier, the engine can skip most of the text. */
-const sixteenDigits = new RegExp('\\d'.repeat(16))
+/**
+ * Sixteen digits where a value can begin, so not those of a fraction such as 0.30000000000000004. Without a quantifier,
+ * the engine can skip most of the text.
+ */
+const sixteenDigits = new RegExp(`(?:^|[-:,[\\s])${'\\d'.repeat(16)}`)
 
 /** An integer that a number cannot hold is a bigint. */
 export const exactJson: Json = {

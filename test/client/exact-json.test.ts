@@ -26,6 +26,14 @@ test('an integer beyond 2^53 is a bigint, and every other value is as usual', ()
   assert.throws(() => exactJson.parse(`{"id":${digits}`), SyntaxError)
 })
 
+test('a large integer keeps its digits wherever a value can begin', () => {
+  for (const place of ['#', '-#', ' #', '[#]', '[1,#]', '{"a":#}', '{"a":\t#}', '[\n#]', '[\r#]'])
+    assert.equal(
+      exactJson.stringify(exactJson.parse(place.replace('#', digits))),
+      place.replace('#', digits).replace(/\s/, ''),
+    )
+})
+
 test('an application may keep the text of each number', () => {
   class Text {
     readonly digits: string
