@@ -146,7 +146,8 @@ export class Channel implements Carrier {
   /** Null when they are not valid. */
   #headersOf(given: unknown, bodyBytes: number): IncomingHttpHeaders | null {
     if (typeof given !== 'object') return null
-    const headers: IncomingHttpHeaders = { ...this.#headers, 'content-length': String(bodyBytes) }
+    // V8 is slow to add properties to the result of a spread.
+    const headers: IncomingHttpHeaders = Object.assign({ 'content-length': String(bodyBytes) }, this.#headers)
     for (const [anyCase, value] of Object.entries(given as object)) {
       if (typeof value !== 'string' || /[^ -~]/.test(value)) return null
       // An `Idempotency-Key` that was ignored for its spelling would let a repeat take effect twice.
