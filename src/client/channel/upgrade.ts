@@ -1,6 +1,7 @@
 // Opens the channel to a node, and decides which requests take it. All others go through HTTP, and so does everything
 // while there is no channel. The request for the upgrade has no other effect, so any failure of it is harmless.
 
+import { hasSubscribers } from 'node:diagnostics_channel'
 import { type RequestOptions, request } from 'node:http'
 import { Socket } from 'node:net'
 import { outsideCalls } from '../async-context.ts'
@@ -46,7 +47,7 @@ export class Upgrade {
 
   /** Null when the request must go through HTTP. */
   send(...[url, { method, headers: all, body = '' }, limited, use]: Parameters<Send>): ReturnType<Send> | null {
-    if (typeof body !== 'string' || body.length > maxBodyLength || !isCarried(method, url)) return null
+    if (typeof body !== 'string' || body.length > maxBodyLength || !isCarried(method, url) || isWatched()) return null
     const { authorization, ...headers } = all
     if (!this.#channel?.isOpen()) {
       if (this.#hasMetSidecar && nowMs() >= this.#notBeforeMs) void this.#open(authorization)
@@ -62,7 +63,7 @@ export class Upgrade {
 
   /** Call it before a stream is sent. */
   async prepare(url: string, authorization: string | undefined, limited: LimitedSignal): Promise<void> {
-    if (!isSession(url) || this.#channel?.isOpen()) return
+    if (!isSession(url) || isWatched() || this.#channel?.isOpen()) return
     await within(this.#open(authorization), sessionPatienceMs, limited.signal)
   }
 
@@ -112,6 +113,11 @@ export class Upgrade {
       sent.end()
     })
   }
+}
+
+/** Tracers listen here, and so does the guard of `lock` and `work`, which needs the session on a socket of its own. */
+function isWatched(): boolean {
+  return hasSubscribers('http.client.request.start')
 }
 
 function isSession(url: string): boolean {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import http from 'node:http'
 import { syncBuiltinESMExports } from 'node:module'
@@ -104,6 +105,16 @@ test('a tool that adds headers to the requests of node:http sees every call', as
     replaced.mock.restore()
     syncBuiltinESMExports()
   })
+  await useEverything(client)
+  assert.equal(seen.channel, '')
+})
+
+test('a listener for the requests of node:http sees the session, even when a channel is open', async (t) => {
+  const { client, seen, warm } = await tap(t, (await startStoreApi(t)).port)
+  await warm()
+  const listener = () => {}
+  subscribe('http.client.request.start', listener)
+  t.after(() => unsubscribe('http.client.request.start', listener))
   await useEverything(client)
   assert.equal(seen.channel, '')
 })
