@@ -32,6 +32,8 @@ export const since = {
   audit: 9,
   /** In the short form, the data of every transaction needs no escapes. */
   unescapedData: 9,
+  /** Takes, places at the front and the back, finishes that delete, numbered jobs, and timed pauses of queues. */
+  takes: 9,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -63,6 +63,12 @@ interface MetaPatch {
   readonly deleteMeta?: readonly string[]
 }
 
+/** Where the job waits next among the waiting jobs of its priority. A job with a group keeps its order. */
+interface Place {
+  readonly toFront?: true
+  readonly toBack?: true
+}
+
 export interface JobUpdate<Data = unknown> extends MetaPatch {
   /** New data clears the saved steps, and cancels the children. A running job refuses it. */
   readonly data?: Data
@@ -80,8 +86,8 @@ export type TransactionChange =
   | { readonly delete: string }
   /** The key lives for at least this long from now on, without a new version. */
   | { readonly extend: string; readonly ttl: Duration }
-  /** `addJob` is the queue. */
-  | ({ readonly addJob: string; readonly data: unknown } & JobOptions)
+  /** `addJob` is the queue. With `numbered`, the id is its next number: "1", "2", and so on. */
+  | ({ readonly addJob: string; readonly data: unknown; readonly numbered?: true } & JobOptions & Place)
   | ({
       readonly finishJob: string
       readonly token: number
@@ -92,8 +98,17 @@ export type TransactionChange =
       readonly release?: true
       /** The job waits for this time, and spends no attempt. */
       readonly snooze?: Duration
-    } & MetaPatch)
-  | ({ readonly updateJob: string; readonly queue: string } & JobUpdate)
+      /** With `release`: the attempt counts, as if its worker had crashed. */
+      readonly lost?: true
+      /** If the job is done or has failed for good, it is deleted at once. */
+      readonly delete?: true
+      /** In that case, only so many jobs of that state stay, and only those that are younger. */
+      readonly trim?: { readonly count?: number; readonly age?: Duration }
+    } & MetaPatch &
+      Place)
+  /** Starts up to `count` jobs of the queue `takeJobs`, which arrive on the stream of the session. */
+  | { readonly takeJobs: string; readonly session: string; readonly count: number; readonly wait?: true }
+  | ({ readonly updateJob: string; readonly queue: string } & JobUpdate & Place)
   /** A job that has ended stays as it is. */
   | { readonly cancelJob: string; readonly queue: string }
   /** Deletes the job in any state, and frees its id at once. */
@@ -106,7 +121,7 @@ export const jobOptions = { id: '', ...childOptions, unique: '', replace: '', ma
 
 const durations: ReadonlySet<string> = new Set([
   ...['ttl', 'delay', 'retryIn', 'snooze', 'maxDelay'],
-  ...['minBackoff', 'maxBackoff', 'maxRun', 'keep', 'keepResults'],
+  ...['minBackoff', 'maxBackoff', 'maxRun', 'keep', 'keepResults', 'age', 'pauseFor'],
 ])
 /** Applications often have numbers for these, such as the id of a row. */
 const names: ReadonlySet<string> = new Set(['id', 'group', 'unique'])
@@ -114,6 +129,7 @@ const recordFields: ReadonlySet<string> = new Set([
   ...Object.keys(ownSettings),
   ...['name', 'unique', 'replace', 'maxDelay', 'meta', 'deleteMeta', 'parent'],
   ...['job', 'updateJob', 'cancelJob', 'deleteJob', 'snooze', 'waitForChildren', 'failedStep'],
+  ...['takeJobs', 'toFront', 'toBack', 'numbered', 'lost', 'trim'],
 ])
 
 /** Limits for one transaction of many adds. */
@@ -139,6 +155,7 @@ export function withTexts(fields: object): object {
 /** The change as the API takes it. A job that it adds continues the trace, unless it has its own. */
 export function changeOf(change: TransactionChange, trace?: Trace): object {
   refuseNonNumbers('transaction or onFinish', change)
+  if ('trim' in change && change.trim) return withTexts({ ...change, trim: withTexts(change.trim) })
   if (trace === undefined || !('addJob' in change) || change.meta?.traceparent !== undefined) return withTexts(change)
   const { meta = {} } = change
   // The sidecar must still refuse a meta that is not an object.
@@ -149,7 +166,8 @@ export function changeOf(change: TransactionChange, trace?: Trace): object {
 /** Whether a condition, a change or the options of a job use what came with the records of jobs. */
 export function needsRecords(fields: object | undefined): boolean {
   for (const field in fields) if (recordFields.has(field) && fields[field as keyof object] !== undefined) return true
-  return false
+  // The change that deletes a key has a field of the same name.
+  return (fields as { readonly delete?: unknown } | undefined)?.delete === true
 }
 
 /** Divides adds into transactions. A transaction may name each id only once. */

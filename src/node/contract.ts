@@ -512,8 +512,10 @@ export type SessionEvent =
       readonly group: string | null
       readonly dataJson: string
       readonly details: Details
-      /** Only for a job with a name. */
+      /** Only for a job with a name, or with `taken`. */
       readonly addedMs: number | null
+      /** Only for a session that asks for its jobs. `lost` counts among the attempts in the job's history. */
+      readonly taken?: { readonly priority: number; readonly startedMs: number; readonly lost: number }
     } & JobAttempt)
   | ({ readonly type: 'cancelled'; readonly reason: 'cancelled' | 'timed-out' } & JobAttempt)
   /** The last event: the session is over, or another stream continues it. */

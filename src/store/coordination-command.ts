@@ -119,13 +119,18 @@ const jobTarget = {
 }
 
 const dueTime = { delayMs: optional(durationMs), atMs: optional(unixMs) }
+/** See jobs/places.ts. */
+const placeWish = { toFront: optional(flag), toBack: optional(flag) }
 
 const AddJob = object({
   op: oneOf('add'),
   ...jobTarget,
   ...dueTime,
+  ...placeWish,
   json: jsonText,
   id: optional(name),
+  /** Without `id`: its id is the next number of the queue. */
+  numbered: optional(flag),
   /** With `unique`: the job that has not started gets this data and due time, at most `maxDelayMs` after its adding. */
   replace: optional(flag),
   maxDelayMs: optional(durationMs),
@@ -141,8 +146,8 @@ const FinishJob = object({
   token: isIndex,
   /** Needed only when jobs of several queues have the same id and token. */
   queue: optional(isPlainName),
-  /** `blocked`: the job waits for its children. */
-  outcome: oneOf('done', 'failed', 'released', 'snoozed', 'blocked'),
+  /** `blocked`: the job waits for its children. `lost`: as if the session of its worker had broken off. */
+  outcome: oneOf('done', 'failed', 'released', 'snoozed', 'blocked', 'lost'),
   json: optional(jsonText),
   error: optional(errorText),
   stack: optional(stackText),
@@ -153,13 +158,28 @@ const FinishJob = object({
   /** With a failure: the children of this step are its cause. */
   failedStep: optional(name),
   meta: optional(MetaPatch),
+  ...placeWish,
+  /** See jobs/trimming.ts. `count` is the number of jobs that stay. */
+  deletes: optional(flag),
+  trim: optional(object({ count: optional(isIndex), ageMs: optional(durationMs) })),
 })
 export type FinishJob = ValueOf<typeof FinishJob>
+
+/** See jobs/takes.ts. A count of 0 withdraws the credit that waits. Without `waits`, the session then stops taking. */
+const TakeJobs = object({
+  op: oneOf('take'),
+  queue: isPlainName,
+  session: name,
+  count: integer(0, limits.itemsPerEntry),
+  waits: optional(flag),
+})
+export type TakeJobs = ValueOf<typeof TakeJobs>
 
 const UpdateJob = object({
   op: oneOf('update-job'),
   ...jobName,
   ...dueTime,
+  ...placeWish,
   json: optional(jsonText),
   meta: optional(MetaPatch),
   priority: optional(priority),
@@ -172,6 +192,7 @@ const TransactionChange = either(
   object({ op: oneOf('set'), key, json: jsonText, ttlMs: optional(durationMs), session: optional(name) }),
   (value): value is AddJob => AddJob(value) && (value.parent === undefined || (value.id ?? value.unique) === undefined),
   FinishJob,
+  TakeJobs,
   object({ op: oneOf('delete'), key }),
   object({ op: oneOf('extend'), key, ttlMs: durationMs }),
   UpdateJob,
@@ -272,7 +293,8 @@ export const CoordinationCommand = either(
 
   /** The session takes this many jobs of the queue at a time. With 0, it only finishes those that it has. */
   object({ op: oneOf('work'), queue: isPlainName, session: name, slots: integer(0, limits.slots) }),
-  object({ op: oneOf('configure'), queue: isPlainName, settings: SettingsShape }),
+  /** `pauseForMs`: no job starts for this time. It replaces an earlier such pause. */
+  object({ op: oneOf('configure'), queue: isPlainName, settings: SettingsShape, pauseForMs: optional(durationMs) }),
   /** Deletes its jobs, its kept ids and its settings. */
   object({ op: oneOf('delete-queue'), queue: isPlainName }),
   /** Cancels a job that has not ended, and deletes one that has. */
@@ -328,7 +350,9 @@ export function versionOf({ op }: Pick<CoordinationCommand, 'op'>): number {
 export function needsJobRecords(command: CoordinationCommand): boolean {
   if (command.op === 'remove-jobs') return command.state === 'blocked'
   const isLater = (change: TransactionChange) =>
-    change.op === 'finish' ? change.outcome === 'snoozed' || change.outcome === 'blocked' : change.op.endsWith('-job')
+    change.op === 'finish'
+      ? change.outcome === 'snoozed' || change.outcome === 'blocked' || change.outcome === 'lost'
+      : change.op === 'take' || change.op.endsWith('-job')
   return (
     command.op === 'transactions' &&
     command.list.some(({ conditions, changes }) => conditions?.some(({ op }) => op === 'job') || changes.some(isLater))
@@ -337,11 +361,10 @@ export function needsJobRecords(command: CoordinationCommand): boolean {
 
 /** Whether the change has fields that are ignored before `since.jobRecords`. */
 export function hasLaterFields(change: TransactionChange): boolean {
-  if (change.op === 'finish') return (change.meta ?? change.failedStep) !== undefined
-  return (
-    change.op === 'add' &&
-    (change.name ?? change.unique ?? change.settings ?? change.meta ?? change.parent) !== undefined
-  )
+  if (change.op !== 'finish' && change.op !== 'add') return false
+  if ((change.meta ?? change.toFront ?? change.toBack) !== undefined) return true
+  if (change.op === 'finish') return (change.failedStep ?? change.deletes ?? change.trim) !== undefined
+  return (change.name ?? change.unique ?? change.settings ?? change.parent ?? change.numbered) !== undefined
 }
 
 export function hasToken(condition: Condition): condition is JobCondition {

@@ -40,7 +40,7 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
   const { sessions, locks, queues, schedules, now } = tables
   switch (command.op) {
     case 'transactions':
-      return { ok: true, transactions: command.list.map((transaction) => transact(tables, transaction)) }
+      return { ok: true, transactions: command.list.map((transaction) => transact(tables, transaction, budget)) }
     case 'sweep':
       tables.freeEnded(budget)
       tables.dropResults(budget)
@@ -102,6 +102,8 @@ function execute(tables: Tables, command: CoordinationCommand, budget: Budget): 
     case 'configure':
       if (!queues.hasRoomFor(command.queue)) return 'too-many-queues'
       queues.change(command.queue).configure(command.settings)
+      if (command.pauseForMs !== undefined && tables.version >= since.takes)
+        queues.change(command.queue).pauseFor(command.pauseForMs)
       return done
     case 'delete-queue': {
       const existed = queues.get(command.queue) !== undefined

@@ -218,10 +218,10 @@ export class RowReader {
 
   #takeDetails(): Details {
     if (this.#details === null) return noDetails
-    const { name, addedMs, settings, unique, parent, family, failedStep, isAway, edits } = this.#details
+    const { name, addedMs, settings, unique, parent, family, failedStep, isAway, edits, place } = this.#details
     const meta = patched(null, this.#meta.splice(0))
     this.#details = null
-    return { name, addedMs, settings, unique, parent, family, failedStep, isAway, edits, meta }
+    return { name, addedMs, settings, unique, parent, family, failedStep, isAway, edits, place, meta }
   }
 
   /** Whether its state and its details agree with the jobs and attempts so far. */

@@ -62,6 +62,7 @@ function lineOf(change: TransactionChange): string | null {
     if (!isPlain) return null
     if (!hasLaterFields(change)) return `a\t${queue}\t${id ?? ''}\t${group ?? ''}\t${json}`
     const { name, unique, settings, meta, parent } = change
+    if ((change.numbered ?? change.toFront ?? change.toBack) !== undefined) return null
     if ((settings ?? meta ?? parent) !== undefined || !isSimple(name) || !isSimple(unique)) return null
     return `n\t${queue}\t${id ?? ''}\t${group ?? ''}\t${name ?? ''}\t${unique ?? ''}\t${json}`
   }

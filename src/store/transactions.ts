@@ -4,6 +4,7 @@
 import { since } from '../cluster-version.ts'
 import {
   type AddJob,
+  type Budget,
   type Condition,
   type FinishJob,
   hasToken,
@@ -17,6 +18,8 @@ import { growthOfMeta, growthOfUpdate, holds, update } from './jobs/editing.ts'
 import { hasEnded, type Job, jobOverheadBytes } from './jobs/job.ts'
 import { patched } from './jobs/meta.ts'
 import type { Queue } from './jobs/queue.ts'
+import type { TakeResult } from './jobs/takes.ts'
+import { deleteAfter, deletesJobs } from './jobs/trimming.ts'
 import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
@@ -29,6 +32,7 @@ export type ChangeResult =
   | { readonly id: string; readonly existed: boolean }
   /** finish */
   | { readonly id: string }
+  | TakeResult
 
 export interface TransactionRefusal {
   readonly code: RefusalCode | 'condition-failed'
@@ -43,10 +47,10 @@ export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 /** Before `since.fairBlame`, only results have a reserve, and it has this size. */
 const earlierReserveBytes = 128 * 1024 * 1024
 
-export function transact(tables: Tables, transaction: Transaction): TransactionResult {
+export function transact(tables: Tables, transaction: Transaction, budget: Budget): TransactionResult {
   const { conditions = [], changes } = transaction
   const refusal = failedCondition(tables, conditions) ?? refusedChange(tables, transaction)
-  if (refusal === null) return changes.map((change) => carryOut(tables, change))
+  if (refusal === null) return carryOutAll(tables, changes, budget)
   for (const change of changes) if (change.op === 'finish') tables.queues.confirmStop(change)
   return refusal
 }
@@ -127,6 +131,9 @@ function growthOf(
       const isOwn = conditions.some((one) => hasToken(one) && one.queue === change.queue && one.id === change.id)
       return growthOfUpdate(queue, job, change, isOwn)
     }
+    case 'take':
+      if (!sessions.isOpen(change.session)) return 'session-ended'
+      return change.count === 0 || queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
     case 'cancel-job':
     case 'delete-job':
       return 0
@@ -136,10 +143,20 @@ function growthOf(
 }
 
 /** A job that is done is deleted soon on a full store. So all its room counts as free, apart from its result. */
-function growthOfFinish(job: Job, { outcome, json = '', meta }: FinishJob): number | RefusalCode {
+function growthOfFinish(job: Job, { outcome, json = '', meta, deletes }: FinishJob): number | RefusalCode {
   const growth = meta === undefined ? 0 : growthOfMeta(job, patched(job.details.meta, meta))
   if (typeof growth === 'string' || outcome !== 'done') return growth
-  return growth + memoryOf(json) - memoryOf(job.json) - jobOverheadBytes
+  const addedBytes = deletes && !job.details.parent?.isPinned ? 0 : growth + memoryOf(json)
+  return addedBytes - memoryOf(job.json) - jobOverheadBytes
+}
+
+function carryOutAll(tables: Tables, changes: readonly TransactionChange[], budget: Budget): readonly ChangeResult[] {
+  if (tables.version < since.takes || !changes.some(deletesJobs)) return changes.map((one) => carryOut(tables, one))
+  const deleting = changes.filter(deletesJobs).map((finish) => ({ finish, found: tables.queues.findRunning(finish) }))
+  const results = changes.map((one) => carryOut(tables, one))
+  for (const { finish, found } of deleting)
+    if (typeof found !== 'string') deleteAfter(found.queue, finish, tables.now, budget)
+  return results
 }
 
 function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
@@ -168,6 +185,8 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
       if (typeof found !== 'string') queues.change(found.queue.name).attempts.finish(found.job, change)
       return { id: change.id }
     }
+    case 'take':
+      return queues.change(change.queue).takes.add(change, tables.sessions.isSilent(change.session))
     case 'update-job': {
       const job = queues.get(change.queue)?.jobs.get(change.id)
       if (job !== undefined) update(queues.change(change.queue), job, change, now)

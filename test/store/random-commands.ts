@@ -19,6 +19,7 @@ const names = ['a', 'b', 'ü\t"\n', '__proto__']
 const queues = ['q', 'q', 'q', 'r']
 const texts = ['1', '12345678901234567890', '{"a":\t"\\ud800 😀"}']
 const steps = ['a', '\n']
+const places = [{ toFront: true }, { toBack: true }]
 const durationsMs = [1, 100, 5000]
 const settings: readonly SomeQueueSettings[] = [
   { attempts: 1, maxFailed: 1 },
@@ -65,7 +66,11 @@ export function randomCommand(random: Random, store: StoreView): CoordinationCom
     unlock: { ...claim, run: maybe(random, [run]), token: maybe(random, [store.locks.holderOf(id)?.token ?? 1]) },
     revoke: { lock: id },
     work: { queue, session, slots: random.integer(4) },
-    configure: { queue, settings: random.pick(settings) },
+    configure: {
+      queue,
+      settings: random.pick(settings),
+      pauseForMs: hasRecords(store) ? maybe(random, [0, 100]) : undefined,
+    },
     'remove-job': { queue, id },
     'retry-job': { queue, id },
     'remove-jobs': {
@@ -158,7 +163,7 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
   const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
   if (running.length > 0 && random.chance(0.4)) {
     const { id, runs } = random.pick(running)
-    const later = hasRecords(store) ? (['snoozed', 'blocked'] as const) : []
+    const later = hasRecords(store) ? (['snoozed', 'blocked', 'lost'] as const) : []
     const outcome = random.pick(['done', 'failed', 'released', ...later] as const)
     return {
       op: 'finish',
@@ -173,13 +178,16 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
       leavesGroup: random.chance(0.5),
       failedStep: maybe(random, steps),
       retryInMs: maybe(random, [null, 0, 100]),
+      ...(hasRecords(store) && random.pick([{}, {}, ...places, { deletes: true }, { trim: { count: 1, ageMs: 100 } }])),
     }
   }
+  if (hasRecords(store) && random.chance(0.1))
+    return { op: 'take', queue, session: sessionOf(random, store), count: random.integer(3), waits: random.chance(0.5) }
   if (hasRecords(store) && random.chance(0.15)) {
     const { queue, id } = jobOf(random, store)
     if (random.chance(0.3)) return { op: random.pick(['cancel-job', 'delete-job'] as const), queue, id }
     const edits = [{ json }, { priority: 1 }, { delayMs: 0 }, { delayMs: 100 }, { retry: true }, { retry: true, json }]
-    return { op: 'update-job', queue, id, meta: metaOf(random), ...random.pick(edits) }
+    return { op: 'update-job', queue, id, meta: metaOf(random), ...random.pick(edits), ...maybe(random, places) }
   }
   if (random.chance(0.6))
     return {
@@ -191,6 +199,7 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
       priority: maybe(random, [-1, 1]),
       delayMs: maybe(random, durationsMs),
       ...(random.chance(0.6) && optionsOf(random, store)),
+      ...(hasRecords(store) && maybe(random, [...places, { numbered: true }])),
     }
   if (random.chance(0.6))
     return {

@@ -26,12 +26,16 @@ type Shown<Name extends SettingName, Value = QueueSettings[Name]> = Name extends
         : number
       : Value
 export type ShownSettings = { [Name in SettingName as Name extends `${infer Short}Ms` ? Short : Name]: Shown<Name> }
-export type QueueSettingsRequest = Partial<ShownSettings>
+export type QueueSettingsRequest = Partial<ShownSettings> & { pauseFor?: string }
 
 const properties = Object.fromEntries(settingRows.map(([name, row]) => [publicName(name), schemaOf(row)]))
 
 export const ShownSettings = Type.Unsafe<ShownSettings>(Type.Object(properties))
-export const QueueSettingsRequest = Type.Partial(Type.Object(properties), { ...closed, $id: 'QueueSettings' })
+const pauseFor = Duration('No job starts for this time, from now on. `0s` ends such a pause')
+export const QueueSettingsRequest = Type.Partial(Type.Object({ ...properties, pauseFor }), {
+  ...closed,
+  $id: 'QueueSettings',
+})
 
 function schemaOf(row: Setting): TSchema {
   const { kind, initial, least = 1, about } = row

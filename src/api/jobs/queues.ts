@@ -1,13 +1,15 @@
 // Queues: their numbers and their settings. A queue exists while it has jobs, workers or settings of its own.
 
 import { type Static, Type } from 'typebox'
+import { since } from '../../cluster-version.ts'
 import type { JobState } from '../../store/coordination-command.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import { defaultSettings } from '../../store/jobs/settings.ts'
+import type { StoreView } from '../../store/store.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { checked, parseExact } from '../bodies/exact-body.ts'
 import { KeptIdCount, QueueBytes } from '../cluster/status-store.ts'
-import { queueNameOf, timeText } from '../http/fields.ts'
+import { durationOf, queueNameOf, timeText } from '../http/fields.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { Existed, orNull, WaitQuery } from '../http/schemas.ts'
@@ -41,6 +43,8 @@ export const QueueResponse = Type.Object(
     oldestWaitingMs: orNull(Type.Integer(), "The same as an age, by this node's clock"),
     workers: Type.Integer({ description: 'Sessions that take its jobs, or still run some' }),
     slots: Type.Integer(),
+    takers: Type.Optional(Type.Integer({ description: 'Workers that ask for their jobs, and need no slots' })),
+    limitedForMs: Type.Optional(Type.Integer({ description: 'Time until `pauseFor` and `rate` let a job start' })),
     isBeingDeleted: Type.Optional(Type.Boolean({ description: 'The numbers still include deleted jobs' })),
     isPausedByRestore: Type.Optional(Type.Boolean({ description: 'Present until it is resumed' })),
     settings: ShownSettings,
@@ -62,9 +66,10 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
       answers: { 200: json('All queues', Type.Object({ queues: Type.Array(QueueResponse) })) },
       problems: readProblems,
     },
-    async (request) => ({
-      queues: (await readStore(context, request)).queues.all().map((queue) => queueResponse(queue.name, queue)),
-    }),
+    async (request) => {
+      const store = await readStore(context, request)
+      return { queues: store.queues.all().map(({ name }) => queueResponse(store, name)) }
+    },
   )
 
   route(
@@ -82,7 +87,7 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
     },
     async (request) => {
       const name = queueNameOf(request.params.queue)
-      return queueResponse(name, (await readStore(context, request)).queues.get(name))
+      return queueResponse(await readStore(context, request), name)
     },
   )
 
@@ -104,12 +109,14 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
     async (request) => {
       const queue = queueNameOf(request.params.queue)
       const { parsed } = parseExact(await readJsonBody(context, request), 'The body', [])
-      const [settings, version] = readSettings(checked(QueueSettingsRequest, parsed, 'The body'))
-      await requireCoordination(context, request, version)
+      const { pauseFor, ...given } = checked(QueueSettingsRequest, parsed, 'The body')
+      const [settings, version] = readSettings(given)
+      const pauseForMs = pauseFor === undefined ? undefined : durationOf('pauseFor', pauseFor)
+      await requireCoordination(context, request, pauseFor === undefined ? version : Math.max(version, since.takes))
       await recordChange(context, request, ['configure-queue', queue], () =>
-        changeStore(context, request, { op: 'configure', queue, settings }),
+        changeStore(context, request, { op: 'configure', queue, settings, pauseForMs }),
       )
-      return queueResponse(queue, context.node.store.queues.get(queue))
+      return queueResponse(context.node.store, queue)
     },
   )
 
@@ -140,7 +147,8 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
 
 const noBytes = { waiting: 0, delayed: 0, running: 0, failed: 0, done: 0, cancelled: 0, blocked: 0 }
 
-function queueResponse(name: string, queue: Queue | undefined): QueueResponse {
+function queueResponse(store: StoreView, name: string): QueueResponse {
+  const queue = store.queues.get(name)
   const count = (state: JobState) => queue?.jobs.byState[state].size ?? 0
   const oldestMs = queue?.jobs.byState.waiting.first?.atMs
   return {
@@ -162,8 +170,15 @@ function queueResponse(name: string, queue: Queue | undefined): QueueResponse {
     oldestWaitingMs: oldestMs === undefined ? null : Math.max(Date.now() - oldestMs, 0),
     workers: queue?.workers.size ?? 0,
     slots: queue?.workers.slots ?? 0,
+    takers: queue?.workers.takers ?? 0,
+    limitedForMs: queue === undefined ? 0 : limitedForMs(store, queue),
     isBeingDeleted: queue?.isBeingDeleted ?? false,
     ...(queue?.isPausedByRestore && { isPausedByRestore: true }),
     settings: showSettings(queue?.settings ?? defaultSettings),
   }
+}
+
+/** The store knows the cluster time only as of its last entry, so the wall clock supplies the time since. */
+function limitedForMs({ now }: StoreView, { limitedUntilMs }: Queue): number {
+  return Math.max(limitedUntilMs - now.clusterTimeMs - Math.max(Date.now() - now.timestampMs, 0), 0)
 }

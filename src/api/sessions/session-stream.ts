@@ -9,7 +9,7 @@ import { type Static, Type } from 'typebox'
 import { isLoopback } from '../../config/address.ts'
 import { stringJson } from '../../json.ts'
 import type { SessionEvent, SessionListener } from '../../node/contract.ts'
-import type { Details } from '../../store/jobs/job.ts'
+import { maxHistory } from '../../store/jobs/job.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { addRaftHeaders } from '../http/answer.ts'
 import { eventHeaders, eventText, opening, portionBytes } from '../http/event-stream.ts'
@@ -63,7 +63,10 @@ export const SessionEvents = Type.Object({
     attempt: Type.Integer({ description: 'From 1' }),
     group: orNull(Type.String()),
     name: Type.Optional(Type.String()),
-    addedAt: Type.Optional(Type.String({ format: 'date-time', description: 'Only for a job with a name' })),
+    addedAt: Type.Optional(Type.String({ format: 'date-time', description: 'For a job with a name, or after a take' })),
+    priority: Type.Optional(Type.Integer({ description: 'After a take' })),
+    startedAt: Type.Optional(Type.String({ format: 'date-time', description: 'After a take' })),
+    lost: Type.Optional(Type.Integer({ description: `After a take: lost attempts among its last ${maxHistory}` })),
     parent: Type.Optional(ParentResponse),
     meta: Type.Optional(MetaResponse),
     data: Type.Unknown(),
@@ -257,12 +260,16 @@ function* piecesOf(event: SessionEvent): Generator<string, void, undefined> {
 function dataOf(event: SessionEvent): string {
   if (event.type === 'alive') return `{"untilMs":${Math.floor(event.untilMs + clockOffsetMs)}}`
   if (event.type !== 'job') return JSON.stringify({ ...event, type: undefined })
-  const { queue, id, token, attempt, group, dataJson, details, addedMs } = event
-  return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)}${detailsText(details, addedMs)},"data":${dataJson}}`
+  const { queue, id, token, attempt, group, dataJson } = event
+  return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)}${detailsText(event)},"data":${dataJson}}`
 }
 
-function detailsText({ name, parent, meta }: Details, addedMs: number | null): string {
-  let text = name === undefined ? '' : `,"name":${stringJson(name)},"addedAt":"${timeText(addedMs ?? 0)}"`
+function detailsText({ details, addedMs, taken }: Extract<SessionEvent, { readonly type: 'job' }>): string {
+  const { name, parent, meta } = details
+  let text = name === undefined ? '' : `,"name":${stringJson(name)}`
+  if (name !== undefined || addedMs !== null) text += `,"addedAt":"${timeText(addedMs ?? 0)}"`
+  if (taken !== undefined)
+    text += `,"priority":${taken.priority},"startedAt":"${timeText(taken.startedMs)}","lost":${taken.lost}`
   if (parent !== undefined) text += `,"parent":${JSON.stringify(parentResponse(parent))}`
   return meta === null ? text : `${text},"meta":${metaJson(meta)}`
 }

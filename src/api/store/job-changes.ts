@@ -9,6 +9,7 @@ import {
   jobStates,
   limits,
   type MetaPatch,
+  type TakeJobs,
   type UpdateJob,
 } from '../../store/coordination-command.ts'
 import { checked, parseExact } from '../bodies/exact-body.ts'
@@ -77,6 +78,19 @@ const patchFields = {
   deleteMeta: Type.Optional(Type.Array(Type.String(), { description: 'Names of entries of the meta to delete' })),
 }
 
+const placeFields = {
+  toFront: yes('When the job next waits, it goes before all waiting jobs of its priority. Not for a job with a group'),
+  toBack: yes('The same, but after all of them'),
+}
+
+const Trim = Type.Object(
+  { count: Type.Optional(Index), age: Type.Optional(Duration('Jobs that have ended this long ago are deleted')) },
+  {
+    ...closed,
+    description: `If the job is done or has failed for good: only the newest \`count\` jobs of that state stay. One finish deletes at most about ${limits.itemsPerEntry / 2}, and frees their ids`,
+  },
+)
+
 export const finishFields = {
   token: Index,
   queue: optionalText('Needed only when jobs of several queues have the same id and token'),
@@ -90,10 +104,14 @@ export const finishFields = {
     'With `error`: the children of this step are the cause. No attempt follows, and a retry tries them again',
   ),
   release: yes('Gives the job back. This does not count as an attempt'),
+  lost: yes('With `release`: the attempt counts, as if its worker had crashed'),
   snooze: Type.Optional(Duration('The job waits for this time. This does not count as an attempt')),
   leaveGroup: yes('With `snooze`: its group does not wait for the job, which then returns at its end'),
   waitForChildren: yes('The job is blocked until its children have ended. This does not count as an attempt'),
   ...patchFields,
+  ...placeFields,
+  delete: yes('If the job is done or has failed for good, it is deleted at once, and its id is free'),
+  trim: Type.Optional(Trim),
 }
 
 export const JobCheck = Type.Object(
@@ -124,12 +142,27 @@ export const AddChange = Type.Object(
     addJob: Type.String({ description: 'The queue' }),
     data: Type.Unknown(),
     ...jobFields,
+    ...placeFields,
+    numbered: yes('Its id is the next number of the queue: "1", "2", and so on'),
     meta: Meta,
     parent: Type.Optional(Parent),
   },
   closed,
 )
 export const FinishChange = Type.Object({ finishJob: Id, ...finishFields }, closed)
+export const TakeChange = Type.Object(
+  {
+    takeJobs: Type.String({ description: 'The queue' }),
+    session: Type.String({ description: 'Id of the session whose stream gets the jobs, before or after the answer' }),
+    count: Type.Integer({
+      minimum: 0,
+      maximum: limits.itemsPerEntry,
+      description: '0 withdraws all credit that waits. Without `wait`, it also says that the worker stops',
+    }),
+    wait: yes('Credit that starts no job now waits for later jobs, and adds to the credit that waits already'),
+  },
+  { ...closed, description: 'Starts up to `count` jobs in the session, once, without slots' },
+)
 export const UpdateChange = Type.Object(
   {
     updateJob: Id,
@@ -139,6 +172,7 @@ export const UpdateChange = Type.Object(
     priority: jobFields.priority,
     delay: jobFields.delay,
     at: jobFields.at,
+    ...placeFields,
     retry: yes('For a failed job: it gets all its attempts again'),
   },
   closed,
@@ -173,6 +207,9 @@ export function additionOf(
     throw wrong(
       'A child has no `id` and no `unique`: leave them out. Its step and position keep it from being added twice.',
     )
+  if (options.numbered && id !== undefined) throw wrong('`numbered` and `id` exclude each other: give one of them.')
+  if ((options.toFront ?? options.toBack) && group !== undefined)
+    throw wrong('The jobs of a group keep their order: leave out `toFront` and `toBack`, or `group`.')
   const { delayMs, atMs } = dueTimeOf(options)
   // A repeated request must give the same bytes as in earlier releases, so new fields come last.
   return {
@@ -196,6 +233,8 @@ export function additionOf(
       step: nameOf('step', parent.step),
       position: parent.position,
     },
+    numbered: options.numbered,
+    ...placeOf(options),
   }
 }
 
@@ -217,13 +256,16 @@ export function finishOf(
   }
   if (leaveGroup && snooze === undefined)
     throw new Refusal('invalid-command', `${what} has \`leaveGroup\` without \`snooze\`: say for how long.`)
-  const unspent = release ? 'released' : waitForChildren ? 'blocked' : snooze === undefined ? null : 'snoozed'
+  if (fields.lost && !release)
+    throw new Refusal('invalid-command', `${what} has \`lost\` without \`release\`: give both.`)
+  const returned = fields.lost ? 'lost' : 'released'
+  const other = release ? returned : waitForChildren ? 'blocked' : snooze === undefined ? null : 'snoozed'
   return {
     op: 'finish',
     id: nameOf('id', id),
     token,
     queue: queue === undefined ? undefined : queueNameOf(queue),
-    outcome: unspent ?? (error === undefined ? 'done' : 'failed'),
+    outcome: other ?? (error === undefined ? 'done' : 'failed'),
     json: result === undefined ? undefined : texts[result as number],
     error: shortened(error, limits.errorLength),
     stack: shortened(stack, limits.stackLength),
@@ -232,7 +274,15 @@ export function finishOf(
     leavesGroup: leaveGroup,
     failedStep: given('failedStep', failedStep, nameOf),
     meta: patchOf(fields, texts),
+    ...placeOf(fields),
+    deletes: fields.delete,
+    trim: fields.trim && { count: fields.trim.count, ageMs: given('age', fields.trim.age, durationOf) },
   }
+}
+
+export function takeOf(value: unknown, what: string): TakeJobs {
+  const { takeJobs, session, count, wait } = checked(TakeChange, value, what)
+  return { op: 'take', queue: queueNameOf(takeJobs), session: nameOf('session', session), count, waits: wait }
 }
 
 export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob {
@@ -242,7 +292,16 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
     throw wrong('`retry` takes no `delay` and no `at`: set the time afterwards.')
   const json = data === undefined ? undefined : texts[data as number]
   const meta = patchOf(change, texts)
-  return { op: 'update-job', ...jobNameOf(queue, updateJob), json, meta, priority, ...dueTimeOf(change), retry }
+  return {
+    op: 'update-job',
+    ...jobNameOf(queue, updateJob),
+    json,
+    meta,
+    priority,
+    ...dueTimeOf(change),
+    ...placeOf(change),
+    retry,
+  }
 }
 
 export function showOwnSettings({ attempts, minBackoffMs, maxBackoffMs, maxRunMs, keepMs }: JobSettings): OwnSettings {
@@ -265,6 +324,11 @@ function ownSettingsOf({ attempts, minBackoff, maxBackoff, maxRun, keep }: OwnSe
 function dueTimeOf({ delay, at }: { readonly delay?: string; readonly at?: string }) {
   if (delay !== undefined && at !== undefined) throw wrong('`delay` and `at` exclude each other: give one of them.')
   return { delayMs: given('delay', delay, durationOf), atMs: given('at', at, timeOf) }
+}
+
+function placeOf({ toFront, toBack }: { readonly toFront?: true; readonly toBack?: true }) {
+  if (toFront && toBack) throw wrong('`toFront` and `toBack` exclude each other: give one of them.')
+  return { toFront, toBack }
 }
 
 function patchOf(

@@ -270,7 +270,7 @@ export function subjectsOf({ changes }: Transaction): readonly string[] {
   for (const change of changes) {
     if ('key' in change) subjects.push(`key ${change.key}`)
     else if (change.op === 'finish') subjects.push(`job ${change.id}`)
-    else if (change.id !== undefined) subjects.push(`job ${change.queue}/${change.id}`)
+    else if ('id' in change && change.id !== undefined) subjects.push(`job ${change.queue}/${change.id}`)
   }
   return subjects
 }

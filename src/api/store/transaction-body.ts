@@ -18,6 +18,8 @@ import {
   JobCheck,
   jobConditionOf,
   jobNameOf,
+  TakeChange,
+  takeOf,
   UpdateChange,
   updateOf,
 } from './job-changes.ts'
@@ -60,6 +62,7 @@ export const TransactionRequest = Type.Object(
         ExtendChange,
         AddChange,
         FinishChange,
+        TakeChange,
         UpdateChange,
         CancelChange,
         DeleteJobChange,
@@ -123,6 +126,7 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
     const change = checked(FinishChange, value, what)
     return finishOf(change.finishJob, change, texts, what)
   }
+  if ('takeJobs' in fields) return takeOf(value, what)
   if ('updateJob' in fields) return updateOf(value, texts, what)
   if ('cancelJob' in fields) {
     const { queue, cancelJob } = checked(CancelChange, value, what)
@@ -138,7 +142,7 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
     const found = first === undefined ? '' : `: it begins with ${quoted(first)}`
     throw new Refusal(
       'invalid-command',
-      `${what} has none of the fields set, delete, extend, addJob, finishJob, updateJob, cancelJob and deleteJob${found}.`,
+      `${what} has none of the fields set, delete, extend, addJob, finishJob, takeJobs, updateJob, cancelJob and deleteJob${found}.`,
     )
   }
   const { extend, ttl } = checked(ExtendChange, value, what)

@@ -29,6 +29,13 @@ const ChangeResponse = Type.Object({
   modifiedIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
   id: Type.Optional(Type.String({ description: 'For the changes of jobs' })),
   existed: Type.Optional(Type.Boolean({ description: 'For delete, addJob, cancelJob and deleteJob' })),
+  ids: Type.Optional(Type.Array(Type.String(), { description: 'For takeJobs: the jobs that it has started' })),
+  token: Type.Optional(Type.Integer({ description: 'The token of these jobs' })),
+  nextInMs: Type.Optional(
+    Type.Integer({ description: 'After too few jobs: when the next may start, if that is known' }),
+  ),
+  limited: Type.Optional(Type.Literal(true, { description: '`rate` or `pauseFor` of the queue is the cause' })),
+  withdrawn: Type.Optional(Type.Integer({ description: 'For a count of 0: the credit that was still waiting' })),
 })
 
 export const TransactionResponse = Type.Object(
@@ -128,14 +135,15 @@ function transactionAnswer({ applied, result }: Transacted): string | Refusal {
   const { index, term, duplicate } = applied
   const end = duplicate ? ',"duplicate":true}' : '}'
   if (!('code' in result))
-    return `{"succeeded":true,"index":${index},"results":[${result.map(changeText).join()}]${end}`
+    return `{"succeeded":true,"index":${index},"results":[${result.map((one) => changeText(one, index)).join()}]${end}`
   const { code, at: condition, modifiedIndex } = result
   if (code !== 'condition-failed') return refusalOf(code, applied)
   return `{"succeeded":false,"index":${index},"results":[],"failed":${JSON.stringify({ condition, modifiedIndex, term })}${end}`
 }
 
 /** JSON.stringify takes several times as long. */
-function changeText(result: ChangeResult): string {
+function changeText(result: ChangeResult, index: number): string {
+  if ('ids' in result) return JSON.stringify(result.ids.length === 0 ? result : { ...result, token: index })
   if ('modifiedIndex' in result)
     return `{"createdIndex":${result.createdIndex},"modifiedIndex":${result.modifiedIndex}}`
   if (!('id' in result)) return `{"existed":${result.existed}}`

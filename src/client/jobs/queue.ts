@@ -34,7 +34,7 @@ import type { Worker, Workers, WorkOptions } from './workers.ts'
 
 export type { JobInfo, JobState }
 
-type DurationSetting = 'minBackoff' | 'maxBackoff' | 'maxRun' | 'keepResults'
+type DurationSetting = 'minBackoff' | 'maxBackoff' | 'maxRun' | 'keepResults' | 'pauseFor'
 export type QueueSettings = Omit<QueueSettingsRequest, DurationSetting> & { [Name in DurationSetting]?: Duration }
 
 export interface AddOptions extends JobOptions, CallOptions {}
@@ -120,7 +120,15 @@ const forOne = { ...call, ...jobOptions } as const
 const { id: _id, ...forMany } = { ...forOne, each: '' } as const
 const updateFields = { data: '', meta: '', deleteMeta: '', priority: '', delay: '', at: '', retry: '' } as const
 /** Earlier releases do not know these. */
-const laterSettings = ['keepData', 'fair', 'groupConcurrency', 'groupRate', 'maxWaiting', 'maxBytes'] as const
+const laterSettings = [
+  'keepData',
+  'fair',
+  'groupConcurrency',
+  'groupRate',
+  'maxWaiting',
+  'maxBytes',
+  'pauseFor',
+] as const
 /** Without a stream of waits, further calls of `result` poll. Otherwise they would take every connection. */
 const maxWaitingRequests = 32
 

@@ -5,7 +5,7 @@
 import { since } from '../../cluster-version.ts'
 import { encodeStoreCommand } from '../../store/command.ts'
 import type { CoordinationCommand } from '../../store/coordination-command.ts'
-import { addedMsOf } from '../../store/jobs/job.ts'
+import { addedMsOf, type Job } from '../../store/jobs/job.ts'
 import type { Claim } from '../../store/locks.ts'
 import type { Notice } from '../../store/sessions.ts'
 import type { HeldLock, JobAttempt, LostReason, SessionListener } from '../contract.ts'
@@ -249,7 +249,8 @@ export class LocalSession {
   }
 
   #compareJob({ jobs, listener }: Stream, queue: string, id: string): void {
-    const job = this.#core.store.queues.get(queue)?.jobs.get(id)
+    const found = this.#core.store.queues.get(queue)
+    const job = found?.jobs.get(id)
     const token = job?.runs.session === this.#id ? job.runs.token : undefined
     const tokens = jobs.get(queue) ?? new Map<string, number>()
     const told = tokens.get(id)
@@ -264,8 +265,10 @@ export class LocalSession {
     if (job === undefined || token === undefined) return
     jobs.set(queue, tokens.set(id, token))
     const { runs, group, json: dataJson, details } = job
-    const addedMs = details.name === undefined ? null : addedMsOf(job)
-    listener.event({ type: 'job', queue, id, token, attempt: runs.attempts, group, dataJson, details, addedMs })
+    const isTaken = !found?.workers.usesOnlySlots(this.#id)
+    const addedMs = details.name === undefined && !isTaken ? null : addedMsOf(job)
+    const event = { type: 'job', queue, id, token, attempt: runs.attempts, group, dataJson, details, addedMs } as const
+    listener.event(isTaken ? { ...event, taken: takenOf(job) } : event)
   }
 
   #runningJobs(): readonly JobAttempt[] {
@@ -288,6 +291,10 @@ export class LocalSession {
   get #nowMs(): number {
     return this.#core.options.clock.monotonicMs()
   }
+}
+
+function takenOf({ priority, atMs, runs }: Job) {
+  return { priority, startedMs: atMs, lost: runs.history.filter(({ outcome }) => outcome === 'lost').length }
 }
 
 function heldLockOf({ lock, id, token }: Claim): HeldLock {

@@ -1,5 +1,5 @@
 // A node that is told to stop together with its workers serves until they have finished their jobs. A worker that stops
-// gives up its slots first. Workers that keep their slots continue after a restart, so nothing waits for them.
+// gives up its slots first, or stops taking. The others continue after a restart, so nothing waits for them.
 
 import { encodeStoreCommand } from '../../store/command.ts'
 import type { Core } from '../core.ts'
@@ -62,10 +62,10 @@ async function earlierWrites(routing: Routing, timeoutMs: number): Promise<void>
 function isNeededByStoppingWorker(core: Core, reports: MemberReports): boolean {
   const { store, options } = core
   const isForAll = isNeededForMajority(core, reports)
-  // The store keeps a worker without slots only while it runs jobs.
+  // The store keeps a worker that wants no more jobs only while it runs jobs.
   return store.queues.all().some(({ workers }) =>
-    workers.save().some(({ session, slots }) => {
-      if (slots > 0 || !store.sessions.isOpen(session)) return false
+    workers.save().some(({ session, slots, takes }) => {
+      if (slots > 0 || takes || !store.sessions.isOpen(session)) return false
       return isForAll || store.sessions.get(session)?.member === options.id
     }),
   )

@@ -39,7 +39,7 @@ export function waitIn(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
 /** The wait of every waiting job, if it does not end without a person or a worker that returns. */
 export function waitForWorkers({ workers, settings }: Queue): Wait | null {
   if (settings.paused) return { reason: 'paused', isStuck: true }
-  if (workers.slots === 0) return { reason: 'no-workers', isStuck: true }
+  if (workers.slots + workers.takers === 0) return { reason: 'no-workers', isStuck: true }
   return workers.next === undefined && !workers.hasHeardSlots ? { reason: 'workers-silent', isStuck: true } : null
 }
 

@@ -5,6 +5,7 @@ import type { AddJob, Now, RefusalCode } from '../coordination-command.ts'
 import { memoryOf } from '../size.ts'
 import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
 import { isTooLarge, patched } from './meta.ts'
+import { placed, withWish } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 
@@ -44,7 +45,7 @@ export function addJob(
   now: Now,
   isNamed = given.id !== undefined,
 ): AddResult {
-  const added = asKnown(given, version)
+  let added = asKnown(given, version)
   const { group = null, priority = 0, delayMs = 0, json, unique } = added
   const queue = queues.change(added.queue)
   const existing = existingId(queues, queue, added)
@@ -55,6 +56,7 @@ export function addJob(
     if (added.replace) replace(queue, waiting, added, atMs, now)
     return { id: waiting.id, existed: true }
   }
+  if (added.numbered && added.id === undefined) added = { ...added, id: queue.nextNumber() }
   eraseRemains(queue, added)
   const sequence = ++queues.sequence
   // The time keeps ids apart after a backup was restored. An index could not, because `recover` changes indexes.
@@ -76,7 +78,8 @@ export function addJob(
     )
   }
   queue.totals.added++
-  queue.jobs.replace(null, jobWith({ id, isNamed, sequence, group, priority }, state, dueMs, noRuns, json, details))
+  const job = jobWith({ id, isNamed, sequence, group, priority }, state, dueMs, noRuns, json, details)
+  queue.jobs.replace(null, placed(null, job, queues))
   return { id, existed: false }
 }
 
@@ -88,8 +91,8 @@ function asKnown(added: Added, version: number): Added {
 }
 
 /** See `hasLaterFields`. */
-function isPlain({ name, settings, unique, meta, parent }: Added): boolean {
-  return (name ?? settings ?? unique ?? meta ?? parent) === undefined
+function isPlain({ name, settings, unique, meta, parent, toFront, toBack }: Added): boolean {
+  return (name ?? settings ?? unique ?? meta ?? parent ?? toFront ?? toBack) === undefined
 }
 
 /** It copies the known fields, because a command may have any others. */
@@ -107,7 +110,7 @@ function detailsOf(added: Added, family: number | null, addedMs?: number, isAway
       ? undefined
       : { queue: given.queue, id: given.id, family, step: given.step, position: given.position, isPinned: true }
   const meta = patched(null, added.meta)
-  return { ...noDetails, name, addedMs, settings, unique, parent, isAway, meta }
+  return withWish({ ...noDetails, name, addedMs, settings, unique, parent, isAway, meta }, added.group ?? null, added)
 }
 
 function existingId(queues: Queues, queue: Queue | undefined, { id, parent }: Added): string | undefined {

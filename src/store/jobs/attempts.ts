@@ -5,6 +5,7 @@ import type { Budget, FinishJob } from '../coordination-command.ts'
 import { type Attempt, type Details, isSuspect, type Job, maxHistory, type Runs } from './job.ts'
 import { patched } from './meta.ts'
 import type { OpenQueue, Surroundings } from './open-queue.ts'
+import { withWish } from './places.ts'
 import { stopWithinMs } from './stopping.ts'
 import { doubled, maxPauseMs } from './workers.ts'
 
@@ -54,12 +55,14 @@ export class Attempts {
     const { outcome, meta } = finish
     const { version } = this.#around
     const hasPatch = meta !== undefined && version >= since.jobRecords
-    const details = hasPatch
+    const edited = hasPatch
       ? { ...job.details, meta: patched(job.details.meta, meta), edits: (job.details.edits ?? 0) + 1 }
       : job.details
+    const details = version >= since.takes ? withWish(edited, job.group, finish) : edited
     if (outcome === 'done') this.#succeed(job, finish.json ?? 'null', details)
     else if (outcome === 'failed') this.#reportFailure(job, finish, details)
     else if (outcome === 'blocked') this.#block(job, details)
+    else if (outcome === 'lost') this.#lose(job, details)
     else if (outcome === 'released') this.#tryAgain(job, this.#stopUnspent(job, outcome), 0, details)
     else {
       const { retryInMs, leavesGroup } = finish
@@ -77,16 +80,20 @@ export class Attempts {
   /** The session has ended. Takes its jobs back, as far as the budget allows. */
   dismiss(session: string, isOrderly: boolean, budget: Budget): void {
     const { workers, jobs } = this.#queue
-    workers.setSlots(session, 0)
+    workers.dismiss(session)
     for (const attempt of jobs.stopping.all()) if (attempt.session === session) jobs.setStopping(attempt, false)
     for (const id of workers.jobIdsOf(session).slice(0, budget.left)) {
       budget.left--
       const job = jobs.getStored(id) as Job
-      // A crash is rarely the fault of the job, so the first one causes no pause.
-      const wasLost = job.runs.history.some(({ outcome }) => outcome === 'lost')
       if (isOrderly) this.#tryAgain(job, this.#stopUnspent(job, 'released'), 0, job.details)
-      else this.#fail(job, this.stop(job, 'lost'), wasLost ? this.#backoffMs(job, job.runs.attempts - 1) : 0)
+      else this.#lose(job, job.details)
     }
+  }
+
+  /** A crash is rarely the fault of the job, so the first one causes no pause. */
+  #lose(job: Job, details: Details): void {
+    const wasLost = job.runs.history.some(({ outcome }) => outcome === 'lost')
+    this.#fail(job, this.stop(job, 'lost'), wasLost ? this.#backoffMs(job, job.runs.attempts - 1) : 0, details)
   }
 
   /** Takes a running job from its worker. The caller gives the job its next state, with these runs. */

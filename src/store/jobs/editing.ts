@@ -4,6 +4,7 @@ import type { JobCondition, Now, RefusalCode, UpdateJob } from '../coordination-
 import { memoryOf } from '../size.ts'
 import { hasEnded, isPausing, type Job, jobVersion } from './job.ts'
 import { isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
+import { withWish } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 
@@ -37,7 +38,8 @@ export function update(queue: Queue, job: Job, change: UpdateJob, { timestampMs 
   const { json = job.json, priority = job.priority, delayMs = 0, atMs = 0 } = change
   // Children belong to the old data, like saved steps.
   const restarted = change.json === undefined ? {} : { family: undefined, failedStep: undefined }
-  const details = { ...job.details, ...restarted, meta: metaAfter(job, change), edits: (job.details.edits ?? 0) + 1 }
+  const edited = { ...job.details, ...restarted, meta: metaAfter(job, change), edits: (job.details.edits ?? 0) + 1 }
+  const details = withWish(edited, job.group, change)
   const as = { ...job, priority }
   const isQueued = job.state === 'waiting' || job.state === 'delayed'
   const sleepsOrIsBlocked = details.isAway === true && job.runs.history.length > 0 && !hasEnded(job)

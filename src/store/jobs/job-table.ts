@@ -7,6 +7,7 @@ import type { Size } from '../size.ts'
 import { Groups, type Turn } from './groups.ts'
 import { countJob, isPausing, isSuspect, type Job } from './job.ts'
 import { KeptData } from './kept-data.ts'
+import { placeInLine } from './places.ts'
 import type { QueueSettings } from './settings.ts'
 import { Stopping, type StoppingAttempt } from './stopping.ts'
 import { UniqueKeys } from './unique-keys.ts'
@@ -90,7 +91,8 @@ export class JobTable {
     const job = (ofSuspects ? this.#suspectsLine : this.#line).first
     const grouped = this.groups.next(ofSuspects)
     if (job === undefined) return grouped
-    const turn = { job, place: Math.max(job.sequence, this.turnOfUngrouped) }
+    const place = placeInLine(job)
+    const turn = { job, place: this.turnOfUngrouped === 0 ? place : Math.max(place, this.turnOfUngrouped) }
     return grouped !== undefined && isBefore(grouped, turn) ? grouped : turn
   }
 
@@ -175,7 +177,7 @@ export function byClusterTime(a: Job, b: Job): number {
 }
 
 function byPriority(a: Job, b: Job): number {
-  return b.priority - a.priority || a.sequence - b.sequence
+  return b.priority - a.priority || placeInLine(a) - placeInLine(b) || a.sequence - b.sequence
 }
 
 function byTime(a: JobPlace, b: JobPlace): number {

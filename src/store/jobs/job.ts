@@ -11,7 +11,7 @@ import {
   stackText,
   unixMs,
 } from '../coordination-command.ts'
-import { flag, listOf, object, oneOf, optional, orNull, type ValueOf } from '../shape.ts'
+import { either, flag, listOf, object, oneOf, optional, orNull, type ValueOf } from '../shape.ts'
 import { memoryOf, type Size } from '../size.ts'
 import type { Meta } from './meta.ts'
 
@@ -78,6 +78,8 @@ export const SavedDetails = object({
   isAway: optional(flag),
   /** Counts the updates, for `jobVersion`. */
   edits: optional(isIndex),
+  /** Where it wishes to wait, or the sequence number with which it went to the front. See places.ts. */
+  place: optional(either(oneOf('front', 'back'), isIndex)),
 })
 type Saved = ValueOf<typeof SavedDetails>
 
@@ -95,6 +97,7 @@ export const noDetails: Details = {
   failedStep: undefined,
   isAway: undefined,
   edits: undefined,
+  place: undefined,
   meta: null,
 }
 
@@ -196,8 +199,8 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
 }
 
 /** Only what a user has given counts. */
-export function detailsBytes({ name, settings, unique, parent, meta }: Details): number {
-  if ((name ?? settings ?? unique ?? parent ?? meta) === null) return 0
+export function detailsBytes({ name, settings, unique, parent, place, meta }: Details): number {
+  if ((name ?? settings ?? unique ?? parent ?? place ?? meta) === null) return 0
   let bytes = detailsOverheadBytes + (meta?.bytes ?? 0)
   if (name !== undefined) bytes += memoryOf(name)
   if (settings !== undefined) bytes += partOverheadBytes.settings

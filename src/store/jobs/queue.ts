@@ -21,9 +21,11 @@ import { JobTable, ownEndMs } from './job-table.ts'
 import type { DataOfJob } from './kept-data.ts'
 import { KeptIds } from './kept-ids.ts'
 import type { OpenQueue, Shared, Surroundings } from './open-queue.ts'
+import { placed } from './places.ts'
 import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
 import { defaultSettings, knownSettings, type QueueSettings, type SomeQueueSettings } from './settings.ts'
 import type { StoppingAttempt } from './stopping.ts'
+import { type Outlook, Takes } from './takes.ts'
 import { SavedWorker, Workers } from './workers.ts'
 
 export const QueueHead = object({
@@ -37,6 +39,8 @@ export const QueueHead = object({
   reviewedThrough: optional(text(0, limits.nameLength)),
   isPausedByRestore: optional(flag),
   droppedFailed: optional(object({ count: isIndex, lastMs: isIndex })),
+  lastNumber: optional(isIndex),
+  pausedUntilMs: optional(isIndex),
 })
 export type QueueHead = ValueOf<typeof QueueHead>
 
@@ -58,6 +62,7 @@ export class Queue implements OpenQueue {
   readonly jobs: JobTable
   readonly attempts: Attempts
   readonly workers = new Workers()
+  readonly takes = new Takes(this.workers)
   /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
   readonly totals = { added: 0, done: 0, failed: 0, retried: 0 }
   keptIds: KeptIds
@@ -75,6 +80,10 @@ export class Queue implements OpenQueue {
    * that has loaded a snapshot meanwhile has other lines. Otherwise null.
    */
   #reviewedThrough: string | null = null
+  /** The id of the last numbered job. */
+  #lastNumber = 0
+  /** Cluster time at which a timed pause ends. 0 without one. */
+  #pausedUntilMs = 0
 
   constructor(name: string, around: Surroundings, shared: Shared) {
     this.name = name
@@ -93,11 +102,19 @@ export class Queue implements OpenQueue {
     return this.jobs.deletedThrough > 0
   }
 
+  /** Cluster time before which a timed pause or the rate lets no job start. */
+  get limitedUntilMs(): number {
+    const { rate } = this.#settings
+    const byRateMs = rate === null ? 0 : (this.#startsMs.at(-rate.jobs) ?? -never) + rate.perMs
+    return Math.max(byRateMs, this.#pausedUntilMs)
+  }
+
   /** Whether nothing is lost when the queue is forgotten. */
   get isUnused(): boolean {
     const { jobs } = this
     return (
       jobs.size + jobs.stopping.size + jobs.groups.size + this.keptIds.size + this.workers.size === 0 &&
+      this.#lastNumber + this.#pausedUntilMs === 0 &&
       JSON.stringify(this.#settings) === JSON.stringify(defaultSettings)
     )
   }
@@ -122,12 +139,24 @@ export class Queue implements OpenQueue {
     if (ofGroups(this.#settings) !== before) this.#reviewedThrough = ''
   }
 
+  pauseFor(durationMs: number): void {
+    this.#pausedUntilMs = this.#around.now.clusterTimeMs + durationMs
+  }
+
+  /** Skips the numbers that clients have chosen as ids. */
+  nextNumber(): string {
+    do this.#lastNumber++
+    while (this.usesId(String(this.#lastNumber)))
+    return String(this.#lastNumber)
+  }
+
   /** Its jobs count as gone at once, and `advance` removes them. Its workers stay. */
   delete(): void {
     if (this.jobs.size > 0) this.jobs.deletedThrough = this.#shared.sequence
     this.#shared.memory.countFixed(this.keptIds.sizeBytes, -1)
     this.keptIds = new KeptIds(this.#shared.memory)
     this.droppedFailed = undefined
+    this.#lastNumber = this.#pausedUntilMs = 0
     this.configure(defaultSettings)
   }
 
@@ -153,7 +182,7 @@ export class Queue implements OpenQueue {
     // See `addedMsOf`.
     const losesTime = job.isNamed && job.state === 'waiting' && details.addedMs === undefined && !hasStarted(job)
     const kept = losesTime && this.#around.version >= since.jobRecords ? { ...details, addedMs: job.atMs } : details
-    const next = jobWith(as, state, atMs, runs, json, kept)
+    const next = placed(job, jobWith(as, state, atMs, runs, json, kept), this.#shared)
     this.jobs.replace(job, next)
     return next
   }
@@ -229,6 +258,7 @@ export class Queue implements OpenQueue {
       this.isBeingDeleted ||
       this.#reviewedThrough !== null ||
       Math.min(stopping.first?.untilMs ?? never, groups.nextWakeMs, this.workers.nextResumeMs) <= clusterTimeMs ||
+      (this.#pausedUntilMs || never) <= clusterTimeMs ||
       uniqueKeys.nextFreed !== undefined ||
       keptData.size > this.#settings.keepData ||
       this.#nextDelayed(timestampMs) !== undefined ||
@@ -243,18 +273,35 @@ export class Queue implements OpenQueue {
   get countsTime(): boolean {
     const { byState, stopping, groups } = this.jobs
     const isLimited = this.#settings.rate !== null || groups.nextWakeMs < never
-    return byState.running.size + stopping.size > 0 || (isLimited && byState.waiting.size > 0)
+    return (
+      byState.running.size + stopping.size > 0 || this.#pausedUntilMs > 0 || (isLimited && byState.waiting.size > 0)
+    )
   }
 
   /** Does what is due, as far as the budget allows. */
   advance(budget: Budget): void {
-    this.workers.resume(this.#around.now.clusterTimeMs)
+    const { clusterTimeMs } = this.#around.now
+    this.workers.resume(clusterTimeMs)
+    if (this.#pausedUntilMs <= clusterTimeMs) this.#pausedUntilMs = 0
     // Half of the budget stays for starts. Otherwise a million due jobs would keep all workers idle until the last one
     // waits.
     const kept = budget.left >> 1
     if (this.isBeingDeleted) this.#continueDeletion(budget)
     while (budget.left > kept && !this.isBeingDeleted && (this.#doNextChore() || this.#doNextDue())) budget.left--
     this.#assign(budget)
+    if (!this.takes.isEmpty) this.takes.settle(this.#outlook())
+  }
+
+  /** For the takes that want more jobs than they have got. */
+  #outlook(): Outlook {
+    const { clusterTimeMs, timestampMs } = this.#around.now
+    if (this.limitedUntilMs > clusterTimeMs) return { nextInMs: this.limitedUntilMs - clusterTimeMs, limited: true }
+    if (this.#settings.paused) return {}
+    // The budget of the entry was too small.
+    if (this.isBeingDeleted || this.#reviewedThrough !== null || this.#nextAssignment(clusterTimeMs) !== null)
+      return { nextInMs: 0 }
+    const delayed = this.jobs.byState.delayed.first
+    return delayed === undefined ? {} : { nextInMs: Math.max(delayed.atMs - timestampMs, 0) }
   }
 
   #continueDeletion(budget: Budget): void {
@@ -309,10 +356,11 @@ export class Queue implements OpenQueue {
       const next = this.#nextAssignment(now.clusterTimeMs)
       if (next === null) return
       const { job, session } = next
-      if (!sessions.isOpen(session)) this.workers.setSlots(session, 0)
+      if (!sessions.isOpen(session)) this.workers.dismiss(session)
       else if (this.#shared.isDoomed(job)) this.cancel(job)
       else {
         this.attempts.start(job, session)
+        this.takes.noteStart(session, job.id)
         this.#noteStart(job, now.clusterTimeMs)
       }
     }
@@ -329,11 +377,11 @@ export class Queue implements OpenQueue {
 
   /** Null when no job can start at this time. */
   #nextAssignment(clusterTimeMs: number): Assignment | null {
-    const { paused, concurrency, rate } = this.#settings
+    const { paused, concurrency } = this.#settings
     const { byState, stopping } = this.jobs
     if (paused || this.isBeingDeleted || this.#reviewedThrough !== null) return null
     if (concurrency !== null && byState.running.size + stopping.size >= concurrency) return null
-    if (rate !== null && (this.#startsMs.at(-rate.jobs) ?? -never) + rate.perMs > clusterTimeMs) return null
+    if (this.limitedUntilMs > clusterTimeMs) return null
     return nextAssignment(this.jobs, this.workers, this.#around.sessions, this.#around.version)
   }
 
@@ -366,6 +414,8 @@ export class Queue implements OpenQueue {
       reviewedThrough: this.#reviewedThrough ?? undefined,
       isPausedByRestore: this.isPausedByRestore || undefined,
       droppedFailed: this.droppedFailed,
+      lastNumber: this.#lastNumber || undefined,
+      pausedUntilMs: this.#pausedUntilMs || undefined,
     }
     const jobs = jobStates.map((state) => byState[state].copy())
     return {
@@ -385,6 +435,8 @@ export class Queue implements OpenQueue {
     this.#reviewedThrough = more.reviewedThrough ?? null
     this.isPausedByRestore = more.isPausedByRestore ?? false
     this.droppedFailed = more.droppedFailed && { count: more.droppedFailed.count, lastMs: more.droppedFailed.lastMs }
+    this.#lastNumber = more.lastNumber ?? 0
+    this.#pausedUntilMs = more.pausedUntilMs ?? 0
     this.jobs.turnOfUngrouped = more.turnOfUngrouped ?? 0
     this.jobs.deletedThrough = more.deletedThrough ?? 0
     for (const worker of workers) this.workers.load(worker, this.#around.sessions.isSilent(worker.session))

@@ -1,9 +1,9 @@
-// The sessions that take jobs of one queue. The one with the most free slots gets the next job.
+// The sessions that take jobs of one queue. The one with the most free slots and credit gets the next job.
 
 import { isIndex } from '../../json.ts'
-import { name } from '../coordination-command.ts'
+import { limits, name } from '../coordination-command.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
-import { object, type ValueOf } from '../shape.ts'
+import { flag, object, optional, type ValueOf } from '../shape.ts'
 
 export const SavedWorker = object({
   session: name,
@@ -15,10 +15,14 @@ export const SavedWorker = object({
   /** Slots that pause after a failure, until this cluster time. */
   paused: isIndex,
   pausedUntilMs: isIndex,
+  /** Jobs that it has asked for, and not got yet. See takes.ts. */
+  credit: optional(isIndex),
+  /** It asks for its jobs, and has not said that it stops. So it is a worker even without credit or jobs. */
+  takes: optional(flag),
 })
 export type SavedWorker = ValueOf<typeof SavedWorker>
 
-type Worker = { -readonly [Name in keyof SavedWorker]: SavedWorker[Name] } & {
+type Worker = { -readonly [Name in keyof SavedWorker]-?: NonNullable<SavedWorker[Name]> } & {
   readonly jobIds: Set<string>
   /** A copy of the flag of its session. */
   isSilent: boolean
@@ -41,6 +45,7 @@ export class Workers {
     (a, b) => a.pausedUntilMs - b.pausedUntilMs || compareTexts(a.session, b.session),
   )
   #slots = 0
+  #takers = 0
 
   get size(): number {
     return this.#bySession.size
@@ -50,9 +55,15 @@ export class Workers {
     return this.#slots
   }
 
-  /** Whether a session that is not silent offers a slot. */
+  /** Number of sessions that ask for their jobs. */
+  get takers(): number {
+    return this.#takers
+  }
+
+  /** Whether a session that is not silent offers a slot, or asks for its jobs. */
   get hasHeardSlots(): boolean {
-    for (const { slots, isSilent } of this.#bySession.values()) if (slots > 0 && !isSilent) return true
+    for (const { slots, takes, isSilent } of this.#bySession.values())
+      if ((slots > 0 || takes) && !isSilent) return true
     return false
   }
 
@@ -92,6 +103,39 @@ export class Workers {
     this.#put(Object.assign(this.#take(session), { slots, isSilent }))
   }
 
+  /** Whether the session gets its jobs through slots alone. */
+  usesOnlySlots(session: string): boolean {
+    const worker = this.#bySession.get(session)
+    return worker !== undefined && worker.slots > 0 && !worker.takes
+  }
+
+  creditOf(session: string): number {
+    return this.#bySession.get(session)?.credit ?? 0
+  }
+
+  setCredit(session: string, credit: number, takes: boolean, isSilent: boolean): void {
+    this.#put(Object.assign(this.#take(session), { credit, takes, isSilent }))
+  }
+
+  useCredit(session: string): void {
+    if (this.creditOf(session) === 0) return
+    const worker = this.#take(session)
+    worker.credit--
+    this.#put(worker)
+  }
+
+  /** So much credit ends with its entry. The rest waits, up to the limit of slots. */
+  lapse(session: string, count: number): void {
+    const worker = this.#take(session)
+    worker.credit = Math.min(worker.credit - count, limits.slots)
+    this.#put(worker)
+  }
+
+  /** The session has ended, and gets no more jobs. */
+  dismiss(session: string): void {
+    this.#put(Object.assign(this.#take(session), { slots: 0, credit: 0, takes: false, isSilent: false }))
+  }
+
   /** Returns whether a worker has changed. */
   setSilent(isSilent: (session: string) => boolean): boolean {
     const changed = [...this.#bySession.values()].filter((worker) => worker.isSilent !== isSilent(worker.session))
@@ -111,6 +155,7 @@ export class Workers {
     const worker = this.#take(session)
     worker.jobIds.delete(jobId)
     if (failedMs === null) worker.failures = 0
+    else if (worker.takes && worker.slots === 0) worker.failures++
     else {
       if (worker.paused === 0) worker.pausedUntilMs = failedMs + doubled(minPauseMs, worker.failures, maxPauseMs)
       worker.paused++
@@ -128,12 +173,17 @@ export class Workers {
   }
 
   save(): readonly SavedWorker[] {
-    return [...this.#bySession.values()].map(({ jobIds: _, isSilent: __, ...saved }) => saved)
+    return [...this.#bySession.values()].map(({ jobIds: _, isSilent: __, credit, takes, ...saved }) =>
+      takes ? { ...saved, credit, takes } : saved,
+    )
   }
 
   /** Adds a worker from a snapshot. Its running jobs follow, so it stays even without slots. */
-  load({ session, slots, lastToken, failures, paused, pausedUntilMs }: SavedWorker, isSilent: boolean): void {
-    this.#insert(Object.assign(this.#take(session), { slots, lastToken, failures, paused, pausedUntilMs, isSilent }))
+  load(saved: SavedWorker, isSilent: boolean): void {
+    const { session, slots, lastToken, failures, paused, pausedUntilMs, takes = false } = saved
+    const credit = takes ? (saved.credit ?? 0) : 0
+    const known = { slots, lastToken, failures, paused, pausedUntilMs, credit, takes, isSilent }
+    this.#insert(Object.assign(this.#take(session), known))
   }
 
   /** Takes a worker out of the orders, so that it can be changed. */
@@ -147,17 +197,20 @@ export class Workers {
         failures: 0,
         paused: 0,
         pausedUntilMs: 0,
+        credit: 0,
+        takes: false,
         jobIds: new Set(),
         isSilent: false,
       }
     if (freeSlots(worker) > 0) this.#free.remove(worker)
     if (worker.paused > 0) this.#paused.remove(worker)
     this.#slots -= worker.slots
+    this.#takers -= Number(worker.takes)
     return worker
   }
 
   #put(worker: Worker): void {
-    if (worker.slots === 0 && worker.jobIds.size === 0) this.#bySession.delete(worker.session)
+    if (worker.slots + worker.credit + worker.jobIds.size === 0 && !worker.takes) this.#bySession.delete(worker.session)
     else this.#insert(worker)
   }
 
@@ -166,11 +219,12 @@ export class Workers {
     if (freeSlots(worker) > 0) this.#free.add(worker)
     if (worker.paused > 0) this.#paused.add(worker)
     this.#slots += worker.slots
+    this.#takers += Number(worker.takes)
   }
 }
 
-function freeSlots({ slots, jobIds, paused, isSilent }: Worker): number {
-  return isSilent ? 0 : slots - jobIds.size - paused
+function freeSlots({ slots, jobIds, paused, credit, isSilent }: Worker): number {
+  return isSilent ? 0 : Math.max(slots - jobIds.size - paused, 0) + credit
 }
 
 /** Doubles the value so many times, up to the limit. It avoids `**`, whose result may differ between engines. */
