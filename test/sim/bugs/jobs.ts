@@ -6,8 +6,8 @@ export const jobBugs: readonly PlantedBug[] = withSessions([
   bug(
     'steps: worker gets no saved steps',
     'node/sessions/local-session.ts',
-    'dataJson, details, addedMs })',
-    'dataJson, details: { ...details, meta: null }, addedMs })',
+    'dataJson, details, addedMs } as const',
+    'dataJson, details: { ...details, meta: null }, addedMs } as const',
   ),
   bug('steps: not taken from the snapshot', 'store/snapshot-rows.ts', 'this.#meta.push([head, json])', 'void 0'),
   bug('steps: copy of a saved step accepted', 'store/jobs/editing.ts', 'lacksMeta !== undefined &&', 'false &&'),
@@ -69,4 +69,13 @@ export const jobBugs: readonly PlantedBug[] = withSessions([
   bug('room: maxWaiting exceeded', 'store/jobs/queue.ts', '+ count > maxWaiting', '> maxWaiting'),
   bug('room: maxBytes exceeded', 'store/jobs/queue.ts', '+ bytes <= maxBytes', '<= maxBytes'),
   bug('room: full queue stops an attempt', 'store/transactions.ts', "'number' || isOfAttempt ?", "'number' ?"),
+
+  bug('takes: credit outlasts its entry', 'store/jobs/takes.ts', '(waits ? 0 : left)', '0'),
+  bug('takes: credit is never used up', 'store/jobs/workers.ts', 'worker.credit--', 'void 0'),
+  bug('takes: credit not taken from the snapshot', 'store/jobs/workers.ts', '(saved.credit ?? 0)', '0'),
+  bug('takes: first take names all jobs', 'store/jobs/takes.ts', 'open?.shift()', 'void 0'),
+  bug('takes: timed pause ignored', 'store/jobs/queue.ts', 'Math.max(byRateMs, this.#pausedUntilMs)', 'byRateMs'),
+  bug('takes: number forgotten with a snapshot', 'store/jobs/queue.ts', 'more.lastNumber ?? 0', '0'),
+  bug('takes: front ignored', 'store/jobs/places.ts', '? -place : sequence', '? sequence : sequence'),
+  bug('takes: trim keeps one job too many', 'store/jobs/trimming.ts', '>= surplus', '>= surplus - 1'),
 ])

@@ -12,6 +12,7 @@ import { Applications } from './applications.ts'
 import { Beliefs } from './beliefs.ts'
 import { SessionFaults } from './faults.ts'
 import { JobProducer } from './job-producer.ts'
+import { produceLines } from './line-producer.ts'
 import { Producer } from './producer.ts'
 import { lockNames, queueNames, type Stage, storeCommand } from './stage.ts'
 
@@ -41,6 +42,7 @@ export class Coordination {
     void this.#applications.supervise()
     void this.#producer.run()
     void new JobProducer(this.#stage).run()
+    if (this.#stage.hasTakers) void produceLines(this.#stage)
     for (const kind of sessionFaultKinds) if (faults.has(kind)) void this.faults.inject(kind)
     const { world } = this.#stage
     if (faults.has('mixed-versions'))

@@ -8,6 +8,7 @@ import { kindOf } from './blame.ts'
 import { Flow, type Outcome } from './flow.ts'
 import type { Session } from './session.ts'
 import { type Answer, isRefused, queueNames } from './stage.ts'
+import { Taker } from './taker.ts'
 
 type Event<Type> = Extract<SessionEvent, { readonly type: Type }>
 
@@ -20,13 +21,19 @@ export class JobWorker {
   /** A new stream repeats the running jobs. */
   readonly #seen = new Set<string>()
   readonly #cancelled = new Set<string>()
+  readonly #taker: Taker | null
+  readonly #hasSlots: boolean
 
   constructor(session: Session) {
+    const way = session.stage.hasTakers ? session.process.random.pick(['slots', 'takes', 'takes', 'both']) : 'slots'
     this.#session = session
+    this.#taker = way === 'slots' ? null : new Taker(session)
+    this.#hasSlots = way !== 'takes'
   }
 
   start(): void {
     for (const queue of queueNames) void this.#offerSlots(queue)
+    for (const queue of queueNames) void this.#taker?.run(queue)
   }
 
   cancel(attempt: Event<'cancelled'>): void {
@@ -57,7 +64,11 @@ export class JobWorker {
     if (this.#cancelled.has(name) && random.chance(0.7))
       return void (await this.#send({ changes: [{ ...finish, outcome: 'released' }] }))
     const outcome = early ?? (kind === 'sound' || random.chance(0.5) ? this.#success() : this.#failure())
-    const changes = [{ ...finish, ...outcome }, ...(outcome.outcome === 'done' ? this.#followUp(attempt) : [])]
+    const own = { ...finish, ...outcome }
+    const changes = [
+      ...(this.#taker?.finishOf(own) ?? [own]),
+      ...(outcome.outcome === 'done' ? this.#followUp(attempt) : []),
+    ]
     await this.#deliver({ changes: random.chance(0.5) ? changes : changes.toReversed() })
   }
 
@@ -110,7 +121,9 @@ export class JobWorker {
     const session = this.#session
     const { stage, process } = session
     while (!session.isOver) {
-      const slots = process.random.pick(stage.isHealed ? [2] : [0, 1, 1, 3])
+      // Before its cluster version, no worker can take.
+      const onlyTakes = !this.#hasSlots && stage.model.isFair
+      const slots = onlyTakes ? 0 : process.random.pick(stage.isHealed ? [2] : [0, 1, 1, 3])
       await session.insist({ op: 'work', queue, session: session.id, slots })
       await session.sleep(process.random.between(5000, 20_000))
     }

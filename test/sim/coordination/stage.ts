@@ -25,6 +25,8 @@ export class Stage {
   readonly members: readonly Member[]
   readonly invariants: Invariants
   readonly blame: Blame
+  /** Whether some workers ask for their jobs in this history. */
+  readonly hasTakers: boolean
   /** The faults have ended, and the clients only complete their work. */
   isHealed = false
   #count = 0
@@ -34,6 +36,7 @@ export class Stage {
     this.members = members
     this.invariants = invariants
     this.blame = new Blame(world, () => this.model)
+    this.hasTakers = world.random('takers').chance(0.35)
   }
 
   get model(): Model {

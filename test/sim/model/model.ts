@@ -171,6 +171,8 @@ export class Model {
         return done
       case 'configure':
         this.queue(command.queue).configure(command.settings)
+        if (command.pauseForMs !== undefined)
+          this.queue(command.queue).pausedUntilMs = this.now.clusterTimeMs + command.pauseForMs
         return done
       case 'remove-job':
         return existed(this.queue(command.queue).remove(command.id))

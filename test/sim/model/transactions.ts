@@ -6,7 +6,8 @@ import type {
   Transaction,
   TransactionChange,
 } from '../../../src/store/coordination-command.ts'
-import type { TransactionResult } from '../../../src/store/transactions.ts'
+import type { TakeResult } from '../../../src/store/jobs/takes.ts'
+import type { ChangeResult, TransactionResult } from '../../../src/store/transactions.ts'
 import { add, exceededLimit, type Growth, growthOfAdd } from './jobs/adding.ts'
 import { growthOfUpdate, refusalOfUpdate, update } from './jobs/editing.ts'
 import { isOpen } from './jobs/job.ts'
@@ -33,8 +34,10 @@ const rules: Readonly<Record<string, string>> = {
 export function transact(model: Model, transaction: Transaction, found: TransactionResult): object {
   const { conditions = [], changes } = transaction
   const refusal = failedCondition(model, conditions) ?? refusedChange(model, transaction)
-  const ids = 'code' in found ? [] : found.map((result) => ('id' in result ? result.id : ''))
-  const expected = refusal ?? changes.map((change, at) => carryOut(model, change, ids[at]))
+  const results = 'code' in found ? [] : found
+  const expected = refusal ?? changes.map((change, at) => carryOut(model, change, results[at]))
+  for (const change of refusal === null ? changes : [])
+    if (change.op === 'finish') model.queue(change.queue ?? '').deleteAfter(change)
   if (refusal === null) model.findings.reached('transaction applied')
   else for (const change of changes) if (change.op === 'finish') model.queue(change.queue ?? '').freePlace(change)
   if (refusal?.code === 'store-full') {
@@ -147,6 +150,7 @@ function obstacleOf(model: Model, change: TransactionChange, attempts: readonly 
     const { queue, id, token } = change.parent
     return model.queue(queue).jobs.get(id)?.run?.token === token ? null : 'job-passed-on'
   }
+  if (change.op === 'take' && !model.sessions.has(change.session)) return 'session-ended'
   if (change.op === 'extend' && model.values.get(change.key) === undefined) return 'key-not-found'
   return change.op === 'set' && change.session && !model.sessions.has(change.session) ? 'session-ended' : null
 }
@@ -158,7 +162,7 @@ function growthOf(model: Model, change: TransactionChange): number {
   return change.op === 'update-job' ? growthOfUpdate(model.queue(change.queue), change) : 0
 }
 
-function carryOut(model: Model, change: TransactionChange, drawnId: string | undefined): object {
+function carryOut(model: Model, change: TransactionChange, found: ChangeResult | undefined): object {
   switch (change.op) {
     case 'set':
       return model.values.set(change.key, change.json, change.ttlMs, change.session)
@@ -167,7 +171,9 @@ function carryOut(model: Model, change: TransactionChange, drawnId: string | und
     case 'extend':
       return model.values.extend(change.key, change.ttlMs)
     case 'add':
-      return add(model.queue(change.queue), model.families, change, drawnId)
+      return add(model.queue(change.queue), model.families, change, found && 'id' in found ? found.id : '')
+    case 'take':
+      return model.queue(change.queue).takes.add(change, { ids: [], ...found } as TakeResult)
     case 'finish':
       model.queue(change.queue ?? '').finish(change)
       return { id: change.id }

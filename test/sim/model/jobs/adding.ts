@@ -4,7 +4,7 @@
 import type { AddJob } from '../../../../src/store/coordination-command.ts'
 import { jsonBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
-import { bytesOf, type Extras, extraBytes, isOpen, type Job, patched } from './job.ts'
+import { bytesOf, type Extras, extraBytes, isOpen, type Job, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 
 type Added = Omit<AddJob, 'op'>
@@ -39,13 +39,13 @@ export function add(
   drawnId = '',
   isNamed = added.id !== undefined,
 ): { readonly id: string; readonly existed: boolean } {
-  const { id = drawnId, group = null, priority = 0, json, delayMs = 0, atMs = 0, unique, parent } = added
+  const { group = null, priority = 0, json, delayMs = 0, atMs = 0, unique, parent } = added
   const { findings } = queue
   const { timestampMs } = queue.around.now
   const taken = takenId(queue, families, added)
   if (taken !== undefined) {
     if (parent !== undefined) findings.reached('child added again')
-    else if (queue.keptIds.has(id)) findings.reached('kept id added again')
+    else if (queue.keptIds.has(taken)) findings.reached('kept id added again')
     return { id: taken, existed: true }
   }
   const twin = unstartedTwin(queue, added)
@@ -57,7 +57,8 @@ export function add(
     if (added.replace) queue.wait(Object.assign(twin, { json }), dueMs)
     return { id: twin.id, existed: true }
   }
-  const remains = added.id === undefined ? undefined : queue.jobs.get(id)
+  const id = added.id ?? (added.numbered ? nextNumber(queue, families) : drawnId)
+  const remains = added.id === undefined && !added.numbered ? undefined : queue.jobs.get(id)
   if (remains !== undefined) queue.erase(remains)
   const isSuccessor = unique !== undefined && queue.isHeld(unique)
   if (isSuccessor) findings.reached('successor added')
@@ -69,12 +70,20 @@ export function add(
     ...{ pauseEndMs: null, run: null, history: [], seen: null },
   }
   queue.jobs.set(id, job)
+  queue.grantIfDue(job)
   if (parent !== undefined) families.adopt(parent, job)
   return { id, existed: false }
 }
 
-function extrasOf({ name, unique, settings, parent, meta }: Added): Extras {
-  return { name, unique, settings, step: parent?.step, meta: patched({}, meta) }
+function nextNumber(queue: ModelQueue, families: ModelFamilies): string {
+  while (takenId(queue, families, { queue: queue.name, json: '', id: String(++queue.lastNumber) }) !== undefined)
+    queue.findings.reached('number in use skipped')
+  return String(queue.lastNumber)
+}
+
+function extrasOf(added: Added): Extras {
+  const { name, unique, settings, parent, meta, group = null } = added
+  return { name, unique, settings, step: parent?.step, meta: patched({}, meta), ...wishOf(added, group) }
 }
 
 function takenId(queue: ModelQueue, families: ModelFamilies, { id, parent }: Added): string | undefined {

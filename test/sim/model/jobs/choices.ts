@@ -6,7 +6,7 @@ import type { Queue as StoredQueue } from '../../../../src/store/jobs/queue.ts'
 import type { ModelFamilies } from './families.ts'
 import { isOpen, isSuspect, type Job, type Run } from './job.ts'
 import { hourMs, type ModelQueue } from './queue.ts'
-import { checkOrder, checkWorker, isReady, start } from './starts.ts'
+import { checkOrder, checkWorker, isReady, settleTakes, start } from './starts.ts'
 
 export interface Occasion {
   readonly families: ModelFamilies
@@ -92,6 +92,7 @@ export function followStarts(
     (job) => job.state === 'queued' && job.seen?.state === 'cancelled' && occasion.families.isDoomed(job),
   )
   for (const job of doomed) queue.cancel(job)
+  followWishes(queue)
   followReturns(queue, occasion)
   const starting = queue.where(({ state, seen }) => state === 'queued' && seen?.state === 'running')
   for (const job of starting) start(queue, job)
@@ -101,14 +102,33 @@ export function followStarts(
       'a deleted job is gone',
       `${queue.name} has ${stored?.jobs.size} jobs, not ${queue.jobs.size}`,
     )
-  if (starting.length === 0) return []
+  if ((stored?.workers.takers ?? 0) !== queue.takes.takers)
+    queue.findings.violated('a session takes until it stops', `${queue.name} has ${stored?.workers.takers} takers`)
+  if (starting.length === 0 && !queue.takes.isUsedInEntry) return []
   // The store decides when a pause ends, so its state says which jobs could have started. A doomed job may have been
   // ahead of them.
   const ready = queue.where((job) => job.seen?.state === 'waiting' && job.away === null && isReady(queue, job))
   checkOrder(queue, starting, doomed.length === 0 ? ready : [])
   if (!queue.around.isFair) return []
+  settleTakes(queue, starting, ready)
   for (const job of starting) checkWorker(queue, job)
   return starting.filter(isSuspect).map(({ run }) => (run as Run).session)
+}
+
+/** The store decides when a delayed job waits, and so when its wish is granted. */
+function followWishes(queue: ModelQueue): void {
+  for (const job of queue.where(({ wish, state }) => wish !== undefined && state === 'queued')) {
+    if (job.seen?.state === 'delayed') continue
+    if (job.wish === 'back') queue.findings.reached('job went to the back when it was due')
+    queue.grant(job)
+  }
+  const fronts = queue.where(({ front }) => front === Number.POSITIVE_INFINITY)
+  for (const job of fronts.sort((a, b) => Number(a.seen?.details.place) - Number(b.seen?.details.place)))
+    job.front = queue.nextPlace()
+  // A job that is added later in the entry comes after one that has gone to the back.
+  for (const job of queue.hasSentBack ? queue.where(({ place }) => place > queue.placedBefore) : [])
+    job.place = Number.POSITIVE_INFINITY
+  queue.hasSentBack = false
 }
 
 function followReturns(queue: ModelQueue, { isSweep }: Occasion): void {
@@ -129,6 +149,7 @@ function followReturns(queue: ModelQueue, { isSweep }: Occasion): void {
   const returned = queue.where(({ place }) => place === Number.POSITIVE_INFINITY)
   for (const job of returned.sort((a, b) => (a.seen?.sequence ?? 0) - (b.seen?.sequence ?? 0)))
     job.place = queue.nextPlace()
+  queue.placedBefore = queue.nextPlace()
 }
 
 function compare(queue: ModelQueue, job: Job, { jobs }: StoredQueue, { isCrowded }: Occasion): void {

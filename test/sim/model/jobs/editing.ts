@@ -3,7 +3,7 @@
 import type { UpdateJob } from '../../../../src/store/coordination-command.ts'
 import { jsonBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
-import { type Job, type Meta, metaBytes, patched } from './job.ts'
+import { type Job, type Meta, metaBytes, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 
 /** `isOwn`: the transaction has the token of the job. */
@@ -31,7 +31,7 @@ export function update(queue: ModelQueue, families: ModelFamilies, change: Updat
   const meta = metaAfter(job, change)
   if (Object.keys(job.meta).some((name) => isStep(name) && !(name in meta)))
     queue.findings.reached('edit cleared steps')
-  Object.assign(job, { meta, json: json ?? job.json, priority: priority ?? job.priority })
+  Object.assign(job, { meta, json: json ?? job.json, priority: priority ?? job.priority }, wishOf(change, job.group))
   // With new data, the job begins again: without its children, and without the rest of a sleep.
   if (json !== undefined) {
     families.disown(job)
@@ -41,6 +41,7 @@ export function update(queue: ModelQueue, families: ModelFamilies, change: Updat
   if ((delayMs ?? atMs) !== undefined || (json !== undefined && job.away === 'sleeps'))
     queue.wait(job, Math.max(atMs ?? 0, queue.around.now.timestampMs + (delayMs ?? 0)))
   if (retry) queue.retry(job)
+  queue.grantIfDue(job)
 }
 
 function metaAfter({ meta }: Job, change: UpdateJob): Meta {

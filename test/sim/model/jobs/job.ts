@@ -39,6 +39,10 @@ export interface Extras {
   readonly settings?: JobSettings | undefined
   /** The step of its parent that has added it. */
   readonly step?: string | undefined
+  /** Where it goes when it next waits. */
+  wish?: 'front' | 'back' | undefined
+  /** Higher ones have gone to the front later. Infinity until the store has chosen it. */
+  front?: number | undefined
   meta: Meta
 }
 
@@ -63,6 +67,8 @@ export interface Job extends Extras {
   latestDueMs: number
   /** Cluster time at which it got its state. */
   sinceMs: number
+  /** Unix time at which its last attempt has ended. */
+  endedMs?: number
   attempts: number
   hasStarted: boolean
   /** Its parent may still read it. */
@@ -79,6 +85,18 @@ export interface Job extends Extras {
 
 export function isOpen({ state }: Job): boolean {
   return state === 'queued' || state === 'running' || state === 'blocked'
+}
+
+/** Lower ones start first, among those of one priority. */
+export function rankOf({ front, place }: Job): number {
+  return front === undefined ? place : -front
+}
+
+export function wishOf(
+  { toFront, toBack }: { readonly toFront?: boolean | undefined; readonly toBack?: boolean | undefined },
+  group: string | null,
+): Pick<Extras, 'wish' | 'front'> {
+  return group !== null || !(toFront || toBack) ? {} : { wish: toFront ? 'front' : 'back', front: undefined }
 }
 
 /** A job that was lost twice may be what crashes its workers. */
@@ -102,13 +120,13 @@ export function bytesOf(job: Job, counting: Counting): number {
   return bytes + extraBytes(job)
 }
 
-export function extraBytes({ name, unique, settings, step, meta }: Extras): number {
+export function extraBytes({ name, unique, settings, step, wish, front, meta }: Extras): number {
   let bytes = metaBytes(meta)
   if (name !== undefined) bytes += textBytes(name)
   if (unique !== undefined) bytes += 64 + textBytes(unique)
   if (settings !== undefined) bytes += 96
   if (step !== undefined) bytes += 256 + textBytes(step)
-  return bytes === 0 ? 0 : 128 + bytes
+  return bytes === 0 && (wish ?? front) === undefined ? 0 : 128 + bytes
 }
 
 export function metaBytes(meta: Meta): number {

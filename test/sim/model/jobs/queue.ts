@@ -6,8 +6,9 @@ import type { Attempt } from '../../../../src/store/jobs/job.ts'
 import type { QueueSettings } from '../../../../src/store/jobs/settings.ts'
 import type { Findings } from '../findings.ts'
 import { type Counting, jsonBytes } from '../texts.ts'
-import { bytesOf, isOpen, isSuspect, type Job, metaBytes, patched, type Run } from './job.ts'
+import { bytesOf, isOpen, isSuspect, type Job, metaBytes, patched, type Run, wishOf } from './job.ts'
 import { ModelKeptIds } from './kept-ids.ts'
+import { ModelTakes } from './takes.ts'
 
 /** What a queue needs to know of the rest of the model. */
 interface Surroundings extends Counting {
@@ -35,6 +36,7 @@ export const hourMs = 3_600_000
 /** How long a cancelled or timed-out attempt keeps its place, unless its worker reports that it has stopped. */
 const placeMs = 10_000
 const noPause: Pause = [0, 0]
+const noPlace = { wish: undefined, front: undefined }
 
 const initialSettings: QueueSettings = {
   attempts: 10,
@@ -62,6 +64,7 @@ export class ModelQueue {
   readonly jobs = new Map<string, Job>()
   /** Slots by session. */
   readonly slots = new Map<string, number>()
+  readonly takes: ModelTakes
   /** Every attempt that has started, by `id token`. */
   readonly started = new Map<string, Run>()
   /** The same attempts, in the order in which they have ended. */
@@ -83,6 +86,13 @@ export class ModelQueue {
   wasStored = false
   /** The current entry deletes the queue. */
   isDeleted = false
+  /** The id of the last numbered job. */
+  lastNumber = 0
+  /** Cluster time at which a timed pause ends. */
+  pausedUntilMs = 0
+  /** The last place from before the current entry, and whether a job has gone to the back since. */
+  placedBefore = 0
+  hasSentBack = false
   #lastPlace = 0
 
   constructor(name: string, findings: Findings, around: Surroundings) {
@@ -90,6 +100,7 @@ export class ModelQueue {
     this.findings = findings
     this.around = around
     this.keptIds = new ModelKeptIds(findings, around.now)
+    this.takes = new ModelTakes(findings)
   }
 
   /** The jobs that have not ended. */
@@ -150,11 +161,13 @@ export class ModelQueue {
     for (const job of this.jobs.values()) this.erase(job)
     this.keptIds = new ModelKeptIds(this.findings, this.around.now)
     this.configure(initialSettings)
+    this.lastNumber = this.pausedUntilMs = 0
     this.isDeleted = false
   }
 
   dismiss(session: string, isOrderly: boolean): void {
     this.slots.delete(session)
+    this.takes.dismiss(session)
     this.places = this.places.filter(({ run }) => run.session !== session)
     // The store decides the pause after a lost attempt.
     for (const job of this.runningOn(session).sort((a, b) => (a.id < b.id ? -1 : 1)))
@@ -176,6 +189,19 @@ export class ModelQueue {
   wait(job: Job, dueMs: number, latestDueMs = dueMs): void {
     Object.assign(job, { state: 'queued', dueMs, latestDueMs })
     if (job.away === 'sleeps' && dueMs <= this.around.now.timestampMs) this.rejoin(job, this.nextPlace())
+    this.grantIfDue(job)
+  }
+
+  grantIfDue(job: Job): void {
+    if (job.state === 'queued' && job.latestDueMs <= this.around.now.timestampMs) this.grant(job)
+  }
+
+  /** The job goes where it has wished. The store chooses the order of those that do so in one entry. */
+  grant(job: Job): void {
+    if (job.wish === 'front') job.front = Number.POSITIVE_INFINITY
+    if (job.wish === 'back') job.place = Number.POSITIVE_INFINITY
+    this.hasSentBack ||= job.wish === 'back'
+    job.wish = undefined
   }
 
   /** The job returns to the end of its group. Without a group, it keeps its place. */
@@ -198,15 +224,16 @@ export class ModelQueue {
     const { failedStep } = job
     Object.assign(job, { place, attempts: 0, failedStep: undefined })
     this.findings.reached('job retried by hand')
-    this.wait(job, this.around.now.timestampMs)
-    if (failedStep === undefined) return
-    job.state = 'blocked'
-    this.around.families.retry(job, failedStep)
+    if (failedStep === undefined) this.wait(job, this.around.now.timestampMs)
+    else {
+      job.state = 'blocked'
+      this.around.families.retry(job, failedStep)
+    }
   }
 
   cancel(job: Job): void {
     if (job.run !== null) this.endAttempt(job, 'cancelled', null)
-    Object.assign(job, { state: 'cancelled', json: 'null', sinceMs: this.around.now.clusterTimeMs })
+    Object.assign(job, { state: 'cancelled', json: 'null', sinceMs: this.around.now.clusterTimeMs }, noPlace)
   }
 
   erase(job: Job): void {
@@ -235,12 +262,12 @@ export class ModelQueue {
   }
 
   /** A job that is done will soon leave the store, so only its result counts. */
-  growthOf({ id, outcome, json = '', meta }: FinishJob): number {
+  growthOf({ id, outcome, json = '', meta, deletes }: FinishJob): number {
     const { around } = this
     const job = this.jobs.get(id) as Job
     const growth = metaBytes(patched(job.meta, meta)) - metaBytes(job.meta)
     if (!around.isFair || outcome !== 'done') return growth
-    return growth + jsonBytes(json, around) - 256 - jsonBytes(job.json, around)
+    return (deletes && !job.isPinned ? 0 : growth + jsonBytes(json, around)) - 256 - jsonBytes(job.json, around)
   }
 
   /** A finish shows that its handler has stopped, even if it is refused. */
@@ -250,7 +277,8 @@ export class ModelQueue {
     this.places = this.places.filter((place) => place.run !== run)
   }
 
-  finish({ id, outcome, json = 'null', error, stack, retryInMs, leavesGroup, failedStep, meta }: FinishJob): void {
+  finish(finish: FinishJob): void {
+    const { id, outcome, json = 'null', error, stack, retryInMs, leavesGroup, failedStep, meta } = finish
     const job = this.jobs.get(id) as Job
     const { around } = this
     const keepsData = outcome === 'done' && around.isFair && !around.isCrowded
@@ -258,16 +286,37 @@ export class ModelQueue {
     if (outcome === 'snoozed' && leavesGroup) job.away = 'sleeps'
     if (outcome === 'blocked') around.families.found(job)
     const asked: Pause | null = retryInMs === null ? null : [retryInMs ?? 0, retryInMs ?? 0]
-    const pause = outcome === 'failed' && retryInMs === undefined ? this.backoffOf(job) : asked
-    this.endAttempt(job, outcome, job.failedStep === undefined ? pause : null, error, stack)
+    const ordinary = outcome === 'failed' && retryInMs === undefined ? this.backoffOf(job) : asked
+    const pause: Pause | null = outcome === 'lost' ? [0, this.backoffOf(job)[1]] : ordinary
+    this.endAttempt(job, outcome, job.failedStep === undefined ? pause : null, error, stack, wishOf(finish, job.group))
     job.meta = patched(job.meta, meta)
     if (outcome !== 'done') return
     Object.assign(job, { json, data: keepsData ? job.json : undefined })
     this.#trimData()
   }
 
+  /** Call it after all changes of the transaction. A child stays while its parent may read it. */
+  deleteAfter({ id, deletes, trim }: FinishJob): void {
+    const job = this.jobs.get(id)
+    const state = job?.state
+    if (job === undefined || (state !== 'done' && state !== 'failed')) return
+    if (deletes && !job.isPinned) {
+      this.erase(job)
+      this.findings.reached('job deleted by its finish')
+    }
+    const newestFirst = this.where((other) => other.state === state).sort(
+      (a, b) => (b.endedMs ?? 0) - (a.endedMs ?? 0) || b.place - a.place,
+    )
+    for (const [at, old] of newestFirst.entries()) {
+      const ageMs = this.around.now.timestampMs - (old.endedMs ?? 0)
+      if (old.isPinned || (at < (trim?.count ?? at + 1) && ageMs < (trim?.ageMs ?? ageMs + 1))) continue
+      this.erase(old)
+      this.findings.reached('older jobs trimmed')
+    }
+  }
+
   /** `pause` is null when no attempt may follow. */
-  endAttempt(job: Job, outcome: Attempt['outcome'], pause: Pause | null, error = '', stack = ''): void {
+  endAttempt(job: Job, outcome: Attempt['outcome'], pause: Pause | null, error = '', stack = '', wish = {}): void {
     const { isFair, now } = this.around
     const { index, clusterTimeMs, timestampMs } = now
     const run = job.run as Run
@@ -285,7 +334,7 @@ export class ModelQueue {
     if (isFair && isHandedBack && this.around.isFull) this.findings.reached('failure left no record on a full store')
     else job.history = [...job.history, trace].slice(-10)
     job.run = null
-    job.sinceMs = clusterTimeMs
+    Object.assign(job, { sinceMs: clusterTimeMs, endedMs: timestampMs }, isLast || outcome === 'done' ? noPlace : wish)
     if (!isSpent) job.attempts--
     const [leastMs, mostMs] = pause ?? noPause
     if (outcome === 'done' || outcome === 'blocked') job.state = outcome

@@ -2,7 +2,7 @@
 // cannot see the order within the entry, so each check holds for any.
 
 import type { Job as StoredJob } from '../../../../src/store/jobs/job.ts'
-import { isSuspect, type Job, type Run } from './job.ts'
+import { isSuspect, type Job, type Run, rankOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 
 /** After a failure, a slot of the worker rests for at most this long. */
@@ -27,12 +27,14 @@ export function start(queue: ModelQueue, job: Job): void {
   queue.started.set(`${id} ${token}`, run)
   queue.startsMs = [...queue.startsMs.filter((atMs) => clusterTimeMs - atMs < (rate?.perMs ?? 0)), clusterTimeMs]
   queue.demand(token === index, 'a job has one valid token', job)
-  queue.demand(!paused, 'a paused queue starts nothing', job)
+  queue.demand(!paused && clusterTimeMs >= queue.pausedUntilMs, 'a paused queue starts nothing', job)
   queue.demand(job.dueMs <= timestampMs, 'no job starts early', job)
   queue.demand(leadsGroup(queue, job), 'groups run in order', job)
   queue.demand(!isPlaceTaken(queue, job), 'a place is free when its holder has stopped', job)
   queue.demand(sessions.get(session)?.isSilent !== true, 'a silent session gets no job', job)
-  limit(queue, 'slots', queue.runningOn(session).length, queue.slots.get(session) ?? 0, job)
+  const running = queue.runningOn(session)
+  if (running.filter((each) => each.run?.token === index).length > queue.takes.creditOf(session))
+    limit(queue, 'slots', running.length, queue.slots.get(session) ?? 0, job)
   const taken = queue.where(({ run }) => run !== null).length + queue.places.length
   if (concurrency !== null) limit(queue, 'concurrency', taken, concurrency, job)
   if (rate !== null) limit(queue, 'rate', queue.startsMs.length, rate.jobs, job)
@@ -59,6 +61,26 @@ function limit(queue: ModelQueue, name: Limit, used: number, most: number, job: 
   if (used === most) queue.findings.reached(`${name} used up`)
 }
 
+/** `ready` are the jobs that have not started, although only a limit of the queue or a lack of credit held them. */
+export function settleTakes(queue: ModelQueue, starting: readonly Job[], ready: readonly Job[]): void {
+  const { now, sessions } = queue.around
+  const { paused, concurrency, rate } = queue.settings
+  const started = new Map<string, Set<string>>()
+  for (const { id, run } of starting as readonly (Job & { run: Run })[])
+    started.set(run.session, (started.get(run.session) ?? new Set<string>()).add(id))
+  const taken = queue.where(({ run }) => run !== null).length + queue.places.length
+  const hasRoom = !paused && taken < (concurrency ?? taken + 1)
+  const oldestStartMs = rate === null ? undefined : queue.startsMs.at(-rate.jobs)
+  const byRateMs = oldestStartMs === undefined ? 0 : oldestStartMs + (rate?.perMs ?? 0)
+  const dueMs = queue.open.flatMap(({ seen }) => (seen?.state === 'delayed' ? seen.atMs : []))
+  queue.takes.settle(started, {
+    couldStart: (session) => ready.length > 0 && hasRoom && !sessions.get(session)?.isSilent,
+    limitedForMs: Math.max(byRateMs, queue.pausedUntilMs) - now.clusterTimeMs,
+    mayBeLimited: rate !== null || queue.pausedUntilMs > now.clusterTimeMs,
+    dueInMs: paused || dueMs.length === 0 ? undefined : Math.min(...dueMs) - now.timestampMs,
+  })
+}
+
 /** Compares the jobs that have just started with those that could have started instead. */
 export function checkOrder(queue: ModelQueue, starting: readonly Job[], ready: readonly Job[]): void {
   const { turns, settings } = queue
@@ -67,12 +89,14 @@ export function checkOrder(queue: ModelQueue, starting: readonly Job[], ready: r
   const passed = ready.filter(({ group }) => group === null || !served.has(group))
   const turn = queue.nextPlace()
   // The jobs of one group start in the order of their places. After a retry, that is not the order of adding.
-  for (const job of starting.toSorted((a, b) => a.place - b.place)) {
+  for (const job of starting.toSorted((a, b) => rankOf(a) - rankOf(b))) {
     for (const left of passed) {
       queue.demand(left.priority <= job.priority, 'higher priorities start first', left)
       if (left.priority < job.priority) continue
+      if (job.front !== undefined && left.place < job.place)
+        queue.findings.reached('job passed older ones from the front')
       if (!settings.fair || left.group === job.group)
-        queue.demand(job.place < left.place, 'older jobs start first', left)
+        queue.demand(rankOf(job) < rankOf(left), 'older jobs start first', left)
       else if (!served.has(left.group)) {
         const waitsSince = Math.max(left.place, turns.get(left.group) ?? 0)
         queue.demand((turns.get(job.group) ?? 0) <= waitsSince, 'every group gets its turn', left)
