@@ -17,6 +17,8 @@ type QueueSettings struct {
 	MaxBytes                                    int64
 	Rate, GroupRate                             Rate
 	Fair, Paused                                *bool
+	// PauseFor starts no job for this time. None ends such a pause.
+	PauseFor time.Duration
 }
 
 // Rate limits the starts within any such period. Rate{Jobs: None} lifts the limit.
@@ -38,6 +40,8 @@ type QueueInfo struct {
 	OldestWaitingSince *time.Time    `json:"oldestWaitingSince"`
 	Workers            int           `json:"workers"`
 	Slots              int           `json:"slots"`
+	Takers             int           `json:"takers,omitempty"`
+	LimitedForMs       int64         `json:"limitedForMs,omitempty"`
 	IsBeingDeleted     bool          `json:"isBeingDeleted,omitempty"`
 	IsPausedByRestore  bool          `json:"isPausedByRestore,omitempty"`
 	Settings           ShownSettings `json:"settings"`
@@ -104,6 +108,7 @@ func (s QueueSettings) write(o *object) {
 		rate("groupRate", s.GroupRate)
 		limit("maxWaiting", int64(s.MaxWaiting))
 		limit("maxBytes", s.MaxBytes)
+		o.maybeDuration("pauseFor", s.PauseFor)
 	})
 }
 

@@ -66,7 +66,8 @@ export type ProblemName = (typeof problemNames)[number]
  * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
  * is not due. `attempt-stopping`: an attempt that was cancelled or has timed out still keeps the place. `lost-twice`:
  * the job was lost twice, and every session with a free slot runs another such job. `unique-key`: the holder of its key
- * has not ended. `group-rate`, `fair-turns` and `being-deleted` never make a queue stuck.
+ * has not ended. `workers-busy`: workers ask for their jobs, and none asks now. `timed-pause`: see `pauseFor`.
+ * `group-rate`, `fair-turns` and `being-deleted` never make a queue stuck.
  */
 export const waitReasons = [
   'paused',
@@ -84,6 +85,8 @@ export const waitReasons = [
   'fair-turns',
   'unique-key',
   'being-deleted',
+  'workers-busy',
+  'timed-pause',
 ] as const
 export type WaitReason = (typeof waitReasons)[number]
 

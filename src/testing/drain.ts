@@ -73,14 +73,16 @@ async function runAll(
     if (counts !== seen.counts) seen = { counts, sinceMs: nowMs() }
     const quietMs = askedMs - seen.sinceMs
     const isRunning = open.some(({ running }) => running > 0)
-    const unserved = open.find(({ waiting, slots, settings }) => waiting > 0 && (slots === 0 || settings.paused))
+    const unserved = open.find((queue) => queue.waiting > 0 && !isServed(queue))
     if (unserved === undefined) unservedSinceMs.clear()
     else {
       const sinceMs = unservedSinceMs.get(unserved.name) ?? nowMs()
       unservedSinceMs.set(unserved.name, sinceMs)
       if (askedMs - sinceMs < workerGraceMs) continue
     }
-    if (isRunning && quietMs < handlerGraceMs) continue
+    // Slots get a waiting job at once. A worker that asks for it needs a moment, and no delayed job may overtake it.
+    const mayBeTaken = open.some((queue) => queue.waiting > 0 && queue.takers && isServed(queue))
+    if ((isRunning || mayBeTaken) && quietMs < handlerGraceMs) continue
 
     const delayed = open.filter((queue) => queue.delayed > 0).map(({ name }) => name)
     if (delayed.length > 0) {
@@ -98,6 +100,10 @@ async function runAll(
   }
 }
 
+function isServed({ slots, takers = 0, settings }: QueueInfo): boolean {
+  return slots + takers > 0 && !settings.paused
+}
+
 /** The time at which the oldest running attempt began. Null when all have ended meanwhile. */
 async function earliestStart(client: Client, open: readonly QueueInfo[]): Promise<string | null> {
   const times: string[] = []
@@ -113,7 +119,10 @@ async function liftRates(client: Client, open: readonly QueueInfo[], lifted: Map
     lifted.set(name, { rate: settings.rate, groupRate: settings.groupRate })
     await client.queue(name).configure({ rate: null, groupRate: null })
   }
-  return limited.length > 0
+  // Without a rate, only a timed pause limits a queue. It is skipped like any other wait.
+  const pausing = limited.length > 0 ? [] : open.filter(({ waiting, limitedForMs }) => waiting > 0 && limitedForMs)
+  for (const { name } of pausing) await client.queue(name).configure({ pauseFor: 0 })
+  return limited.length + pausing.length > 0
 }
 
 /** Such as `2 waiting, 1 running`. Empty when all jobs have ended. */

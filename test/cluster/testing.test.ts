@@ -17,6 +17,7 @@ import { until } from '../../scripts/harness/until.ts'
 import { JobError } from '../../src/client/client.ts'
 import { createHooks } from '../../src/client/hooks.ts'
 import { startSidecar, type TestSidecar } from '../../src/testing/testing.ts'
+import { openEvents } from '../api/event-source.ts'
 
 let sidecar: TestSidecar
 before(async () => {
@@ -125,6 +126,25 @@ describe('drain', { concurrency: true }, () => {
     await drain('limited')
     const info = await queue.info()
     assert.deepEqual([info.done, info.settings], [4, settings])
+  })
+
+  test('waits for a worker that asks for its jobs, and skips a timed pause', async (t) => {
+    const queue = queueOf<number>('taken')
+    const stream = await openEvents(t, Number(new URL(sidecar.url).port), '/v1/sessions', {}, 'POST')
+    const event = async (name: string) =>
+      JSON.parse(String((await until(() => stream.events.find((each) => each.name === name))).data))
+    const { id: session } = await event('session')
+    await queue.configure({ pauseFor: '1d' })
+    await sidecar.client.transaction({ then: [{ takeJobs: 'taken', session, count: 0, wait: true }] })
+    await queue.add(1)
+    const drained = drain('taken')
+    await until(async () => (await queue.info()).limitedForMs === 0)
+    // A queue without workers would have ended the drain by now.
+    await setTimeout(2500)
+    await sidecar.client.transaction({ then: [{ takeJobs: 'taken', session, count: 1 }] })
+    const { id, token } = await event('job')
+    await sidecar.client.transaction({ then: [{ finishJob: id, token, delete: true }] })
+    await drained
   })
 
   test('leaves schedules to real time', async () => {

@@ -212,7 +212,7 @@ func TestJobs(t *testing.T) {
 	})
 
 	run("Drain runs delayed jobs in the order of their times, and restores the rate", func(t *testing.T, queue rs.Queue[int, int]) {
-		must(queue.Configure(ctx, rs.QueueSettings{Rate: rs.Rate{Jobs: 1, Per: 36 * time.Hour}}))
+		must(queue.Configure(ctx, rs.QueueSettings{Rate: rs.Rate{Jobs: 1, Per: 36 * time.Hour}, PauseFor: time.Hour}))
 		before, hours, order := must(queue.Info(ctx)).Settings, []int{3, 1, 48, 2}, make(chan int, 9)
 		must(queue.AddEach(ctx, hours, func(at int) rs.JobOptions { return rs.JobOptions{Delay: time.Duration(hours[at]) * time.Hour} }))
 		queue.Start(ctx, rs.WorkOptions{}, func(_ context.Context, job *job) (int, error) { order <- job.Data; return 0, nil })

@@ -22,7 +22,8 @@ const QueueDiagnosis = Type.Object({
   workers: Type.Array(
     Type.Object({
       ...SessionResponse.properties,
-      slots: Type.Integer({ description: '0 while it finishes its last jobs' }),
+      slots: Type.Integer({ description: '0 while it finishes its last jobs, or if it only takes' }),
+      takes: Type.Optional(Type.Literal(true, { description: 'It asks for its jobs, and has not stopped' })),
       running: Type.Integer(),
       failures: Type.Integer({ description: 'Failed attempts since its last success' }),
       isSilent: Type.Boolean({ description: 'It does not answer, and gets no jobs' }),
@@ -58,9 +59,11 @@ export function addDiagnoses(route: AddRoute, context: ApiContext): void {
       const queue = store.queues.get(name)
       if (queue === undefined) return { status: null, problems: [], workers: [] }
       const { status, problems } = diagnoseQueue(store, queue, Date.now())
-      const workers = queue.workers.some(maxWorkers).flatMap(({ session: id, slots, jobIds, failures, isSilent }) => {
+      const workers = queue.workers.some(maxWorkers).flatMap((worker) => {
+        const { session: id, slots, takes, jobIds, failures, isSilent } = worker
         const session = store.sessions.get(id)
-        return session ? [{ ...sessionResponse(session), slots, running: jobIds.size, failures, isSilent }] : []
+        const work = { slots, ...(takes && { takes }), running: jobIds.size, failures, isSilent }
+        return session ? [{ ...sessionResponse(session), ...work }] : []
       })
       return {
         status,

@@ -59,7 +59,8 @@ export async function showQueue(client: Client, name: string, options: QueueOpti
     'Kept ids': info.keptIds || null,
     Memory: memoryOf(info),
     Oldest: oldestOf(info),
-    Workers: `${info.workers}, with ${counted(info.slots, 'slot')}`,
+    Workers: workersOf(info),
+    'Next start': info.limitedForMs ? `in ${spanOf(info.limitedForMs + 999)} at the earliest` : null,
     Note: isEmpty(info) ? emptyHint : null,
   })
   return { json: info, text: [...summary, '', ...settingLines(info.settings)].join('\n') }
@@ -105,16 +106,24 @@ function memoryOf({ bytes }: QueueResponse): string | null {
   return parts.map(([kind, taken]) => `${size(taken)} ${kind.replace(/[A-Z]/, ' $&').toLowerCase()}`).join(', ') || null
 }
 
-function stateOf({ settings, slots, isBeingDeleted }: QueueResponse): string {
+function workersOf({ workers, slots, takers }: QueueResponse): string {
+  const withSlots = `${workers}, with ${counted(slots, 'slot')}`
+  return takers ? `${slots === 0 ? workers : withSlots}; ${takers} asking for each job` : withSlots
+}
+
+function stateOf({ settings, slots, takers = 0, isBeingDeleted }: QueueResponse): string {
   if (isBeingDeleted) return 'being deleted'
   if (settings.paused) return 'paused'
-  return slots === 0 ? 'no worker' : 'active'
+  return slots + takers === 0 ? 'no worker' : 'active'
 }
 
 /** Age of the oldest waiting job. */
 function oldestOf({ oldestWaitingMs }: QueueResponse): string | null {
-  if (oldestWaitingMs === null) return null
-  const seconds = Math.floor(oldestWaitingMs / 1000)
+  return oldestWaitingMs === null ? null : spanOf(oldestWaitingMs)
+}
+
+function spanOf(ms: number): string {
+  const seconds = Math.floor(ms / 1000)
   if (seconds < 120) return `${seconds}s`
   return seconds < 7200 ? `${Math.floor(seconds / 60)}m` : `${Math.floor(seconds / 3600)}h`
 }

@@ -120,6 +120,8 @@ func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) error {
 	var counts string
 	var running, delayed []string
 	var unserved *raftsidecar.QueueInfo
+	// Slots get a waiting job at once. A worker that asks for it needs a moment, and no delayed job may overtake it.
+	mayBeTaken := false
 	for at, queue := range open {
 		counts += fmt.Sprintln(queue.Name, countsOf(queue), queue.Done, queue.Failed)
 		if queue.Running > 0 {
@@ -128,7 +130,9 @@ func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) error {
 		if queue.Delayed > 0 {
 			delayed = append(delayed, queue.Name)
 		}
-		if unserved == nil && queue.Waiting > 0 && (queue.Slots == 0 || queue.Settings.Paused) {
+		isServed := queue.Slots+queue.Takers > 0 && !queue.Settings.Paused
+		mayBeTaken = mayBeTaken || queue.Waiting > 0 && queue.Takers > 0 && isServed
+		if unserved == nil && queue.Waiting > 0 && !isServed {
 			unserved = &open[at]
 		}
 	}
@@ -136,7 +140,7 @@ func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) error {
 		d.counts, d.countsSince = counts, time.Now()
 	}
 	quiet, isRunning := asked.Sub(d.countsSince), len(running) > 0
-	if d.mayGetWorker(unserved, asked) || isRunning && quiet < handlerGrace {
+	if d.mayGetWorker(unserved, asked) || (isRunning || mayBeTaken) && quiet < handlerGrace {
 		return nil
 	}
 	var endless *job
@@ -190,11 +194,16 @@ func (d *drain) earliestStart(queues []string) (earliest time.Time, _ error) {
 func (d *drain) liftRates(open []raftsidecar.QueueInfo) (hasLifted bool, _ error) {
 	none := raftsidecar.Rate{Jobs: raftsidecar.None}
 	for _, queue := range open {
-		if queue.Waiting == 0 || queue.Settings.Rate+queue.Settings.GroupRate == "" {
+		hasRate := queue.Settings.Rate+queue.Settings.GroupRate != ""
+		if queue.Waiting == 0 || !hasRate && queue.LimitedForMs == 0 {
 			continue
 		}
-		d.lifted[queue.Name] = raftsidecar.QueueSettings{Rate: rateOf(queue.Settings.Rate), GroupRate: rateOf(queue.Settings.GroupRate)}
-		unlimited := raftsidecar.QueueSettings{Rate: none, GroupRate: none}
+		// Without a rate, only a timed pause limits a queue. It is skipped like any other wait.
+		unlimited := raftsidecar.QueueSettings{PauseFor: raftsidecar.None}
+		if hasRate {
+			d.lifted[queue.Name] = raftsidecar.QueueSettings{Rate: rateOf(queue.Settings.Rate), GroupRate: rateOf(queue.Settings.GroupRate)}
+			unlimited = raftsidecar.QueueSettings{Rate: none, GroupRate: none}
+		}
 		if _, err := queueOf(d.client, queue.Name).Configure(context.Background(), unlimited); err != nil {
 			return false, err
 		}

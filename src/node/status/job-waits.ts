@@ -40,7 +40,7 @@ export function waitIn(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
 export function waitForWorkers({ workers, settings }: Queue): Wait | null {
   if (settings.paused) return { reason: 'paused', isStuck: true }
   if (workers.slots + workers.takers === 0) return { reason: 'no-workers', isStuck: true }
-  return workers.next === undefined && !workers.hasHeardSlots ? { reason: 'workers-silent', isStuck: true } : null
+  return workers.next === undefined && !workers.isAnyHeard ? { reason: 'workers-silent', isStuck: true } : null
 }
 
 /** As many as the status may read. */
@@ -92,18 +92,21 @@ export function waitOf(queue: Queue, sessions: StoreView['sessions'], job: Job, 
   }
 
   const reason = limitOfQueue(queue, sessions, next)
-  const isBusy = reason === 'slots-busy' || reason === 'concurrency'
+  const isBusy = reason === 'slots-busy' || reason === 'workers-busy' || reason === 'concurrency'
   return isBusy && waitsForTurn(queue, next, unixMs) ? planned('fair-turns') : since(reason)
 }
 
 function limitOfQueue(
-  { jobs, workers, settings }: Queue,
+  { jobs, workers, settings, limitedBy }: Queue,
   sessions: StoreView['sessions'],
   job: Job,
 ): WaitReason | null {
+  if (limitedBy === 'pause') return 'timed-pause'
   const places = (settings.concurrency ?? Number.POSITIVE_INFINITY) - jobs.byState.running.size
   if (places <= 0) return 'concurrency'
   if (places <= jobs.stopping.size) return 'attempt-stopping'
+  // A worker that was told to wait for the rate does not ask meanwhile.
+  if (workers.next === undefined && workers.takers > 0) return limitedBy === 'rate' ? 'rate-limit' : 'workers-busy'
   if (workers.next === undefined) return 'slots-busy'
   if (isSuspect(job) && [...workers.free()].every((session) => sessions.runsSuspect(session))) return 'lost-twice'
   return settings.rate === null ? null : 'rate-limit'

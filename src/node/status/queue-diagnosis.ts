@@ -29,6 +29,8 @@ const sentences: Readonly<Record<Exclude<JobWaitReason, 'children'>, string>> = 
   'attempt-stopping': 'An attempt that was cancelled or has timed out keeps its place until it has stopped.',
   concurrency: 'As many jobs run as the concurrency of its queue allows.',
   'slots-busy': 'All slots of the workers are busy.',
+  'workers-busy': 'None of the workers asks for another job now.',
+  'timed-pause': 'Its queue is paused for a time.',
   'lost-twice': 'It has lost its worker twice, and every free worker already runs such a job.',
   'rate-limit': 'The rate of its queue allows no more starts for now.',
   'group-concurrency': 'As many jobs of its group run as groupConcurrency allows.',

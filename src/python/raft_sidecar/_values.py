@@ -31,6 +31,7 @@ _DURATIONS = frozenset(
         "maxRun",
         "keep",
         "keepResults",
+        "pauseFor",
         "every",
     )
 )

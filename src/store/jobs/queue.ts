@@ -109,6 +109,12 @@ export class Queue implements OpenQueue {
     return Math.max(byRateMs, this.#pausedUntilMs)
   }
 
+  /** What kept jobs from starting at the last entry, if time alone ends it. */
+  get limitedBy(): 'pause' | 'rate' | null {
+    if (this.#pausedUntilMs > 0) return 'pause'
+    return this.limitedUntilMs > this.#around.now.clusterTimeMs ? 'rate' : null
+  }
+
   /** Whether nothing is lost when the queue is forgotten. */
   get isUnused(): boolean {
     const { jobs } = this

@@ -61,7 +61,7 @@ export class Workers {
   }
 
   /** Whether a session that is not silent offers a slot, or asks for its jobs. */
-  get hasHeardSlots(): boolean {
+  get isAnyHeard(): boolean {
     for (const { slots, takes, isSilent } of this.#bySession.values())
       if ((slots > 0 || takes) && !isSilent) return true
     return false

@@ -244,7 +244,7 @@ class Drain(Case):
                 raise raft_sidecar.JobError("busy", retry_in=timedelta(hours=2))
             seen.append(job.data)
 
-        self.queue.configure(rate="1/1h")
+        self.queue.configure(rate="1/1h", pause_for=3600)
         for data, delay in [("day", "1d"), ("sleeps", None), ("fails", None), ("hour", "1h")]:
             self.queue.add(data, delay=delay)
         with self.queue.start(handle):

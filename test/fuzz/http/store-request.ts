@@ -62,7 +62,9 @@ function examples(random: Random, session: string): readonly Example[] {
       { snooze: duration, ...some({ leaveGroup: true }) },
       { waitForChildren: true },
       { error: id, failedStep: id },
+      { release: true, lost: true },
     ]),
+    ...some({ toFront: true, delete: true, trim: { count: 1, age: duration } }),
   }
   const transaction = {
     if: [
@@ -74,7 +76,8 @@ function examples(random: Random, session: string): readonly Example[] {
       { set: id, value: [1], ttl: duration, session },
       { delete: 'a' },
       { extend: 'b', ttl: duration },
-      { addJob: queue, data: id, at, priority: 1, ...own, ...debounce, ...some({ meta, parent }) },
+      { takeJobs: queue, session, count: random.pick([0, 1, 1000]), ...some({ wait: true }) },
+      { addJob: queue, data: id, at, priority: 1, ...own, ...debounce, ...some({ meta, parent, numbered: true, toBack: true }) },
       random.pick<object>([
         { finishJob: id, ...finish },
         { updateJob: id, queue, ...patch, ...some({ data: id, priority: -1, delay: duration, retry: true }) },

@@ -16,7 +16,7 @@ import { Schedules } from '../../../src/store/schedules.ts'
 import { heapPerCountedByte } from '../../../src/store/size.ts'
 import { reserveShare } from '../../../src/store/tables.ts'
 import { noBytes, nodeStatus, queue, settings, sinceMs, store, withoutWorkers } from '../../statuses.ts'
-import { DrivenStore } from '../../store/driven-store.ts'
+import { DrivenStore, newest } from '../../store/driven-store.ts'
 
 const minuteMs = 60_000
 const now = { index: 5, clusterTimeMs: 0, timestampMs: sinceMs }
@@ -88,6 +88,29 @@ for (const [trouble, [setup, afterMs, expected]] of Object.entries(troubles)) {
     if (afterMs > 0) assert.equal(problemsOf({ queues: queuesAfter(afterMs - 1, setup) }), '')
   })
 }
+
+test('a queue whose workers ask for their jobs has workers, until they are silent or stop', () => {
+  const kit = newest('s')
+  const take = (count: number) => kit.transact([{ op: 'take', queue: 'q', session: 's', count }])
+  const after = (ms: number) =>
+    problemsOf({ queues: describeQueues(kit.store.queues.all(), kit.store.sessions, kit.timestampMs + ms) })
+  take(1)
+  for (const id of ['a', 'b']) kit.add(id)
+  assert.equal(after(0), '')
+  take(1)
+  assert.equal(after(minuteMs - 1), '')
+  assert.match(after(minuteMs), /^queue-behind: .*none of its workers asks for another job/)
+  kit.configure({ rate: { jobs: 1, perMs: 10 * minuteMs } })
+  kit.add('c')
+  take(1)
+  assert.match(after(minuteMs), /^queue-behind: .*its rate/)
+  kit.run({ op: 'configure', queue: 'q', settings: {}, pauseForMs: 1 })
+  assert.match(after(minuteMs), /^queue-behind: .*paused for a time/)
+  kit.run({ op: 'silence', sessions: ['s'], isSilent: true })
+  assert.match(after(0), /^queue-without-workers: .*none of its workers answers/)
+  take(0)
+  assert.match(after(0), /^queue-without-workers: .*no worker takes them/)
+})
 
 test('a long job and a job that has failed twice are not a problem', () => {
   assert.equal(problemsOf({ queues: queuesAfter(5 * minuteMs, { failures: 2 }) }), '')

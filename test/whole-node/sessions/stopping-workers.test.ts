@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../src/cluster-version.ts'
 import { encodeStoreCommand } from '../../../src/store/command.ts'
 import { watch } from '../../node/watched.ts'
 import { commit, opening, upgradedLeader } from '../store-changes.ts'
@@ -35,4 +36,27 @@ test('a node waits for a worker that has given up its slots in time, even if tha
   // The followers fall silent, so the job can never be finished.
   await kit.advance(10_000)
   assert.equal(wait.value, 'it knows no leader')
+})
+
+test('a node waits for a worker that asks for its jobs only after it has said that it stops', async () => {
+  for (const [waits, expected] of [
+    [true, false],
+    [false, true],
+  ]) {
+    const kit = await upgradedLeader({ version: since.takes })
+    await commit(kit, { op: 'version', version: since.takes })
+    const take = { op: 'take', queue: 'q', session: 's', count: 1 } as const
+    await commit(kit, opening('s', 'n1'))
+    await commit(kit, { op: 'transactions', list: [{ changes: [{ op: 'add', queue: 'q', json: '1' }, take] }] })
+    await commit(kit, { op: 'transactions', list: [{ changes: [{ ...take, count: 0, waits }] }] })
+    assert.equal(kit.node.announceStop(), true)
+    let isWaiting = false
+    watch(
+      kit.node.outlastWorkers(60_000, () => {
+        isWaiting = true
+      }),
+    )
+    await kit.advance(100)
+    assert.equal(isWaiting, expected)
+  }
 })

@@ -164,11 +164,10 @@ function Groups({ queue }: { readonly queue: string }) {
 }
 
 function Workers({ queue, workers }: Omit<SummaryProps, 'range'>) {
+  // Workers that ask for their jobs have no slots.
+  const offer = workers.some(({ takes }) => takes) ? '' : ` with ${plural(queue.slots, 'slot')}`
   return (
-    <Card
-      title="Workers"
-      aside={queue.workers > 0 && `${plural(queue.workers, 'worker')} with ${plural(queue.slots, 'slot')}`}
-    >
+    <Card title="Workers" aside={queue.workers > 0 && `${plural(queue.workers, 'worker')}${offer}`}>
       {workers.length === 0 ? (
         <Empty>No worker takes the jobs of this queue.</Empty>
       ) : (
@@ -180,11 +179,11 @@ function Workers({ queue, workers }: Omit<SummaryProps, 'range'>) {
             {
               name: 'Worker',
               kind: 'main',
-              cell: ({ label, session, isSilent, slots }) => (
+              cell: ({ label, session, isSilent, slots, takes }) => (
                 <div class="named">
                   {label ?? `session ${session}`}
                   {isSilent && <Badge tone="warning">does not answer</Badge>}
-                  {slots === 0 && <Badge tone="quiet">stopping</Badge>}
+                  {slots === 0 && !takes && <Badge tone="quiet">stopping</Badge>}
                 </div>
               ),
             },
@@ -194,7 +193,11 @@ function Workers({ queue, workers }: Omit<SummaryProps, 'range'>) {
               kind: 'number',
               cell: ({ failures }) => <Count value={failures} tone="failed" />,
             },
-            { name: 'Busy', kind: 'number', cell: ({ running, slots }) => `${count(running)} of ${count(slots)}` },
+            {
+              name: 'Busy',
+              kind: 'number',
+              cell: ({ running, slots, takes }) => (takes || slots === 0 ? count(running) : `${count(running)} of ${count(slots)}`),
+            },
           ]}
         />
       )}

@@ -76,6 +76,20 @@ const whenStuck: Readonly<Record<StuckReason, Describe>> = {
       slots === 1 ? 'its only slot is busy' : `all ${slots} slots of its workers are busy`,
       `Start more workers, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
     ),
+  'workers-busy': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'none of its workers asks for another job',
+      `Start more workers, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
+    ),
+  'timed-pause': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'it is paused for a time',
+      `The pause ends automatically. To see when, run \`raft-sidecar queue ${name}\`.`,
+    ),
   concurrency: ({ name }) =>
     longWait(
       'queue-behind',

@@ -16,5 +16,5 @@ export function remediesOf(problem: ProblemName, status: QueueStatus): readonly 
   if (problem !== 'queue-behind') return []
   if (waitReason === 'concurrency' || waitReason === 'group-concurrency') return [show('running'), settings]
   if (waitReason === 'rate-limit') return [settings]
-  return [show(waitReason === 'slots-busy' ? 'running' : 'waiting')]
+  return [show(waitReason === 'slots-busy' || waitReason === 'workers-busy' ? 'running' : 'waiting')]
 }

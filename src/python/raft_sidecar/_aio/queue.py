@@ -41,7 +41,7 @@ _FILTERS = {
     "before": "to",
     "search": "search",
 }
-_LATER_SETTINGS = frozenset(("keepData", "fair", "groupConcurrency", "groupRate", "maxWaiting", "maxBytes"))
+_LATER_SETTINGS = frozenset(("keepData", "fair", "groupConcurrency", "groupRate", "maxWaiting", "maxBytes", "pauseFor"))
 _UNCHANGED: Any = object()
 
 

@@ -69,12 +69,14 @@ async def _run_all(
             seen, since = counts, monotonic()
         quiet = asked - since
         is_running = any(queue.running for queue in left)
-        unserved = next((queue for queue in left if queue.waiting and (not queue.slots or queue.settings.paused)), None)
+        unserved = next((queue for queue in left if queue.waiting and not _is_served(queue)), None)
         if unserved is None:
             unserved_since.clear()
         elif asked - unserved_since.setdefault(unserved.name, monotonic()) < _WORKER_GRACE:
             continue
-        if is_running and quiet < _HANDLER_GRACE:
+        # Slots get a waiting job at once. A worker that asks for it needs a moment, and no delayed job may overtake it.
+        may_be_taken = any(queue.waiting and queue.get("takers") and _is_served(queue) for queue in left)
+        if (is_running or may_be_taken) and quiet < _HANDLER_GRACE:
             continue
 
         if delayed := [queue.name for queue in left if queue.delayed]:
@@ -92,6 +94,10 @@ async def _run_all(
             raise _unserved_error(unserved)
 
 
+def _is_served(queue: Answer) -> bool:
+    return bool(queue.slots or queue.get("takers")) and not queue.settings.paused
+
+
 async def _earliest_start(client: AsyncSidecar, left: list[Answer]) -> str | None:
     """The time at which the oldest running attempt began. None when all have ended meanwhile."""
     names = [queue.name for queue in left if queue.running]
@@ -104,7 +110,11 @@ async def _lift_rates(client: AsyncSidecar, left: list[Answer], lifted: dict[str
     for queue in limited:
         lifted[queue.name] = {"rate": queue.settings.rate, "group_rate": queue.settings.group_rate}
         await client.queue(queue.name).configure(rate=None, group_rate=None)
-    return bool(limited)
+    # Without a rate, only a timed pause limits a queue. It is skipped like any other wait.
+    pausing = [] if limited else [queue for queue in left if queue.waiting and queue.get("limitedForMs")]
+    for queue in pausing:
+        await client.queue(queue.name).configure(pause_for=0)
+    return bool(limited or pausing)
 
 
 def _counts_of(queue: Answer) -> str:
