@@ -109,6 +109,8 @@ export type TransactionChange =
   /** Starts up to `count` jobs of the queue `takeJobs`, which arrive on the stream of the session. */
   | { readonly takeJobs: string; readonly session: string; readonly count: number; readonly wait?: true }
   | ({ readonly updateJob: string; readonly queue: string } & JobUpdate & Place)
+  /** Uses up the next number of this queue. The result has it as `id`, for a job that is added later. */
+  | { readonly drawNumber: string }
   /** A job that has ended stays as it is. */
   | { readonly cancelJob: string; readonly queue: string }
   /** Deletes the job in any state, and frees its id at once. */
@@ -129,7 +131,7 @@ const recordFields: ReadonlySet<string> = new Set([
   ...Object.keys(ownSettings),
   ...['name', 'unique', 'replace', 'maxDelay', 'meta', 'deleteMeta', 'parent'],
   ...['job', 'updateJob', 'cancelJob', 'deleteJob', 'snooze', 'waitForChildren', 'failedStep'],
-  ...['takeJobs', 'toFront', 'toBack', 'numbered', 'lost', 'trim'],
+  ...['takeJobs', 'toFront', 'toBack', 'numbered', 'drawNumber', 'lost', 'trim'],
 ])
 
 /** Limits for one transaction of many adds. */

@@ -196,6 +196,8 @@ const TransactionChange = either(
   object({ op: oneOf('delete'), key }),
   object({ op: oneOf('extend'), key, ttlMs: durationMs }),
   UpdateJob,
+  /** Uses up the next number of the queue without a job. */
+  object({ op: oneOf('draw-number'), queue: isPlainName }),
   /** A cancel leaves a job that has ended as it is. A delete frees the id at once. */
   object({ op: oneOf('cancel-job', 'delete-job'), ...jobName }),
 )
@@ -352,7 +354,7 @@ export function needsJobRecords(command: CoordinationCommand): boolean {
   const isLater = (change: TransactionChange) =>
     change.op === 'finish'
       ? change.outcome === 'snoozed' || change.outcome === 'blocked' || change.outcome === 'lost'
-      : change.op === 'take' || change.op.endsWith('-job')
+      : change.op === 'take' || change.op === 'draw-number' || change.op.endsWith('-job')
   return (
     command.op === 'transactions' &&
     command.list.some(({ conditions, changes }) => conditions?.some(({ op }) => op === 'job') || changes.some(isLater))
@@ -365,6 +367,13 @@ export function hasLaterFields(change: TransactionChange): boolean {
   if ((change.meta ?? change.toFront ?? change.toBack) !== undefined) return true
   if (change.op === 'finish') return (change.failedStep ?? change.deletes ?? change.trim) !== undefined
   return (change.name ?? change.unique ?? change.settings ?? change.parent ?? change.numbered) !== undefined
+}
+
+/** Whether the change at this position adds a job with the id that an earlier change deletes. */
+export function replacesJob(changes: readonly TransactionChange[], at: number): boolean {
+  const add = changes[at]
+  if (at === 0 || add?.op !== 'add' || add.id === undefined) return false
+  return changes.some((one, i) => i < at && one.op === 'delete-job' && one.id === add.id && one.queue === add.queue)
 }
 
 export function hasToken(condition: Condition): condition is JobCondition {

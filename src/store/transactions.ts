@@ -10,6 +10,7 @@ import {
   hasToken,
   isInAttempt,
   type RefusalCode,
+  replacesJob,
   type Transaction,
   type TransactionChange,
 } from './coordination-command.ts'
@@ -30,7 +31,7 @@ export type ChangeResult =
   | { readonly existed: boolean }
   /** add */
   | { readonly id: string; readonly existed: boolean }
-  /** finish */
+  /** finish, draw-number */
   | { readonly id: string }
   | TakeResult
 
@@ -74,7 +75,10 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
   let growthBytes = 0
   let added: Map<Queue, { jobs: number; bytes: number }> | undefined
   for (const [at, change] of transaction.changes.entries()) {
-    const growth = change.op === 'add' ? growthOfAdd(queues, change, version) : growthOf(tables, change, transaction)
+    const growth =
+      change.op === 'add'
+        ? growthOfAdd(queues, replacesJob(transaction.changes, at) ? { ...change, id: undefined } : change, version)
+        : growthOf(tables, change, transaction)
     if (typeof growth === 'string') return { code: growth, at }
     if (change.op === 'update-job' && change.retry && losesKey(tables, transaction, at))
       return { code: 'unique-in-use', at }
@@ -134,6 +138,8 @@ function growthOf(
     case 'take':
       if (!sessions.isOpen(change.session)) return 'session-ended'
       return change.count === 0 || queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
+    case 'draw-number':
+      return queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
     case 'cancel-job':
     case 'delete-job':
       return 0
@@ -192,6 +198,8 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
       if (job !== undefined) update(queues.change(change.queue), job, change, now)
       return { id: change.id }
     }
+    case 'draw-number':
+      return { id: queues.change(change.queue).nextNumber() }
     case 'cancel-job': {
       const job = queues.get(change.queue)?.jobs.get(change.id)
       const existed = job !== undefined && !hasEnded(job)

@@ -177,6 +177,10 @@ export const UpdateChange = Type.Object(
   },
   closed,
 )
+export const DrawChange = Type.Object(
+  { drawNumber: Type.String({ description: 'The queue' }) },
+  { ...closed, description: 'Uses up the next number of the queue, as an id for a job that is added later' },
+)
 export const CancelChange = Type.Object({ cancelJob: Id, queue: Type.String() }, closed)
 export const DeleteJobChange = Type.Object({ deleteJob: Id, queue: Type.String() }, closed)
 

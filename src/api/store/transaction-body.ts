@@ -2,9 +2,9 @@
 
 import { type Static, Type } from 'typebox'
 import { keyProblem } from '../../store/command.ts'
-import { type Condition, limits, type Transaction, type TransactionChange } from '../../store/coordination-command.ts'
+import { type Condition, limits, replacesJob, type Transaction, type TransactionChange } from '../../store/coordination-command.ts'
 import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
-import { Duration, durationOf, nameOf } from '../http/fields.ts'
+import { Duration, durationOf, nameOf, queueNameOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { closed } from '../http/schemas.ts'
 import {
@@ -12,6 +12,7 @@ import {
   additionOf,
   CancelChange,
   DeleteJobChange,
+  DrawChange,
   FinishChange,
   finishOf,
   Index,
@@ -63,6 +64,7 @@ export const TransactionRequest = Type.Object(
         AddChange,
         FinishChange,
         TakeChange,
+        DrawChange,
         UpdateChange,
         CancelChange,
         DeleteJobChange,
@@ -91,7 +93,7 @@ export function transactionOf(body: Buffer, what: string): Transaction {
   return { conditions, changes }
 }
 
-/** An add with the id of the finished job does not count as a second change: it adds nothing. */
+/** An add is no second change of a finished job, where it adds nothing, or of a deleted one, which it replaces. */
 function changedTwice(changes: readonly TransactionChange[]): string | undefined {
   const edits = changes.filter((change): change is Extract<TransactionChange, { op: `${string}-job` }> =>
     change.op.endsWith('-job'),
@@ -99,7 +101,9 @@ function changedTwice(changes: readonly TransactionChange[]): string | undefined
   const finished = edits.find(({ queue, id }) =>
     changes.some((other) => other.op === 'finish' && other.id === id && (other.queue ?? queue) === queue),
   )
-  return finished ? `job ${finished.id}` : subjectsOf({ changes }).find((subject, at, all) => all.indexOf(subject) < at)
+  if (finished) return `job ${finished.id}`
+  const others = changes.filter((_, at) => !replacesJob(changes, at))
+  return subjectsOf({ changes: others }).find((subject, at, all) => all.indexOf(subject) < at)
 }
 
 function conditionOf(value: unknown, what: string): Condition {
@@ -127,6 +131,8 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
     return finishOf(change.finishJob, change, texts, what)
   }
   if ('takeJobs' in fields) return takeOf(value, what)
+  if ('drawNumber' in fields)
+    return { op: 'draw-number', queue: queueNameOf(checked(DrawChange, value, what).drawNumber) }
   if ('updateJob' in fields) return updateOf(value, texts, what)
   if ('cancelJob' in fields) {
     const { queue, cancelJob } = checked(CancelChange, value, what)
@@ -142,7 +148,7 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
     const found = first === undefined ? '' : `: it begins with ${quoted(first)}`
     throw new Refusal(
       'invalid-command',
-      `${what} has none of the fields set, delete, extend, addJob, finishJob, takeJobs, updateJob, cancelJob and deleteJob${found}.`,
+      `${what} has none of the fields set, delete, extend, addJob, finishJob, takeJobs, drawNumber, updateJob, cancelJob and deleteJob${found}.`,
     )
   }
   const { extend, ttl } = checked(ExtendChange, value, what)

@@ -66,7 +66,8 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
       role: 'application',
       tag: 'kv',
       summary: 'Change several keys and jobs together, if conditions hold',
-      description: 'All changes take effect, or none. Each key and each job may be changed once.',
+      description:
+        'All changes take effect, or none. Each key and each job may be changed once, but `addJob` may follow `deleteJob`.',
       query: WaitQuery,
       headers: proposalHeaders,
       body: { 'application/json': TransactionRequest },

@@ -27,6 +27,14 @@ function changesOf(stage: Stage, random: Random): readonly TransactionChange[] {
     return [{ op: 'update-job', queue, id, ...wish(), ...(state === 'failed' && { retry: true }) }]
   }
   const job = () => ({ op: 'add', queue, json: `"erratic ${stage.unique('l')}"`, ...wish() }) as const
+  if (random.chance(0.1)) return [{ op: 'draw-number', queue }]
+  if (random.chance(0.1)) {
+    const id = String(lastNumber)
+    return [
+      { op: 'delete-job', queue, id },
+      { ...job(), id },
+    ]
+  }
   if (random.chance(0.15)) return [{ ...job(), id: String(lastNumber + 1) }]
   return Array.from({ length: random.pick([1, 2, 3]) }, () => ({
     ...job(),

@@ -8,7 +8,7 @@ import type {
 } from '../../../src/store/coordination-command.ts'
 import type { TakeResult } from '../../../src/store/jobs/takes.ts'
 import type { ChangeResult, TransactionResult } from '../../../src/store/transactions.ts'
-import { add, exceededLimit, type Growth, growthOfAdd } from './jobs/adding.ts'
+import { add, exceededLimit, type Growth, growthOfAdd, nextNumber } from './jobs/adding.ts'
 import { growthOfUpdate, refusalOfUpdate, update } from './jobs/editing.ts'
 import { isOpen } from './jobs/job.ts'
 import type { Model } from './model.ts'
@@ -121,7 +121,10 @@ function refusedChange(model: Model, transaction: Transaction): Refusal | null {
       continue
     }
     const queue = model.queue(change.queue)
-    const own = growthOfAdd(queue, model.families, change)
+    const isFreed = transaction.changes
+      .slice(0, at)
+      .some((one) => one.op === 'delete-job' && one.queue === change.queue && one.id === change.id)
+    const own = growthOfAdd(queue, model.families, isFreed ? { ...change, id: undefined } : change)
     const before = growths.get(queue.name) ?? { jobs: 0, bytes: 0 }
     const growth = { jobs: before.jobs + own.jobs, bytes: before.bytes + own.bytes }
     growths.set(queue.name, growth)
@@ -172,6 +175,8 @@ function carryOut(model: Model, change: TransactionChange, found: ChangeResult |
       return model.values.extend(change.key, change.ttlMs)
     case 'add':
       return add(model.queue(change.queue), model.families, change, found && 'id' in found ? found.id : '')
+    case 'draw-number':
+      return { id: nextNumber(model.queue(change.queue), model.families) }
     case 'take':
       return model.queue(change.queue).takes.add(change, { ids: [], ...found } as TakeResult)
     case 'finish':

@@ -197,6 +197,25 @@ test('numbers skip ids in use, outlast their jobs, and begin again with a delete
   assert.equal(add(), '1')
 })
 
+test('a drawn number goes to no other job', () => {
+  const kit = withJobs('1')
+  assert.deepEqual(kit.transact([{ op: 'draw-number', queue: 'q' }]), [{ id: '2' }])
+  assert.equal(kit.add(undefined, { numbered: true }), '3')
+})
+
+test('an add after a delete replaces the job, unless the store has no room for the new one', () => {
+  const kit = withJobs('a')
+  const replace = (json: string) =>
+    kit.transact([
+      { op: 'delete-job', queue: 'q', id: 'a' },
+      { op: 'add', queue: 'q', id: 'a', json },
+    ])
+  replace('"new"')
+  kit.run({ op: 'limit-bytes', maxBytes: 50_000 })
+  assert.deepEqual(replace(`"${'x'.repeat(100_000)}"`), { code: 'store-full', at: 0 })
+  assert.equal(kit.job('a').json, '"new"')
+})
+
 test('a snapshot keeps credit, places, numbers and the timed pause', async () => {
   const kit = withJobs('a')
   kit.run({ op: 'configure', queue: 'q', settings: {}, pauseForMs: 100 })

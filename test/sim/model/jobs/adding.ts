@@ -75,7 +75,7 @@ export function add(
   return { id, existed: false }
 }
 
-function nextNumber(queue: ModelQueue, families: ModelFamilies): string {
+export function nextNumber(queue: ModelQueue, families: ModelFamilies): string {
   while (takenId(queue, families, { queue: queue.name, json: '', id: String(++queue.lastNumber) }) !== undefined)
     queue.findings.reached('number in use skipped')
   return String(queue.lastNumber)
