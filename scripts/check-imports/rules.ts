@@ -99,6 +99,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'config/roles.ts',
       'config/size.ts',
       'store/jobs/job.ts',
+      'store/jobs/meta-entries.ts',
       'store/jobs/settings.ts',
       'store/transaction-lines.ts',
       'node/time/calendar.ts',

@@ -21,6 +21,9 @@ export type Condition =
       readonly version?: string
       /** Its meta has no entry with this name. */
       readonly lacksMeta?: string
+      readonly hasMeta?: string
+      /** Whether its meta has an entry `awaits:NAME`. */
+      readonly awaits?: boolean
     }
 
 /** Each replaces the setting of the queue for one job. */
@@ -76,8 +79,10 @@ export interface JobUpdate<Data = unknown> extends MetaPatch {
   /** For a waiting or delayed job. 0 runs it now. */
   readonly delay?: Duration
   readonly at?: Date | string
-  /** For a failed job: it gets all its attempts again. */
+  /** For a failed job, or a done one whose data is kept or given: it gets all its attempts again. */
   readonly retry?: true
+  /** Its entries `awaits:NAME` do not block it, although they stay. */
+  readonly unblock?: true
 }
 
 export type TransactionChange =
@@ -115,6 +120,8 @@ export type TransactionChange =
   | { readonly cancelJob: string; readonly queue: string }
   /** Deletes the job in any state, and frees its id at once. */
   | { readonly deleteJob: string; readonly queue: string }
+  /** The present listeners of the queue `publish` get the event `published`. Nothing is stored. */
+  | { readonly publish: string; readonly event: string; readonly data: unknown }
 
 const ownSettings = { attempts: '', minBackoff: '', maxBackoff: '', maxRun: '', keep: '' } as const
 /** For `refuseUnknown`. */
@@ -130,7 +137,7 @@ const names: ReadonlySet<string> = new Set(['id', 'group', 'unique'])
 const recordFields: ReadonlySet<string> = new Set([
   ...Object.keys(ownSettings),
   ...['name', 'unique', 'replace', 'maxDelay', 'meta', 'deleteMeta', 'parent'],
-  ...['job', 'updateJob', 'cancelJob', 'deleteJob', 'snooze', 'waitForChildren', 'failedStep'],
+  ...['job', 'updateJob', 'cancelJob', 'deleteJob', 'snooze', 'waitForChildren', 'failedStep', 'publish'],
   ...['takeJobs', 'toFront', 'toBack', 'numbered', 'drawNumber', 'lost', 'trim'],
 ])
 

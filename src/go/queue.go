@@ -31,7 +31,7 @@ const (
 	Waiting   JobState = "waiting"
 	Delayed   JobState = "delayed"
 	Running   JobState = "running"
-	Blocked   JobState = "blocked" // It waits for its children.
+	Blocked   JobState = "blocked" // It waits for its children or for signals.
 	Done      JobState = "done"
 	Failed    JobState = "failed"
 	Cancelled JobState = "cancelled"

@@ -8,7 +8,7 @@ import type { RoleName } from '../raft/work.ts'
 import type { CoordinationResult } from '../store/coordination.ts'
 import type { JobState } from '../store/coordination-command.ts'
 import type { Details, Job } from '../store/jobs/job.ts'
-import type { JobChange } from '../store/jobs/queues.ts'
+import type { JobChange, Publication } from '../store/jobs/queues.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
 import type { WaitReason } from './problem.ts'
 import type { BackupsStatus } from './status/backup-status.ts'
@@ -389,7 +389,7 @@ export interface QueueStatus {
   readonly waiting: number
   readonly delayed: number
   readonly running: number
-  /** Parents that wait for their children. */
+  /** Jobs that wait for their children or for signals. */
   readonly blocked: number
   readonly failed: number
   /** Chosen ids that stay in use after their jobs are gone. */
@@ -583,7 +583,11 @@ export interface Node {
    * causes no call. The call is part of the node's loop, so it must return quickly and not throw. Returns a function
    * that ends the calls.
    */
-  watchJobs(queue: string, changed: (job: Job, change: JobChange) => void): () => void
+  watchJobs(
+    queue: string,
+    changed: (job: Job, change: JobChange) => void,
+    published?: (publication: Publication) => void,
+  ): () => void
   /** A client reads the store without a barrier. A node that was unused then keeps its store more current. */
   noteLocalRead(): void
   /**

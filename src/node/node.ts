@@ -4,7 +4,7 @@ import { MembershipError, type ProposalError, SnapshotError } from '../errors.ts
 import { nodeName, withNames } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import type { Store } from '../store/store.ts'
-import type { JobWatcher } from './applying/job-watchers.ts'
+import type { JobWatcher, PublicationWatcher } from './applying/job-watchers.ts'
 import type {
   AppliedCommand,
   Backup,
@@ -137,8 +137,8 @@ export class RaftNode implements Node {
     return this.#core.jobHistory
   }
 
-  watchJobs(queue: string, changed: JobWatcher): () => void {
-    return this.#core.jobWatchers.add(queue, changed)
+  watchJobs(queue: string, changed: JobWatcher, published?: PublicationWatcher): () => void {
+    return this.#core.jobWatchers.add(queue, changed, published)
   }
 
   noteLocalRead(): void {

@@ -165,6 +165,7 @@ export function addsData(payload: Uint8Array): boolean {
   const grows = (change: TransactionChange) =>
     change.op === 'set' ||
     change.op === 'add' ||
+    change.op === 'publish' ||
     (change.op === 'update-job' && (change.json ?? change.meta) !== undefined)
   return command.list.some((transaction) => transaction.changes.some(grows) && !isInAttempt(transaction))
 }

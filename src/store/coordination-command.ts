@@ -40,8 +40,10 @@ export const limits = {
   backupFailureLength: 300,
   stackLength: 8000,
   /** The meta of one job. Every attempt receives all of it. */
-  metaBytes: 4 * 1024 * 1024,
-  metaEntries: 2000,
+  metaBytes: 16 * 1024 * 1024,
+  metaEntries: 100_000,
+  /** Entries that one change sets or deletes. */
+  patchEntries: 2000,
   /** Children of one step. */
   children: 100_000,
   durationMs: 10 * 366 * 24 * 60 * 60 * 1000,
@@ -84,6 +86,9 @@ const JobCondition = object({
   version: optional(name),
   /** Its meta has no entry with this name. So a step and its changes are saved only once. */
   lacksMeta: optional(name),
+  hasMeta: optional(name),
+  /** Whether its meta has a signal. See jobs/signals.ts. */
+  awaits: optional(flag),
 })
 export type JobCondition = ValueOf<typeof JobCondition>
 
@@ -96,7 +101,7 @@ const Condition = either(
 export type Condition = ValueOf<typeof Condition>
 
 /** Sets whole entries, or deletes them with null. */
-const MetaPatch = listOf(tuple(name, orNull(jsonText)), limits.metaEntries)
+const MetaPatch = listOf(tuple(name, orNull(jsonText)), limits.patchEntries)
 export type MetaPatch = ValueOf<typeof MetaPatch>
 
 /** Each replaces the setting of the queue. `keepMs` replaces `keepResultsMs`, and the 24 hours of a chosen id. */
@@ -146,7 +151,7 @@ const FinishJob = object({
   token: isIndex,
   /** Needed only when jobs of several queues have the same id and token. */
   queue: optional(isPlainName),
-  /** `blocked`: the job waits for its children. `lost`: as if the session of its worker had broken off. */
+  /** `blocked`: the job waits for its children and signals. `lost`: as if the session of its worker had broken off. */
   outcome: oneOf('done', 'failed', 'released', 'snoozed', 'blocked', 'lost'),
   json: optional(jsonText),
   error: optional(errorText),
@@ -183,8 +188,10 @@ const UpdateJob = object({
   json: optional(jsonText),
   meta: optional(MetaPatch),
   priority: optional(priority),
-  /** For a failed job: it gets all its attempts again. */
+  /** For a failed or done job: it gets all its attempts again. */
   retry: optional(flag),
+  /** Its signals do not block it, although they stay in its meta. */
+  unblock: optional(flag),
 })
 export type UpdateJob = ValueOf<typeof UpdateJob>
 
@@ -200,6 +207,8 @@ const TransactionChange = either(
   object({ op: oneOf('draw-number'), queue: isPlainName }),
   /** A cancel leaves a job that has ended as it is. A delete frees the id at once. */
   object({ op: oneOf('cancel-job', 'delete-job'), ...jobName }),
+  /** Changes nothing. The listeners of the queue get it as an event. */
+  object({ op: oneOf('publish'), queue: isPlainName, event: name, json: jsonText }),
 )
 export type TransactionChange = ValueOf<typeof TransactionChange>
 
@@ -354,7 +363,7 @@ export function needsJobRecords(command: CoordinationCommand): boolean {
   const isLater = (change: TransactionChange) =>
     change.op === 'finish'
       ? change.outcome === 'snoozed' || change.outcome === 'blocked' || change.outcome === 'lost'
-      : change.op === 'take' || change.op === 'draw-number' || change.op.endsWith('-job')
+      : change.op === 'take' || change.op === 'draw-number' || change.op === 'publish' || change.op.endsWith('-job')
   return (
     command.op === 'transactions' &&
     command.list.some(({ conditions, changes }) => conditions?.some(({ op }) => op === 'job') || changes.some(isLater))

@@ -218,17 +218,21 @@ export class RowReader {
 
   #takeDetails(): Details {
     if (this.#details === null) return noDetails
-    const { name, addedMs, settings, unique, parent, family, failedStep, isAway, edits, place } = this.#details
+    const { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place } =
+      this.#details
     const meta = patched(null, this.#meta.splice(0))
     this.#details = null
-    return { name, addedMs, settings, unique, parent, family, failedStep, isAway, edits, place, meta }
+    return { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, meta }
   }
 
   /** Whether its state and its details agree with the jobs and attempts so far. */
   #fits(job: Job, { jobs }: Queue): boolean {
-    const { unique, isAway, family } = job.details
+    const { unique, isAway, family, awaiting } = job.details
     if (job.state === 'running' && (isAway || jobs.stopping.get(job.id) !== undefined)) return false
-    if (job.state === 'blocked' && (!isAway || family === undefined || !hasStarted(job))) return false
+    if (awaiting !== undefined && job.state !== 'blocked' && job.state !== 'cancelled') return false
+    const waitsForChildren = awaiting === undefined || awaiting.forChildren
+    if (job.state === 'blocked' && (!isAway || (waitsForChildren && (family === undefined || !hasStarted(job)))))
+      return false
     if (unique === undefined || hasEnded(job)) return true
     return (hasStarted(job) ? jobs.uniqueKeys.holderOf(unique) : jobs.uniqueKeys.unstartedOf(unique)) === undefined
   }

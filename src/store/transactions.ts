@@ -13,9 +13,10 @@ import {
   replacesJob,
   type Transaction,
   type TransactionChange,
+  type UpdateJob,
 } from './coordination-command.ts'
 import { addJob, type Growth, growthOfAdd } from './jobs/adding.ts'
-import { growthOfMeta, growthOfUpdate, holds, update } from './jobs/editing.ts'
+import { growthOfMeta, growthOfUpdate, holds, update, withKeptData } from './jobs/editing.ts'
 import { hasEnded, type Job, jobOverheadBytes } from './jobs/job.ts'
 import { patched } from './jobs/meta.ts'
 import type { Queue } from './jobs/queue.ts'
@@ -34,6 +35,8 @@ export type ChangeResult =
   /** finish, draw-number */
   | { readonly id: string }
   | TakeResult
+  /** publish */
+  | { readonly event: string }
 
 export interface TransactionRefusal {
   readonly code: RefusalCode | 'condition-failed'
@@ -48,12 +51,21 @@ export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 /** Before `since.fairBlame`, only results have a reserve, and it has this size. */
 const earlierReserveBytes = 128 * 1024 * 1024
 
-export function transact(tables: Tables, transaction: Transaction, budget: Budget): TransactionResult {
+export function transact(tables: Tables, given: Transaction, budget: Budget): TransactionResult {
+  const transaction = given.changes.some(isRetry) ? withDataOfRetries(tables, given) : given
   const { conditions = [], changes } = transaction
   const refusal = failedCondition(tables, conditions) ?? refusedChange(tables, transaction)
   if (refusal === null) return carryOutAll(tables, changes, budget)
   for (const change of changes) if (change.op === 'finish') tables.queues.confirmStop(change)
   return refusal
+}
+
+function isRetry(change: TransactionChange): change is UpdateJob {
+  return change.op === 'update-job' && change.retry === true
+}
+
+function withDataOfRetries({ queues }: Tables, { conditions, changes }: Transaction): Transaction {
+  return { conditions, changes: changes.map((change) => (isRetry(change) ? withKeptData(queues, change) : change)) }
 }
 
 function failedCondition(tables: Tables, conditions: readonly Condition[]): TransactionRefusal | null {
@@ -142,6 +154,7 @@ function growthOf(
       return queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
     case 'cancel-job':
     case 'delete-job':
+    case 'publish':
       return 0
     default:
       return change satisfies never
@@ -206,6 +219,9 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
       if (existed) queues.change(change.queue).cancel(job)
       return { id: change.id, existed }
     }
+    case 'publish':
+      queues.jobChanges?.push({ queue: change.queue, event: change.event, json: change.json })
+      return { event: change.event }
     case 'delete-job': {
       if (queues.get(change.queue) === undefined) return { id: change.id, existed: false }
       const queue = queues.change(change.queue)

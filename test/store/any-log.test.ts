@@ -99,6 +99,8 @@ test('when workers finish what they get, no job stays open and nothing stays of 
     const open = () => inStates('waiting', 'delayed', 'running', 'blocked')
     for (let rounds = 3 * open().length + 9; rounds > 0; rounds--) {
       kit.pass(hourMs)
+      for (const { queue, job } of inStates('blocked'))
+        kit.transact([{ op: 'update-job', queue, id: job.id, unblock: true }])
       for (const { queue, job } of inStates('running'))
         kit.transact([{ op: 'finish', queue, id: job.id, token: job.runs.token, outcome: 'done' }])
     }

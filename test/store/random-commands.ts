@@ -186,7 +186,17 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
   if (hasRecords(store) && random.chance(0.15)) {
     const { queue, id } = jobOf(random, store)
     if (random.chance(0.3)) return { op: random.pick(['cancel-job', 'delete-job'] as const), queue, id }
-    const edits = [{ json }, { priority: 1 }, { delayMs: 0 }, { delayMs: 100 }, { retry: true }, { retry: true, json }]
+    if (random.chance(0.05)) return { op: 'publish', queue, event: key, json }
+    const edits = [
+      {},
+      { unblock: true },
+      { json },
+      { priority: 1 },
+      { delayMs: 0 },
+      { delayMs: 100 },
+      { retry: true },
+      { retry: true, json },
+    ]
     return { op: 'update-job', queue, id, meta: metaOf(random), ...random.pick(edits), ...maybe(random, places) }
   }
   if (random.chance(0.6))
@@ -234,7 +244,8 @@ function optionsOf(random: Random, store: StoreView): Partial<AddJob> {
 }
 
 function metaOf(random: Random): AddJob['meta'] {
-  return maybe(random, [[[random.pick([...names, 'step:a']), random.pick([...texts, null])]]])
+  const signal = [random.pick(['awaits:a', 'awaits:b']), random.pick(['1', null])] as const
+  return maybe(random, [[[random.pick([...names, 'step:a']), random.pick([...texts, null])]], [signal]])
 }
 
 function jobOf(random: Random, store: StoreView) {

@@ -27,7 +27,7 @@ export const QueueStatus = Type.Object({
   waiting: Type.Integer(),
   delayed: Type.Integer({ description: 'Not due yet, sleeping, or pausing after a failed attempt' }),
   running: Type.Integer(),
-  blocked: Type.Optional(Type.Integer({ description: 'Waiting for their children' })),
+  blocked: Type.Optional(Type.Integer({ description: 'Waiting for their children or for signals' })),
   failed: Type.Integer({ description: 'Without any attempt left' }),
   keptIds: Type.Optional(KeptIdCount),
   bytes: Type.Optional(QueueBytes),

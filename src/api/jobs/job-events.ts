@@ -2,6 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import type { Job } from '../../store/jobs/job.ts'
+import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
 import { timeText } from '../http/fields.ts'
 import { errorOf, JobResponse } from './job-response.ts'
@@ -25,7 +26,7 @@ const JobEvent = Type.Object(
 
 const changeEvents = {
   added: JobEvent,
-  /** Its delay, pause or sleep is over, or its children have ended. */
+  /** Its delay, pause or sleep is over, its children have ended, or its signals have come. */
   due: JobEvent,
   started: JobEvent,
   progress: JobEvent,
@@ -39,7 +40,7 @@ const changeEvents = {
   done: JobEvent,
   failed: JobEvent,
   cancelled: JobEvent,
-  /** A failed job got all its attempts again. */
+  /** A failed or done job got all its attempts again. */
   retried: JobEvent,
   /** By a request, or because it is no longer kept. The event shows its last state. */
   deleted: JobEvent,
@@ -48,6 +49,8 @@ type ChangeEvent = keyof typeof changeEvents
 
 export const JobEvents = Type.Object({
   ...changeEvents,
+  /** What a transaction has sent with `publish`. Only in the stream of a queue. */
+  published: Type.Object({ event: Type.String(), data: Type.Unknown() }),
   /** Begins the stream of a queue: every later change follows. */
   synced: Type.Object({}),
   /** One of these two begins the stream of a job. */
@@ -71,7 +74,7 @@ export function eventsOf({ old, next }: Pick<JobChange, 'old' | 'next'>): readon
 function moveOf(old: Job, { state, runs }: Job): ChangeEvent | null {
   if (state === 'done' || state === 'failed' || state === 'cancelled') return state
   if (state === 'running') return 'started'
-  if (old.state === 'failed') return 'retried'
+  if (old.state === 'failed' || old.state === 'done') return 'retried'
   if (state === 'blocked') return 'blocked'
   if (old.state !== 'running') return state === 'waiting' ? 'due' : null
   // A full store records neither a failed nor a released attempt, so the history cannot tell these two apart.
@@ -82,15 +85,9 @@ function moveOf(old: Job, { state, runs }: Job): ChangeEvent | null {
 
 function isUpdated(old: Job, next: Job): boolean {
   if (old.details.edits === next.details.edits) return false
-  if (old.json !== next.json || old.priority !== next.priority) return true
+  if ((old.json !== next.json && old.state !== 'done') || old.priority !== next.priority) return true
   if (next.state === 'delayed' && (old.state !== 'delayed' || old.atMs !== next.atMs)) return true
-  return hasOtherMeta(old, next) || hasOtherMeta(next, old)
-}
-
-function hasOtherMeta(job: Job, than: Job): boolean {
-  for (const [name, json] of job.details.meta?.entries ?? [])
-    if (name !== 'progress' && than.details.meta?.entries.get(name) !== json) return true
-  return false
+  return differ(old.details.meta?.entries, next.details.meta?.entries, 'progress')
 }
 
 function progressOf({ details }: Job): string | undefined {

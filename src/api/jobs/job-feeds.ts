@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Node } from '../../node/contract.ts'
 import type { Job } from '../../store/jobs/job.ts'
-import type { JobChange } from '../../store/jobs/queues.ts'
+import type { JobChange, Publication } from '../../store/jobs/queues.ts'
 import type { StoreView } from '../../store/store.ts'
 import { eventText, portionBytes } from '../http/event-stream.ts'
 import { eventsOf, jobEventJson } from './job-events.ts'
@@ -123,7 +123,12 @@ export class JobFeeds {
 
   #watch(queue: string): WatchedQueue {
     const feeds: WatchedQueue['feeds'] = new Map()
-    const watched = { feeds, stop: this.#node.watchJobs(queue, (job, change) => this.#record(feeds, job, change)) }
+    const stop = this.#node.watchJobs(
+      queue,
+      (job, change) => this.#record(feeds, job, change),
+      (publication) => this.#publish(feeds.get(null), publication),
+    )
+    const watched = { feeds, stop }
     this.#queues.set(queue, watched)
     this.#watched ??= { store: this.#node.store, timer: setInterval(() => this.#checkStore(), checkStoreMs).unref() }
     return watched
@@ -140,7 +145,18 @@ export class JobFeeds {
         for (const type of events) feed.add(type, json)
       })
     }
-    // The busiest feed gives way, so that it takes no events from the others.
+    this.#keepLimit()
+  }
+
+  #publish(feed: Feed | undefined, { event, json }: Publication): void {
+    this.#checkStore()
+    if (feed === undefined) return
+    this.#resize(feed, () => feed.add('published', `{"event":${JSON.stringify(event)},"data":${json}}`))
+    this.#keepLimit()
+  }
+
+  /** The busiest feed gives way, so that it takes no events from the others. */
+  #keepLimit(): void {
     while (this.#sizeBytes > maxKeptBytes) {
       const largest = this.#allFeeds().reduce((a, b) => (b.sizeBytes > a.sizeBytes ? b : a))
       this.#resize(largest, () => largest.dropOlderHalf())

@@ -14,7 +14,8 @@ import { ownSettingFields, showOwnSettings } from '../store/job-changes.ts'
 import { MetaResponse, metaJson, ParentResponse, parentResponse } from './job-parts.ts'
 
 export const State = Type.Enum([...jobStates], {
-  description: 'A delayed job is not due yet. A blocked one waits for its children. A failed one has no attempt left',
+  description:
+    'A delayed job is not due yet. A blocked one waits for its children or for signals. A failed one has no attempt left',
 })
 
 export const JobResponse = Type.Object(

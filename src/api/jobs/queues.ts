@@ -33,7 +33,7 @@ export const QueueResponse = Type.Object(
     waiting: Type.Integer(),
     delayed: Type.Integer({ description: 'Not due yet, or pausing after a failed attempt' }),
     running: Type.Integer(),
-    blocked: Type.Optional(Type.Integer({ description: 'Waiting for their children' })),
+    blocked: Type.Optional(Type.Integer({ description: 'Waiting for their children or for signals' })),
     failed: Type.Integer({ description: 'Without any attempt left' }),
     done: Type.Integer({ description: 'Jobs whose result is still kept' }),
     cancelled: Type.Integer(),

@@ -69,7 +69,8 @@ export const jobFields = {
 /** `parseExact` puts a number in its place, so the schema cannot demand an object. */
 const Meta = Type.Optional(
   Type.Unknown({
-    description: 'An object. Each field sets one entry of the meta of the job, such as `progress`',
+    description:
+      'An object. Each field sets one entry of the meta of the job, such as `progress`. A new entry `awaits:NAME` is a signal: it blocks a job that does not run until an update deletes it',
     examples: [{ progress: 50 }],
   }),
 )
@@ -107,7 +108,9 @@ export const finishFields = {
   lost: yes('With `release`: the attempt counts, as if its worker had crashed'),
   snooze: Type.Optional(Duration('The job waits for this time. This does not count as an attempt')),
   leaveGroup: yes('With `snooze`: its group does not wait for the job, which then returns at its end'),
-  waitForChildren: yes('The job is blocked until its children have ended. This does not count as an attempt'),
+  waitForChildren: yes(
+    'The job is blocked until its children have ended and its signals have come. This does not count as an attempt',
+  ),
   ...patchFields,
   ...placeFields,
   delete: yes('If the job is done or has failed for good, it is deleted at once, and its id is free'),
@@ -122,6 +125,8 @@ export const JobCheck = Type.Object(
     state: Type.Optional(Type.Enum([...jobStates])),
     version: optionalText('The `version` of the job, which every change replaces'),
     lacksMeta: optionalText('Its meta has no entry with this name'),
+    hasMeta: optionalText('Its meta has an entry with this name'),
+    awaits: Type.Optional(Type.Boolean({ description: 'Whether its meta has an entry `awaits:NAME`' })),
   },
   { ...closed, description: 'The job exists, runs with this token, and has this state and version, as far as given' },
 )
@@ -173,7 +178,8 @@ export const UpdateChange = Type.Object(
     delay: jobFields.delay,
     at: jobFields.at,
     ...placeFields,
-    retry: yes('For a failed job: it gets all its attempts again'),
+    retry: yes('For a failed job, or a done one whose data is kept or given: it gets all its attempts again'),
+    unblock: yes('Its signals do not block it, although their entries stay'),
   },
   closed,
 )
@@ -183,13 +189,25 @@ export const DrawChange = Type.Object(
 )
 export const CancelChange = Type.Object({ cancelJob: Id, queue: Type.String() }, closed)
 export const DeleteJobChange = Type.Object({ deleteJob: Id, queue: Type.String() }, closed)
+export const PublishChange = Type.Object(
+  { publish: Type.String({ description: 'The queue' }), event: Type.String(), data: Type.Unknown() },
+  { ...closed, description: 'The present listeners of the queue get the event `published`. Nothing is stored' },
+)
 
 type Texts = readonly string[]
 
 export function jobConditionOf(value: unknown, what: string): JobCondition {
-  const { job, queue, token, state, version, lacksMeta } = checked(JobCheck, value, what)
+  const { job, queue, token, state, version, lacksMeta, hasMeta, awaits } = checked(JobCheck, value, what)
   const names = { version: given('version', version, nameOf), lacksMeta: given('lacksMeta', lacksMeta, nameOf) }
-  return { op: 'job', ...jobNameOf(queue, job), token, state, ...names }
+  return {
+    op: 'job',
+    ...jobNameOf(queue, job),
+    token,
+    state,
+    ...names,
+    hasMeta: given('hasMeta', hasMeta, nameOf),
+    awaits,
+  }
 }
 
 export function jobNameOf(queue: string, id: string): { readonly queue: string; readonly id: string } {
@@ -291,7 +309,7 @@ export function takeOf(value: unknown, what: string): TakeJobs {
 
 export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob {
   const change = checked(UpdateChange, value, what)
-  const { updateJob, queue, data, priority, retry, delay, at } = change
+  const { updateJob, queue, data, priority, retry, unblock, delay, at } = change
   if (retry && (delay ?? at) !== undefined)
     throw wrong('`retry` takes no `delay` and no `at`: set the time afterwards.')
   const json = data === undefined ? undefined : texts[data as number]
@@ -305,6 +323,7 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
     ...dueTimeOf(change),
     ...placeOf(change),
     retry,
+    unblock,
   }
 }
 
@@ -348,8 +367,11 @@ function patchOf(
     ...(deleteMeta ?? []).map((name) => [nameOf('deleteMeta', name), null] as const),
     ...set.map(([name, at]) => [nameOf('a name in meta', name), members.texts[at] as string] as const),
   ]
-  if (patch.length <= limits.metaEntries) return patch
-  throw new Refusal('meta-too-large', `\`meta\` has more than ${limits.metaEntries} entries: put more into each.`)
+  if (patch.length <= limits.patchEntries) return patch
+  throw new Refusal(
+    'meta-too-large',
+    `\`meta\` has more than ${limits.patchEntries} entries: set them in several changes, or put more into each.`,
+  )
 }
 
 function given<Value>(name: string, text: string | undefined, read: (name: string, text: string) => Value) {

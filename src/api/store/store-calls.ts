@@ -312,7 +312,8 @@ const reasons: Readonly<Record<RefusalCode, string>> = {
   'lock-held': 'the lock is held',
   'key-not-found': 'the key to extend does not exist: it may have expired, so set it again',
   'job-not-found': 'the queue has no job with this id',
-  'job-not-failed': 'the job has not failed, and only failed jobs can be tried again',
+  'job-not-failed':
+    'the job has not failed, and only failed jobs can be tried again. An update also retries a done job whose data is kept or given',
   'job-not-waiting': 'the job is neither waiting nor delayed, so it has no due time',
   'job-running': 'the job is running with its present data: cancel it, or wait for the end of the attempt',
   'job-ended': 'the job is done or cancelled: add a new one',

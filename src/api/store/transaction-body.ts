@@ -25,6 +25,7 @@ import {
   JobCheck,
   jobConditionOf,
   jobNameOf,
+  PublishChange,
   TakeChange,
   takeOf,
   UpdateChange,
@@ -74,6 +75,7 @@ export const TransactionRequest = Type.Object(
         UpdateChange,
         CancelChange,
         DeleteJobChange,
+        PublishChange,
       ]),
       most,
     ),
@@ -148,13 +150,22 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
     const { queue, deleteJob } = checked(DeleteJobChange, value, what)
     return { op: 'delete-job', ...jobNameOf(queue, deleteJob) }
   }
+  if ('publish' in fields) {
+    const { publish, event, data } = checked(PublishChange, value, what)
+    return {
+      op: 'publish',
+      queue: queueNameOf(publish),
+      event: nameOf('event', event),
+      json: texts[data as number] as string,
+    }
+  }
   if ('delete' in fields) return { op: 'delete', key: keyOf(checked(DeleteChange, value, what).delete, what) }
   if (!('extend' in fields)) {
     const [first] = typeof value === 'object' ? Object.keys(fields) : []
     const found = first === undefined ? '' : `: it begins with ${quoted(first)}`
     throw new Refusal(
       'invalid-command',
-      `${what} has none of the fields set, delete, extend, addJob, finishJob, takeJobs, drawNumber, updateJob, cancelJob and deleteJob${found}.`,
+      `${what} has none of the fields set, delete, extend, addJob, finishJob, takeJobs, drawNumber, updateJob, cancelJob, deleteJob and publish${found}.`,
     )
   }
   const { extend, ttl } = checked(ExtendChange, value, what)

@@ -147,6 +147,7 @@ function changeText(result: ChangeResult, index: number): string {
   if ('ids' in result) return JSON.stringify(result.ids.length === 0 ? result : { ...result, token: index })
   if ('modifiedIndex' in result)
     return `{"createdIndex":${result.createdIndex},"modifiedIndex":${result.modifiedIndex}}`
+  if ('event' in result) return '{}'
   if (!('id' in result)) return `{"existed":${result.existed}}`
   return `{"id":${stringJson(result.id)}${'existed' in result ? `,"existed":${result.existed}` : ''}}`
 }

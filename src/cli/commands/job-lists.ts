@@ -106,6 +106,7 @@ export async function* follow(client: Client, name: string, id: string | undefin
 function eventLine(queue: string, event: Exclude<JobEvent, { type: 'missing' }>): string {
   if (event.type === 'synced') return `Following ${queue}`
   if (event.type === 'reset') return 'Some events may be missing here'
+  if (event.type === 'published') return oneLine(`published  ${event.data.event}  ${jsonOf(event.data.data)}`, 400)
   const { type, data } = event
   const kind = type === 'state' ? data.state : type
   const value = kind === 'done' ? data.result : type === 'progress' || type === 'state' ? data.progress : undefined

@@ -118,7 +118,16 @@ export interface NamedQueue<Jobs, Result = unknown>
 
 const forOne = { ...call, ...jobOptions } as const
 const { id: _id, ...forMany } = { ...forOne, each: '' } as const
-const updateFields = { data: '', meta: '', deleteMeta: '', priority: '', delay: '', at: '', retry: '' } as const
+const updateFields = {
+  data: '',
+  meta: '',
+  deleteMeta: '',
+  priority: '',
+  delay: '',
+  at: '',
+  retry: '',
+  unblock: '',
+} as const
 /** Earlier releases do not know these. */
 const laterSettings = [
   'keepData',

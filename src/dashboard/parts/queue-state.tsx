@@ -40,5 +40,5 @@ function stateOf(queue: QueueStatus): readonly [tone: string, words: string] {
   if (paused) return ['quiet', 'paused']
   if (failed > 0) return ['warning', 'has failed jobs']
   if (wait !== null || running > 0) return ['good', wait ?? 'working']
-  return ['quiet', blocked ? 'jobs wait for their children' : 'idle']
+  return ['quiet', blocked ? 'jobs wait for children or signals' : 'idle']
 }

@@ -2,17 +2,25 @@
 // may end a job and delete it. Without watchers, the store records nothing.
 
 import type { Job } from '../../store/jobs/job.ts'
-import type { JobChange, Queues } from '../../store/jobs/queues.ts'
+import type { JobChange, Publication, Queues } from '../../store/jobs/queues.ts'
 
 /** `job` is the new state, or the last one of a deleted job. */
 export type JobWatcher = (job: Job, change: JobChange) => void
 
+export type PublicationWatcher = (publication: Publication) => void
+
+interface Watcher {
+  readonly changed: JobWatcher
+  readonly published: PublicationWatcher | undefined
+}
+
 export class JobWatchers {
   /** No set is empty. */
-  readonly #byQueue = new Map<string, Set<JobWatcher>>()
+  readonly #byQueue = new Map<string, Set<Watcher>>()
 
   /** Returns a function that removes the watcher. */
-  add(queue: string, watcher: JobWatcher): () => void {
+  add(queue: string, changed: JobWatcher, published?: PublicationWatcher): () => void {
+    const watcher = { changed, published }
     const watchers = this.#byQueue.get(queue) ?? new Set()
     this.#byQueue.set(queue, watchers.add(watcher))
     return () => {
@@ -23,12 +31,15 @@ export class JobWatchers {
   /** Calls the watchers for the changes that `apply` makes. */
   during<Result>(queues: Pick<Queues, 'jobChanges'>, apply: () => Result): Result {
     if (this.#byQueue.size === 0) return apply()
-    const changes: JobChange[] = []
+    const changes: (JobChange | Publication)[] = []
     queues.jobChanges = changes
     const result = apply()
     queues.jobChanges = null
     for (const change of changes) {
-      for (const watcher of this.#byQueue.get(change.queue) ?? []) watcher((change.next ?? change.old) as Job, change)
+      for (const { changed, published } of this.#byQueue.get(change.queue) ?? []) {
+        if ('event' in change) published?.(change)
+        else changed((change.next ?? change.old) as Job, change)
+      }
     }
     return result
   }

@@ -2,7 +2,10 @@
 // that need a token may give them.
 
 import { hasEnded, isPausing, type Job } from '../../store/jobs/job.ts'
+import { type Meta, signalPrefix } from '../../store/jobs/meta.ts'
+import { namesOf } from '../../store/jobs/meta-entries.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
+import { awaitsSignals } from '../../store/jobs/signals.ts'
 import type { StoreView } from '../../store/store.ts'
 import type { QueueStatus } from '../contract.ts'
 import { type Problem, plural, type WaitReason, waitReasons } from '../problem.ts'
@@ -10,7 +13,7 @@ import { waitForWorkers, waitOf } from './job-waits.ts'
 import { queueProblems } from './problems/queues.ts'
 import { describeQueues } from './queue-status.ts'
 
-export const jobWaitReasons = [...waitReasons, 'not-due', 'backoff', 'sleeping', 'children', 'turn'] as const
+export const jobWaitReasons = [...waitReasons, 'not-due', 'backoff', 'sleeping', 'children', 'signals', 'turn'] as const
 type JobWaitReason = (typeof jobWaitReasons)[number]
 
 export interface JobWait {
@@ -20,7 +23,7 @@ export interface JobWait {
   readonly why: string | null
 }
 
-const sentences: Readonly<Record<Exclude<JobWaitReason, 'children'>, string>> = {
+const sentences: Readonly<Record<Exclude<JobWaitReason, 'children' | 'signals'>, string>> = {
   paused: 'Its queue is paused.',
   'no-workers': 'No worker takes the jobs of its queue.',
   'workers-silent': 'None of the workers of its queue answers.',
@@ -56,6 +59,7 @@ export function diagnoseQueue(
 /** Why the job does not run now. */
 export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: Job, unixMs: number): JobWait {
   if (job.state === 'running' || hasEnded(job)) return { reason: null, isStuck: false, why: null }
+  if (awaitsSignals(job)) return { reason: 'signals', isStuck: false, why: signalsSentence(job.details.meta) }
   if (job.state === 'blocked') {
     const open = queues.families.openIn(job.details.family ?? 0)
     return { reason: 'children', isStuck: false, why: `It waits for ${plural(open, 'child', 'children')}.` }
@@ -67,6 +71,15 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
   }
   const { reason, isStuck } = waitForWorkers(queue) ?? waitOf(queue, sessions, job, unixMs)
   return { reason: reason ?? 'turn', isStuck, why: sentences[reason ?? 'turn'] }
+}
+
+function signalsSentence(meta: Meta | null): string {
+  for (const name of namesOf(meta?.entries)) {
+    if (!name.startsWith(signalPrefix)) continue
+    const signal = JSON.stringify(name.slice(signalPrefix.length))
+    return `It waits for ${meta?.signals === 1 ? 'the signal' : `${meta?.signals} signals, such as`} ${signal}.`
+  }
+  return 'It waits for signals.'
 }
 
 /** Why the group stands still because of one of its own jobs. Null when it does not. */

@@ -4,10 +4,11 @@ import { since } from '../../cluster-version.ts'
 import type { AddJob, Now, RefusalCode } from '../coordination-command.ts'
 import { memoryOf } from '../size.ts'
 import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
-import { isTooLarge, patched } from './meta.ts'
+import { hasSignals, isTooLarge, patched } from './meta.ts'
 import { placed, withWish } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
+import { awaitingWith } from './signals.ts'
 
 type Added = Omit<AddJob, 'op'>
 
@@ -78,7 +79,10 @@ export function addJob(
     )
   }
   queue.totals.added++
-  const job = jobWith({ id, isNamed, sequence, group, priority }, state, dueMs, noRuns, json, details)
+  const as = { id, isNamed, sequence, group, priority }
+  const job = hasSignals(details.meta)
+    ? jobWith(as, 'blocked', now.timestampMs, noRuns, json, { ...details, isAway: true, awaiting: awaitingWith(added) })
+    : jobWith(as, state, dueMs, noRuns, json, details)
   queue.jobs.replace(null, placed(null, job, queues))
   return { id, existed: false }
 }
@@ -129,6 +133,10 @@ function unstartedOf(queue: Queue | undefined, { unique }: Added): Job | undefin
 function replace(queue: Queue, job: Job, { json, maxDelayMs }: Added, atMs: number, { timestampMs }: Now): void {
   const dueMs = Math.min(atMs, (addedMsOf(job) ?? timestampMs) + (maxDelayMs ?? Number.POSITIVE_INFINITY))
   const details = { ...job.details, edits: (job.details.edits ?? 0) + 1 }
+  if (job.state === 'blocked') {
+    queue.move(job, 'blocked', job.atMs, job.runs, json, { ...details, awaiting: { atMs: dueMs } })
+    return
+  }
   // A job that is due already keeps the time since which it waits.
   queue.enqueue(job, dueMs > timestampMs ? dueMs : Math.min(job.atMs, timestampMs), job.runs, json, details)
 }

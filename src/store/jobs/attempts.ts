@@ -3,7 +3,7 @@
 import { since } from '../../cluster-version.ts'
 import type { Budget, FinishJob } from '../coordination-command.ts'
 import { type Attempt, type Details, isSuspect, type Job, maxHistory, type Runs } from './job.ts'
-import { patched } from './meta.ts'
+import { hasSignals, patched } from './meta.ts'
 import type { OpenQueue, Surroundings } from './open-queue.ts'
 import { withWish } from './places.ts'
 import { stopWithinMs } from './stopping.ts'
@@ -159,9 +159,11 @@ export class Attempts {
   }
 
   #block(job: Job, details: Details): void {
-    const family = this.#queue.familyOf(job)
+    const awaiting = hasSignals(details.meta) ? { forChildren: details.family !== undefined || undefined } : undefined
+    const family = awaiting === undefined || awaiting.forChildren ? this.#queue.familyOf(job) : undefined
     const runs = this.#stopUnspent(job, 'blocked')
-    this.#queue.move(job, 'blocked', this.#around.now.timestampMs, runs, job.json, { ...details, family, isAway: true })
+    const blocked = { ...details, family, isAway: true, awaiting }
+    this.#queue.move(job, 'blocked', this.#around.now.timestampMs, runs, job.json, blocked)
   }
 
   /** `pauseMs` is null when no attempt may follow. */

@@ -3,29 +3,45 @@
 import type { JobCondition, Now, RefusalCode, UpdateJob } from '../coordination-command.ts'
 import { memoryOf } from '../size.ts'
 import { hasEnded, isPausing, type Job, jobVersion } from './job.ts'
-import { isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
+import { hasSignals, isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
 import { withWish } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
+import { addsSignal, awaitingAfter, awaitsSignals, unblock } from './signals.ts'
 
-export function holds(queues: Queues, { queue, id, token, state, version, lacksMeta }: JobCondition): boolean {
+export function holds(queues: Queues, condition: JobCondition): boolean {
+  const { queue, id, token, state, version, lacksMeta, hasMeta, awaits } = condition
   const job = queues.get(queue)?.jobs.get(id)
   if (job === undefined || (state !== undefined && job.state !== state)) return false
   if (token !== undefined && (job.state !== 'running' || job.runs.token !== token)) return false
   if (lacksMeta !== undefined && job.details.meta?.entries.has(lacksMeta)) return false
+  if (hasMeta !== undefined && !job.details.meta?.entries.has(hasMeta)) return false
+  if (awaits !== undefined && awaits !== hasSignals(job.details.meta)) return false
   return version === undefined || version === jobVersion(job)
+}
+
+/**
+ * Gives the retry of a done job the data that is kept. An earlier change of its transaction may push that data out, so
+ * it is read before the first change.
+ */
+export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
+  const jobs = queues.get(update.queue)?.jobs
+  const job = jobs?.get(update.id)
+  return job?.state === 'done' && update.json === undefined ? { ...update, json: jobs?.keptData.of(job) } : update
 }
 
 /** The bytes that the update adds, or why it is impossible. `isOwn`: the transaction has the token of the job. */
 export function growthOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn: boolean): number | RefusalCode {
   const { json, priority, retry } = update
   const { state } = job
-  if (retry && state !== 'failed') return 'job-not-failed'
+  if (retry && state !== 'failed' && (state !== 'done' || json === undefined)) return 'job-not-failed'
   if (retry && !queue.mayRetry(job)) return 'unique-in-use'
-  if ((json ?? priority) !== undefined && (state === 'done' || state === 'cancelled')) return 'job-ended'
+  if ((json ?? priority) !== undefined && !retry && (state === 'done' || state === 'cancelled')) return 'job-ended'
   // Its handler would save steps that belong to the old data.
   if (json !== undefined && state === 'running' && !isOwn) return 'job-running'
-  if (hasDueTime(update) && state !== 'waiting' && state !== 'delayed') return 'job-not-waiting'
+  const getsDueTime =
+    state === 'waiting' || state === 'delayed' || (awaitsSignals(job) && !job.details.awaiting?.forChildren)
+  if (hasDueTime(update) && !getsDueTime) return 'job-not-waiting'
   const growth = growthOfMeta(job, metaAfter(job, update))
   return typeof growth === 'string' || json === undefined ? growth : growth + memoryOf(json) - memoryOf(job.json)
 }
@@ -34,7 +50,8 @@ export function growthOfMeta({ details }: Job, meta: Meta | null): number | Refu
   return isTooLarge(meta) ? 'meta-too-large' : (meta?.bytes ?? 0) - (details.meta?.bytes ?? 0)
 }
 
-export function update(queue: Queue, job: Job, change: UpdateJob, { timestampMs }: Now): void {
+export function update(queue: Queue, job: Job, change: UpdateJob, now: Now): void {
+  const { timestampMs } = now
   const { json = job.json, priority = job.priority, delayMs = 0, atMs = 0 } = change
   // Children belong to the old data, like saved steps.
   const restarted = change.json === undefined ? {} : { family: undefined, failedStep: undefined }
@@ -42,6 +59,14 @@ export function update(queue: Queue, job: Job, change: UpdateJob, { timestampMs 
   const details = withWish(edited, job.group, change)
   const as = { ...job, priority }
   const isQueued = job.state === 'waiting' || job.state === 'delayed'
+  const blocks = !change.unblock && addsSignal(job, change, details)
+  if (awaitsSignals(job) || (blocks && (isQueued || job.state === 'blocked'))) {
+    const awaiting = awaitingAfter(job, change)
+    const sinceMs = isQueued ? timestampMs : job.atMs
+    if (change.unblock || !hasSignals(details.meta)) unblock(queue, job, awaiting, { json, details, as }, now)
+    else queue.move(job, 'blocked', sinceMs, job.runs, json, { ...details, isAway: true, awaiting }, as)
+    return
+  }
   const sleepsOrIsBlocked = details.isAway === true && job.runs.history.length > 0 && !hasEnded(job)
   if ((isQueued && hasDueTime(change)) || (sleepsOrIsBlocked && change.json !== undefined)) {
     const dueMs = Math.max(atMs, timestampMs + delayMs)
@@ -50,8 +75,20 @@ export function update(queue: Queue, job: Job, change: UpdateJob, { timestampMs 
     queue.enqueue(job, dueMs === timestampMs && job.state === 'waiting' ? job.atMs : dueMs, job.runs, json, details, as)
     return
   }
-  const updated = queue.move(job, job.state, job.atMs, job.runs, json, details, as)
-  if (change.retry && updated.state === 'failed' && queue.mayRetry(updated)) queue.retry(updated)
+  const retries = change.retry && (job.state === 'failed' || job.state === 'done') && queue.mayRetry(job)
+  // A done job holds its result in place of its data, so it must get its data and its next state in one change.
+  if (retries && job.state === 'done') {
+    queue.jobs.keptData.delete(job)
+    queue.retry(job, json, details, as)
+  } else {
+    const updated = queue.move(job, job.state, job.atMs, job.runs, job.state === 'done' ? job.json : json, details, as)
+    if (retries) queue.retry(updated)
+  }
+  if (retries && blocks) {
+    const back = queue.jobs.get(job.id) as Job
+    const awaiting = awaitingAfter(back, change)
+    queue.move(back, 'blocked', timestampMs, back.runs, back.json, { ...back.details, isAway: true, awaiting })
+  }
 }
 
 function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {

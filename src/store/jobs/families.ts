@@ -109,7 +109,7 @@ export class Families {
     if (own === undefined || own.family.task.kind === 'release' || own.family.task.kind === 'cancel') return
     const isOver = next === null || next.state === 'cancelled' || next.details.family !== own.number
     if (isOver || next.state === 'done') this.set({ ...own.family, task: { kind: isOver ? 'cancel' : 'release' } })
-    own.isBlocked = next?.state === 'blocked'
+    own.isBlocked = next?.state === 'blocked' && next.details.awaiting === undefined
     this.#refresh(own)
   }
 

@@ -62,6 +62,16 @@ const Parent = object({
 })
 export type Parent = ValueOf<typeof Parent>
 
+/** How a job continues when its signals have come. See signals.ts. */
+const Awaiting = object({
+  /** It counts from the last signal. */
+  delayMs: optional(isIndex),
+  atMs: optional(isIndex),
+  /** It then waits for its children. */
+  forChildren: optional(flag),
+})
+export type Awaiting = ValueOf<typeof Awaiting>
+
 /** The details of a job in a snapshot, without its meta. A missing field has the value of `noDetails`. */
 export const SavedDetails = object({
   name: optional(name),
@@ -76,6 +86,8 @@ export const SavedDetails = object({
   failedStep: optional(name),
   /** It is not in its group, and cannot start: it sleeps, is blocked, or waits for the holder of its unique key. */
   isAway: optional(flag),
+  /** Set while signals block it. */
+  awaiting: optional(Awaiting),
   /** Counts the updates, for `jobVersion`. */
   edits: optional(isIndex),
   /** Where it wishes to wait, or the sequence number with which it went to the front. See places.ts. */
@@ -96,6 +108,7 @@ export const noDetails: Details = {
   family: undefined,
   failedStep: undefined,
   isAway: undefined,
+  awaiting: undefined,
   edits: undefined,
   place: undefined,
   meta: null,

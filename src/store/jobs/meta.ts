@@ -3,37 +3,49 @@
 
 import { limits, type MetaPatch } from '../coordination-command.ts'
 import { memoryOf } from '../size.ts'
+import { type MetaEntries, namesOf, withPatch } from './meta-entries.ts'
 
 export interface Meta {
-  readonly entries: ReadonlyMap<string, string>
+  readonly entries: MetaEntries
+  /** The number of entries whose names begin with `signalPrefix`. */
+  readonly signals: number
   /** Approximate memory. */
   readonly bytes: number
 }
 
 /** Entries whose names begin like this are saved steps. They belong to the job's data, so new data deletes them. */
 export const stepPrefix = 'step:'
+/** See signals.ts. */
+export const signalPrefix = 'awaits:'
 const overheadBytes = 256
 const entryOverheadBytes = 96
 
 /** Null is a job without entries. */
 export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta | null {
   if (patch === undefined || patch.length === 0) return meta
-  const entries = new Map(meta?.entries)
+  const entries = withPatch(meta?.entries, patch)
+  if (entries.size === 0) return null
   let bytes = meta?.bytes ?? overheadBytes
-  for (const [name, json] of patch) {
-    bytes += bytesOf(name, json) - bytesOf(name, entries.get(name) ?? null)
-    if (json === null) entries.delete(name)
-    else entries.set(name, json)
+  let signals = meta?.signals ?? 0
+  // A patch may name an entry twice, and the last one counts.
+  for (const [name, json] of patch.length === 1 ? patch : new Map(patch)) {
+    const before = meta?.entries.get(name) ?? null
+    bytes += bytesOf(name, json) - bytesOf(name, before)
+    if (name.startsWith(signalPrefix)) signals += Number(json !== null) - Number(before !== null)
   }
-  return entries.size === 0 ? null : { entries, bytes }
+  return { entries, signals, bytes }
 }
 
 export function withoutSteps(meta: Meta | null): Meta | null {
-  const steps = [...(meta?.entries.keys() ?? [])].filter((name) => name.startsWith(stepPrefix))
+  const steps = [...namesOf(meta?.entries)].filter((name) => name.startsWith(stepPrefix))
   return patched(
     meta,
     steps.map((name) => [name, null]),
   )
+}
+
+export function hasSignals(meta: Meta | null): boolean {
+  return meta !== null && meta.signals > 0
 }
 
 export function isTooLarge(meta: Meta | null): boolean {

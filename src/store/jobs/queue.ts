@@ -204,24 +204,24 @@ export class Queue implements OpenQueue {
   ): Job {
     if (dueMs > this.#around.now.timestampMs) return this.move(job, 'delayed', dueMs, runs, json, details, as)
     const waiting = this.move(job, 'waiting', dueMs, runs, json, details, as)
-    return details.isAway && hasStarted(waiting) ? this.#return(waiting) : waiting
+    return details.isAway && hasStarted(waiting) ? this.returnToGroup(waiting) : waiting
   }
 
   /** The job goes to the end of its group, because a later job may be running. */
-  #return(job: Job): Job {
+  returnToGroup(job: Job): Job {
     const as = job.group === null ? job : { ...job, sequence: ++this.#shared.sequence }
     return this.move(job, job.state, job.atMs, job.runs, job.json, { ...job.details, isAway: undefined }, as)
   }
 
-  /** Gives a failed job all its attempts again, at the end of its group. Children that have failed it go first. */
-  retry(job: Job): void {
-    const { failedStep: step, family: number } = job.details
+  /** Gives an ended job all its attempts again, at the end of its group. Children that have failed it go first. */
+  retry(job: Job, json = job.json, given = job.details, identity: JobIdentity = job): void {
+    const { failedStep: step, family: number } = given
     const { families } = this.#shared
     const family = step === undefined ? undefined : families.get(number)
-    const details = step === undefined ? job.details : { ...job.details, failedStep: undefined, isAway: family && true }
-    const as = { ...job, sequence: ++this.#shared.sequence }
+    const details = step === undefined ? given : { ...given, failedStep: undefined, isAway: family && true }
+    const as = { ...identity, sequence: ++this.#shared.sequence }
     const state = family === undefined ? 'waiting' : 'blocked'
-    this.move(job, state, this.#around.now.timestampMs, { ...job.runs, attempts: 0 }, job.json, details, as)
+    this.move(job, state, this.#around.now.timestampMs, { ...job.runs, attempts: 0 }, json, details, as)
     if (family !== undefined) families.set({ ...family, task: { kind: 'retry', step: step as string, position: 0 } })
   }
 
@@ -332,7 +332,7 @@ export class Queue implements OpenQueue {
     else if (this.#reviewedThrough !== null)
       this.#reviewedThrough = groups.reviewAfter(this.#reviewedThrough, clusterTimeMs)
     else if (groups.nextWakeMs <= clusterTimeMs) groups.wake(clusterTimeMs)
-    else if (uniqueKeys.nextFreed !== undefined) this.#return(uniqueKeys.nextFreed)
+    else if (uniqueKeys.nextFreed !== undefined) this.returnToGroup(uniqueKeys.nextFreed)
     else if (keptData.size > this.#settings.keepData) keptData.deleteOldest()
     else return false
     return true

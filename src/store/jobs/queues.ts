@@ -20,6 +20,13 @@ export interface JobChange {
   readonly next: Job | null
 }
 
+/** An event that a client has sent to the listeners of a queue. */
+export interface Publication {
+  readonly queue: string
+  readonly event: string
+  readonly json: string
+}
+
 export interface AttemptObserver {
   attempted(queue: string, old: Job, next: Job, timestampMs: number): void
 }
@@ -29,8 +36,8 @@ export class Queues implements Shared {
   sequence = 0
   readonly memory = new Size()
   readonly families = new Families()
-  /** While this is a list, it receives every change of a job. It is not part of the replicated state. */
-  jobChanges: JobChange[] | null = null
+  /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
+  jobChanges: (JobChange | Publication)[] | null = null
   /** It hears the start and the end of each attempt. It is not part of the replicated state. */
   observer: AttemptObserver | null = null
   readonly #around: Surroundings

@@ -56,7 +56,8 @@ export class UniqueKeys {
 
   refresh(key: string, shard = shardFor(key)): void {
     if (this.#freed.size > 0) this.#freed.remove(key)
-    if (this.#unstarted[shard]?.get(key)?.details.isAway && !this.isHeld(key)) this.#freed.add(key)
+    const job = this.#unstarted[shard]?.get(key)
+    if (job?.details.isAway && job.state !== 'blocked' && !this.isHeld(key)) this.#freed.add(key)
   }
 
   #shardsOf(job: Job | null): Shards | null {

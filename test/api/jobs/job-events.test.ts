@@ -161,3 +161,39 @@ test('a snapshot that replaces the store wakes the listeners, and ends all posit
   record('q')
   assert.equal(feed.after(position), null)
 })
+
+test('a published event reaches the listeners of its queue once, in its place among the others', async (t) => {
+  const { ok, call, follow, change } = await start(t)
+  await change({ publish: 'q', event: 'early', data: 1 })
+  assert.deepEqual((await ok('GET /v1/queues')).queues, [])
+  const [source, ofJob] = [await follow(), await follow('job=a')]
+  const body = '{"then":[{"addJob":"q","id":"a","data":1},{"publish":"q","event":"ping","data":[1.0]}]}'
+  for (const _ of [1, 2]) await call('POST /v1/transactions', body, { 'idempotency-key': 'once' })
+  await ok('POST /v1/transactions', {
+    if: [{ key: 'k', modifiedIndex: 1 }],
+    then: [{ publish: 'q', event: 'refused', data: 1 }],
+  })
+  await change({ publish: 'other', event: 'ping', data: 1 }, { cancelJob: 'a', queue: 'q' })
+  assert.equal(await namesThrough(source, 'cancelled'), 'synced added published cancelled')
+  assert.equal(source.events[2]?.data, '{"event":"ping","data":[1.0]}')
+  assert.equal(await namesThrough(ofJob, 'cancelled'), 'missing added cancelled')
+})
+
+test('a job says which signals it waits for, and its last signal makes it due', async (t) => {
+  const { ok, follow, change } = await start(t)
+  const source = await follow()
+  const diagnosis = async () => {
+    const { reason, why } = await ok('GET /v1/jobs/q/a/diagnosis')
+    return `${reason}: ${why}`
+  }
+  await change({ addJob: 'q', id: 'a', data: 1, meta: { note: 1, 'awaits:paid': true, 'awaits:packed': true } })
+  assert.equal(await diagnosis(), 'signals: It waits for 2 signals, such as "paid".')
+  const { status, problems } = await ok('GET /v1/queues/q/diagnosis')
+  assert.deepEqual([status.blocked, status.waiting, status.isStuck, problems], [1, 0, false, []])
+  await change({ updateJob: 'a', queue: 'q', deleteMeta: ['awaits:paid'] })
+  assert.equal(await diagnosis(), 'signals: It waits for the signal "packed".')
+  const condition = { job: 'a', queue: 'q', hasMeta: 'awaits:packed', awaits: true }
+  await ok('POST /v1/transactions', { if: [condition], then: [{ updateJob: 'a', queue: 'q', unblock: true }] })
+  assert.match(await diagnosis(), /^no-workers/)
+  assert.equal(await namesThrough(source, 'due'), 'synced added updated due')
+})

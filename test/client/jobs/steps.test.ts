@@ -211,7 +211,7 @@ const mistakes: readonly [RegExp, isFinal: boolean, (context: JobContext) => Pro
   [/the step "a": its result or a change .* not JSON/, true, ({ step }) => step('a', () => () => {})],
   [/the step "a".*key to extend/, true, ({ step }) => step('a', ({ onFinish }) => onFinish({ extend: 'x', ttl: 1 }))],
   [
-    /Cannot save the step "part 4".* 4 MiB/,
+    /Cannot save the step "part 18".* 16 MiB/,
     true,
     async ({ step }) => {
       for (let part = 0; ; part++) await step(`part ${part}`, () => large)

@@ -185,6 +185,8 @@ function carryOut(model: Model, change: TransactionChange, found: ChangeResult |
     case 'update-job':
       update(model.queue(change.queue), model.families, change)
       return { id: change.id }
+    case 'publish':
+      return { event: change.event }
     case 'cancel-job': {
       const queue = model.queue(change.queue)
       const job = queue.jobs.get(change.id)

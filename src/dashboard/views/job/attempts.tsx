@@ -12,7 +12,7 @@ const outcomes: Readonly<Record<Job['history'][number]['outcome'], readonly [ton
   released: ['quiet', 'Given back by its worker'],
   cancelled: ['quiet', 'Cancelled'],
   snoozed: ['delayed', 'Asked to wait'],
-  blocked: ['blocked', 'Began to wait for its children'],
+  blocked: ['blocked', 'Began to wait for its children or for signals'],
 }
 /** The store keeps no more. */
 const maxHistory = 10
