@@ -24,6 +24,8 @@ export type Condition =
       readonly hasMeta?: string
       /** Whether its meta has an entry `awaits:NAME`. */
       readonly awaits?: boolean
+      /** In place of all that: the queue has no job with this id. */
+      readonly missing?: true
     }
 
 /** Each replaces the setting of the queue for one job. */
@@ -83,6 +85,8 @@ export interface JobUpdate<Data = unknown> extends MetaPatch {
   readonly retry?: true
   /** Its entries `awaits:NAME` do not block it, although they stay. */
   readonly unblock?: true
+  /** New entries `awaits:NAME` do not block it. If it is blocked already, it also waits for them. */
+  readonly keepState?: true
 }
 
 export type TransactionChange =

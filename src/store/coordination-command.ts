@@ -89,6 +89,8 @@ const JobCondition = object({
   hasMeta: optional(name),
   /** Whether its meta has a signal. See jobs/signals.ts. */
   awaits: optional(flag),
+  /** In place of all that: the queue has no job with this id. */
+  isMissing: optional(flag),
 })
 export type JobCondition = ValueOf<typeof JobCondition>
 
@@ -192,6 +194,8 @@ const UpdateJob = object({
   retry: optional(flag),
   /** Its signals do not block it, although they stay in its meta. */
   unblock: optional(flag),
+  /** New signals do not block it. If it is blocked already, it also waits for them. */
+  keepsState: optional(flag),
 })
 export type UpdateJob = ValueOf<typeof UpdateJob>
 

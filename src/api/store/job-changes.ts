@@ -126,6 +126,7 @@ export const JobCheck = Type.Object(
     version: optionalText('The `version` of the job, which every change replaces'),
     lacksMeta: optionalText('Its meta has no entry with this name'),
     hasMeta: optionalText('Its meta has an entry with this name'),
+    missing: yes('In place of all that: the queue has no job with this id'),
     awaits: Type.Optional(Type.Boolean({ description: 'Whether its meta has an entry `awaits:NAME`' })),
   },
   { ...closed, description: 'The job exists, runs with this token, and has this state and version, as far as given' },
@@ -180,6 +181,7 @@ export const UpdateChange = Type.Object(
     ...placeFields,
     retry: yes('For a failed job, or a done one whose data is kept or given: it gets all its attempts again'),
     unblock: yes('Its signals do not block it, although their entries stay'),
+    keepState: yes('New signals do not block it. If it is blocked already, it also waits for them'),
   },
   closed,
 )
@@ -197,7 +199,9 @@ export const PublishChange = Type.Object(
 type Texts = readonly string[]
 
 export function jobConditionOf(value: unknown, what: string): JobCondition {
-  const { job, queue, token, state, version, lacksMeta, hasMeta, awaits } = checked(JobCheck, value, what)
+  const { job, queue, token, state, version, lacksMeta, hasMeta, awaits, missing } = checked(JobCheck, value, what)
+  if (missing && (token ?? state ?? version ?? lacksMeta ?? hasMeta ?? awaits) !== undefined)
+    throw wrong('A condition with `missing` tests nothing else: leave out its other fields.')
   const names = { version: given('version', version, nameOf), lacksMeta: given('lacksMeta', lacksMeta, nameOf) }
   return {
     op: 'job',
@@ -206,7 +210,7 @@ export function jobConditionOf(value: unknown, what: string): JobCondition {
     state,
     ...names,
     hasMeta: given('hasMeta', hasMeta, nameOf),
-    awaits,
+    awaits, isMissing: missing,
   }
 }
 
@@ -309,7 +313,7 @@ export function takeOf(value: unknown, what: string): TakeJobs {
 
 export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob {
   const change = checked(UpdateChange, value, what)
-  const { updateJob, queue, data, priority, retry, unblock, delay, at } = change
+  const { updateJob, queue, data, priority, retry, unblock, keepState, delay, at } = change
   if (retry && (delay ?? at) !== undefined)
     throw wrong('`retry` takes no `delay` and no `at`: set the time afterwards.')
   const json = data === undefined ? undefined : texts[data as number]
@@ -324,6 +328,7 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
     ...placeOf(change),
     retry,
     unblock,
+    keepsState: keepState,
   }
 }
 

@@ -126,7 +126,7 @@ const updateFields = {
   delay: '',
   at: '',
   retry: '',
-  unblock: '',
+  unblock: '', keepState: '',
 } as const
 /** Earlier releases do not know these. */
 const laterSettings = [

@@ -12,6 +12,7 @@ import { addsSignal, awaitingAfter, awaitsSignals, unblock } from './signals.ts'
 export function holds(queues: Queues, condition: JobCondition): boolean {
   const { queue, id, token, state, version, lacksMeta, hasMeta, awaits } = condition
   const job = queues.get(queue)?.jobs.get(id)
+  if (condition.isMissing) return job === undefined
   if (job === undefined || (state !== undefined && job.state !== state)) return false
   if (token !== undefined && (job.state !== 'running' || job.runs.token !== token)) return false
   if (lacksMeta !== undefined && job.details.meta?.entries.has(lacksMeta)) return false
@@ -59,7 +60,7 @@ export function update(queue: Queue, job: Job, change: UpdateJob, now: Now): voi
   const details = withWish(edited, job.group, change)
   const as = { ...job, priority }
   const isQueued = job.state === 'waiting' || job.state === 'delayed'
-  const blocks = !change.unblock && addsSignal(job, change, details)
+  const blocks = !change.unblock && (!change.keepsState || job.state === 'blocked') && addsSignal(job, change, details)
   if (awaitsSignals(job) || (blocks && (isQueued || job.state === 'blocked'))) {
     const awaiting = awaitingAfter(job, change)
     const sinceMs = isQueued ? timestampMs : job.atMs

@@ -58,20 +58,24 @@ test('an unblocked job keeps its entries, and only a new one blocks it again', (
   assert.equal(update(kit, 'a', { unblock: true, delayMs: 0 }), 'waiting')
   assert.equal(update(kit, 'a', { meta: [['awaits:x', '2']] }), 'waiting')
   assert.equal(update(kit, 'a', { meta: awaits('y'), unblock: true }), 'waiting')
+  assert.equal(update(kit, 'a', { meta: awaits('w'), keepsState: true }), 'waiting')
   assert.equal(update(kit, 'a', { meta: awaits('z') }), 'blocked')
+  assert.equal(update(kit, 'a', { meta: awaits('v'), keepsState: true }), 'blocked')
   assert.equal(update(kit, 'a', { meta: sends('z') }), 'blocked')
 })
 
-test('conditions test one entry, and whether any signal is open', () => {
+test('conditions test one entry, whether any signal is open, and whether the job is missing', () => {
   const kit = newest()
   kit.add('a', { meta: awaits('x') })
   const holding = () =>
-    [{ hasMeta: 'awaits:x' }, { awaits: true }, { awaits: false }].map((fields) =>
+    [{ hasMeta: 'awaits:x' }, { awaits: true }, { awaits: false }, { isMissing: true }].map((fields) =>
       Array.isArray(kit.transact([], [{ op: 'job', queue: 'q', id: 'a', ...fields }])),
     )
-  assert.deepEqual(holding(), [true, true, false])
+  assert.deepEqual(holding(), [true, true, false, false])
   update(kit, 'a', { meta: sends('x') })
-  assert.deepEqual(holding(), [false, false, true])
+  assert.deepEqual(holding(), [false, false, true, false])
+  kit.transact([{ op: 'delete-job', queue: 'q', id: 'a' }])
+  assert.deepEqual(holding(), [false, false, false, true])
 })
 
 for (const last of ['child', 'signal']) {
