@@ -210,7 +210,8 @@ export function jobConditionOf(value: unknown, what: string): JobCondition {
     state,
     ...names,
     hasMeta: given('hasMeta', hasMeta, nameOf),
-    awaits, isMissing: missing,
+    awaits,
+    isMissing: missing,
   }
 }
 

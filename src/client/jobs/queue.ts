@@ -126,7 +126,8 @@ const updateFields = {
   delay: '',
   at: '',
   retry: '',
-  unblock: '', keepState: '',
+  unblock: '',
+  keepState: '',
 } as const
 /** Earlier releases do not know these. */
 const laterSettings = [

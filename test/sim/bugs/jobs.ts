@@ -30,6 +30,10 @@ export const jobBugs: readonly PlantedBug[] = withSessions([
   bug('children: result deleted early', 'store/jobs/job-table.ts', 'if (details.parent?.isPinned) return null', ''),
   bug('children: not cancelled with their parent', 'store/jobs/cascades.ts', 'cancels && !hasEnded(free)', 'false'),
 
+  bug('signals: job starts before the last one', 'store/jobs/meta.ts', 'meta.signals > 0', 'meta.signals > 1'),
+  bug('signals: job stays out of its group', 'store/jobs/signals.ts', 'queue.returnToGroup(queued)', 'void 0'),
+  bug('signals: delay is forgotten', 'store/jobs/signals.ts', 'timestampMs + delayMs', 'timestampMs'),
+
   bug(
     'unique: successor runs beside the holder',
     'store/jobs/unique-keys.ts',

@@ -14,6 +14,7 @@ import { SessionFaults } from './faults.ts'
 import { JobProducer } from './job-producer.ts'
 import { produceLines } from './line-producer.ts'
 import { Producer } from './producer.ts'
+import { lastSignalsOf, Signaller } from './signaller.ts'
 import { lockNames, queueNames, type Stage, storeCommand } from './stage.ts'
 
 /** Enough for the last fault of a client, an election, a snapshot transfer, and the 10 s of a session. */
@@ -43,6 +44,7 @@ export class Coordination {
     void this.#producer.run()
     void new JobProducer(this.#stage).run()
     if (this.#stage.hasTakers) void produceLines(this.#stage)
+    void new Signaller(this.#stage).run()
     for (const kind of sessionFaultKinds) if (faults.has(kind)) void this.faults.inject(kind)
     const { world } = this.#stage
     if (faults.has('mixed-versions'))
@@ -90,6 +92,8 @@ export class Coordination {
     this.#await('every job runs', boundMs + workMs, () => {
       for (const queue of queueNames)
         if (model.queue(queue).settings.paused) send({ op: 'configure', queue, settings: { paused: false } })
+      const list = openJobs().flatMap((job) => lastSignalsOf(job) ?? [])
+      for (const transaction of list) send({ op: 'transactions', list: [transaction] })
       const spare = this.#spareJob()
       if (spare !== undefined) send({ op: 'remove-job', ...spare })
       return openJobs()

@@ -9,8 +9,9 @@ import type {
 import type { TakeResult } from '../../../src/store/jobs/takes.ts'
 import type { ChangeResult, TransactionResult } from '../../../src/store/transactions.ts'
 import { add, exceededLimit, type Growth, growthOfAdd, nextNumber } from './jobs/adding.ts'
-import { growthOfUpdate, refusalOfUpdate, update } from './jobs/editing.ts'
+import { growthOfUpdate, refusalOfUpdate, update, withData } from './jobs/editing.ts'
 import { isOpen } from './jobs/job.ts'
+import { signalsOf } from './jobs/signals.ts'
 import type { Model } from './model.ts'
 
 interface Refusal {
@@ -31,8 +32,10 @@ const rules: Readonly<Record<string, string>> = {
 }
 
 /** Returns the expected result. `found` is that of the production store, which chooses the ids of jobs. */
-export function transact(model: Model, transaction: Transaction, found: TransactionResult): object {
-  const { conditions = [], changes } = transaction
+export function transact(model: Model, given: Transaction, found: TransactionResult): object {
+  const { conditions = [] } = given
+  const changes = given.changes.map((one) => (one.op === 'update-job' ? withData(model.queue(one.queue), one) : one))
+  const transaction = { conditions, changes }
   const refusal = failedCondition(model, conditions) ?? refusedChange(model, transaction)
   const results = 'code' in found ? [] : found
   const expected = refusal ?? changes.map((change, at) => carryOut(model, change, results[at]))
@@ -98,10 +101,14 @@ function failedCondition(model: Model, conditions: readonly Condition[]): Refusa
 }
 
 /** The store decides the version, and when a delayed job waits. So both are those from before the entry. */
-function holds(model: Model, { queue, id, token, state, version, lacksMeta }: JobCondition): boolean {
+function holds(model: Model, condition: JobCondition): boolean {
+  const { queue, id, token, state, version, lacksMeta, hasMeta, awaits } = condition
   const job = model.queue(queue).jobs.get(id)
+  if (condition.isMissing) return job === undefined
   if (!job?.seen || (state ?? job.seen.state) !== job.seen.state) return false
-  if (token !== undefined && token !== job.run?.token) model.findings.reached('step of an old attempt refused')
+  if (awaits === (signalsOf(job.meta).length === 0)) return false
+  if (hasMeta !== undefined && !(hasMeta in job.meta)) model.findings.reached('copy of a signal refused')
+  else if (token !== undefined && token !== job.run?.token) model.findings.reached('step of an old attempt refused')
   else if (lacksMeta !== undefined && lacksMeta in job.meta) model.findings.reached('copy of a saved step refused')
   else if (version !== undefined && version !== model.versionOf(job.seen))
     model.findings.reached('old version of a job refused')
@@ -186,6 +193,7 @@ function carryOut(model: Model, change: TransactionChange, found: ChangeResult |
       update(model.queue(change.queue), model.families, change)
       return { id: change.id }
     case 'publish':
+      model.findings.reached('event published')
       return { event: change.event }
     case 'cancel-job': {
       const queue = model.queue(change.queue)

@@ -6,6 +6,7 @@ import { jsonBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
 import { bytesOf, type Extras, extraBytes, isOpen, type Job, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
+import { awaitingOf, signalsOf } from './signals.ts'
 
 type Added = Omit<AddJob, 'op'>
 
@@ -54,7 +55,8 @@ export function add(
   if (twin !== undefined) {
     findings.reached(added.replace ? 'waiting job replaced' : 'add joined a waiting job')
     if (added.replace && dueMs < wantedMs) findings.reached('maxDelay ended a debounce')
-    if (added.replace) queue.wait(Object.assign(twin, { json }), dueMs)
+    if (added.replace && twin.state === 'blocked') Object.assign(twin, { json, awaiting: awaitingOf({ atMs: dueMs }) })
+    else if (added.replace) queue.wait(Object.assign(twin, { json }), dueMs)
     return { id: twin.id, existed: true }
   }
   const id = added.id ?? (added.numbered ? nextNumber(queue, families) : drawnId)
@@ -67,8 +69,9 @@ export function add(
     ...{ queue: queue.name, id, isNamed, group, priority, json, addedMs: timestampMs, dueMs, latestDueMs: dueMs },
     ...{ state: 'queued', away: isSuccessor ? 'succeeds' : null, place: queue.nextPlace(), sinceMs: 0, attempts: 0 },
     ...{ hasStarted: false, isPinned: parent !== undefined, failedStep: undefined, data: undefined },
-    ...{ pauseEndMs: null, run: null, history: [], seen: null },
+    ...{ pauseEndMs: null, awaiting: null, run: null, history: [], seen: null },
   }
+  if (signalsOf(job.meta).length > 0) Object.assign(job, { state: 'blocked', awaiting: awaitingOf(added) })
   queue.jobs.set(id, job)
   queue.grantIfDue(job)
   if (parent !== undefined) families.adopt(parent, job)

@@ -159,7 +159,9 @@ function compare(queue: ModelQueue, job: Job, { jobs }: StoredQueue, { isCrowded
   const isPausing = state === 'delayed' && job.attempts > 0 && job.history.at(-1)?.outcome !== 'snoozed'
   job.pauseEndMs = isPausing ? atMs : null
   const isBlocked = job.state === 'blocked'
-  queue.demand(isBlocked === (state === 'blocked'), 'a parent resumes once, after all its children', job)
+  const hasSignals = job.awaiting !== null || details.awaiting !== undefined
+  const rule = hasSignals ? 'a job waits for exactly its signals' : 'a parent resumes once, after all its children'
+  queue.demand(isBlocked === (state === 'blocked'), rule, job)
   queue.demand(!isBlocked || details.isAway === true, 'a blocked job leaves its group', job)
   const isSame = job.state === (state === 'waiting' || state === 'delayed' ? 'queued' : state) && job.json === json
   const hasSameRest = job.attempts === runs.attempts && job.priority === priority && job.name === details.name

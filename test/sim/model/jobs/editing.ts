@@ -5,6 +5,12 @@ import { jsonBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
 import { type Job, type Meta, metaBytes, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
+import { block, followUpdate, signalsOf } from './signals.ts'
+
+/** The retry of a done job is one with new data: the data that the job had, if that is still kept. */
+export function withData({ jobs }: ModelQueue, change: UpdateJob): UpdateJob {
+  return change.retry ? { ...change, json: change.json ?? jobs.get(change.id)?.data } : change
+}
 
 /** `isOwn`: the transaction has the token of the job. */
 export function refusalOfUpdate(queue: ModelQueue, change: UpdateJob, isOwn: boolean): string | null {
@@ -12,11 +18,13 @@ export function refusalOfUpdate(queue: ModelQueue, change: UpdateJob, isOwn: boo
   const job = queue.jobs.get(id)
   if (job === undefined) return 'job-not-found'
   const { state } = job
-  if (retry && state !== 'failed') return 'job-not-failed'
+  if (retry && state !== 'failed' && !(state === 'done' && json !== undefined)) return 'job-not-failed'
   if (retry && !queue.mayRetry(job)) return 'unique-in-use'
+  if (retry) return null
   if ((state === 'done' || state === 'cancelled') && (json ?? priority) !== undefined) return 'job-ended'
   if (state === 'running' && json !== undefined && !isOwn) return 'job-running'
-  return state !== 'queued' && (delayMs ?? atMs) !== undefined ? 'job-not-waiting' : null
+  const hasDueTime = state === 'queued' || (state === 'blocked' && job.awaiting?.forChildren === false)
+  return !hasDueTime && (delayMs ?? atMs) !== undefined ? 'job-not-waiting' : null
 }
 
 export function growthOfUpdate({ jobs, around }: ModelQueue, change: UpdateJob): number {
@@ -31,6 +39,12 @@ export function update(queue: ModelQueue, families: ModelFamilies, change: Updat
   const meta = metaAfter(job, change)
   if (Object.keys(job.meta).some((name) => isStep(name) && !(name in meta)))
     queue.findings.reached('edit cleared steps')
+  const mayBlock = !change.unblock && (!change.keepsState || job.state === 'blocked')
+  const blocks = mayBlock && signalsOf(meta).some((name) => !(name in job.meta))
+  if (blocks && (job.state === 'queued' || job.state === 'blocked')) {
+    queue.findings.reached('signal blocked a job')
+    block(job)
+  }
   Object.assign(job, { meta, json: json ?? job.json, priority: priority ?? job.priority }, wishOf(change, job.group))
   // With new data, the job begins again: without its children, and without the rest of a sleep.
   if (json !== undefined) {
@@ -38,9 +52,15 @@ export function update(queue: ModelQueue, families: ModelFamilies, change: Updat
     job.failedStep = undefined
     if (job.state === 'blocked') job.away = 'sleeps'
   }
-  if ((delayMs ?? atMs) !== undefined || (json !== undefined && job.away === 'sleeps'))
+  if (job.state === 'blocked' && job.awaiting !== null) followUpdate(queue, job, change)
+  else if ((delayMs ?? atMs) !== undefined || (json !== undefined && job.away === 'sleeps'))
     queue.wait(job, Math.max(atMs ?? 0, queue.around.now.timestampMs + (delayMs ?? 0)))
-  if (retry) queue.retry(job)
+  if (retry) {
+    if (job.state === 'done') queue.findings.reached('done job tried again')
+    job.data = undefined
+    queue.retry(job)
+    if (blocks) block(job)
+  }
   queue.grantIfDue(job)
 }
 

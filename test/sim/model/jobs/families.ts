@@ -73,7 +73,7 @@ export class ModelFamilies {
     for (const family of this.#all) {
       const { parent, children, retriedStep } = family
       if (retriedStep !== null && !this.#isAbandoned(family)) this.#retryChildren(family, retriedStep)
-      const mayResume = parent.state === 'blocked' && ![...children.values()].some(isOpen)
+      const mayResume = parent.state === 'blocked' && parent.awaiting === null && ![...children.values()].some(isOpen)
       if (this.#isAbandoned(family) || (mayResume && this.#queue(parent.queue).isDeleted)) this.#dissolve(family, true)
       else if (parent.state === 'done') this.#dissolve(family, false)
       else if (mayResume) this.#resume(family)

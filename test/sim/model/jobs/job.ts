@@ -32,6 +32,13 @@ interface Trace extends Pick<Attempt, 'token' | 'outcome'> {
   readonly stack: string
 }
 
+/** How a job continues after its last signal. */
+export interface Awaiting {
+  readonly delayMs: number
+  readonly atMs: number
+  readonly forChildren: boolean
+}
+
 /** What only some jobs have. */
 export interface Extras {
   readonly name?: string | undefined
@@ -57,6 +64,8 @@ export interface Job extends Extras {
   state: 'queued' | 'running' | 'blocked' | 'done' | 'failed' | 'cancelled' | 'gone'
   /** Why a queued job is not in its group. */
   away: 'sleeps' | 'succeeds' | null
+  /** Set when signals have blocked it. */
+  awaiting: Awaiting | null
   /** Lower ones have joined the queue or the group earlier. Infinity until the store has chosen it. */
   place: number
   json: string

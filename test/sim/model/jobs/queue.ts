@@ -8,6 +8,7 @@ import type { Findings } from '../findings.ts'
 import { type Counting, jsonBytes } from '../texts.ts'
 import { bytesOf, isOpen, isSuspect, type Job, metaBytes, patched, type Run, wishOf } from './job.ts'
 import { ModelKeptIds } from './kept-ids.ts'
+import { signalsOf } from './signals.ts'
 import { ModelTakes } from './takes.ts'
 
 /** What a queue needs to know of the rest of the model. */
@@ -284,7 +285,10 @@ export class ModelQueue {
     const keepsData = outcome === 'done' && around.isFair && !around.isCrowded
     if (outcome === 'failed' && around.families.has(job)) job.failedStep = failedStep
     if (outcome === 'snoozed' && leavesGroup) job.away = 'sleeps'
-    if (outcome === 'blocked') around.families.found(job)
+    if (outcome === 'blocked' && signalsOf(patched(job.meta, meta)).length > 0) {
+      job.awaiting = { delayMs: 0, atMs: 0, forChildren: around.families.has(job) }
+      this.findings.reached('attempt ended to wait for a signal')
+    } else if (outcome === 'blocked') around.families.found(job)
     const asked: Pause | null = retryInMs === null ? null : [retryInMs ?? 0, retryInMs ?? 0]
     const ordinary = outcome === 'failed' && retryInMs === undefined ? this.backoffOf(job) : asked
     const pause: Pause | null = outcome === 'lost' ? [0, this.backoffOf(job)[1]] : ordinary
