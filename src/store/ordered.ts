@@ -34,6 +34,10 @@ export class Ordered<Value extends Place, Place = Value> {
     return this.#size
   }
 
+  get compare(): (a: Place, b: Place) => number {
+    return this.#compare
+  }
+
   get first(): Value | undefined {
     return this.#chunks[0]?.[this.#gap]
   }
@@ -131,6 +135,25 @@ export class Ordered<Value extends Place, Place = Value> {
   firstFrom(place: Place): Value | undefined {
     const chunk = this.#chunks[this.#chunkOf(place)]
     return chunk?.[firstFrom(chunk, place, this.#compare)]
+  }
+
+  /** The number of values before this place. It adds up the chunks, which takes microseconds for a million values. */
+  countBefore(place: Place): number {
+    const at = this.#chunkOf(place)
+    let count = firstFrom(this.#chunks[at] ?? [], place, this.#compare)
+    for (let before = 0; before < at; before++) count += (this.#chunks[before] as Value[]).length
+    return count
+  }
+
+  /** The value that has this many values before it. */
+  at(count: number): Value | undefined {
+    if (count < 0) return undefined
+    let within = count + this.#gap
+    for (const chunk of this.#chunks) {
+      if (within < chunk.length) return chunk[within]
+      within -= chunk.length
+    }
+    return undefined
   }
 
   /** The values from this place on. The set must not change during the iteration. */

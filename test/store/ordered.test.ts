@@ -18,7 +18,7 @@ test('the set stays sorted while its first values leave and others arrive before
     for (const value of arriving ?? []) ordered.add(value)
     model.push(...(arriving ?? []))
     model.sort(ascending)
-    assert.deepEqual([ordered.size, ordered.first], [model.length, model[0]])
+    assert.deepEqual([ordered.size, ordered.first, ordered.at(3)], [model.length, model[0], model[3]])
     if (round % 50 === 0) assert.deepEqual(ordered.all(), model)
   }
 })
@@ -43,6 +43,8 @@ test('the set behaves like a sorted array', () => {
       const later = sorted.filter((value) => value >= start)
       assert.deepEqual([ordered.size, ordered.first, ordered.firstFrom(start)], [sorted.length, sorted[0], later[0]])
       assert.deepEqual([ordered.all(), [...ordered.from(start)]], [sorted, later])
+      const earlier = sorted.length - later.length
+      assert.deepEqual([ordered.at(earlier), ordered.countBefore(start)], [later[0], earlier])
       assert.deepEqual([...ordered.before(start)], sorted.filter((value) => value < start).reverse())
     }
   })

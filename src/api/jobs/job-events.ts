@@ -1,7 +1,9 @@
 // The events of a job, derived from its changes. A change that only the store cares about gives none.
 
 import { type Static, Type } from 'typebox'
+import { jobStates } from '../../store/coordination-command.ts'
 import type { Job } from '../../store/jobs/job.ts'
+import { type Job, outcomes } from '../../store/jobs/job.ts'
 import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
 import { timeText } from '../http/fields.ts'
@@ -13,6 +15,13 @@ const maxValueLength = 64 * 1024
 const JobEvent = Type.Object(
   {
     ...Type.Pick(JobResponse, ['queue', 'id', 'name', 'group', 'state', 'at', 'attempts', 'error']).properties,
+    previous: Type.Optional(Type.Enum([...jobStates], { description: 'Its state before the change' })),
+    previousAt: Type.Optional(
+      Type.String({ format: 'date-time', description: 'Its earlier due time, if that has moved' }),
+    ),
+    outcome: Type.Optional(
+      Type.Enum([...outcomes], { description: 'How the attempt has ended, if this change ends one' }),
+    ),
     progress: JobResponse.properties.progress,
     result: JobResponse.properties.result,
     tooLarge: Type.Optional(
@@ -51,6 +60,8 @@ export const JobEvents = Type.Object({
   ...changeEvents,
   /** What a transaction has sent with `publish`. Only in the stream of a queue. */
   published: Type.Object({ event: Type.String(), data: Type.Unknown() }),
+  /** A job is done or has failed, and no other waits or runs. Only in the stream of a queue. */
+  drained: Type.Object({ queue: Type.String() }),
   /** Begins the stream of a queue: every later change follows. */
   synced: Type.Object({}),
   /** One of these two begins the stream of a job. */
@@ -94,9 +105,12 @@ function progressOf({ details }: Job): string | undefined {
   return details.meta?.entries.get('progress')
 }
 
-export function jobEventJson(queue: string, job: Job): string {
+/** `isGone`: the job cannot be read any more, so the event is the only way to its result, however large. */
+export function jobEventJson(queue: string, job: Job, old: Job | null = null, isGone = false): string {
   const { id, group, state, atMs, runs, json, details } = job
   const values = Object.entries({ progress: progressOf(job), result: state === 'done' ? json : undefined })
+  const maxLength = isGone && old?.state === 'running' ? Number.POSITIVE_INFINITY : maxValueLength
+  const last = old?.state === 'running' ? runs.history.at(-1) : undefined
   const head = JSON.stringify({
     queue,
     id,
@@ -106,8 +120,11 @@ export function jobEventJson(queue: string, job: Job): string {
     at: timeText(atMs),
     attempts: runs.attempts,
     error: errorOf(job),
-    ...(values.some(([, text = '']) => text.length > maxValueLength) && { tooLarge: true }),
+    ...(old !== null && { previous: old.state }),
+    ...(state === 'delayed' && old?.state === state && old.atMs !== atMs && { previousAt: timeText(old.atMs) }),
+    ...(last !== undefined && last.token === old?.runs.token && { outcome: last.outcome }),
+    ...(values.some(([, text = '']) => text.length > maxLength) && { tooLarge: true }),
   } satisfies Static<typeof JobEvent>)
-  const fields = values.map(([name, text]) => (text && text.length <= maxValueLength ? `,"${name}":${text}` : ''))
+  const fields = values.map(([name, text]) => (text && text.length <= maxLength ? `,"${name}":${text}` : ''))
   return `${head.slice(0, -1)}${fields.join('')}}`
 }

@@ -96,6 +96,9 @@ export class JobFeeds {
   readonly #queues = new Map<string, WatchedQueue>()
   /** Feeds without listeners, oldest first. */
   readonly #lingering = new Map<Feed, { readonly timer: NodeJS.Timeout; readonly close: () => void }>()
+  /** The queues that the entry at `#drainedAtIndex` has drained, until their listeners are told. */
+  readonly #drained = new Set<string>()
+  #drainedAtIndex = 0
   #sizeBytes = 0
   /** The store whose changes the feeds hold. Null without feeds. */
   #watched: { store: StoreView; readonly timer: NodeJS.Timeout } | null = null
@@ -136,10 +139,14 @@ export class JobFeeds {
 
   #record(feeds: WatchedQueue['feeds'], job: Job, change: JobChange): void {
     this.#checkStore()
+    if (change.index !== this.#drainedAtIndex) this.#tellDrained()
+    if (!change.isIdle) this.#drained.delete(change.queue)
     const concerned = [feeds.get(null), feeds.get(job.id)].filter((feed) => feed !== undefined)
     const events = concerned.length === 0 ? [] : eventsOf(change)
     if (events.length === 0) return
-    const json = jobEventJson(change.queue, job)
+    const isGone = this.#node.store.queues.get(change.queue)?.jobs.get(job.id) === undefined
+    const json = jobEventJson(change.queue, job, change.old, isGone)
+    if (change.isIdle && (events.includes('done') || events.includes('failed'))) this.#noteDrained(change)
     for (const feed of concerned) {
       this.#resize(feed, () => {
         for (const type of events) feed.add(type, json)
@@ -161,6 +168,22 @@ export class JobFeeds {
       const largest = this.#allFeeds().reduce((a, b) => (b.sizeBytes > a.sizeBytes ? b : a))
       this.#resize(largest, () => largest.dropOlderHalf())
     }
+  }
+
+  /** The event waits for the end of the entry, because a later change of it may give the queue a job. */
+  #noteDrained({ queue, index }: JobChange): void {
+    if (this.#drained.size === 0) queueMicrotask(() => this.#tellDrained())
+    this.#drained.add(queue)
+    this.#drainedAtIndex = index
+  }
+
+  #tellDrained(): void {
+    if (this.#drained.size === 0) return
+    for (const queue of this.#drained) {
+      const feed = this.#queues.get(queue)?.feeds.get(null)
+      if (feed !== undefined) this.#resize(feed, () => feed.add('drained', JSON.stringify({ queue })))
+    }
+    this.#drained.clear()
   }
 
   #checkStore(): void {

@@ -3,7 +3,7 @@
 import { type Static, Type } from 'typebox'
 import { type JobState, jobStates, limits } from '../../store/coordination-command.ts'
 import { quoted } from '../bodies/exact-body.ts'
-import { nameOf, Time, timeOf } from '../http/fields.ts'
+import { integerOf, nameOf, Time, timeOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { State } from './job-response.ts'
 import { TextSearch } from './text-search.ts'
@@ -16,6 +16,8 @@ export const FilterQuery = Type.Object({
   error: Type.Optional(
     Type.String({ description: 'Only jobs with this kind of error, as GET /v1/queues/{queue}/errors names it' }),
   ),
+  minPriority: Type.Optional(Type.String({ description: 'Only jobs with this priority or a higher one' })),
+  maxPriority: Type.Optional(Type.String({ description: 'Only jobs with this priority or a lower one' })),
   from: Type.Optional(Time('Only jobs whose `at` is this time or later')),
   to: Type.Optional(Time('Only jobs whose `at` is before this time')),
   search: Type.Optional(
@@ -32,6 +34,8 @@ export interface JobFilter {
   readonly group: string | null
   readonly unique: string | null
   readonly error: string | null
+  readonly minPriority: number
+  readonly maxPriority: number
   /** `fromMs <= atMs < toMs` */
   readonly fromMs: number
   readonly toMs: number
@@ -57,17 +61,35 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
   const fromMs = from === undefined ? 0 : timeOf('from', from)
   const toMs = to === undefined ? Number.MAX_SAFE_INTEGER : timeOf('to', to)
   if (fromMs > toMs) throw new Refusal('invalid-parameter', '`from` is later than `to`: swap them.')
+  const minPriority = query.minPriority === undefined ? -limits.count : priorityOf('minPriority', query.minPriority)
+  const maxPriority = query.maxPriority === undefined ? limits.count : priorityOf('maxPriority', query.maxPriority)
+  if (minPriority > maxPriority)
+    throw new Refusal('invalid-parameter', '`minPriority` is higher than `maxPriority`: swap them.')
   return {
     states: state === undefined ? possible : [state],
     name: name === undefined ? null : nameOf('name', name),
     group: group === undefined ? null : nameOf('group', group),
     unique: unique === undefined ? null : nameOf('unique', unique),
     error: error ?? null,
+    minPriority,
+    maxPriority,
     fromMs,
     toMs,
     search: search === undefined ? null : searchOf(search),
     text: search?.trim() ?? null,
   }
+}
+
+/** Whether the filter names nothing but states, or nothing but states and priorities. */
+export function hasOnly(filter: JobFilter, most: 'states' | 'priorities'): boolean {
+  const { name, group, unique, error, search, fromMs, toMs, minPriority, maxPriority } = filter
+  if ((name ?? group ?? unique ?? error ?? search) !== null || fromMs > 0 || toMs < Number.MAX_SAFE_INTEGER)
+    return false
+  return most === 'priorities' || (minPriority === -limits.count && maxPriority === limits.count)
+}
+
+export function priorityOf(name: string, text: string): number {
+  return integerOf(name, text, -limits.count, limits.count)
 }
 
 function searchOf(text: string): TextSearch {

@@ -37,10 +37,16 @@ export function scanOf(
   return merged(lines, compare, ({ atMs }) => atMs >= fromMs && atMs < toMs)
 }
 
+/** The place in a list of all jobs of one state after which `offset` jobs are passed. */
+export function placeAfter({ byState }: JobTable, state: JobState, order: JobOrder, offset: number): Job | undefined {
+  const jobs = byState[state]
+  return jobs.at(order === 'newest' ? jobs.size - offset : offset - 1)
+}
+
 /** Each line is sorted, and ends with its first job that is out of range. */
-function* merged(
+export function* merged(
   lines: readonly Iterator<Job, void>[],
-  compare: Compare,
+  compare: (a: Job, b: Job) => number,
   isInRange: (job: Job) => boolean,
 ): Generator<Job, void, undefined> {
   const nextOf = (line: Iterator<Job, void>) => {

@@ -4,12 +4,14 @@
 import type { Node } from '../../node/contract.ts'
 import type { Job } from '../../store/jobs/job.ts'
 import type { JobTable } from '../../store/jobs/job-table.ts'
+import type { Ordered } from '../../store/ordered.ts'
 import { Refusal } from '../http/problem.ts'
 import type { StreamSlots } from '../http/stream-slots.ts'
 import { errorKindOf } from './error-kinds.ts'
-import type { JobFilter } from './job-filter.ts'
+import { hasOnly, type JobFilter } from './job-filter.ts'
 import { errorOf } from './job-response.ts'
-import { type JobOrder, type ScanPlace, scanOf } from './job-scan.ts'
+import { type JobOrder, placeAfter, type ScanPlace, scanOf } from './job-scan.ts'
+import { isStartOrder, type StartOrder, scanOfLines } from './start-order.ts'
 import type { TextSearch } from './text-search.ts'
 
 const turnMs = 2
@@ -19,8 +21,11 @@ const maxLongSearches = 8
 export interface Search {
   readonly queue: string
   readonly filter: JobFilter
-  readonly order: JobOrder
+  readonly order: JobOrder | StartOrder
+  /** Null for an order of start. */
   readonly after: ScanPlace | null
+  /** Number of matching jobs to leave out. */
+  readonly offset?: number
   /** Whether it may pass more than one page of jobs. A short one does not wait for the end of others. */
   readonly isLong: boolean
   /** Aborted when the client leaves, or when the API closes. */
@@ -43,7 +48,8 @@ export class JobSearches {
   }
 
   /** What the caller does with a job counts as time of the search. Rejects when the signal aborts. */
-  async *find({ queue, filter, order, after, isLong, signal }: Search): AsyncGenerator<Job, void, undefined> {
+  async *find(search: Search): AsyncGenerator<Job, void, undefined> {
+    const { queue, filter, isLong, signal } = search
     const freeSlot = isLong ? this.#slots.take() : undefined
     if (isLong) await this.#beginLong()
     try {
@@ -51,14 +57,16 @@ export class JobSearches {
       const jobs = this.#node.store.queues.get(queue)?.jobs
       if (jobs === undefined) return
       const { deletedThrough } = jobs
-      for (const job of scanOf(jobs, filter, order, after)) {
+      const sorted = isStartOrder(search.order) && jobs.waitingLines === null ? await this.#sort(jobs, signal) : null
+      let { scan, toSkip } = beginningOf(jobs, sorted, search)
+      for (const job of scan) {
         if (performance.now() > untilMs) untilMs = await this.#turn(signal)
         if (job.sequence <= deletedThrough || !hasFields(job, filter)) continue
         for (const isMatch of filter.search === null || isCalled(job, filter.text)
           ? [true]
           : piecesOf(jobs, job, filter.search)) {
           if (isMatch) {
-            yield job
+            if (toSkip-- <= 0) yield job
             break
           }
           if (performance.now() > untilMs) untilMs = await this.#turn(signal)
@@ -88,6 +96,17 @@ export class JobSearches {
     }
   }
 
+  /** The waiting jobs of this moment, as one line. */
+  async #sort(jobs: JobTable, signal: AbortSignal): Promise<Ordered<Job>> {
+    const line = jobs.newLine()
+    let untilMs = 0
+    for (const job of jobs.byState.waiting.copy()) {
+      if (line.size % 64 === 0 && performance.now() > untilMs) untilMs = await this.#turn(signal)
+      line.add(job)
+    }
+    return line
+  }
+
   /** Resolves with the time at which the turn ends. */
   async #turn(signal: AbortSignal): Promise<number> {
     await new Promise<void>((resolve) => {
@@ -115,8 +134,28 @@ export class JobSearches {
   }
 }
 
-function hasFields(job: Job, { name, group, unique, error }: JobFilter): boolean {
+/** Jumps over the offset when every job of the scan matches. Otherwise the search must skip matches one by one. */
+function beginningOf(jobs: JobTable, sorted: Ordered<Job> | null, { filter, order, after, offset = 0 }: Search) {
+  const mayJump = offset > 0 && after === null && jobs.deletedThrough === 0
+  if (isStartOrder(order)) {
+    const lines = sorted === null ? (jobs.waitingLines ?? []) : [sorted]
+    const jumped = mayJump && lines.length === 1 && hasOnly(filter, 'priorities') ? offset : 0
+    return { scan: scanOfLines(lines, filter, order, jumped), toSkip: offset - jumped }
+  }
+  const [state, ...others] = filter.states
+  if (!mayJump || state === undefined || others.length > 0 || !hasOnly(filter, 'states'))
+    return { scan: scanOf(jobs, filter, order, after), toSkip: offset }
+  const place = placeAfter(jobs, state, order, offset)
+  return { scan: place === undefined ? [] : scanOf(jobs, filter, order, place), toSkip: 0 }
+}
+
+function hasFields(job: Job, filter: JobFilter): boolean {
+  const { name, group, unique, error } = filter
   return (
+    job.priority >= filter.minPriority &&
+    job.priority <= filter.maxPriority &&
+    job.atMs >= filter.fromMs &&
+    job.atMs < filter.toMs &&
     (name === null || job.details.name === name) &&
     (group === null || job.group === group) &&
     (unique === null || job.details.unique === unique) &&

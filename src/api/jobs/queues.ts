@@ -9,10 +9,11 @@ import type { StoreView } from '../../store/store.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { checked, parseExact } from '../bodies/exact-body.ts'
 import { KeptIdCount, QueueBytes } from '../cluster/status-store.ts'
+import { endOf } from '../http/event-stream.ts'
 import { durationOf, queueNameOf, timeText } from '../http/fields.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { Existed, orNull, WaitQuery } from '../http/schemas.ts'
+import { closed, Existed, orNull, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import {
@@ -24,13 +25,16 @@ import {
   readStore,
   requireCoordination,
 } from '../store/store-calls.ts'
+import { priorityOf } from './job-filter.ts'
 import { queueParams } from './job-response.ts'
 import { QueueSettingsRequest, readSettings, ShownSettings, showSettings } from './queue-settings.ts'
+import { countInLines } from './start-order.ts'
 
 export const QueueResponse = Type.Object(
   {
     name: Type.String(),
     waiting: Type.Integer(),
+    waitingByPriority: Type.Optional(Type.Record(Type.String(), Type.Integer(), { description: 'For `priorities`' })),
     delayed: Type.Integer({ description: 'Not due yet, or pausing after a failed attempt' }),
     running: Type.Integer(),
     blocked: Type.Optional(Type.Integer({ description: 'Waiting for their children or for signals' })),
@@ -79,15 +83,31 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
       role: 'read',
       tag: 'jobs',
       summary: 'Read the numbers and settings of a queue',
-      query: ReadQuery,
+      query: Type.Object(
+        {
+          ...ReadQuery.properties,
+          priorities: Type.Optional(
+            Type.String({ description: 'Count the waiting jobs of these priorities, as in 0,5' }),
+          ),
+        },
+        closed,
+      ),
       params: queueParams,
       headers: ['raft-min-index'],
       answers: { 200: json('The queue. One that was never used is empty', QueueResponse) },
-      problems: readProblems,
+      problems: [...readProblems, 'too-many-streams'],
     },
-    async (request) => {
+    async (request, reply) => {
       const name = queueNameOf(request.params.queue)
-      return queueResponse(await readStore(context, request), name)
+      const priorities = request.query.priorities?.split(',').map((text) => priorityOf('priorities', text))
+      const store = await readStore(context, request)
+      const queue = store.queues.get(name)
+      const response = queueResponse(store, name)
+      if (priorities === undefined) return response
+      return {
+        ...response,
+        waitingByPriority: await countWaiting(context, queue, priorities, endOf(context, reply.raw)),
+      }
     },
   )
 
@@ -143,6 +163,23 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
       )
     },
   )
+}
+
+async function countWaiting(context: ApiContext, queue: Queue | undefined, priorities: number[], signal: AbortSignal) {
+  const lines = queue === undefined ? [] : queue.jobs.waitingLines
+  const counts = new Map(priorities.map((at) => [at, countInLines(lines ?? [], { minPriority: at, maxPriority: at })]))
+  if (queue !== undefined && lines === null) {
+    const waiting = queue.jobs.byState.waiting.copy()
+    await context.jobSearches.visit(
+      () => waiting,
+      signal,
+      ({ priority }) => {
+        const count = counts.get(priority)
+        if (count !== undefined) counts.set(priority, count + 1)
+      },
+    )
+  }
+  return Object.fromEntries(counts)
 }
 
 const noBytes = { waiting: 0, delayed: 0, running: 0, failed: 0, done: 0, cancelled: 0, blocked: 0 }

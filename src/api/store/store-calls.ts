@@ -72,7 +72,7 @@ export function pageOf<Item>(
   items: Iterable<Item>,
   count: number,
   jsonOf: (item: Item) => string,
-  placeOf: (item: Item) => string,
+  placeOf: (item: Item) => string | null,
 ): string {
   const page: string[] = []
   let length = 0

@@ -71,6 +71,17 @@ export class JobTable {
     return this.#stopping
   }
 
+  /** All waiting jobs, in lines in the order of their start. Null when some are in groups, or may not start. */
+  get waitingLines(): readonly Ordered<Job>[] | null {
+    const lines = [this.#line, this.#suspectsLine].filter((line) => line.size > 0)
+    return this.#line.size + this.#suspectsLine.size === this.byState.waiting.size ? lines : null
+  }
+
+  /** An empty line, for a reader that must sort the waiting jobs itself. */
+  newLine(): Ordered<Job> {
+    return new Ordered<Job>(byPriority)
+  }
+
   get(id: string): Job | undefined {
     const job = this.getStored(id)
     return job !== undefined && this.isDeleted(job) ? undefined : job

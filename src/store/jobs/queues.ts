@@ -18,6 +18,8 @@ export interface JobChange {
   readonly old: Job | null
   /** Null for a deleted job. */
   readonly next: Job | null
+  /** No job of the queue waits or runs after the change. */
+  readonly isIdle: boolean
 }
 
 /** An event that a client has sent to the listeners of a queue. */
@@ -92,7 +94,7 @@ export class Queues implements Shared {
 
   noteChange(queue: string, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
-    this.jobChanges?.push({ queue, index: this.#around.now.index, old, next })
+    this.jobChanges?.push({ queue, index: this.#around.now.index, old, next, isIdle: isIdle(this.get(queue)) })
     if (old !== null && next !== null && (old.state === 'running') !== (next.state === 'running'))
       this.observer?.attempted(queue, old, next, this.#around.now.timestampMs)
   }
@@ -148,6 +150,10 @@ export class Queues implements Shared {
       if (workers.has(id) || jobs.stopping.size > 0) this.change(name).attempts.dismiss(id, state === 'closed', budget)
     }
   }
+}
+
+function isIdle(queue: Queue | undefined): boolean {
+  return queue === undefined || queue.jobs.byState.waiting.size + queue.jobs.byState.running.size === 0
 }
 
 /** Null when the queue does not know this attempt. */

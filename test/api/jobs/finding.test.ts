@@ -85,6 +85,60 @@ test('a change without a filter, or with an empty or impossible one, is refused'
   assert.equal(await ids('state=delayed'), 'a 1')
 })
 
+for (const [kind, fields] of Object.entries({ 'without groups': {}, 'with a group': { group: 'g' } })) {
+  test(`waiting jobs ${kind} are listed and counted by priority, from any offset`, async (t) => {
+    const { add, ok } = await start(t)
+    const priorities = [0, -1, 5, 0, 5, -1]
+    await add(...[...'abcdef'].map((id, at) => ({ id, priority: priorities[at], ...(id === 'd' && fields) })))
+    await add({ id: 'g', delay: '1h', priority: 5 })
+    for (const [query, expected] of Object.entries({
+      'order=first-to-start': 'ceadbf 6',
+      'order=last-to-start': 'fbdaec 6',
+      'order=first-to-start&offset=1&limit=3': 'ead 6',
+      'order=last-to-start&offset=1&limit=3': 'bda 6',
+      'order=first-to-start&maxPriority=0&offset=1': 'dbf 4',
+      'order=last-to-start&minPriority=0&maxPriority=0&offset=1': 'a 2',
+      'order=last-to-start&maxPriority=-1&offset=2': ' 2',
+      'order=first-to-start&minPriority=1&offset=2': ' 2',
+      'order=first-to-start&search=e': 'e 1',
+      'minPriority=5&offset=1': 'eg 3',
+      'state=waiting&offset=4': 'ef 6',
+      'state=waiting&order=newest&offset=4': 'ba 6',
+      'state=waiting&order=newest&offset=6': ' 6',
+      'state=waiting&offset=7': ' 6',
+      'offset=5': 'fg 7',
+    })) {
+      const idsOf = ({ jobs }: { jobs: { id: string }[] }) => jobs.map(({ id }) => id).join('')
+      const [counted, plain] = [await ok(`GET /v1/jobs/q?count=true&${query}`), await ok(`GET /v1/jobs/q?${query}`)]
+      assert.equal(`${idsOf(counted)} ${counted.count}`, expected, query)
+      assert.equal(idsOf(plain), idsOf(counted), query)
+    }
+    assert.deepEqual((await ok('GET /v1/queues/q?priorities=0,-1,3')).waitingByPriority, { 0: 2, '-1': 2, 3: 0 })
+  })
+}
+
+test('a list refuses an offset, an order or priorities that it cannot serve', async (t) => {
+  const { refuses } = await start(t)
+  await refuses(/takes waiting/, 'GET /v1/jobs/q?order=first-to-start&state=done')
+  await refuses(/does not go with/, 'GET /v1/jobs/q?offset=1&after=done.1.1')
+  await refuses(/whole number/, 'GET /v1/jobs/q?offset=-1')
+  await refuses(/swap them/, 'GET /v1/jobs/q?minPriority=2&maxPriority=1')
+  await refuses(/whole number/, 'GET /v1/queues/q?priorities=1,high')
+})
+
+test('one read gives many jobs by their ids, as far as they fit into an answer', async (t) => {
+  const { add, ok } = await start(t)
+  await add({ id: 'a' }, { id: 'b' })
+  const read = async (ids: readonly string[]): Promise<({ id: string } | null)[]> =>
+    (await ok('POST /v1/jobs/q/read', { ids })).jobs
+  assert.deepEqual(
+    (await read(['b', 'x', 'a'])).map((job) => job?.id),
+    ['b', undefined, 'a'],
+  )
+  await add({ id: 'large', data: 'x'.repeat(60_000) })
+  assert.equal((await read(Array(100).fill('large'))).length, 69)
+})
+
 test('each change reaches only the jobs that match and that it concerns', async (t) => {
   const { add, finishAll, ok, ids } = await start(t)
   await add(...['a', 'b', 'c', 'd'].map((id) => ({ id, name: id === 'd' ? 'y' : 'x' })))

@@ -51,12 +51,29 @@ test('each step in the life of a job gives one event, which fits its schema', as
   await ok('DELETE /v1/jobs/q/a')
   assert.equal(
     await namesThrough(source, 'deleted'),
-    'synced added updated due started progress snoozed due started released started attempt-failed due started failed retried started done deleted',
+    'synced added updated due started progress snoozed due started released started attempt-failed due started failed drained retried started done drained deleted',
   )
   const data = (name: string) => JSON.parse(String(source.events.find((event) => event.name === name)?.data))
   for (const { name } of source.events)
     assertFits(await readDocument(), JobEvents.properties[name as 'done'], data(name as string), `The event ${name}`)
   assert.deepEqual([data('progress').progress, data('failed').error, data('done').result], [5, 'second', { url: 'u' }])
+  assert.deepEqual(
+    ['added', 'due', 'progress', 'snoozed', 'retried'].map((name) => `${data(name).previous} ${data(name).outcome}`),
+    ['undefined undefined', 'delayed undefined', 'running undefined', 'running snoozed', 'failed undefined'],
+  )
+})
+
+test('a queue is drained when its last job ends, unless the same step adds another one', async (t) => {
+  const { ok, open, follow, change } = await start(t)
+  const worker = await open()
+  await change({ addJob: 'q', data: 1 }, { addJob: 'q', data: 2 })
+  const source = await follow()
+  await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
+  for (const more of [[], [{ addJob: 'q', data: 3 }], []]) {
+    const { id, token } = await worker.next('job')
+    await change({ finishJob: id, token }, ...more)
+  }
+  assert.equal(await namesThrough(source, 'drained'), 'synced started done started done added started done drained')
 })
 
 test('the links between a parent and its children give no events of their own', async (t) => {
@@ -76,7 +93,7 @@ test('the links between a parent and its children give no events of their own', 
   await change({ cancelJob: 'end', queue: 'q' })
   assert.equal(
     await namesThrough(source, 'cancelled'),
-    'synced added blocked started done due started done added cancelled',
+    'synced added blocked started done due started done drained added cancelled',
   )
 })
 
@@ -114,7 +131,7 @@ function feedsOf(t: TestContext) {
   function record(queue: string, json = '1'): void {
     const identity = { id: 'a', isNamed: true, sequence: 1, group: null, priority: 0 }
     const next = jobWith(identity, 'done', 1, noRuns, json, noDetails)
-    watchers.get(queue)?.(next, { queue, index: 1, old: null, next })
+    watchers.get(queue)?.(next, { queue, index: 1, old: null, next, isIdle: false })
   }
   return { node, watchers, record, feeds: new JobFeeds(node) }
 }

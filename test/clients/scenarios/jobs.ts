@@ -124,10 +124,10 @@ export const jobs: Scenarios = {
     const events = s.driver.begin('events', { queue: s.name })
     await events.item('synced')
     ;(await s.running()).attempt.end('return')
-    await events.item('done')
+    await events.item('drained')
     assertHas(
       events.items,
-      ['synced', 'added', 'started', 'done'].map((type) => ({ type })),
+      ['synced', 'added', 'started', 'done', 'drained'].map((type) => ({ type })),
     )
   },
 
