@@ -106,11 +106,8 @@ export async function* follow(client: Client, name: string, id: string | undefin
 function eventLine(queue: string, event: Exclude<JobEvent, { type: 'missing' }>): string {
   if (event.type === 'synced') return `Following ${queue}`
   if (event.type === 'reset') return 'Some events may be missing here'
-<<<<<<< HEAD
   if (event.type === 'published') return oneLine(`published  ${event.data.event}  ${jsonOf(event.data.data)}`, 400)
-=======
   if (event.type === 'drained') return 'No job waits or runs'
->>>>>>> 3b9ae42e (api: list jobs by offset and priority, and tell when a queue drains)
   const { type, data } = event
   const kind = type === 'state' ? data.state : type
   const value = kind === 'done' ? data.result : type === 'progress' || type === 'state' ? data.progress : undefined
