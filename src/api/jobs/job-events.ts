@@ -2,7 +2,6 @@
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/coordination-command.ts'
-import type { Job } from '../../store/jobs/job.ts'
 import { type Job, outcomes } from '../../store/jobs/job.ts'
 import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
