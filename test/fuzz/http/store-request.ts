@@ -77,7 +77,15 @@ function examples(random: Random, session: string): readonly Example[] {
       { delete: 'a' },
       { extend: 'b', ttl: duration },
       { takeJobs: queue, session, count: random.pick([0, 1, 1000]), ...some({ wait: true }) },
-      { addJob: queue, data: id, at, priority: 1, ...own, ...debounce, ...some({ meta, parent, numbered: true, toBack: true }) },
+      {
+        addJob: queue,
+        data: id,
+        at,
+        priority: 1,
+        ...own,
+        ...debounce,
+        ...some({ meta, parent, numbered: true, toBack: true }),
+      },
       random.pick<object>([
         { finishJob: id, ...finish },
         { updateJob: id, queue, ...patch, ...some({ data: id, priority: -1, delay: duration, retry: true }) },
