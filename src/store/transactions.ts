@@ -149,7 +149,7 @@ function growthOf(
     }
     case 'take':
       if (!sessions.isOpen(change.session)) return 'session-ended'
-      return change.count === 0 || queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
+      return (change.count === 0 && !change.waits) || queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
     case 'draw-number':
       return queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
     case 'cancel-job':

@@ -66,6 +66,7 @@ const rows: Readonly<Record<string, AddRow>> = {
   'large jobs': (driven, text) => add(driven, { json: `"${text(2000)}"` }),
   'jobs with a group and a chosen id': (driven, text) => add(driven, { id: text(10), group: text(12) }),
   'delayed jobs with a chosen id': (driven, text) => add(driven, { id: text(10), delayMs: 1e9 }),
+  'numbered jobs with a group each': (driven, text) => add(driven, { numbered: true, group: text(12) }),
   'jobs with a group each': (driven, text) => add(driven, { group: text(12) }),
   'jobs with all options': (driven, text) => {
     const options = { name: text(8), unique: text(12), group: text(12), settings: { attempts: 3 } }

@@ -199,8 +199,9 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
   const fixedBytes = jobOverheadBytes + (isNamed ? 0 : id.length) + (details === noDetails ? 0 : detailsBytes(details))
   let bytes = size.countFixed(fixedBytes, sign) + size.countJson(json, sign)
   if (isNamed) bytes += size.countName(id, sign)
-  // A chosen id needs details for the time of its adding. The overhead covers them only without runs and a group.
-  if (isNamed && (runs !== noRuns || group !== null)) bytes += size.countNew(detailsOverheadBytes, sign)
+  // An id without a time needs details for the time of adding. The overhead covers them only without runs and a group.
+  const needsTime = isNamed || details.addedMs !== undefined
+  if (needsTime && (runs !== noRuns || group !== null)) bytes += size.countNew(detailsOverheadBytes, sign)
   if (group !== null) bytes += size.countName(group, sign)
   if (state === 'running') bytes += size.countNew(runningOverheadBytes, sign)
   for (const { error, stack } of runs.history) {

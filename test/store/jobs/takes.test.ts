@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../src/cluster-version.ts'
 import { addsData } from '../../../src/store/command.ts'
-import type { TakeJobs, TransactionChange } from '../../../src/store/coordination-command.ts'
+import { limits, type TakeJobs, type TransactionChange } from '../../../src/store/coordination-command.ts'
 import { addedMsOf } from '../../../src/store/jobs/job.ts'
 import { DrivenStore, newest, refused } from '../driven-store.ts'
 import { commandOf, storeFrom, textOf } from '../store-kit.ts'
@@ -119,6 +119,15 @@ test('a queue that has only a timed pause is forgotten after it', () => {
   assert.deepEqual([kit.store.countsTime, queueOf(kit).limitedUntilMs], [true, 100])
   kit.pass(100)
   assert.equal(kit.store.queues.get('q'), undefined)
+})
+
+test('no take creates a queue beyond the limit, and a worker can still stop', () => {
+  const kit = newest('s')
+  for (let at = 0; at < limits.queues; at++) kit.transact([{ ...take(1), queue: `q${at}` }])
+  for (const change of [take(1), take(0, true)])
+    assert.deepEqual(kit.transact([change]), { code: 'too-many-queues', at: 0 })
+  assert.deepEqual(kit.transact([take(0)]), [{ ids: [], withdrawn: 0 }])
+  assert.equal(kit.store.queues.all().length, limits.queues)
 })
 
 test('jobs go to the front and the back of their priority, a delayed one when it is due', () => {

@@ -66,6 +66,7 @@ export function add(
   if (isSuccessor) findings.reached('successor added')
   const job: Job = {
     ...extrasOf(added),
+    needsTime: isNamed || (queue.around.isFair && (added.id !== undefined || added.numbered === true)),
     ...{ queue: queue.name, id, isNamed, group, priority, json, addedMs: timestampMs, dueMs, latestDueMs: dueMs },
     ...{ state: 'queued', away: isSuccessor ? 'succeeds' : null, place: queue.nextPlace(), sinceMs: 0, attempts: 0 },
     ...{ hasStarted: false, isPinned: parent !== undefined, failedStep: undefined, data: undefined },

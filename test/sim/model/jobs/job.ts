@@ -57,6 +57,8 @@ export interface Job extends Extras {
   readonly queue: string
   readonly id: string
   readonly isNamed: boolean
+  /** Its id does not tell the time of its adding, so that takes room. */
+  readonly needsTime: boolean
   readonly group: string | null
   readonly addedMs: number
   priority: number
@@ -123,7 +125,7 @@ export function bytesOf(job: Job, counting: Counting): number {
   const { id, group, state, json, data, history } = job
   let bytes = 256 + nameBytes(id, counting) + nameBytes(group ?? '', counting) + jsonBytes(json, counting)
   if (counting.isFair && state === 'running') bytes += 128
-  if (counting.isFair && job.isNamed && (job.hasStarted || state === 'cancelled' || group !== null)) bytes += 128
+  if (counting.isFair && job.needsTime && (job.hasStarted || state === 'cancelled' || group !== null)) bytes += 128
   if (data !== undefined) bytes += 96 + jsonBytes(data, counting)
   for (const { error, stack } of history) bytes += 192 + nameBytes(error, counting) + nameBytes(stack, counting)
   return bytes + extraBytes(job)
