@@ -19,7 +19,7 @@ const common = {
 } as const satisfies BuildOptions
 
 /** What applications import, as paths in src/. */
-export const libraries = ['client/client', 'client/hooks', 'testing/testing'] as const
+export const libraries = ['client/client', 'client/hooks', 'testing/testing', 'bullmq/bullmq', 'bullmq/register'] as const
 
 /** Packages in CommonJS call `require` for Node's own modules. */
 const require =
@@ -103,9 +103,11 @@ async function buildClient(path: (typeof libraries)[number]): Promise<void> {
   // Node gives CommonJS a default export with all names, so applications may import it.
   const contents = `import * as all from '${source}'; export * from '${source}'; export default all`
   const stdin = { contents, resolveDir: project, sourcefile: `src/${path}.mjs` }
-  const { outdir, ...options } = common
+  const { outdir, ...shared } = common
+  // The default backend is a variable of the application's own copy of BullMQ.
+  const options = { ...shared, external: ['bullmq'] }
   // CommonJS has no `import.meta`. A banner comes before esbuild's own 'use strict', so it repeats that.
-  const ownUrl = name === 'testing' && {
+  const ownUrl = !path.startsWith('client/') && {
     define: { 'import.meta.url': '$url' },
     banner: { js: `'use strict'; const $url = require('node:url').pathToFileURL(__filename).href;` },
   }

@@ -104,6 +104,11 @@ export class Session {
     return this.#state === 'idle'
   }
 
+  /** Undefined while there is no session. */
+  get currentId(): string | undefined {
+    return this.#current?.id
+  }
+
   get isValid(): boolean {
     return this.#validity.isValid
   }

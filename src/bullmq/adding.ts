@@ -1,0 +1,73 @@
+// Adding jobs. One without a parent and without deduplication needs no read.
+
+import type { IQueueBackend, JobJson } from 'bullmq'
+import { partsOf } from '../client/changes.ts'
+import { addDeduplicated } from './deduplication.ts'
+import { addChild } from './flows.ts'
+import { additionOf } from './records.ts'
+import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+
+type Entry = Parameters<IQueueBackend['addJobs']>[0][number]
+
+export const adding = {
+  async addJob(queue, job, jobId) {
+    if (!isSimple(job)) return await addAfterReading(queue, job, jobId)
+    return (await addTogether(queue, [JSON.stringify(additionOf(queue.storeName, job, jobId))]))[0] as string
+  },
+
+  async addJobs(queue, entries, onAdded?: (index: number, id: string) => void) {
+    const parts = [...partsOfBulk(queue, entries)].map((add) => add())
+    const ids: string[] = []
+    let failure: PromiseRejectedResult | undefined
+    // As on Redis, the jobs after a refused one are still added.
+    for (const [at, outcome] of (await Promise.allSettled(parts.map(({ added }) => added))).entries()) {
+      if (outcome.status === 'rejected') failure ??= outcome
+      else {
+        for (const [offset, id] of outcome.value.entries()) onAdded?.((parts[at]?.first ?? 0) + offset, id)
+        ids.push(...outcome.value)
+      }
+    }
+    if (failure !== undefined) throw failure.reason
+    return ids
+  },
+} satisfies Methods
+
+function isSimple({ parentKey, deduplicationId }: JobJson): boolean {
+  return !parentKey && !deduplicationId
+}
+
+/** Nothing is sent before all entries are converted, so an invalid one adds none. */
+function* partsOfBulk(queue: SidecarQueue, entries: readonly Entry[]) {
+  const run: { readonly text: string; readonly id: string | undefined; readonly at: number }[] = []
+  function* endRun() {
+    for (const part of partsOf(run.splice(0))) {
+      const texts = part.map(({ text }) => text)
+      yield () => ({ first: part[0]?.at ?? 0, added: addTogether(queue, texts) })
+    }
+  }
+  for (const [at, { job, jobId }] of entries.entries()) {
+    if (isSimple(job))
+      run.push({ text: JSON.stringify(additionOf(queue.storeName, job, jobId)), id: jobId || undefined, at })
+    else {
+      yield* endRun()
+      yield () => ({ first: at, added: addAfterReading(queue, job, jobId).then((id) => [id]) })
+    }
+  }
+  yield* endRun()
+}
+
+function addAfterReading(queue: SidecarQueue, job: JobJson, id: string | undefined): Promise<string> {
+  const add = job.parentKey ? addChild : addDeduplicated
+  return queue.connection.orderOf(queue.storeName).alone(() => add(queue, job, id || undefined))
+}
+
+async function addTogether(queue: SidecarQueue, changes: readonly string[]): Promise<string[]> {
+  const { connection, storeName, callOptions } = queue
+  const { results } = await connection
+    .orderOf(storeName)
+    .send(`{"then":[${changes.join()}]}`, callOptions, (left) => connection.limits.lift(storeName, left))
+  const events = results.filter(({ existed }) => existed).map(({ id }) => queue.event('duplicated', { jobId: id }))
+  // The add has succeeded, even if its event is lost.
+  if (events.length > 0) await queue.change(...events).catch(() => {})
+  return results.map(({ id }) => id as string)
+}

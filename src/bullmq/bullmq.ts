@@ -1,0 +1,35 @@
+// What an application imports as `raft-sidecar/bullmq`: one call that moves BullMQ 6 from Redis to the cluster.
+
+import * as bullmq from 'bullmq'
+import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
+import { Backend } from './backend.ts'
+import { SharedConnection } from './connection.ts'
+import { passToSandboxes } from './sandboxes.ts'
+import { SidecarQueue } from './sidecar-queue.ts'
+
+export interface SidecarOptions {
+  /** Like `url` of `createClient`. Default: RAFT_SIDECAR_URL, or http://127.0.0.1:4001. */
+  readonly url?: string | readonly string[]
+  /** A token of the sidecar. By default, the credential API_TOKEN of a systemd service. */
+  readonly token?: string
+  /** Describes this process in listings of sessions and jobs. Default: its host and its pid. */
+  readonly label?: string
+  /** Like `pings` of `createClient`. */
+  readonly pings?: boolean
+}
+
+/**
+ * Every `Queue`, `Worker`, `QueueEvents` and `FlowProducer` that is made after this call works on the cluster, and
+ * ignores its `connection`. Those that exist already stay on Redis.
+ */
+export function useSidecar(options: SidecarOptions = {}): void {
+  refuseUnknown('useSidecar', options, { url: true, token: true, label: true, pings: true })
+  if (typeof bullmq.setDefaultBackendFactory !== 'function')
+    throw new Error('Cannot use the sidecar with this version of BullMQ: install bullmq 6.')
+  const shared = new SharedConnection(options)
+  bullmq.setDefaultBackendFactory((name, queueOptions, { withBlockingConnection: isWorker = false } = {}) => {
+    if (isWorker) passToSandboxes(queueOptions, options)
+    const queue = new SidecarQueue(shared.enter(), queueOptions.prefix ?? 'bull', name, queueOptions, isWorker)
+    return new Backend(queue, shared)
+  })
+}

@@ -1,0 +1,80 @@
+// The one client that all queues and workers of a process share. It closes with the last of them.
+
+import { Caller, type CallOptions } from '../client/calls/caller.ts'
+import { createKeyValue, type KeyValue } from '../client/key-value.ts'
+import { Session } from '../client/session/session.ts'
+import { Transactions } from '../client/transactions.ts'
+import { AddingOrder } from './adding-order.ts'
+import type { SidecarOptions } from './bullmq.ts'
+import { Holds } from './holds.ts'
+import { QueueLimits } from './queue-limits.ts'
+import { Takes } from './takes.ts'
+
+export class Connection {
+  readonly caller: Caller
+  readonly transactions: Transactions
+  readonly session: Session
+  readonly kv: KeyValue
+  readonly limits: QueueLimits
+  readonly holds: Holds
+  readonly #takes = new Map<string, Takes>()
+  readonly #orders = new Map<string, AddingOrder>()
+  #wasReached = false
+
+  constructor(options: SidecarOptions) {
+    // BullMQ rounds large integers, as JSON does.
+    this.caller = new Caller({ ...options, json: JSON })
+    this.transactions = new Transactions(this.caller)
+    this.session = new Session(this.caller, options, this.caller.report)
+    this.kv = createKeyValue(this.caller, this.transactions, this.session)
+    this.limits = new QueueLimits(this.caller, this.transactions)
+    this.holds = new Holds(this)
+  }
+
+  takesOf(storeName: string): Takes {
+    const takes = this.#takes.get(storeName) ?? new Takes(this, storeName)
+    this.#takes.set(storeName, takes)
+    return takes
+  }
+
+  orderOf(storeName: string): AddingOrder {
+    const order = this.#orders.get(storeName) ?? new AddingOrder(this.caller)
+    this.#orders.set(storeName, order)
+    return order
+  }
+
+  /** Resolves when the sidecar answers. Rejects if it refuses this client. */
+  async reach(options: CallOptions): Promise<void> {
+    if (this.#wasReached) return
+    await this.caller.repeat(options, (attemptMs) => this.caller.callOnce('caller', 'GET /v1/caller', {}, attemptMs))
+    this.#wasReached = true
+  }
+
+  async close(): Promise<void> {
+    await this.session.close()
+    this.caller.close()
+  }
+}
+
+export class SharedConnection {
+  readonly #options: SidecarOptions
+  #current: Connection | null = null
+  #users = 0
+
+  constructor(options: SidecarOptions) {
+    this.#options = options
+  }
+
+  enter(): Connection {
+    this.#current ??= new Connection(this.#options)
+    this.#users++
+    return this.#current
+  }
+
+  async leave(): Promise<void> {
+    if (--this.#users > 0) return
+    const last = this.#current
+    this.#current = null
+    await last?.close()
+  }
+}

@@ -1,0 +1,225 @@
+// The end of an attempt. It is one transaction, with all that follows from it, and with the take of the next job.
+// BullMQ fails a job on any error of this call. So an outcome is sent until the cluster has it, or can never take it.
+
+import { type KeepJobs, UnrecoverableError } from 'bullmq'
+import { pause } from '../client/calls/waiting.ts'
+import { hasCode, SidecarError } from '../client/error.ts'
+import { firstPauseMs, isFinal, keptBecause, longestPauseMs } from '../client/jobs/outcomes.ts'
+import { planEndOfDeduplicated } from './deduplication.ts'
+import { refusals, unsupported } from './errors.ts'
+import { planEndInFlow } from './flows.ts'
+import type { Hold } from './holds.ts'
+import { planMetrics } from './metrics.ts'
+import { type Answer, durationOf, type Fields, lineOf, maxCount, type Plan } from './plan.ts'
+import { limitedForMs } from './rate-limits.ts'
+import type { Meta } from './records.ts'
+import { type Methods, patiently, type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
+import { type Next, nextOf } from './working.ts'
+
+/** A job that completes, or fails for good. */
+export interface Ending {
+  readonly id: string
+  /** As at the start of the attempt in round 0. After a condition has failed, it is read again. */
+  readonly meta: Meta
+  readonly round: number
+  readonly state: 'completed' | 'failed'
+  /** The result, or the reason of the failure. */
+  readonly value: unknown
+  /** The finish deletes the job. */
+  readonly isRemoved: boolean
+}
+
+/** Adds to the plan, and returns the fields of `finishJob`. Null leaves the job running. */
+type Decide = (plan: Plan, meta: Meta, round: number) => Finish | null | Promise<Finish | null>
+type Finish = Fields & { readonly meta?: Meta }
+type Updates = { readonly failedReason?: string; readonly stacktrace?: string; readonly tm?: string } | undefined
+
+/** With this token, Redis checks no lock. */
+const anyLock = '0'
+
+export const finishing = {
+  async moveToCompleted(queue, { id = '' }, value, keep, lock, fetchesNext) {
+    const retention = retentionOf(keep ?? queue.options.removeOnComplete)
+    const decide: Decide = async (plan, meta, round) => {
+      await planEnd(queue, { id, meta, round, state: 'completed', value, isRemoved: 'delete' in retention }, plan)
+      return { result: value, ...retention }
+    }
+    const result = await endAttempt(queue, id, lock, 'moveToFinished', decide, fetchesNext)
+    return { result: result || undefined, finishedOn: Date.now() }
+  },
+
+  async moveToFailed(queue, { id = '', opts }, reason, keep, lock, fetchesNext, updates) {
+    const retention = retentionOf(keep ?? queue.options.removeOnFail)
+    const decide: Decide = async (plan, meta, round) => {
+      const failure = failureOf(meta, { ...updates, failedReason: reason })
+      const { attemptsMade = 0 } = failure.meta
+      await planEnd(queue, { id, meta, round, state: 'failed', value: reason, isRemoved: 'delete' in retention }, plan)
+      if (attemptsMade >= (opts.attempts ?? 0))
+        plan.changes.push(queue.event('retries-exhausted', { jobId: id, attemptsMade: String(attemptsMade) }))
+      return { ...failure, retryIn: 'never', deleteMeta: ['deferredFailure'], ...retention }
+    }
+    const result = await endAttempt(queue, id, lock, 'moveToFinished', decide, fetchesNext)
+    return { result: result || undefined, finishedOn: Date.now() }
+  },
+
+  async moveToDelayed(queue, id, _timestamp, delay, lock = anyLock, options = {}) {
+    const decide: Decide = (_plan, meta) => {
+      if (options.skipAttempt) return { snooze: durationOf(delay), toBack: true, meta: { delay } }
+      const failure = failureOf(meta, options.fieldsToUpdate)
+      return { ...failure, retryIn: durationOf(delay), toBack: true, meta: { ...failure.meta, delay } }
+    }
+    const next = await endAttempt(queue, id, lock, 'moveToDelayed', decide, options.fetchNext)
+    return next && next[0] !== 0 ? next : undefined
+  },
+
+  async retryJob(queue, id, isLifo, lock = anyLock, options = {}) {
+    const place = isLifo ? { toFront: true } : { toBack: true }
+    const decide: Decide = (_plan, meta) => ({ ...failureOf(meta, options.fieldsToUpdate), retryIn: '0s', ...place })
+    await endAttempt(queue, id, lock, 'retryJob', decide)
+  },
+
+  async moveJobFromActiveToWait(queue, id, lock = anyLock) {
+    await endAttempt(queue, id, lock, 'moveJobFromActiveToWait', () => ({ release: true, toFront: true }))
+    return await limitedForMs(queue)
+  },
+} satisfies Methods
+
+async function planEnd(queue: SidecarQueue, ending: Ending, plan: Plan): Promise<void> {
+  await planEndInFlow(queue, ending, plan)
+  if (ending.meta.opts?.deduplication) await planEndOfDeduplicated(queue, ending, plan)
+  if (queue.options.metrics?.maxDataPoints) await planMetrics(queue, ending, plan)
+}
+
+function retentionOf(keep: boolean | number | KeepJobs | undefined): Fields {
+  if (keep === undefined || keep === false) return {}
+  const { count, age }: { readonly count?: number; readonly age?: number } =
+    typeof keep === 'object' ? keep : { count: keep === true ? 0 : keep }
+  if (count === 0) return { delete: true }
+  const trim = {
+    ...(count !== undefined && count > 0 && { count: Math.min(Math.ceil(count), maxCount) }),
+    ...(age !== undefined && { age: durationOf(age * 1000) }),
+  }
+  return Object.keys(trim).length === 0 ? {} : { trim }
+}
+
+/** The dashboard shows `error` and `stack`. BullMQ reads the meta, where nothing is shortened. */
+function failureOf({ attemptsMade = 0, opts }: Meta, updates: Updates): Fields & { readonly meta: Meta } {
+  const stacktrace: string[] | undefined = updates?.stacktrace === undefined ? undefined : JSON.parse(updates.stacktrace)
+  const failedReason = String(updates?.failedReason ?? '')
+  const meta = {
+    attemptsMade: attemptsMade + 1,
+    failedReason,
+    ...(stacktrace && { stacktrace: newestOf(stacktrace) }),
+    ...(updates?.tm && { opts: { ...opts, telemetry: { ...opts?.telemetry, metadata: updates.tm } } }),
+  }
+  return { error: failedReason.slice(0, 2000), stack: stacktrace?.at(-1)?.slice(0, 8000), meta }
+}
+
+/** A job with thousands of attempts must still be able to fail. */
+const maxStacksLength = 128 * 1024
+
+function newestOf(stacks: readonly string[]): readonly string[] {
+  let length = 0
+  const last = stacks.findLastIndex((stack) => {
+    length += stack.length
+    return length > maxStacksLength
+  })
+  return stacks.slice(last + 1)
+}
+
+/**
+ * Ends the attempt that this process runs under this lock. `command` names the call in errors. Resolves with the next
+ * job if one was asked for, and with false if `decide` has left the job running.
+ */
+export async function endAttempt(
+  queue: SidecarQueue,
+  id: string,
+  lock: string,
+  command: string,
+  decide: Decide,
+  fetchesNext = false,
+): Promise<Next | undefined | false> {
+  const { holds, session } = queue.connection
+  const hold = holds.find(queue.storeName, id)
+  if (hold?.state !== 'locked') throw await whyNotHeld(queue, id, lock, command, hold === undefined)
+  if (lock !== hold.lock && lock !== anyLock) throw refusals.otherLock(id, command)
+  const takes = queue.connection.takesOf(queue.storeName)
+  let meta = hold.job.meta ?? {}
+  hold.state = 'finishing'
+  try {
+    for (let round = 0; ; round++) {
+      const plan: Plan = { if: [], changes: [] }
+      const finish = await decide(plan, meta, round)
+      if (finish === null) return false
+      // The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed.
+      plan.changes.unshift(finishOf(queue, hold, finish))
+      const sessionId = fetchesNext && queue.isWorker ? session.currentId : undefined
+      const take = sessionId === undefined ? undefined : takes.begin(sessionId)
+      if (take !== undefined) plan.changes.push(take.change)
+      let answer: Answer | null | undefined
+      let taken: ReturnType<typeof takes.end> = null
+      try {
+        answer = await deliver(queue, plan)
+      } finally {
+        if (take !== undefined) taken = takes.end(take, answer?.results.at(-1))
+      }
+      if (answer === null || answer.succeeded) {
+        holds.drop(hold)
+        return take && nextOf(queue, await taken, lock, answer?.results.at(-1))
+      }
+      await yieldToRivals(round)
+      const record = await queue.job(id)
+      if (record === null) throw refusals.missingJob(id, command)
+      if (record.state !== 'running') throw refusals.missingLock(id, command)
+      meta = record.meta ?? {}
+    }
+  } catch (error) {
+    if (hasCode(error, 'job-passed-on') || hasCode(error, 'session-ended')) {
+      holds.drop(hold)
+      throw await whyNotHeld(queue, id, lock, command, false)
+    }
+    // Another attempt would repeat the work, and most likely end the same way.
+    if (isFinal(error)) throw new UnrecoverableError(`The sidecar refused the outcome of job ${id}: ${error.message}`)
+    throw error
+  } finally {
+    if (hold.state === 'finishing') hold.state = 'locked'
+  }
+}
+
+function finishOf({ options: { name } }: SidecarQueue, { job }: Hold, finish: Finish): Fields {
+  const { id, queue, token, lost = 0, meta: { otherStarts = 0 } = {} } = job
+  const isUnspent = finish.release || finish.snooze || finish.waitForChildren
+  const meta = (finish.meta || name || isUnspent) && {
+    ...finish.meta,
+    ...(name && { processedBy: name }),
+    ...(isUnspent ? { otherStarts: otherStarts + 1 } : {}),
+    ...(lost > 0 && { stalls: lost }),
+  }
+  return { finishJob: id, queue, token, ...finish, meta: meta || undefined }
+}
+
+/** Resolves with null when an earlier copy has taken effect, and its answer is lost. */
+async function deliver({ connection }: SidecarQueue, plan: Plan): Promise<Answer | null> {
+  const line = lineOf(plan)
+  for (const { addJob } of plan.changes) if (addJob) await connection.limits.lift(addJob as string, patiently)
+  for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
+    try {
+      return await connection.transactions.send(line, patiently, true)
+    } catch (error) {
+      if (hasCode(error, 'job-finished')) return null
+      const isOver = hasCode(error, 'job-passed-on') || hasCode(error, 'client-closed')
+      if (!(error instanceof SidecarError) || isOver || isFinal(error)) throw error
+      if (pauseMs === firstPauseMs) connection.caller.report(keptBecause('the outcome', error))
+      await pause(pauseMs)
+    }
+  }
+}
+
+async function whyNotHeld(queue: SidecarQueue, id: string, lock: string, command: string, isUnknown: boolean) {
+  const record = await queue.job(id)
+  if (record === null) return refusals.missingJob(id, command)
+  if (record.state !== 'running')
+    return lock === anyLock ? refusals.notInState(id, command, 'active') : refusals.missingLock(id, command)
+  if (queue.isWorker || !isUnknown) return refusals.otherLock(id, command)
+  return unsupported(`${command} for job ${id}, which runs in another process,`, 'call it where the job was fetched')
+}

@@ -1,0 +1,5 @@
+// Reading jobs, their states and their counts.
+
+import type { Methods } from './sidecar-queue.ts'
+
+export const getters = {} satisfies Methods

@@ -1,0 +1,158 @@
+// The attempts that the session of this process holds. BullMQ's locks exist only here: the cluster knows the session.
+//
+// BullMQ sometimes abandons a job, and counts on its lock to expire. So a job is given back when two checks in a row find
+// its lock expired. A blocked event loop keeps its job: BullMQ's overdue renewal runs before the second check.
+
+import { afterTurn, inBackgroundAfter, nowMs } from '../client/clock.ts'
+import { hasCode } from '../client/error.ts'
+import type { Connection } from './connection.ts'
+import { type Fields, lineOf } from './plan.ts'
+import type { StartedJob } from './records.ts'
+import { patiently } from './sidecar-queue.ts'
+
+export interface Hold {
+  readonly job: StartedJob
+  /** `arrived`: no worker has it yet. `finishing`: its outcome is on its way. `over`: the session no longer has it. */
+  state: 'arrived' | 'locked' | 'finishing' | 'over'
+  /** BullMQ's token. */
+  lock: string
+  lockedUntilMs: number
+  isOverdue: boolean
+}
+
+/** For a process in which no worker of the queue checks for stalled jobs. */
+const checkEveryMs = 15_000
+const maxStalledIds = 1000
+const renewAfterJobs = 500
+/** An integer that the client's own parser may have made a bigint. */
+const longNumber = /\d{16}/
+
+export class Holds {
+  readonly #connection: Connection
+  #all = new Map<string, Hold>()
+  #arrived = 0
+  /** Attempts that a new stream may repeat, even after the answer to their finish has arrived. */
+  #known = new Set<string>()
+  /** For each queue: the stalled jobs that no worker has reported yet. */
+  readonly #stalled = new Map<string, string[]>()
+  #isCheckPlanned = false
+
+  constructor(connection: Connection) {
+    this.#connection = connection
+    connection.session.listen({
+      job: (job, text) => this.#arrive(longNumber.test(text) ? JSON.parse(text) : job),
+      cancelled: ({ queue, id, token }) => {
+        const hold = this.find(queue, id)
+        if (hold?.job.token === token) this.drop(hold)
+      },
+      interrupted: () => {
+        for (const { job } of this.#all.values()) this.#known.add(attemptKeyOf(job))
+      },
+      synced: ({ jobs }) => {
+        this.#known = new Set(jobs.map(attemptKeyOf).filter((key) => this.#known.has(key)))
+        for (const hold of this.#all.values()) if (!this.#known.has(attemptKeyOf(hold.job))) this.drop(hold)
+      },
+      ended: () => {
+        for (const hold of this.#all.values()) this.drop(hold)
+      },
+    })
+  }
+
+  /** The newest attempt of this job that runs in this process. */
+  find(storeName: string, id: string): Hold | undefined {
+    return this.#all.get(`${storeName} ${id}`)
+  }
+
+  lock(hold: Hold, lock: string, durationMs: number): void {
+    if (hold.state === 'arrived') hold.state = 'locked'
+    hold.lock = lock
+    hold.lockedUntilMs = nowMs() + durationMs
+    hold.isOverdue = false
+  }
+
+  drop(hold: Hold): void {
+    const { queue, id } = hold.job
+    hold.state = 'over'
+    if (this.find(queue, id) === hold) this.#all.delete(`${queue} ${id}`)
+  }
+
+  /** The job waits again, before the others. Never rejects. */
+  async giveBack(hold: Hold, fields?: Fields): Promise<boolean> {
+    if (hold.state === 'over') return false
+    const { queue, id, token } = hold.job
+    const changes = [{ finishJob: id, queue, token, release: true, toFront: true, ...fields }]
+    hold.state = 'finishing'
+    try {
+      await this.#connection.transactions.send(lineOf({ changes }), patiently, true)
+      this.drop(hold)
+      return true
+    } catch (error) {
+      if (['job-passed-on', 'job-finished', 'client-closed'].some((code) => hasCode(error, code))) this.drop(hold)
+      // The next checks try again.
+      else if (hold.state === 'finishing') Object.assign(hold, { state: 'locked', lock: '', lockedUntilMs: 0 })
+      return false
+    }
+  }
+
+  /** Gives back the abandoned jobs of the queue. Resolves with the ids of all that have stalled since the last call. */
+  async takeStalled(storeName: string): Promise<string[]> {
+    await this.#check(storeName)
+    const ids = this.#stalled.get(storeName) ?? []
+    this.#stalled.delete(storeName)
+    return ids
+  }
+
+  #noteStalled({ queue, id }: StartedJob): void {
+    const ids = this.#stalled.get(queue) ?? []
+    if (ids.length < maxStalledIds) ids.push(id)
+    this.#stalled.set(queue, ids)
+  }
+
+  #arrive(job: StartedJob): void {
+    const earlier = this.find(job.queue, job.id)
+    if (earlier?.job.token === job.token || (this.#known.size > 0 && this.#known.has(attemptKeyOf(job)))) return
+    if (earlier !== undefined) this.drop(earlier)
+    // An old Map keeps deleted attempts alive until a full garbage collection. See node/writes/pending.ts.
+    if (++this.#arrived > renewAfterJobs + this.#all.size) [this.#all, this.#arrived] = [new Map(this.#all), 0]
+    const hold: Hold = { job, state: 'arrived', lock: '', lockedUntilMs: 0, isOverdue: false }
+    this.#all.set(`${job.queue} ${job.id}`, hold)
+    this.#planCheck()
+    this.#connection.takesOf(job.queue).arrive(hold)
+  }
+
+  #planCheck(): void {
+    if (this.#isCheckPlanned) return
+    this.#isCheckPlanned = true
+    inBackgroundAfter(checkEveryMs, () => {
+      this.#isCheckPlanned = false
+      if (this.#all.size > 0) this.#planCheck()
+      void this.#check()
+    })
+  }
+
+  async #check(storeName?: string): Promise<void> {
+    // Before it runs the job of a scheduler, a worker waits for the cluster, and renews nothing.
+    const isAway = !this.#connection.session.isValid
+    const expired = [...this.#all.values()].filter((hold) => (storeName ?? hold.job.queue) === hold.job.queue && hasExpired(hold))
+    if (isAway) for (const hold of expired) hold.isOverdue = false
+    if (isAway || expired.length === 0) return
+    const abandoned = expired.filter(({ isOverdue }) => isOverdue)
+    // All timers that are due run first, and the renewal is one of them.
+    afterTurn(() => {
+      for (const hold of expired) hold.isOverdue = hasExpired(hold)
+    })
+    await Promise.all(
+      abandoned.map(async (hold) => {
+        if (await this.giveBack(hold, { lost: true })) this.#noteStalled(hold.job)
+      }),
+    )
+  }
+}
+
+function hasExpired({ state, lockedUntilMs }: Hold): boolean {
+  return state === 'locked' && lockedUntilMs < nowMs()
+}
+
+function attemptKeyOf({ queue, token, id }: Pick<StartedJob, 'queue' | 'token' | 'id'>): string {
+  return `${queue} ${token} ${id}`
+}

@@ -1,0 +1,37 @@
+// A transaction while it is put together. Flows, deduplication and metrics add their parts to that of a job's own change,
+// so that all of it takes effect together.
+
+import type { TransactionResponse } from '../client/transactions.ts'
+
+/** A condition or a change as the API takes it: durations are texts, see `durationOf`. */
+export type Fields = Readonly<Record<string, unknown>>
+
+export interface Plan {
+  readonly if: Fields[]
+  readonly changes: Fields[]
+}
+
+export interface ChangeResult {
+  readonly id?: string
+  readonly existed?: boolean
+  readonly modifiedIndex?: number
+  /** These four are for `takeJobs`. */
+  readonly ids?: readonly string[]
+  readonly token?: number
+  readonly nextInMs?: number
+  readonly limited?: boolean
+}
+
+export type Answer = Omit<TransactionResponse, 'results'> & { readonly results: readonly ChangeResult[] }
+
+/** The largest number and the longest duration that the store takes. */
+export const maxCount = 10_000_000
+export const maxDurationMs = 3650 * 24 * 60 * 60 * 1000
+
+export function durationOf(durationMs: number): string {
+  return `${Math.min(Math.max(Math.ceil(durationMs) || 0, 0), maxDurationMs)}ms`
+}
+
+export function lineOf({ if: conditions, changes }: Partial<Plan>): string {
+  return JSON.stringify(conditions?.length ? { if: conditions, then: changes } : { then: changes })
+}

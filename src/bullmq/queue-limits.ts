@@ -1,0 +1,58 @@
+// BullMQ counts attempts itself, and keeps ended jobs until it is told otherwise. So before its first job, a queue gets
+// the largest limits that the store takes. An operator may lower all but `attempts` afterwards.
+
+import type { QueueResponse } from '../api/jobs/queues.ts'
+import type { Caller, CallOptions } from '../client/calls/caller.ts'
+import { call } from '../client/calls/request.ts'
+import { nowMs } from '../client/clock.ts'
+import type { Transactions } from '../client/transactions.ts'
+import { durationOf, maxCount, maxDurationMs } from './plan.ts'
+
+const noLimits = JSON.stringify({
+  attempts: maxCount,
+  minBackoff: '0s',
+  maxBackoff: '0s',
+  maxRun: durationOf(maxDurationMs),
+  keepResults: durationOf(maxDurationMs),
+  maxResults: maxCount,
+  maxFailed: maxCount,
+  keepData: maxCount,
+})
+/** Another process may delete the queue, and its settings with it. */
+const checkAgainMs = 10_000
+
+export class QueueLimits {
+  readonly #caller: Caller
+  readonly #transactions: Transactions
+  readonly #checkedMs = new Map<string, number>()
+
+  constructor(caller: Caller, transactions: Transactions) {
+    this.#caller = caller
+    this.#transactions = transactions
+  }
+
+  /** Returns nothing when there is nothing to wait for. */
+  lift(storeName: string, options: CallOptions): Promise<void> | undefined {
+    const checkedMs = this.#checkedMs.get(storeName)
+    if (checkedMs === undefined) return this.#check(storeName, options)
+    if (nowMs() - checkedMs < checkAgainMs) return undefined
+    this.#checkedMs.set(storeName, nowMs())
+    this.#check(storeName, {}).catch(() => this.forget(storeName))
+    return undefined
+  }
+
+  /** Call it after deleting the queue. */
+  forget(storeName: string): void {
+    this.#checkedMs.delete(storeName)
+  }
+
+  async #check(storeName: string, options: CallOptions): Promise<void> {
+    const path = `/v1/queues/${storeName}`
+    const { settings } = await this.#caller.call<QueueResponse, CallOptions>('info', `GET ${path}`, options, call)
+    if (settings.attempts !== maxCount) {
+      const answer = this.#caller.write('configure', `PUT ${path}`, options, call, noLimits)
+      await this.#transactions.explainEarlier('BullMQ', answer)
+    }
+    this.#checkedMs.set(storeName, nowMs())
+  }
+}

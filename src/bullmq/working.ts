@@ -1,0 +1,150 @@
+// What a worker of BullMQ asks for: the next job, the wait for one, and its locks.
+
+import type { JobJson } from 'bullmq'
+import { deferred, within } from '../client/calls/waiting.ts'
+import { refuseUnknownFields } from './errors.ts'
+import type { Hold } from './holds.ts'
+import { type ChangeResult } from './plan.ts'
+import { applyLimiter } from './rate-limits.ts'
+import { jobJsonOfStarted } from './records.ts'
+import { type Methods, patiently, type SidecarQueue } from './sidecar-queue.ts'
+import type { Idler } from './takes.ts'
+
+/** The job, its id, the time for which a rate limit holds, and when to ask again. */
+export type Next = [JobJson | 0, string | 0, number, number]
+
+/** A worker that stops does not wait longer for a cluster that is away. */
+const patienceMs = 2000
+/** BullMQ then does not ask for a job before its next wait. */
+const interrupted = { member: '0', score: Number.POSITIVE_INFINITY }
+
+class Fetcher {
+  readonly #queue: SidecarQueue
+  #prepared: Promise<void> | null = null
+  /** The job with which the last wait has ended. */
+  #reserved: Hold | null = null
+  #hasWaitedInVain = false
+  #idler: Idler | null = null
+  /** Each ends a call that waits for the cluster. */
+  readonly #interrupts = new Set<() => void>()
+
+  constructor(queue: SidecarQueue) {
+    const { session } = queue.connection
+    this.#queue = queue
+    session.enter()
+    queue.atClose.push(async () => {
+      await this.interrupt()
+      session.leave()
+    })
+  }
+
+  async next(lock: string): Promise<Next> {
+    const { connection, storeName } = this.#queue
+    const takes = connection.takesOf(storeName)
+    const [reserved, hasWaitedInVain] = [this.#reserved, this.#hasWaitedInVain]
+    this.#reserved = null
+    this.#hasWaitedInVain = false
+    if (reserved?.state === 'arrived') return nextOf(this.#queue, reserved, lock)
+    if (hasWaitedInVain && takes.isWaiting) return nextOf(this.#queue, null, lock)
+    let isWanted = true
+    const taken = this.#session().then(async (session) => {
+      const [hold, result] = isWanted ? await takes.take(session) : [null]
+      if (isWanted) return nextOf(this.#queue, hold, lock, result)
+      if (hold !== null) takes.passOn(hold)
+      return nextOf(this.#queue, null, lock)
+    })
+    const { promise, resolve, reject } = deferred<Next>()
+    const giveUp = () => {
+      isWanted = false
+      resolve([0, 0, 0, 0])
+    }
+    const interrupt = () => void within(taken, patienceMs).then(giveUp, giveUp)
+    this.#interrupts.add(interrupt)
+    taken.then(resolve, reject)
+    return await promise.finally(() => this.#interrupts.delete(interrupt))
+  }
+
+  async wait(timeoutMs: number): Promise<typeof interrupted | null> {
+    const takes = this.#queue.connection.takesOf(this.#queue.storeName)
+    const { promise, resolve, reject } = deferred<Hold | null>()
+    let hold: Hold | null | undefined
+    const idler: Idler = {
+      resolve(given) {
+        hold = given
+        resolve(given)
+      },
+      reject,
+    }
+    this.#idler = idler
+    takes.addIdler(idler)
+    try {
+      await within(promise, timeoutMs)
+    } finally {
+      this.#idler = null
+    }
+    if (hold === null) return interrupted
+    if (hold === undefined) void takes.removeIdler(idler, true)
+    this.#hasWaitedInVain = hold === undefined
+    this.#reserved = hold ?? null
+    return hold === undefined ? null : { member: '0', score: 0 }
+  }
+
+  async interrupt(): Promise<void> {
+    const takes = this.#queue.connection.takesOf(this.#queue.storeName)
+    const withdrawn = takes.removeIdler(this.#idler, false)
+    this.#idler?.resolve(null)
+    for (const interrupt of this.#interrupts) interrupt()
+    await within(withdrawn, patienceMs)
+  }
+
+  async #session(): Promise<string> {
+    const { connection, storeName, options } = this.#queue
+    refuseUnknownFields('limiter', options.limiter, ['max', 'duration'])
+    await connection.limits.lift(storeName, patiently)
+    this.#prepared ??= applyLimiter(this.#queue)
+    await this.#prepared.catch((error) => {
+      this.#prepared = null
+      throw error
+    })
+    return connection.session.currentId ?? (await connection.session.current(patiently)).id
+  }
+}
+
+const fetchers = new WeakMap<SidecarQueue, Fetcher>()
+
+function fetcherOf(queue: SidecarQueue): Fetcher {
+  const fetcher = fetchers.get(queue) ?? new Fetcher(queue)
+  fetchers.set(queue, fetcher)
+  return fetcher
+}
+
+/** Hands a started job to BullMQ, under its lock. */
+export function nextOf(queue: SidecarQueue, hold: Hold | null, lock: string, result?: ChangeResult): Next {
+  if (hold === null) return [0, 0, result?.limited ? (result.nextInMs ?? 0) : 0, 0]
+  const { name, lockDuration = 30_000, maxStalledCount = 1 } = queue.options
+  const { id, lost = 0, meta } = hold.job
+  const job = jobJsonOfStarted(hold.job)
+  queue.connection.holds.lock(hold, lock, lockDuration)
+  if (name) job.processedBy = name
+  if (lost > maxStalledCount && lost > (meta?.stalls ?? 0) && job.repeatJobKey === undefined)
+    job.deferredFailure = 'job stalled more than allowable limit'
+  return [job, id, 0, 0]
+}
+
+function renew({ connection: { holds }, storeName }: SidecarQueue, id: string, lock: unknown, durationMs: number) {
+  const hold = holds.find(storeName, id)
+  if (hold === undefined || hold.lock !== lock) return false
+  holds.lock(hold, hold.lock, durationMs)
+  return true
+}
+
+export const working = {
+  moveToActive: (queue, lock) => fetcherOf(queue).next(lock),
+  waitForJob: (queue, seconds) => fetcherOf(queue).wait(seconds * 1000),
+  disconnectBlocking: async (queue) => await fetchers.get(queue)?.interrupt(),
+  reconnectBlocking: async () => {},
+  extendLock: async (queue, id, lock, durationMs) => Number(renew(queue, id, lock, durationMs)),
+  extendLocks: async (queue, ids, locks, durationMs) => ids.filter((id, at) => !renew(queue, id, locks[at], durationMs)),
+  moveStalledJobsToWait: async ({ connection, storeName }) =>
+    (await within(connection.holds.takeStalled(storeName), patienceMs)) ?? [],
+} satisfies Methods
