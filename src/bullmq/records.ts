@@ -77,6 +77,7 @@ export function additionOf(storeName: string, job: NewJob, id?: string, moreMeta
     priority: priority ? -priority : undefined,
     delay: delay > 0 ? durationOf(delayMs) : undefined,
     toFront: lifo && !priority && !(delay > 0) ? true : undefined,
+    toBack: delay > 0 ? true : undefined,
     meta: Object.values(meta).some((value) => value !== undefined) ? meta : undefined,
     data: JSON.parse(job.data ?? '{}'),
   }

@@ -10,7 +10,7 @@ const variable = 'RAFT_SIDECAR_BULLMQ'
 export function inheritedOptions(): SidecarOptions {
   const inherited = process.env[variable]
   if (inherited !== undefined) return JSON.parse(inherited)
-  const token = process.env.RAFT_SIDECAR_TOKEN
+  const token = process.env.API_TOKEN
   return token ? { token } : {}
 }
 
