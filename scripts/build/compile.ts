@@ -29,6 +29,7 @@ const programs = [
   'test/sim/driver/main.ts',
   'test/systemd/main.ts',
   'test/apps/task-queue/main.ts',
+  'test/bullmq/programs/rival.ts',
   'test/clients/drivers/driver.ts',
   'test/cluster/application/main.ts',
   'test/cluster/containers/application.ts',

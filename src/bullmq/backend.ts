@@ -14,6 +14,7 @@ import { events } from './events.ts'
 import { finishing } from './finishing.ts'
 import { flows } from './flows.ts'
 import { getters } from './getters.ts'
+import { jobLogs } from './job-logs.ts'
 import { metrics } from './metrics.ts'
 import { parseJobKey } from './names.ts'
 import { queueMetadata } from './queue-metadata.ts'
@@ -34,6 +35,7 @@ const subjects = {
   ...metrics,
   ...events,
   ...edits,
+  ...jobLogs,
   ...deduplication,
   ...schedulers,
 } satisfies Methods

@@ -6,6 +6,7 @@ import { pause } from '../client/calls/waiting.ts'
 import { hasCode, SidecarError } from '../client/error.ts'
 import { firstPauseMs, isFinal, keptBecause, longestPauseMs } from '../client/jobs/outcomes.ts'
 import { planEndOfDeduplicated } from './deduplication.ts'
+import { lastEditOf } from './edit-order.ts'
 import { refusals, unsupported } from './errors.ts'
 import { planEndInFlow } from './flows.ts'
 import type { Hold } from './holds.ts'
@@ -147,6 +148,8 @@ export async function endAttempt(
   let meta = hold.job.meta ?? {}
   hold.state = 'finishing'
   try {
+    const edit = lastEditOf(queue, id)
+    if (edit !== undefined) await edit.end
     for (let round = 0; ; round++) {
       const plan: Plan = { if: [], changes: [] }
       const finish = await decide(plan, meta, round)

@@ -13,6 +13,8 @@ export interface Meta {
   /** Only for a delayed job. Otherwise the time of the store counts. */
   readonly timestamp?: number
   readonly progress?: JobJson['progress']
+  /** Replaces the data, if the job got it while it ran elsewhere or had ended. */
+  readonly data?: unknown
   /** Replaces `opts.delay`. */
   readonly delay?: number
   /** Without the attempt that has completed the job. */
@@ -97,7 +99,7 @@ function refuseUnknownOptions(opts: JobsOptions): void {
   if ('group' in opts && opts.group) throw unsupported('the groups of BullMQ Pro', 'use those of raft-sidecar/client')
   refuseUnknownFields('removeOnComplete', opts.removeOnComplete, keepFields)
   refuseUnknownFields('removeOnFail', opts.removeOnFail, keepFields)
-  refuseUnknownFields('deduplication', opts.deduplication, ['id', 'ttl', 'extend', 'replace', 'keepLastIfActive'])
+  refuseUnknownFields('deduplication', opts.deduplication, ['id', 'ttl', 'extend', 'replace', 'keepLastIfActive', 'reschedule'])
 }
 
 export function jobJsonOf(record: JobRecord): JobJson {
@@ -135,7 +137,7 @@ function commonOf({ id, name, data, priority, addedAt }: JobRecord | StartedJob,
   return {
     id,
     name: name ?? meta.name ?? '',
-    data: data === undefined ? '{}' : JSON.stringify(data),
+    data: JSON.stringify(meta.data === undefined ? data : meta.data) ?? '{}',
     opts,
     progress: meta.progress ?? 0,
     timestamp: meta.timestamp ?? (opts.timestamp || Date.parse(addedAt ?? '') || 0),

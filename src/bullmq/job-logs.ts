@@ -1,0 +1,160 @@
+// The log lines and the progress of a job, which are entries of its meta. The lines are `log:N` with consecutive
+// numbers, so conditions on the first and the last one tell whether another process has changed them.
+
+import type { JobProgress } from 'bullmq'
+import { inTurn, lastEditOf } from './edit-order.ts'
+import { refusals } from './errors.ts'
+import type { Hold } from './holds.ts'
+import type { Fields } from './plan.ts'
+import type { Meta } from './records.ts'
+import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+
+interface Lines {
+  /** Number of the oldest line. */
+  readonly first: number
+  readonly sizes: readonly number[]
+}
+
+/** Calls that arrive while an earlier edit is on its way are sent together. */
+interface Notes {
+  readonly lines: string[]
+  readonly progress: JobProgress[]
+  readonly keep: number
+  length: number
+  /** The number of lines before these. Null if the job does not exist. */
+  readonly saved: Promise<number | null>
+}
+
+const prefix = 'log:'
+/** Half of the room in a meta. The rest must stay free, or the job could not record its failure. */
+const maxBytes = 8 * 1024 * 1024
+const maxNotes = 100
+const maxNotesLength = 128 * 1024
+/** One change sets or deletes at most 2,000 entries. */
+const maxDeleted = 1800
+
+/** The notes that still take calls, by the function of their turn. */
+const open = new WeakMap<object, Notes>()
+/** What this process has last written, so that a handler does not read its whole log for each line. */
+const written = new WeakMap<Hold, Lines>()
+
+export const jobLogs = {
+  async updateProgress(queue, id, progress) {
+    // The program may change its object before the transaction is sent.
+    const text = JSON.stringify(progress) ?? 'null'
+    const notes = notesOf(queue, id, text.length)
+    notes.progress.push(JSON.parse(text))
+    if ((await notes.saved) === null) throw refusals.missingJob(id, 'updateProgress')
+  },
+
+  async addLog(queue, id, row, keepLogs) {
+    const line = String(row ?? '')
+    const notes = notesOf(queue, id, line.length, keepLogs || Number.POSITIVE_INFINITY)
+    const added = notes.lines.push(line)
+    const before = await notes.saved
+    if (before === null) throw refusals.missingJob(id, 'addLog')
+    return Math.min(before + added, notes.keep)
+  },
+
+  async clearLogs(queue, id, keepLogs) {
+    await inTurn(queue, id, () => save(queue, id, [], [], keepLogs || 0))
+  },
+
+  async getJobLogs(queue, id, start, end, isAscending) {
+    await lastEditOf(queue, id)?.end
+    const { texts } = textsOf((await queue.job(id))?.meta)
+    if (!isAscending) texts.reverse()
+    return { logs: texts.slice(start, end === -1 ? undefined : end + 1), count: texts.length }
+  },
+} satisfies Methods
+
+/** `keep` is missing for progress, which can join any lines. */
+function notesOf(queue: SidecarQueue, id: string, length: number, keep?: number): Notes {
+  const last = lastEditOf(queue, id)
+  const joined = last && open.get(last.act)
+  const hasRoom = ({ lines, progress, length: used }: Notes) =>
+    lines.length + progress.length < maxNotes && used + length <= maxNotesLength
+  if (joined !== undefined && (keep ?? joined.keep) === joined.keep && hasRoom(joined)) {
+    joined.length += length
+    return joined
+  }
+  const act = () => {
+    open.delete(act)
+    const { lines, progress } = notes
+    return save(queue, id, lines, progress, lines.length === 0 ? null : notes.keep)
+  }
+  const saved = inTurn(queue, id, act)
+  const notes: Notes = { lines: [], progress: [], keep: keep ?? Number.POSITIVE_INFINITY, length, saved }
+  open.set(act, notes)
+  return notes
+}
+
+/** Resolves like `Notes.saved`. With null for `keep`, it leaves the lines alone. */
+async function save(
+  queue: SidecarQueue,
+  id: string,
+  added: readonly string[],
+  progress: readonly JobProgress[],
+  keep: number | null,
+): Promise<number | null> {
+  const job = { job: id, queue: queue.storeName }
+  const update = { updateJob: id, queue: queue.storeName }
+  const meta = progress.length === 0 ? {} : { progress: progress.at(-1) }
+  const report = (value: unknown) => queue.transact({ if: [job], changes: [{ ...update, meta: { progress: value } }] })
+  // Listeners get each value. The last one goes after the others, so that it stays even if a request is repeated.
+  await Promise.all(progress.slice(0, -1).map(report))
+  if (keep === null) return (await report(progress.at(-1))).succeeded ? 0 : null
+  const hold = queue.connection.holds.find(queue.storeName, id)
+  const { value } = await queue.optimistically(async (plan, round) => {
+    const record = round === 0 && hold !== undefined ? hold.job : await queue.job(id)
+    if (record === null) return null
+    const before = (round === 0 && hold && written.get(hold)) || linesOf(record.meta)
+    const { after, patch } = changed(before, added, keep)
+    plan.if.push(...conditionsOf(before).map((condition) => ({ ...job, ...condition })))
+    plan.changes.push({ ...update, meta: { ...patch.meta, ...meta }, deleteMeta: patch.deleteMeta })
+    return { before, after }
+  })
+  if (value === null) return null
+  const { before, after } = value
+  if (hold !== undefined) written.set(hold, after)
+  if (after.sizes.length > keep) await save(queue, id, [], [], keep)
+  return before.sizes.length
+}
+
+function changed({ first, sizes }: Lines, added: readonly string[], keep: number) {
+  const all = [...sizes, ...added.map(sizeOf)]
+  let bytes = all.reduce((sum, size) => sum + size, 0)
+  let dropped = 0
+  while (dropped < maxDeleted && (all.length - dropped > keep || bytes > maxBytes)) bytes -= all[dropped++] as number
+  const after = { first: first + dropped, sizes: all.slice(dropped) }
+  const deleteMeta = sizes.slice(0, dropped).map((_, at) => prefix + (first + at))
+  const entries = added.map((line, at) => [prefix + (first + sizes.length + at), line] as const)
+  const meta: Record<string, unknown> = Object.fromEntries(entries.slice(Math.max(dropped - sizes.length, 0)))
+  if (after.sizes.length === 0) deleteMeta.push('logs')
+  else meta.logs = after.sizes.length
+  return { after, patch: { meta, deleteMeta } }
+}
+
+function conditionsOf({ first, sizes: { length } }: Lines): readonly Fields[] {
+  if (length === 0) return [{ lacksMeta: 'logs' }]
+  return [
+    { hasMeta: prefix + first, lacksMeta: prefix + (first - 1) },
+    { hasMeta: prefix + (first + length - 1), lacksMeta: prefix + (first + length) },
+  ]
+}
+
+function linesOf(meta: Meta | undefined): Lines {
+  const { first, texts } = textsOf(meta)
+  return { first, sizes: texts.map(sizeOf) }
+}
+
+function textsOf(meta: Meta = {}): { readonly first: number; readonly texts: string[] } {
+  const numbers = Object.keys(meta).flatMap((name) => (/^log:\d+$/.test(name) ? Number(name.slice(prefix.length)) : []))
+  numbers.sort((a, b) => a - b)
+  return { first: numbers[0] ?? 0, texts: numbers.map((number) => String(meta[prefix + number])) }
+}
+
+/** At least what the store counts for the line. */
+function sizeOf(line: string): number {
+  return 200 + 2 * JSON.stringify(line).length
+}
