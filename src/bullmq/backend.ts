@@ -6,11 +6,12 @@ import { ConnectionClosedError, type IQueueBackend, QueueKeys } from 'bullmq'
 import { within } from '../client/calls/waiting.ts'
 import { adding } from './adding.ts'
 import { cleaning } from './cleaning.ts'
+import { announce, clients } from './clients.ts'
 import type { SharedConnection } from './connection.ts'
 import { deduplication } from './deduplication.ts'
 import { edits } from './edits.ts'
 import { forBullmq } from './errors.ts'
-import { events } from './events.ts'
+import { events, listen } from './events.ts'
 import { finishing } from './finishing.ts'
 import { flows } from './flows.ts'
 import { getters } from './getters.ts'
@@ -34,6 +35,7 @@ const subjects = {
   ...queueMetadata,
   ...metrics,
   ...events,
+  ...clients,
   ...edits,
   ...jobLogs,
   ...deduplication,
@@ -50,6 +52,8 @@ class Core extends EventEmitter {
   /** Null for a sibling, which does not own the connection. */
   readonly #shared: SharedConnection | null
   #ready: Promise<void> | null = null
+  /** For a `QueueEvents` that runs: resolves when it hears every later event. */
+  #listening: Promise<unknown> | null = null
   #calls = 0
   #whenIdle: (() => void) | undefined
 
@@ -88,8 +92,11 @@ class Core extends EventEmitter {
     return `${this.#queue.prefix}:${Buffer.from(this.#queue.name).toString('base64')}${suffix}`
   }
 
+  /** Only `QueueEvents` calls this, when it begins to run. */
   async setName(name: string): Promise<void> {
-    this.#queue.clientName = name
+    if (this.closing !== undefined) return
+    this.#listening ??= Promise.all([listen(this.#queue), announce(this.#queue, name)])
+    await this.#listening
   }
 
   forQueue(name: string, prefix = this.#queue.prefix): IQueueBackend {
@@ -99,13 +106,18 @@ class Core extends EventEmitter {
   /** BullMQ calls this for each job, so only the first call asks the sidecar. */
   waitUntilReady(): Promise<void> {
     this.#ready ??= this.#queue.connection.reach(this.#queue.callOptions).then(
-      () => void this.emit('ready'),
+      async () => {
+        const { isWorker, options } = this.#queue
+        if (isWorker && this.closing === undefined)
+          await announce(this.#queue, this.clientName(options.name ? `:w:${options.name}` : ''))
+        this.emit('ready')
+      },
       (error) => {
         this.#ready = null
         throw forBullmq(error)
       },
     )
-    return this.#ready
+    return this.#listening === null ? this.#ready : this.#ready.then(async () => void (await this.#listening))
   }
 
   close(force = false): Promise<void> {

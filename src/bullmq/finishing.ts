@@ -10,7 +10,7 @@ import { lastEditOf } from './edit-order.ts'
 import { refusals, unsupported } from './errors.ts'
 import { planEndInFlow } from './flows.ts'
 import type { Hold } from './holds.ts'
-import { planMetrics } from './metrics.ts'
+import { countEnd } from './metrics.ts'
 import { type Answer, durationOf, type Fields, lineOf, maxCount, type Plan } from './plan.ts'
 import { limitedForMs } from './rate-limits.ts'
 import type { Meta } from './records.ts'
@@ -46,6 +46,7 @@ export const finishing = {
       return { result: value, ...retention }
     }
     const result = await endAttempt(queue, id, lock, 'moveToFinished', decide, fetchesNext)
+    countEnd(queue, 'completed')
     return { result: result || undefined, finishedOn: Date.now() }
   },
 
@@ -60,6 +61,7 @@ export const finishing = {
       return { ...failure, retryIn: 'never', deleteMeta: ['deferredFailure'], ...retention }
     }
     const result = await endAttempt(queue, id, lock, 'moveToFinished', decide, fetchesNext)
+    countEnd(queue, 'failed')
     return { result: result || undefined, finishedOn: Date.now() }
   },
 
@@ -88,7 +90,6 @@ export const finishing = {
 async function planEnd(queue: SidecarQueue, ending: Ending, plan: Plan): Promise<void> {
   await planEndInFlow(queue, ending, plan)
   if (ending.meta.opts?.deduplication) await planEndOfDeduplicated(queue, ending, plan)
-  if (queue.options.metrics?.maxDataPoints) await planMetrics(queue, ending, plan)
 }
 
 function retentionOf(keep: boolean | number | KeepJobs | undefined): Fields {
@@ -105,7 +106,8 @@ function retentionOf(keep: boolean | number | KeepJobs | undefined): Fields {
 
 /** The dashboard shows `error` and `stack`. BullMQ reads the meta, where nothing is shortened. */
 function failureOf({ attemptsMade = 0, opts }: Meta, updates: Updates): Fields & { readonly meta: Meta } {
-  const stacktrace: string[] | undefined = updates?.stacktrace === undefined ? undefined : JSON.parse(updates.stacktrace)
+  const stacktrace: string[] | undefined =
+    updates?.stacktrace === undefined ? undefined : JSON.parse(updates.stacktrace)
   const failedReason = String(updates?.failedReason ?? '')
   const meta = {
     attemptsMade: attemptsMade + 1,

@@ -34,8 +34,6 @@ export class SidecarQueue {
   readonly options: Partial<WorkerOptions>
   readonly isWorker: boolean
   readonly callOptions: CallOptions
-  /** From `setName`. */
-  clientName: string | undefined
   /** What the backend does when it closes, before it leaves the connection. */
   readonly atClose: (() => void | Promise<void>)[] = []
 
