@@ -5,7 +5,7 @@
 import type { DeduplicationOptions, JobJson } from 'bullmq'
 import type { Ending } from './finishing.ts'
 import { durationOf, type Plan } from './plan.ts'
-import { additionOf, type JobRecord, type NewJob } from './records.ts'
+import { additionOf, dueTimeOf, type JobRecord, type NewJob } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 /** BullMQ has `reschedule` from 6.9 on. */
@@ -169,9 +169,8 @@ export async function planDeduplication(
   } else keys.planUnchanged(plan)
   if (isKept || !options.replace) tell(claim.job, id)
   if (options.reschedule && record?.state === 'delayed') {
-    const { delay = 0, timestamp } = job.opts
-    const leftMs = timestamp ? timestamp + delay - Date.now() : delay
-    plan.changes.push({ updateJob: record.id, queue: storeName, delay: durationOf(leftMs), meta: { delay } })
+    const { delay = 0 } = job.opts
+    plan.changes.push({ updateJob: record.id, queue: storeName, ...dueTimeOf(job.opts), meta: { delay } })
   }
   return claim.job
 }
@@ -182,11 +181,11 @@ export async function planEndOfDeduplicated(queue: SidecarQueue, { id, meta }: E
   const { claim } = keys
   if (claim?.job !== id) return
   if (claim.next !== undefined) {
-    const { id: nextId, opts } = claim.next
+    const { next } = claim
     // Its delay counts from now.
-    const next = { ...claim.next, opts: { ...opts, timestamp: 0 }, timestamp: Date.now() }
-    keys.planClaim(plan, { job: nextId }, 'restarts')
-    plan.changes.push(additionOf(queue.storeName, next, nextId))
+    const { timestamp: _, ...opts } = next.opts
+    keys.planClaim(plan, { job: next.id }, 'restarts')
+    plan.changes.push(additionOf(queue.storeName, { ...next, opts, timestamp: Date.now() }, next.id))
   } else if (keys.current?.ttlMs === undefined) keys.planDeletion(plan)
   else keys.planClaim(plan, { ...claim, hasEnded: true }, 'goes on')
 }

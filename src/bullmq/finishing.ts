@@ -72,7 +72,7 @@ export const finishing = {
       return { ...failure, retryIn: durationOf(delay), toBack: true, meta: { ...failure.meta, delay } }
     }
     const next = await endAttempt(queue, id, lock, 'moveToDelayed', decide, options.fetchNext)
-    return next && next[0] !== 0 ? next : undefined
+    return next && next[0] !== 0 ? next : []
   },
 
   async retryJob(queue, id, isLifo, lock = anyLock, options = {}) {

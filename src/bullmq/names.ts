@@ -7,8 +7,8 @@ import { createHash } from 'node:crypto'
  * so it never equals a name that was kept.
  */
 export function storeNameOf(qualifiedName: string): string {
-  if (/^[\w.:-]{1,100}$/.test(qualifiedName)) return qualifiedName
-  const readable = qualifiedName.replaceAll(':', '.').replace(/[^\w.-]/g, '_')
+  if (/^\w[\w.:-]{0,99}$/.test(qualifiedName)) return qualifiedName
+  const readable = qualifiedName.replaceAll(':', '.').replace(/^\W|[^\w.-]/g, '_')
   return `${readable.slice(0, 79)}.${createHash('sha256').update(qualifiedName).digest('hex').slice(0, 20)}`
 }
 

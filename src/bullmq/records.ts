@@ -3,7 +3,7 @@
 import type { JobJson, JobsOptions, ParentKeys } from 'bullmq'
 import type { JobResponse } from '../api/jobs/job-response.ts'
 import { refuseUnknownFields, unsupported } from './errors.ts'
-import { durationOf, type Fields } from './plan.ts'
+import { durationOf, type Fields, maxDurationMs } from './plan.ts'
 
 /** The entries of a job's meta. Flows and logs have further ones. */
 export interface Meta {
@@ -69,20 +69,24 @@ export function additionOf(storeName: string, job: NewJob, id?: string, moreMeta
     repeatJobKey,
     ...moreMeta,
   }
-  // The delay counts from the timestamp. One that BullMQ has just taken is now, whatever the clock of this machine says.
-  const delayMs = opts.timestamp ? opts.timestamp + delay - Date.now() : delay
   return {
     addJob: storeName,
     id: id || undefined,
     numbered: id ? undefined : true,
     name: hasName ? name : undefined,
     priority: priority ? -priority : undefined,
-    delay: delay > 0 ? durationOf(delayMs) : undefined,
+    ...(delay > 0 && dueTimeOf(opts)),
     toFront: lifo && !priority && !(delay > 0) ? true : undefined,
     toBack: delay > 0 ? true : undefined,
     meta: Object.values(meta).some((value) => value !== undefined) ? meta : undefined,
     data: JSON.parse(job.data ?? '{}'),
   }
+}
+
+/** Without a timestamp of the program, the delay counts from now, whatever the clock of this machine says. */
+export function dueTimeOf({ delay = 0, timestamp }: JobsOptions): Fields {
+  if (!timestamp) return { delay: durationOf(delay) }
+  return { at: new Date(Math.min(Math.max(timestamp + delay, 0), Date.now() + maxDurationMs)).toISOString() }
 }
 
 function arePlain(opts: JobsOptions): boolean {
