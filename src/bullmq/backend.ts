@@ -1,5 +1,5 @@
-// The object that BullMQ calls instead of Redis. It has the names and the life of one queue. All other methods come from
-// the files of their subjects.
+// The object that BullMQ calls instead of Redis. It has the names and the life of one queue. All other methods come
+// from the files of their subjects.
 
 import { EventEmitter } from 'node:events'
 import { ConnectionClosedError, type IQueueBackend, QueueKeys } from 'bullmq'

@@ -4,19 +4,11 @@ import * as bullmq from 'bullmq'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { Backend } from './backend.ts'
 import { SharedConnection } from './connection.ts'
+import type { SidecarOptions } from './options.ts'
 import { passToSandboxes } from './sandboxes.ts'
 import { SidecarQueue } from './sidecar-queue.ts'
 
-export interface SidecarOptions {
-  /** Like `url` of `createClient`. Default: RAFT_SIDECAR_URL, or http://127.0.0.1:4001. */
-  readonly url?: string | readonly string[]
-  /** A token of the sidecar. By default, the credential API_TOKEN of a systemd service. */
-  readonly token?: string
-  /** Describes this process in listings of sessions and jobs. Default: its host and its pid. */
-  readonly label?: string
-  /** Like `pings` of `createClient`. */
-  readonly pings?: boolean
-}
+export type { SidecarOptions }
 
 /**
  * Every `Queue`, `Worker`, `QueueEvents` and `FlowProducer` that is made after this call works on the cluster, and
@@ -29,7 +21,8 @@ export function useSidecar(options: SidecarOptions = {}): void {
   const shared = new SharedConnection(options)
   bullmq.setDefaultBackendFactory((name, queueOptions, { withBlockingConnection: isWorker = false } = {}) => {
     if (isWorker) passToSandboxes(queueOptions, options)
-    const queue = new SidecarQueue(shared.enter(), queueOptions.prefix ?? 'bull', name, queueOptions, isWorker)
+    const { prefix = 'bull' } = queueOptions as { readonly prefix?: string }
+    const queue = new SidecarQueue(shared.enter(), prefix, name, queueOptions, isWorker)
     return new Backend(queue, shared)
   })
 }

@@ -5,8 +5,8 @@ import { createKeyValue, type KeyValue } from '../client/key-value.ts'
 import { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
 import { AddingOrder } from './adding-order.ts'
-import type { SidecarOptions } from './bullmq.ts'
 import { Holds } from './holds.ts'
+import type { SidecarOptions } from './options.ts'
 import { QueueLimits } from './queue-limits.ts'
 import { Takes } from './takes.ts'
 
@@ -28,7 +28,7 @@ export class Connection {
     this.session = new Session(this.caller, options, this.caller.report)
     this.kv = createKeyValue(this.caller, this.transactions, this.session)
     this.limits = new QueueLimits(this.caller, this.transactions)
-    this.holds = new Holds(this)
+    this.holds = new Holds(this, (hold) => this.takesOf(hold.job.queue).arrive(hold))
   }
 
   takesOf(storeName: string): Takes {

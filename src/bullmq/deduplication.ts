@@ -3,8 +3,8 @@
 // dashboard blocks nothing. A `ttl` has a second key, because a new value would restart the time of the first.
 
 import type { DeduplicationOptions, JobJson } from 'bullmq'
-import type { Ending } from './finishing.ts'
 import { durationOf, type Plan } from './plan.ts'
+import type { Ending } from './records.ts'
 import { additionOf, dueTimeOf, type JobRecord, type NewJob } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 

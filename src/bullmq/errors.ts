@@ -31,7 +31,7 @@ export function unsupported(what: string, remedy: string): Error {
   return new Error(`Cannot use ${what} with raft-sidecar: ${remedy}.`)
 }
 
-/** A later BullMQ may bring an option that the backend must interpret. Ignoring it would change what the program does. */
+/** A later BullMQ may bring an option that the backend must interpret, so it cannot be ignored. */
 export function refuseUnknownFields(option: string, value: unknown, known: readonly string[]): void {
   if (typeof value !== 'object' || value === null) return
   for (const [field, given] of Object.entries(value)) {

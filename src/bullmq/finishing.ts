@@ -11,24 +11,12 @@ import { refusals, unsupported } from './errors.ts'
 import { planEndInFlow } from './flows.ts'
 import type { Hold } from './holds.ts'
 import { countEnd } from './metrics.ts'
+import { patiently } from './options.ts'
 import { type Answer, durationOf, type Fields, lineOf, maxCount, type Plan } from './plan.ts'
 import { limitedForMs } from './rate-limits.ts'
-import type { Meta } from './records.ts'
-import { type Methods, patiently, type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
+import type { Ending, Meta } from './records.ts'
+import { type Methods, type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
 import { type Next, nextOf } from './working.ts'
-
-/** A job that completes, or fails for good. */
-export interface Ending {
-  readonly id: string
-  /** As at the start of the attempt in round 0. After a condition has failed, it is read again. */
-  readonly meta: Meta
-  readonly round: number
-  readonly state: 'completed' | 'failed'
-  /** The result, or the reason of the failure. */
-  readonly value: unknown
-  /** The finish deletes the job. */
-  readonly isRemoved: boolean
-}
 
 /** Adds to the plan, and returns the fields of `finishJob`. Null leaves the job running. */
 type Decide = (plan: Plan, meta: Meta, round: number) => Finish | null | Promise<Finish | null>

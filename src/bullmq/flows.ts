@@ -2,8 +2,8 @@
 
 import type { JobJson } from 'bullmq'
 import { unsupported } from './errors.ts'
-import type { Ending } from './finishing.ts'
 import type { Plan } from './plan.ts'
+import type { Ending } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 export const flows = {} satisfies Methods

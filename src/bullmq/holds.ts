@@ -1,14 +1,15 @@
 // The attempts that the session of this process holds. BullMQ's locks exist only here: the cluster knows the session.
 //
-// BullMQ sometimes abandons a job, and counts on its lock to expire. So a job is given back when two checks in a row find
-// its lock expired. A blocked event loop keeps its job: BullMQ's overdue renewal runs before the second check.
+// BullMQ sometimes abandons a job, and counts on its lock to expire. So a job is given back when two checks in a row
+// find its lock expired. A blocked event loop keeps its job: the overdue renewal runs before the second check.
 
 import { afterTurn, inBackgroundAfter, nowMs } from '../client/clock.ts'
 import { hasCode } from '../client/error.ts'
-import type { Connection } from './connection.ts'
+import type { Session } from '../client/session/session.ts'
+import type { Transactions } from '../client/transactions.ts'
+import { patiently } from './options.ts'
 import { type Fields, lineOf } from './plan.ts'
 import type { StartedJob } from './records.ts'
-import { patiently } from './sidecar-queue.ts'
 
 export interface Hold {
   readonly job: StartedJob
@@ -27,8 +28,14 @@ const renewAfterJobs = 500
 /** An integer that the client's own parser may have made a bigint. */
 const longNumber = /\d{16}/
 
+interface Parts {
+  readonly session: Session
+  readonly transactions: Transactions
+}
+
 export class Holds {
-  readonly #connection: Connection
+  readonly #connection: Parts
+  readonly #onArrival: (hold: Hold) => void
   #all = new Map<string, Hold>()
   #arrived = 0
   /** Attempts that a new stream may repeat, even after the answer to their finish has arrived. */
@@ -37,8 +44,9 @@ export class Holds {
   readonly #stalled = new Map<string, string[]>()
   #isCheckPlanned = false
 
-  constructor(connection: Connection) {
+  constructor(connection: Parts, onArrival: (hold: Hold) => void) {
     this.#connection = connection
+    this.#onArrival = onArrival
     connection.session.listen({
       job: (job, text) => this.#arrive(longNumber.test(text) ? JSON.parse(text) : job),
       cancelled: ({ queue, id, token }) => {
@@ -117,7 +125,7 @@ export class Holds {
     const hold: Hold = { job, state: 'arrived', lock: '', lockedUntilMs: 0, isOverdue: false }
     this.#all.set(`${job.queue} ${job.id}`, hold)
     this.#planCheck()
-    this.#connection.takesOf(job.queue).arrive(hold)
+    this.#onArrival(hold)
   }
 
   #planCheck(): void {
@@ -133,7 +141,9 @@ export class Holds {
   async #check(storeName?: string): Promise<void> {
     // Before it runs the job of a scheduler, a worker waits for the cluster, and renews nothing.
     const isAway = !this.#connection.session.isValid
-    const expired = [...this.#all.values()].filter((hold) => (storeName ?? hold.job.queue) === hold.job.queue && hasExpired(hold))
+    const expired = [...this.#all.values()].filter(
+      (hold) => (storeName ?? hold.job.queue) === hold.job.queue && hasExpired(hold),
+    )
     if (isAway) for (const hold of expired) hold.isOverdue = false
     if (isAway || expired.length === 0) return
     const abandoned = expired.filter(({ isOverdue }) => isOverdue)

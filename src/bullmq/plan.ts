@@ -1,5 +1,5 @@
-// A transaction while it is put together. Flows, deduplication and metrics add their parts to that of a job's own change,
-// so that all of it takes effect together.
+// A transaction while it is put together. Flows, deduplication and metrics add their parts to that of a job's own
+// change, so that all of it takes effect together.
 
 import type { TransactionResponse } from '../client/transactions.ts'
 
@@ -16,8 +16,8 @@ export interface ChangeResult {
   readonly existed?: boolean
   readonly modifiedIndex?: number
   /** These four are for `takeJobs`. */
-  readonly ids?: readonly string[]
   readonly token?: number
+  readonly ids?: readonly string[]
   readonly nextInMs?: number
   readonly limited?: boolean
 }

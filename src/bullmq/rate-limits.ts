@@ -1,24 +1,25 @@
 // Rate limits and the pause of a queue. All are settings of the queue, so they hold for each of its workers.
 
-import { queueMetadata } from './queue-metadata.ts'
 import { durationOf } from './plan.ts'
+import { queueMetadata } from './queue-metadata.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
-/** The worker that starts last decides, so a deployment can also remove the limiter. A global rate limit comes first. */
+/** The worker that starts last decides, so a deployment can remove the limiter. A global rate limit comes first. */
 export async function applyLimiter(queue: SidecarQueue): Promise<void> {
   const { limiter } = queue.options
   if (!limiter && (await queue.info()).settings.rate === null) return
-  if ((await (queueMetadata as Methods).getQueueMetaField?.(queue, 'max')) != null) return
+  if ((await queueMetadata.getQueueMetaField(queue, 'max')) !== null) return
   await queue.configure({ rate: limiter ? `${limiter.max}/${durationOf(Math.abs(limiter.duration))}` : null })
 }
 
 export async function limitedForMs(queue: SidecarQueue): Promise<number> {
-  return ((await queue.info()) as { readonly limitedForMs?: number | null }).limitedForMs ?? 0
+  return (await queue.info()).limitedForMs ?? 0
 }
 
 export const rateLimits = {
   async pause(queue, paused) {
     await queue.configure({ paused })
+    await queue.change(queue.event(paused ? 'paused' : 'resumed', {}))
   },
   async setRateLimit(queue, durationMs) {
     await queue.configure({ pauseFor: durationOf(durationMs) })

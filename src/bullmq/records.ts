@@ -50,6 +50,19 @@ export interface StartedJob {
   readonly data: unknown
 }
 
+/** A job that completes, or fails for good. */
+export interface Ending {
+  readonly id: string
+  /** As at the start of the attempt in round 0. After a condition has failed, it is read again. */
+  readonly meta: Meta
+  readonly round: number
+  readonly state: 'completed' | 'failed'
+  /** The result, or the reason of the failure. */
+  readonly value: unknown
+  /** The finish deletes the job. */
+  readonly isRemoved: boolean
+}
+
 /** What `additionOf` needs of a job. */
 export type NewJob = Pick<JobJson, 'name' | 'data' | 'opts' | 'timestamp' | 'parent' | 'repeatJobKey'>
 
@@ -103,7 +116,14 @@ function refuseUnknownOptions(opts: JobsOptions): void {
   if ('group' in opts && opts.group) throw unsupported('the groups of BullMQ Pro', 'use those of raft-sidecar/client')
   refuseUnknownFields('removeOnComplete', opts.removeOnComplete, keepFields)
   refuseUnknownFields('removeOnFail', opts.removeOnFail, keepFields)
-  refuseUnknownFields('deduplication', opts.deduplication, ['id', 'ttl', 'extend', 'replace', 'keepLastIfActive', 'reschedule'])
+  refuseUnknownFields('deduplication', opts.deduplication, [
+    'id',
+    'ttl',
+    'extend',
+    'replace',
+    'keepLastIfActive',
+    'reschedule',
+  ])
 }
 
 export function jobJsonOf(record: JobRecord): JobJson {

@@ -3,7 +3,7 @@
 
 import { createRequire } from 'node:module'
 import type { WorkerOptions } from 'bullmq'
-import type { SidecarOptions } from './bullmq.ts'
+import type { SidecarOptions } from './options.ts'
 
 const variable = 'RAFT_SIDECAR_BULLMQ'
 

@@ -9,6 +9,7 @@ import { after } from '../client/clock.ts'
 import { hasCode } from '../client/error.ts'
 import type { Connection } from './connection.ts'
 import { splitLast, storeNameOf } from './names.ts'
+import { forProducers, patiently } from './options.ts'
 import { type Answer, type ChangeResult, type Fields, lineOf, type Plan } from './plan.ts'
 import type { JobRecord } from './records.ts'
 
@@ -18,10 +19,6 @@ export type Methods = {
     ? (queue: SidecarQueue, ...all: Given) => Promise<Result>
     : never
 }
-
-/** A call of a worker never gives up, because its error would fail a job. Its repeats keep their idempotency key. */
-export const patiently: CallOptions = { timeoutMs: Number.POSITIVE_INFINITY }
-const forProducers: CallOptions = { timeoutMs: 60_000 }
 
 export class SidecarQueue {
   readonly connection: Connection

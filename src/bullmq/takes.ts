@@ -1,15 +1,22 @@
-// How the jobs of one queue reach the workers of this process. The answer to a take names a job, and the job itself comes
-// on the stream of the session, before or after that answer. Idle workers share one take that waits in the cluster.
+// How the jobs of one queue reach the workers of this process. The answer to a take names a job, and the job itself
+// comes on the stream of the session, before or after that answer. Idle workers share one waiting take.
 //
 // No job stays without a worker. One that no answer names goes to an idle worker, or back to its queue.
 
 import { type Deferred, deferred } from '../client/calls/waiting.ts'
-import { type Cancel, inBackgroundAfter } from '../client/clock.ts'
+import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../client/clock.ts'
 import { hasCode } from '../client/error.ts'
-import type { Connection } from './connection.ts'
-import type { Hold } from './holds.ts'
+import type { Session } from '../client/session/session.ts'
+import type { Transactions } from '../client/transactions.ts'
+import type { Hold, Holds } from './holds.ts'
+import { patiently } from './options.ts'
 import { type ChangeResult, type Fields, lineOf } from './plan.ts'
-import { patiently } from './sidecar-queue.ts'
+
+interface Parts {
+  readonly session: Session
+  readonly transactions: Transactions
+  readonly holds: Holds
+}
 
 /** A take that is sent and not yet answered. */
 export interface Take {
@@ -17,14 +24,17 @@ export interface Take {
   readonly session: string
 }
 
-/** Gets null when it should ask again. */
+/** Gets null when its wait is interrupted. */
 export type Idler = Pick<Deferred<Hold | null>, 'resolve' | 'reject'>
 
 /** BullMQ ends its wait every few seconds, and begins the next one at once. That must not cost entries in the log. */
 const lingerMs = 50
+/** A job that is deleted right after its start may never arrive. It has then used up a take without a word. */
+const renewWaitingAfterMs = 14_000
+const lateAfterMs = 1000
 
 export class Takes {
-  readonly #connection: Connection
+  readonly #parts: Parts
   readonly #storeName: string
   /** In the order of sending, each with its number. */
   readonly #open = new Map<Take, number>()
@@ -33,40 +43,44 @@ export class Takes {
   readonly #unnamed = new Map<Hold, number>()
   /** Jobs that an answer has named, and that have not arrived. */
   readonly #expected = new Map<string, Deferred<Hold | null> & { readonly token: number }>()
+  #isLateCheckPlanned = false
+  /** The workers that are not paused or closing. */
+  readonly #workers = new Set<object>()
   readonly #idlers: Idler[] = []
-  /** The session whose take waits in the cluster. */
-  #waitingIn: string | null = null
+  /** What the cluster knows of this session: whether it works for the queue, and since when a take waits. */
+  #isWorker = false
+  #waitingSinceMs: number | null = null
   #adjusting: Promise<void> | null = null
   #stopLingering: Cancel | null = null
 
-  constructor(connection: Connection, storeName: string) {
-    this.#connection = connection
+  constructor(parts: Parts, storeName: string) {
+    this.#parts = parts
     this.#storeName = storeName
-    connection.session.listen({
+    parts.session.listen({
       cancelled: ({ queue, id, token }) => {
-        if (queue === storeName && this.#expected.get(id)?.token === token) this.#giveUp(id)
+        if (queue !== storeName) return
+        if (this.#expected.get(id)?.token === token) this.#giveUp(id)
+        else this.#renewWaiting()
       },
-      synced: ({ jobs }) => {
-        for (const [id, { token }] of this.#expected)
-          if (!jobs.some((job) => job.queue === storeName && job.id === id && job.token === token)) this.#giveUp(id)
-        this.#askAgain()
-      },
+      synced: () => this.#renewWaiting(),
       ended: () => {
         for (const id of this.#expected.keys()) this.#giveUp(id)
-        this.#askAgain()
+        this.#isWorker = false
+        this.#waitingSinceMs = null
       },
     })
   }
 
   /** Whether the cluster would have started a job already, if there were one. */
   get isWaiting(): boolean {
-    return this.#waitingIn !== null
+    return this.#waitingSinceMs !== null
   }
 
   /** Call `end` for each take, whatever becomes of it. */
   begin(session: string, fields?: Fields): Take {
     const take = { change: { takeJobs: this.#storeName, session, count: 1, ...fields }, session }
     this.#open.set(take, ++this.#sent)
+    if (take.change.count > 0) this.#isWorker = true
     return take
   }
 
@@ -79,13 +93,14 @@ export class Takes {
     return hold
   }
 
-  /** Sends a take in a transaction of its own. */
+  /** Sends a take in a transaction of its own. One that waits replaces the one that may wait already. */
   async take(session: string, fields?: Fields): Promise<readonly [Hold | null, ChangeResult | undefined]> {
     const take = this.begin(session, fields)
+    const replaces = take.change.wait === true && take.change.count === 1
+    const changes = replaces ? [{ ...take.change, count: 0 }, take.change] : [take.change]
     let result: ChangeResult | undefined
     try {
-      const line = lineOf({ changes: [take.change] })
-      result = (await this.#connection.transactions.send(line, patiently, true)).results[0]
+      result = (await this.#parts.transactions.send(lineOf({ changes }), patiently, true)).results.at(-1)
     } catch (error) {
       void this.end(take)
       if (hasCode(error, 'session-ended')) return [null, undefined]
@@ -105,28 +120,40 @@ export class Takes {
     this.#placeUnnamed()
   }
 
+  join(worker: object): void {
+    this.#workers.add(worker)
+  }
+
+  /** Resolves when the cluster knows it. A sidecar that stops then waits for the running jobs of the last worker. */
+  async leave(worker: object, idler: Idler | null): Promise<void> {
+    this.#workers.delete(worker)
+    if (idler !== null) this.#removeIdler(idler)
+    this.#endLingering()
+    while (this.#adjusting !== null && this.#idlers.length === 0) await this.#adjusting
+  }
+
   addIdler(idler: Idler): void {
     this.#idlers.push(idler)
+    if (nowMs() - (this.#waitingSinceMs ?? 0) > renewWaitingAfterMs) this.#waitingSinceMs = null
     this.#endLingering()
   }
 
-  /** With `mayReturn`, the take stays in the cluster for a moment. Resolves when it is withdrawn, if no idler is left. */
-  async removeIdler(idler: Idler | null, mayReturn: boolean): Promise<void> {
-    const at = idler === null ? -1 : this.#idlers.indexOf(idler)
-    if (at !== -1) this.#idlers.splice(at, 1)
-    if (mayReturn) this.#stopLingering ??= inBackgroundAfter(lingerMs, () => this.#endLingering())
-    else {
-      this.#endLingering()
-      await this.#adjusting
-    }
+  endWait(idler: Idler): void {
+    this.#removeIdler(idler)
+    this.#stopLingering ??= inBackgroundAfter(lingerMs, () => this.#endLingering())
   }
 
-  /** For a job whose worker no longer wants it. */
+  /** For a job without a worker. */
   passOn(hold: Hold): void {
     if (hold.state !== 'arrived') return
     const idler = this.#idlers.shift()
-    if (idler === undefined) void this.#connection.holds.giveBack(hold)
+    if (idler === undefined) void this.#parts.holds.giveBack(hold)
     else idler.resolve(hold)
+  }
+
+  #removeIdler(idler: Idler): void {
+    const at = this.#idlers.indexOf(idler)
+    if (at !== -1) this.#idlers.splice(at, 1)
   }
 
   #claim({ session }: Take, id: string, token: number): Hold | null | Promise<Hold | null> {
@@ -135,10 +162,11 @@ export class Takes {
       this.#unnamed.delete(hold)
       return hold.state === 'arrived' ? hold : null
     }
-    if (session !== this.#connection.session.currentId) return null
+    if (session !== this.#parts.session.currentId) return null
     this.#giveUp(id)
     const expected = { ...deferred<Hold | null>(), token }
     this.#expected.set(id, expected)
+    this.#planLateCheck()
     return expected.promise
   }
 
@@ -147,12 +175,26 @@ export class Takes {
     this.#expected.delete(id)
   }
 
+  /** Giving up too early does no harm, because a job that arrives without a name is passed on. */
+  #planLateCheck(): void {
+    if (this.#isLateCheckPlanned) return
+    this.#isLateCheckPlanned = true
+    const before = [...this.#expected]
+    const check = () => {
+      for (const [id, expected] of before) if (this.#expected.get(id) === expected) this.#giveUp(id)
+      this.#isLateCheckPlanned = false
+      if (this.#expected.size > 0) this.#planLateCheck()
+    }
+    // After a blocked event loop, the job may be waiting to be read.
+    inBackgroundAfter(lateAfterMs, () => afterTurn(check))
+  }
+
   #placeUnnamed(): void {
     const [oldest = Number.POSITIVE_INFINITY] = this.#open.values()
     for (const [hold, last] of this.#unnamed) {
       if (last >= oldest) break
       // Only the take that waits starts a job without naming it.
-      this.#waitingIn = null
+      this.#waitingSinceMs = null
       if (this.#idlers.length === 0 && this.#stopLingering !== null) break
       this.#unnamed.delete(hold)
       this.passOn(hold)
@@ -167,33 +209,34 @@ export class Takes {
     this.#adjust()
   }
 
-  /** A sidecar that stops withdraws the takes of its sessions. */
-  #askAgain(): void {
-    if (this.#idlers.length > 0 || this.#waitingIn !== this.#connection.session.currentId) this.#waitingIn = null
+  #renewWaiting(): void {
+    if (this.#idlers.length > 0) this.#waitingSinceMs = null
     this.#adjust()
   }
 
-  get #needsAdjusting(): boolean {
-    if (this.#waitingIn !== null) return this.#idlers.length === 0 && this.#stopLingering === null
-    return this.#idlers.length > 0 && this.#connection.session.currentId !== undefined
+  /** The take that brings the cluster up to date, if it needs one. */
+  #adjustment(): Fields | null {
+    if (this.#idlers.length > 0) return this.isWaiting ? null : { wait: true }
+    if (this.#workers.size === 0) return this.#isWorker ? { count: 0 } : null
+    return this.isWaiting && this.#stopLingering === null ? { count: 0, wait: true } : null
   }
 
-  /** Makes the cluster have a waiting take exactly while a worker is idle. One such request is in progress at a time. */
+  /** Keeps a waiting take in the cluster exactly while a worker is idle, with one request at a time. */
   #adjust(): void {
-    if (this.#adjusting !== null || !this.#needsAdjusting) return
-    const withdrawn = this.#waitingIn
-    const session = withdrawn ?? (this.#connection.session.currentId as string)
-    this.#waitingIn = withdrawn === null ? session : null
-    this.#adjusting = this.take(session, withdrawn === null ? { wait: true } : { count: 0 }).then(
+    const session = this.#parts.session.currentId
+    const fields = this.#adjusting === null ? this.#adjustment() : null
+    if (session === undefined || fields === null) return
+    this.#isWorker = fields.wait === true
+    this.#waitingSinceMs = fields.count === 0 ? null : nowMs()
+    this.#adjusting = this.take(session, fields).then(
       ([hold, result]) => {
-        if (result?.ids?.length) this.#waitingIn = null
+        if (result?.ids?.length) this.#waitingSinceMs = null
         if (hold !== null) this.passOn(hold)
         this.#adjusting = null
         this.#adjust()
-        return this.#idlers.length === 0 ? (this.#adjusting ?? undefined) : undefined
       },
       (error) => {
-        this.#waitingIn = null
+        this.#waitingSinceMs = null
         this.#adjusting = null
         for (const { reject } of this.#idlers.splice(0)) reject(error)
       },

@@ -4,10 +4,11 @@ import type { JobJson } from 'bullmq'
 import { deferred, within } from '../client/calls/waiting.ts'
 import { refuseUnknownFields } from './errors.ts'
 import type { Hold } from './holds.ts'
-import { type ChangeResult } from './plan.ts'
+import { patiently } from './options.ts'
+import type { ChangeResult } from './plan.ts'
 import { applyLimiter } from './rate-limits.ts'
 import { jobJsonOfStarted } from './records.ts'
-import { type Methods, patiently, type SidecarQueue } from './sidecar-queue.ts'
+import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 import type { Idler } from './takes.ts'
 
 /** The job, its id, the time for which a rate limit holds, and when to ask again. */
@@ -42,6 +43,7 @@ class Fetcher {
     const { connection, storeName } = this.#queue
     const takes = connection.takesOf(storeName)
     const [reserved, hasWaitedInVain] = [this.#reserved, this.#hasWaitedInVain]
+    takes.join(this)
     this.#reserved = null
     this.#hasWaitedInVain = false
     if (reserved?.state === 'arrived') return nextOf(this.#queue, reserved, lock)
@@ -76,6 +78,7 @@ class Fetcher {
       reject,
     }
     this.#idler = idler
+    takes.join(this)
     takes.addIdler(idler)
     try {
       await within(promise, timeoutMs)
@@ -83,7 +86,7 @@ class Fetcher {
       this.#idler = null
     }
     if (hold === null) return interrupted
-    if (hold === undefined) void takes.removeIdler(idler, true)
+    if (hold === undefined) takes.endWait(idler)
     this.#hasWaitedInVain = hold === undefined
     this.#reserved = hold ?? null
     return hold === undefined ? null : { member: '0', score: 0 }
@@ -91,7 +94,7 @@ class Fetcher {
 
   async interrupt(): Promise<void> {
     const takes = this.#queue.connection.takesOf(this.#queue.storeName)
-    const withdrawn = takes.removeIdler(this.#idler, false)
+    const withdrawn = takes.leave(this, this.#idler)
     this.#idler?.resolve(null)
     for (const interrupt of this.#interrupts) interrupt()
     await within(withdrawn, patienceMs)
@@ -144,7 +147,8 @@ export const working = {
   disconnectBlocking: async (queue) => await fetchers.get(queue)?.interrupt(),
   reconnectBlocking: async () => {},
   extendLock: async (queue, id, lock, durationMs) => Number(renew(queue, id, lock, durationMs)),
-  extendLocks: async (queue, ids, locks, durationMs) => ids.filter((id, at) => !renew(queue, id, locks[at], durationMs)),
+  extendLocks: async (queue, ids, locks, durationMs) =>
+    ids.filter((id, at) => !renew(queue, id, locks[at], durationMs)),
   moveStalledJobsToWait: async ({ connection, storeName }) =>
     (await within(connection.holds.takeStalled(storeName), patienceMs)) ?? [],
 } satisfies Methods
