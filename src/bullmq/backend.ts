@@ -9,10 +9,13 @@ import { cleaning } from './cleaning.ts'
 import { announce, clients } from './clients.ts'
 import type { SharedConnection } from './connection.ts'
 import { deduplication } from './deduplication.ts'
+import { dependencies } from './dependencies.ts'
 import { edits } from './edits.ts'
 import { forBullmq } from './errors.ts'
 import { events, listen } from './events.ts'
 import { finishing } from './finishing.ts'
+import { flowAdding } from './flow-adding.ts'
+import { flowRemoval } from './flow-removal.ts'
 import { flows } from './flows.ts'
 import { getters } from './getters.ts'
 import { jobLogs } from './job-logs.ts'
@@ -22,6 +25,7 @@ import { queueMetadata } from './queue-metadata.ts'
 import { rateLimits } from './rate-limits.ts'
 import { schedulers } from './schedulers.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+import { waitingChildren } from './waiting-children.ts'
 import { working } from './working.ts'
 
 const subjects = {
@@ -30,6 +34,10 @@ const subjects = {
   ...finishing,
   ...rateLimits,
   ...flows,
+  ...flowAdding,
+  ...flowRemoval,
+  ...waitingChildren,
+  ...dependencies,
   ...getters,
   ...cleaning,
   ...queueMetadata,

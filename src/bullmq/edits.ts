@@ -3,6 +3,8 @@
 import { planRemovalOfDeduplicated } from './deduplication.ts'
 import { inTurn } from './edit-order.ts'
 import { refusals, unsupported } from './errors.ts'
+import { isInFlow, removeTree } from './flow-removal.ts'
+import { planRetryInFlow } from './flows.ts'
 import { durationOf, type Fields, type Plan } from './plan.ts'
 import { countsAfterRetry, type JobRecord, stateOf } from './records.ts'
 import { isNextOfScheduler } from './schedulers.ts'
@@ -48,10 +50,11 @@ export const edits = {
 
   async retryFinishedJob(queue, { id = '', opts }, state, options = {}) {
     await inTurn(queue, id, () =>
-      update(queue, id, 'reprocessJob', (record) => {
+      update(queue, id, 'reprocessJob', async (record, plan) => {
         if (stateOf(record) !== state) throw refusals.notInState(id, 'reprocessJob', state)
         if (record.data === undefined)
           throw unsupported(`retry for job ${id}, which was cancelled or has lost its data,`, 'add the job again')
+        await planRetryInFlow(queue, record, plan)
         return {
           retry: true,
           meta: countsAfterRetry(record, options.resetAttemptsMade, options.resetAttemptsStarted),
@@ -62,13 +65,14 @@ export const edits = {
     )
   },
 
-  async remove(queue, id, _removesChildren) {
+  async remove(queue, id, removesChildren) {
     const { value } = await inTurn(queue, id, () =>
       queue.optimistically(async (plan) => {
         const record = await queue.job(id)
         if (record === null) return 1
         if (await isNextOfScheduler(queue, record)) throw refusals.ofScheduler(id, 'removeJob')
         if (record.state === 'running') return 0
+        if (isInFlow(record)) return Number(await removeTree({ queue, id }, () => removesChildren))
         await planRemovalOfDeduplicated(queue, record, plan)
         plan.if.push({ job: id, queue: queue.storeName, version: record.version })
         const prev = stateOf(record) === 'waiting' ? 'wait' : stateOf(record)

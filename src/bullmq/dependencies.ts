@@ -1,0 +1,135 @@
+// What a parent knows of its children. Each child is one entry of the parent's meta, so children that end together
+// never compete for a value. The entries of open and of failed children are signals, which the store counts.
+
+import { createHash } from 'node:crypto'
+import type { DependenciesOpts, ParentKeys } from 'bullmq'
+import { splitLast } from './names.ts'
+import type { Fields } from './plan.ts'
+import { type JobRecord, jobJsonOf, type Meta } from './records.ts'
+import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+
+/** `failed` is a child with `failParentOnFailure`. It keeps its parent from completing until it is tried again. */
+const prefixes = { unprocessed: 'awaits:child ', failed: 'awaits:failed ', processed: 'done ', ignored: 'ignored ' }
+export type Kind = keyof typeof prefixes
+export const kinds = Object.keys(prefixes) as readonly Kind[]
+
+/** A job of any queue. */
+export interface JobName {
+  readonly queue: SidecarQueue
+  readonly id: string
+}
+
+interface Entry {
+  /** Only for a key that does not fit into the name of the entry. */
+  readonly key: string | undefined
+  /** The result, or the reason of the failure. */
+  readonly value: unknown
+}
+
+const storableKey = /^[^\p{Surrogate}\p{Cc}\uFEFF]{1,90}$/u
+
+export function keyOf({ queue, id }: JobName): string {
+  return `${queue.qualifiedName}:${id}`
+}
+
+export function jobNamed(from: SidecarQueue, key: string): JobName {
+  const [qualifiedName, id] = splitLast(key)
+  return { queue: from.sibling(qualifiedName), id }
+}
+
+export function parentNamed(from: SidecarQueue, { queueKey, id = '' }: ParentKeys): JobName {
+  return { queue: from.sibling(queueKey), id: String(id) }
+}
+
+export function conditionOn({ queue, id }: JobName, fields?: Fields): Fields {
+  return { job: id, queue: queue.storeName, ...fields }
+}
+
+export function updateOf({ queue, id }: JobName, fields: Fields): Fields {
+  return { updateJob: id, queue: queue.storeName, ...fields }
+}
+
+export function entryName(kind: Kind, key: string): string {
+  return prefixes[kind] + (storableKey.test(key) ? key : createHash('sha256').update(key).digest('hex'))
+}
+
+/** The part of a meta that holds this child. */
+export function entryOf(kind: Kind, key: string, value?: unknown): Record<string, Entry> {
+  return { [entryName(kind, key)]: { key: storableKey.test(key) ? undefined : key, value } }
+}
+
+export function hasEntry(record: Pick<JobRecord, 'meta'> | null, kind: Kind, key: string): boolean {
+  return record?.meta?.[entryName(kind, key)] !== undefined
+}
+
+/** The keys of the children of this kind, each with its result or its reason. */
+export function childrenOf(meta: Meta | undefined, kind: Kind): [key: string, value: unknown][] {
+  const prefix = prefixes[kind]
+  return Object.entries(meta ?? {})
+    .filter(([name]) => name.startsWith(prefix))
+    .map(([name, entry]) => [(entry as Entry).key ?? name.slice(prefix.length), (entry as Entry).value])
+}
+
+export function childKeysOf(meta: Meta | undefined, kind: Kind): string[] {
+  return childrenOf(meta, kind).map(([key]) => key)
+}
+
+/** A flow may have more jobs than should be requested at once. */
+export async function inGroups<Item, Result>(items: readonly Item[], act: (item: Item) => Promise<Result>) {
+  const results: Result[] = []
+  for (let at = 0; at < items.length; at += 50) results.push(...(await Promise.all(items.slice(at, at + 50).map(act))))
+  return results
+}
+
+export const dependencies = {
+  async getDependencyCounts(queue, id, types) {
+    const meta = await metaOf(queue, id)
+    return types.map((type) => childrenOf(meta, kinds.find((kind) => kind === type) ?? 'failed').length)
+  },
+
+  async getDependencies(queue, id, options: DependenciesOpts = {}) {
+    const meta = await metaOf(queue, id)
+    const isPaged = kinds.some((kind) => options[kind])
+    const found: Record<string, unknown> = {}
+    for (const kind of kinds.filter((each) => !isPaged || options[each])) {
+      const all = childrenOf(meta, kind)
+      const { cursor = 0, count = isPaged ? 20 : all.length } = options[kind] ?? {}
+      const page = all.slice(cursor, cursor + count)
+      found[kind] = kind === 'processed' || kind === 'ignored' ? Object.fromEntries(page) : page.map(([key]) => key)
+      // On Redis, the cursor of the failed children never returns to 0.
+      const next = kind === 'failed' || cursor + count < all.length ? cursor + count : 0
+      if (isPaged) found[`next${kind[0]?.toUpperCase()}${kind.slice(1)}Cursor`] = next
+    }
+    return found
+  },
+
+  async getProcessedChildrenValues(queue, id) {
+    const children = childrenOf(await metaOf(queue, id), 'processed')
+    return Object.fromEntries(children.map(([key, value]) => [key, JSON.stringify(value)]))
+  },
+
+  async getIgnoredChildrenFailures(queue, id) {
+    return Object.fromEntries(childrenOf(await metaOf(queue, id), 'ignored')) as Record<string, string>
+  },
+
+  /** `key` is that of the parent, followed by `:processed` or `:dependencies`. */
+  async paginate(queue, key, { start, end, fetchJobs }) {
+    const [parentKey, set] = splitLast(key)
+    const parent = jobNamed(queue, parentKey)
+    const isProcessed = set === 'processed'
+    const all = childrenOf(await metaOf(parent.queue, parent.id), isProcessed ? 'processed' : 'unprocessed')
+    const page = all.slice(start, end < 0 ? undefined : end + 1)
+    const names = fetchJobs ? page.map(([child]) => jobNamed(queue, child)) : []
+    const records = await inGroups(names, (child) => child.queue.job(child.id))
+    return {
+      cursor: '0',
+      items: page.map(([id, v]) => (isProcessed ? { id, v } : { id })),
+      total: all.length,
+      jobs: records.flatMap((record) => (record === null ? [] : jobJsonOf(record))),
+    }
+  },
+} satisfies Methods
+
+async function metaOf(queue: SidecarQueue, id: string): Promise<Meta | undefined> {
+  return (await queue.job(id))?.meta
+}

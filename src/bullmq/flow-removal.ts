@@ -1,0 +1,175 @@
+// Removes jobs that have parents or children. A job leaves its parent in the transaction that deletes it. A tree that
+// needs several transactions loses its root last. So no job within it starts early, and the removal can be repeated.
+
+import type { ParentKeys } from 'bullmq'
+import { planRemovalOfDeduplicated } from './deduplication.ts'
+import {
+  childKeysOf,
+  conditionOn,
+  entryName,
+  hasEntry,
+  inGroups,
+  type JobName,
+  jobNamed,
+  type Kind,
+  keyOf,
+  kinds,
+  parentNamed,
+  updateOf,
+} from './dependencies.ts'
+import { planSignal } from './flows.ts'
+import type { Plan } from './plan.ts'
+import { type JobRecord, stateOf } from './records.ts'
+import { type Methods, type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
+
+interface Found extends JobName {
+  readonly record: JobRecord
+}
+
+/** Each takes up to four changes, and the parent takes one. */
+const maxJobs = 30
+
+export const flowRemoval = {
+  async removeUnprocessedChildren(queue, id) {
+    const parent = { queue, id }
+    await inGroups(childKeysOf((await queue.job(id))?.meta, 'unprocessed'), async (key) => {
+      const child = jobNamed(queue, key)
+      await untilDone(async () => {
+        const [found] = await find([child])
+        if (found !== undefined)
+          return !isUnprocessed(found) || (await deleteTree(await treeOf(found, ['unprocessed'], isUnprocessed)))
+        const plan: Plan = { if: [conditionOn(child, { missing: true })], changes: [] }
+        planSignal(parent, key, plan)
+        await queue.transact(plan)
+        return true
+      })
+    })
+  },
+} satisfies Methods
+
+export function isInFlow({ meta }: JobRecord): boolean {
+  return meta?.parent !== undefined || kinds.some((kind) => childKeysOf(meta, kind).length > 0)
+}
+
+/** Resolves with false when one of the jobs runs. `includes` chooses the descendants by their keys. */
+export async function removeTree(root: JobName, includes: (key: string) => boolean): Promise<boolean> {
+  let isRemoved = true
+  await untilDone(async () => {
+    const [found] = await find([root])
+    if (found === undefined) return true
+    const tree = await treeOf(found, kinds, (child) => includes(keyOf(child)))
+    isRemoved = tree.every(({ record }) => record.state !== 'running')
+    return !isRemoved || (await deleteTree(tree))
+  })
+  return isRemoved
+}
+
+async function untilDone(act: () => Promise<boolean>): Promise<void> {
+  for (let round = 0; !(await act()); round++) await yieldToRivals(round)
+}
+
+function isUnprocessed({ record: { state } }: Found): boolean {
+  return state !== 'running' && state !== 'failed' && state !== 'done'
+}
+
+async function find(jobs: readonly JobName[]): Promise<Found[]> {
+  const records = await inGroups(jobs, ({ queue, id }) => queue.job(id))
+  return jobs.flatMap((job, at) => (records[at] ? { ...job, record: records[at] } : []))
+}
+
+/** Each parent comes before its children. */
+async function treeOf(root: Found, followed: readonly Kind[], includes: (child: Found) => boolean): Promise<Found[]> {
+  const tree = new Map([[keyOf(root), root]])
+  for (const [key, { queue, record }] of tree) {
+    const keys = followed.flatMap((kind) => childKeysOf(record.meta, kind))
+    for (const child of await find(keys.map((each) => jobNamed(queue, each)))) {
+      const { parent } = child.record.meta ?? {}
+      // A job of another flow may have got the id of a child that is gone.
+      if (parent && keyOf(parentNamed(queue, parent)) === key && includes(child)) tree.set(keyOf(child), child)
+    }
+  }
+  return [...tree.values()]
+}
+
+/** Resolves with false when one of the jobs has changed since it was read. */
+async function deleteTree(tree: readonly Found[]): Promise<boolean> {
+  const root = tree[0] as Found
+  const { parent: parentKeys } = root.record.meta ?? {}
+  for (let end = tree.length; end > 0; end -= maxJobs) {
+    const plan: Plan = { if: [], changes: [] }
+    for (const job of tree.slice(Math.max(end - maxJobs, 0), end).reverse()) {
+      await planDeletion(job, plan)
+      plan.changes.push(job.queue.event('removed', { jobId: job.id, prev: listOf(job.record) }))
+    }
+    const [parent] = end <= maxJobs && parentKeys ? await find([parentNamed(root.queue, parentKeys)]) : []
+    const isInTree = parent !== undefined && tree.some((job) => keyOf(job) === keyOf(parent))
+    if (parent && !isInTree && hasEntry(parent.record, 'unprocessed', keyOf(root)))
+      planSignal(parent, keyOf(root), plan)
+    if (!(await root.queue.transact(plan)).succeeded) return false
+  }
+  return true
+}
+
+/** The event `removed` names the list of Redis. */
+function listOf(record: JobRecord): string {
+  return stateOf(record) === 'waiting' ? 'wait' : stateOf(record)
+}
+
+async function planDeletion({ queue, id, record }: Found, plan: Plan): Promise<void> {
+  const { state, version } = record
+  plan.if.push(conditionOn({ queue, id }, state === 'running' ? { state } : { version }))
+  plan.changes.push({ deleteJob: id, queue: queue.storeName })
+  await planRemovalOfDeduplicated(queue, record, plan)
+}
+
+/**
+ * For drain, clean and obliterate: deletes jobs that have a parent, unless their state has changed. A parent of the
+ * same queue is deleted with its last child, and one of another queue continues. Resolves with the ids of the given
+ * jobs that it has deleted.
+ */
+export async function deleteChildren(queue: SidecarQueue, records: readonly JobRecord[]): Promise<string[]> {
+  const byParent = new Map<string, Found[]>()
+  for (const record of records) {
+    const key = keyOf(parentNamed(queue, record.meta?.parent as ParentKeys))
+    const siblings = byParent.get(key) ?? []
+    siblings.push({ queue, id: record.id, record })
+    byParent.set(key, siblings)
+  }
+  const deleted = await inGroups([...byParent], async ([key, siblings]) => {
+    const ids: string[] = []
+    for (let at = 0; at < siblings.length; at += maxJobs / 2)
+      ids.push(...(await deleteSiblings(jobNamed(queue, key), siblings.slice(at, at + maxJobs / 2))))
+    return ids
+  })
+  return deleted.flat()
+}
+
+async function deleteSiblings(parent: JobName, given: readonly Found[]): Promise<readonly string[]> {
+  const { value } = await parent.queue.optimistically(async (plan, round) => {
+    const isUnchanged = ({ id, record }: Found) => given.find((job) => job.id === id)?.record.state === record.state
+    const siblings = round === 0 ? given : (await find(given)).filter(isUnchanged)
+    for (const job of siblings) await planDeletion(job, plan)
+    await planLoss(parent, siblings, plan)
+    return siblings.map(({ id }) => id)
+  })
+  return value
+}
+
+async function planLoss(name: JobName, children: readonly Found[], plan: Plan): Promise<void> {
+  const [parent] = await find([name])
+  const lost = new Set(children.map(keyOf).filter((key) => hasEntry(parent?.record ?? null, 'unprocessed', key)))
+  if (parent === undefined || lost.size === 0) return
+  const { state, meta } = parent.record
+  const goesWithLast = state === 'blocked' && parent.queue.storeName === children[0]?.queue.storeName
+  const other = childKeysOf(meta, 'unprocessed').findLast((key) => !lost.has(key))
+  // A long line of ancestors ends where the transaction is full. That parent then stays blocked.
+  if (goesWithLast && other === undefined) {
+    if (plan.changes.length > 120) return
+    await planDeletion(parent, plan)
+    if (meta?.parent !== undefined) await planLoss(parentNamed(parent.queue, meta.parent), [parent], plan)
+    return
+  }
+  const hasMeta = goesWithLast && other !== undefined ? entryName('unprocessed', other) : undefined
+  plan.if.push(conditionOn(parent, { hasMeta }))
+  plan.changes.push(updateOf(parent, { deleteMeta: [...lost].map((key) => entryName('unprocessed', key)) }))
+}

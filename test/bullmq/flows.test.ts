@@ -1,0 +1,158 @@
+// Flows that need several transactions, children that race, and processes that die while they add a flow.
+
+import assert from 'node:assert/strict'
+import { after, before, type TestContext, test } from 'node:test'
+import { type FlowJob, FlowProducer, type Job, type Processor, Queue, WaitingChildrenError, Worker } from 'bullmq'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
+import { useSidecar } from '../../src/bullmq/bullmq.ts'
+import { Transactions } from '../../src/client/transactions.ts'
+
+const options = { connection: {} }
+let cluster: ClusterProcesses
+let queues = 0
+
+before(async () => {
+  cluster = await ClusterProcesses.start({ size: 1 })
+  await cluster.serve()
+  useSidecar({ url: cluster.sidecars[0]?.apiUrl })
+})
+after(() => cluster.close())
+
+/** A new queue. `started` are the names of the jobs that its workers have got. */
+function setUp(t: TestContext) {
+  const queueName = `flows-${++queues}`
+  const [queue, producer] = [new Queue(queueName, options), new FlowProducer(options)]
+  const started: string[] = []
+  const workers: Worker[] = []
+  t.after(() => Promise.all([queue, producer, ...workers].map((each) => each.close())))
+  function work(processor: Processor = async ({ name }) => name): void {
+    const noting: Processor = (job, token) => {
+      started.push(job.name)
+      return processor(job, token)
+    }
+    workers.push(new Worker(queueName, noting, { ...options, concurrency: 50 }))
+  }
+  const node = (name: string, more: Partial<FlowJob> = {}) =>
+    ({ name, queueName, data: {}, ...more, opts: { jobId: name, ...more.opts } }) as FlowJob
+  const leaves = (count: number) => Array.from({ length: count }, (_, at) => node(`leaf-${at}`))
+  const reaches = (id: string, state: string) =>
+    until(`${id} is ${state}`, async () => (await queue.getJobState(id)) === state)
+  const count = async () => Object.values(await queue.getJobCounts()).reduce((a, b) => a + b)
+  return { queue, producer, started, work, node, leaves, reaches, count }
+}
+
+const { send } = Transactions.prototype
+
+test('a parent of hundreds of children starts once and last, and each child ends with one transaction', async (t) => {
+  const { producer, started, work, node, leaves, reaches } = setUp(t)
+  const sends = t.mock.method(Transactions.prototype, 'send')
+  let results: Record<string, unknown> = {}
+  work(async (job) => {
+    if (job.name === 'middle') results = await job.getChildrenValues()
+    return job.name
+  })
+  await producer.add(node('root', { children: [node('middle', { children: leaves(400) })] }))
+  await reaches('root', 'completed')
+  assert.deepEqual([started.length, ...started.slice(-2)], [402, 'middle', 'root'])
+  assert.deepEqual(new Set(Object.values(results)), new Set(leaves(400).map(({ name }) => name)))
+  const lines = sends.mock.calls.map((call) => call.arguments[0]).filter((line) => line.includes('"finishJob":"leaf'))
+  assert.equal(lines.length, 400)
+  assert.ok(lines.every((line) => line.includes('"updateJob":"middle"')))
+})
+
+test('a large flow whose last job is refused runs nothing, and leaves nothing', async (t) => {
+  const { queue, producer, started, work, node, leaves, reaches, count } = setUp(t)
+  work()
+  const children = [...leaves(200), node('huge', { data: 'x'.repeat(17 * 1024 * 1024) })]
+  await assert.rejects(producer.add(node('root', { children })), /MAX_COMMAND_BYTES|bytes/)
+  await queue.add('later', {}, { jobId: 'later' })
+  await reaches('later', 'completed')
+  assert.deepEqual([started, await count()], [['later'], 1])
+})
+
+test('a large flow that was cut off does not run, until it is added again', async (t) => {
+  const { queue, producer, started, work, node, leaves, reaches, count } = setUp(t)
+  const flow = node('root', { children: leaves(200) })
+  let parts = 0
+  const dying = t.mock.method(
+    Transactions.prototype,
+    'send',
+    function (this: Transactions, ...all: Parameters<typeof send>) {
+      return ++parts > 2 ? Promise.reject(new Error('The process has died')) : send.apply(this, all)
+    },
+  )
+  await assert.rejects(producer.add(flow), /has died/)
+  dying.mock.restore()
+  assert.ok((await count()) > 100)
+  work()
+  await queue.add('later', {}, { jobId: 'later' })
+  await reaches('later', 'completed')
+  assert.deepEqual(started, ['later'])
+  await producer.add(flow)
+  await reaches('root', 'completed')
+  assert.deepEqual([started.length, new Set(started).size, started.at(-1)], [202, 202, 'root'])
+})
+
+test('a job that gets a parent while it runs tells that parent of its end', async (t) => {
+  const { queue, producer, started, work, node, reaches } = setUp(t)
+  let mayEnd = false
+  work(async (job) => (job.name === 'child' ? until('the adoption', () => mayEnd) : job.getChildrenValues()))
+  await queue.add('child', {}, { jobId: 'child' })
+  await until('the start of the child', () => started.length === 1)
+  await producer.add(node('root', { children: [node('child')] }))
+  assert.equal(await queue.getJobState('root'), 'waiting-children')
+  mayEnd = true
+  await reaches('root', 'completed')
+  assert.deepEqual(Object.keys((await queue.getJob('root'))?.returnvalue), [`${queue.qualifiedName}:child`])
+})
+
+test('parents that begin to wait while their children end all complete, after those children', async (t) => {
+  const { queue, work, reaches } = setUp(t)
+  work(async (job: Job, token = '') => {
+    if (job.name === 'child') return 1
+    const parent = { id: String(job.id), queue: job.queueQualifiedName }
+    if (job.attemptsStarted === 1) for (const _ of [1, 2, 3]) await queue.add('child', {}, { parent })
+    if (await job.moveToWaitingChildren(token)) throw new WaitingChildrenError()
+    return Object.keys(await job.getChildrenValues()).length
+  })
+  const parents = await queue.addBulk(Array.from({ length: 20 }, () => ({ name: 'parent', data: {} })))
+  for (const { id = '' } of parents) {
+    await reaches(id, 'completed')
+    assert.equal((await queue.getJob(id))?.returnvalue, 3)
+  }
+})
+
+test('a child with a long id fails its parent, and its retry lets the parent complete', async (t) => {
+  const { queue, producer, work, node, reaches } = setUp(t)
+  const id = 'é'.repeat(190)
+  const key = `${queue.qualifiedName}:${id}`
+  work(async (job) => (job.name === 'child' && job.attemptsMade === 0 ? assert.fail() : 'fine'))
+  const child = node('child', { opts: { jobId: id, failParentOnFailure: true } })
+  const { job: root } = await producer.add(node('root', { children: [child] }))
+  await reaches('root', 'failed')
+  assert.equal((await queue.getJob('root'))?.failedReason, `child ${key} failed`)
+  assert.deepEqual((await root.getDependencies()).failed, [key])
+  await (await queue.getJob(id))?.retry()
+  await reaches(id, 'completed')
+  await root.retry()
+  await reaches('root', 'completed')
+  assert.deepEqual(await root.getChildrenValues(), { [key]: 'fine' })
+})
+
+test('the removal of a large subtree lets the parent above it continue, and no job within it', async (t) => {
+  const { queue, producer, started, work, node, leaves, reaches, count } = setUp(t)
+  const children = leaves(100).map((leaf) => node(leaf.name, { opts: { delay: 3_600_000 } }))
+  await producer.add(node('root', { children: [node('middle', { children })] }))
+  work()
+  assert.equal(await queue.remove('middle'), 1)
+  await reaches('root', 'completed')
+  assert.deepEqual([started, await count()], [['root'], 1])
+})
+
+test('a drain deletes a parent with the last of its many children', async (t) => {
+  const { queue, producer, node, leaves, count } = setUp(t)
+  await producer.add(node('root', { children: [node('middle', { children: leaves(150) })] }))
+  await queue.drain()
+  assert.equal(await count(), 0)
+})
