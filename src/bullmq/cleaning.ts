@@ -1,5 +1,136 @@
-// Calls that change many jobs: drain, clean, obliterate, retry and promote.
+// Calls that change many jobs: drain, clean, obliterate, retry and promote. Each job has a transaction of its own, on
+// the condition that it is still as it was listed. So a job that starts meanwhile is left alone.
 
-import type { Methods } from './sidecar-queue.ts'
+import { pause } from '../client/calls/waiting.ts'
+import { planRemovalOfDeduplicated } from './deduplication.ts'
+import { unsupported } from './errors.ts'
+import { deleteChildren } from './flow-removal.ts'
+import type { Fields } from './plan.ts'
+import { countsAfterRetry, type JobRecord, jobJsonOf } from './records.ts'
+import { isNextOfScheduler } from './schedulers.ts'
+import { pagesOf, type Section, sectionsOf } from './sections.ts'
+import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
-export const cleaning = {} satisfies Methods
+const deletionPollMs = 20
+
+export const cleaning = {
+  async drain(queue, withDelayed) {
+    const sections = [{ state: 'waiting' }, ...(withDelayed ? sectionsOf('delayed') : [])]
+    for await (const records of pagesOf(queue, sections)) await removeAll(queue, await unscheduled(queue, records))
+  },
+
+  async cleanJobsByState(queue, type, latestMs, limit = 0) {
+    const hasEnded = type === 'completed' || type === 'failed'
+    // Redis cleans an active job only if it has no lock. Here, every active job has a worker.
+    const sections = type === 'active' ? [] : sectionsOf(type).map((one) => (hasEnded ? until(one, latestMs) : one))
+    const most = limit > 0 ? limit : Number.POSITIVE_INFINITY
+    const ids: string[] = []
+    for await (const records of pagesOf(queue, sections, Math.max(most, 100))) {
+      const old = hasEnded ? [...records] : await unscheduled(queue, records.filter(usedUntil(latestMs)))
+      while (old.length > 0 && ids.length < most)
+        ids.push(...(await removeAll(queue, old.splice(0, most - ids.length))))
+      if (ids.length >= most) break
+    }
+    await queue.change(queue.event('cleaned', { count: String(ids.length) }))
+    return ids
+  },
+
+  async obliterate(queue, { force }) {
+    const { connection, storeName, callOptions } = queue
+    const info = await queue.info()
+    if (!info.settings.paused) throw new Error('Cannot obliterate non-paused queue')
+    if (info.running > 0 && !force) throw new Error('Cannot obliterate queue with active jobs')
+    // A parent in another queue would otherwise wait indefinitely.
+    const states = (['running', 'delayed', 'waiting', 'blocked', 'failed'] as const).filter((state) => info[state])
+    const sections = states.map((state) => ({ state }))
+    const hasParentElsewhere = ({ meta }: JobRecord) => meta?.parent && meta.parent.queueKey !== queue.qualifiedName
+    for await (const records of pagesOf(queue, sections)) await removeAll(queue, records.filter(hasParentElsewhere))
+    await queue.write(`DELETE /v1/queues/${storeName}`)
+    connection.limits.forget(storeName)
+    await connection.kv.deletePrefix(queue.key(''), callOptions)
+    while ((await queue.info()).isBeingDeleted) await pause(deletionPollMs)
+    // Workers that still run must not get the limits of an ordinary queue.
+    if (info.workers > 0) await connection.limits.lift(storeName, callOptions)
+    return 0
+  },
+
+  /** A job of the store is always in one state. */
+  removeOrphanedJobs: async () => 0,
+
+  async retryFinishedJobs(queue, type = 'failed', _count, latestMs = Date.now()) {
+    let withoutData = 0
+    for await (const records of pagesOf(queue, [until({ state: type === 'failed' ? type : 'done' }, latestMs)])) {
+      const whole = records.filter(({ data }) => data !== undefined)
+      withoutData += records.length - whole.length
+      await changeAll(queue, whole, (record) => ({
+        updateJob: record.id,
+        retry: true,
+        toBack: true,
+        meta: countsAfterRetry(record),
+        deleteMeta: type === 'failed' ? ['failedReason'] : undefined,
+      }))
+    }
+    if (withoutData > 0)
+      throw unsupported(`retryJobs for ${withoutData} jobs whose data is no longer kept`, 'add those again')
+    return 0
+  },
+
+  async promoteJobs(queue) {
+    for await (const records of pagesOf(queue, sectionsOf('delayed')))
+      await changeAll(queue, records, ({ id }) => ({ updateJob: id, delay: '0s', toBack: true, meta: { delay: 0 } }))
+    return 0
+  },
+} satisfies Methods
+
+function until(section: Section, latestMs: number): Section {
+  const year9999Ms = Date.UTC(9999, 0)
+  return { ...section, to: new Date(Math.min(Math.max(Math.floor(latestMs) + 1, 0), year9999Ms)).toISOString() }
+}
+
+function usedUntil(latestMs: number): (record: JobRecord) => boolean {
+  return (record) => {
+    const { processedOn, timestamp } = jobJsonOf(record)
+    return (processedOn ?? timestamp) <= latestMs
+  }
+}
+
+/** Without its next job, a scheduler would stop. */
+async function unscheduled(queue: SidecarQueue, records: readonly JobRecord[]): Promise<JobRecord[]> {
+  const areNext = await Promise.all(records.map((record) => isNextOfScheduler(queue, record)))
+  return records.filter((_, at) => !areNext[at])
+}
+
+/** Resolves with the ids of the jobs that were changed. */
+async function changeAll(queue: SidecarQueue, records: readonly JobRecord[], changeOf: (record: JobRecord) => Fields) {
+  const answers = await Promise.all(
+    records.map((record) =>
+      queue.transact({ if: [isUnchanged(queue, record)], changes: [{ ...changeOf(record), queue: queue.storeName }] }),
+    ),
+  )
+  return records.filter((_, at) => answers[at]?.succeeded).map(({ id }) => id)
+}
+
+function isUnchanged({ storeName }: SidecarQueue, { id, version }: JobRecord): Fields {
+  return { job: id, queue: storeName, version }
+}
+
+/** Resolves with the ids of the jobs that were removed. */
+async function removeAll(queue: SidecarQueue, records: readonly JobRecord[]): Promise<string[]> {
+  const isChild = ({ meta }: JobRecord) => meta?.parent !== undefined
+  const [children, others] = [records.filter(isChild), records.filter((record) => !isChild(record))]
+  const removals = [deleteChildren(queue, children), ...others.map((record) => remove(queue, record))]
+  const removed = new Set((await Promise.all(removals)).flat())
+  return records.map(({ id }) => id).filter((id) => removed.has(id))
+}
+
+async function remove(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
+  const { value } = await queue.optimistically(async (plan, round) => {
+    const record = round === 0 ? listed : await queue.job(listed.id)
+    if (record?.state !== listed.state || record.addedAt !== listed.addedAt) return []
+    plan.if.push(isUnchanged(queue, record))
+    plan.changes.push({ deleteJob: record.id, queue: queue.storeName })
+    await planRemovalOfDeduplicated(queue, record, plan)
+    return [record.id]
+  })
+  return value
+}
