@@ -40,6 +40,11 @@ export class AddingOrder {
     return this.#enter(Number.POSITIVE_INFINITY, {}, act, undefined)
   }
 
+  /** The function of the newest turn, unless that has begun. */
+  get lastWaiting(): object | undefined {
+    return this.#waiting.at(-1)?.act
+  }
+
   #enter<Result>(length: number, options: CallOptions, act: Turn['act'], prepare: Turn['prepare']): Promise<Result> {
     const deadlineMs = nowMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY)
     return new Promise((resolve, reject) => {

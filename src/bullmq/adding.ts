@@ -2,7 +2,7 @@
 
 import type { IQueueBackend, JobJson } from 'bullmq'
 import { partsOf } from '../client/changes.ts'
-import { addDeduplicated } from './deduplication.ts'
+import { addDeduplicated } from './deduplicated-adds.ts'
 import { addChild } from './flow-adding.ts'
 import { additionOf } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
@@ -57,8 +57,8 @@ function* partsOfBulk(queue: SidecarQueue, entries: readonly Entry[]) {
 }
 
 function addAfterReading(queue: SidecarQueue, job: JobJson, id: string | undefined): Promise<string> {
-  const add = job.parentKey ? addChild : addDeduplicated
-  return queue.connection.orderOf(queue.storeName).alone(() => add(queue, job, id || undefined))
+  if (!job.parentKey) return addDeduplicated(queue, job, id || undefined)
+  return queue.connection.orderOf(queue.storeName).alone(() => addChild(queue, job, id || undefined))
 }
 
 async function addTogether(queue: SidecarQueue, changes: readonly string[]): Promise<string[]> {

@@ -2,10 +2,10 @@
 // keeps no job out: its job must still be there, or must have ended in a worker. So a job that was deleted in the
 // dashboard blocks nothing. A `ttl` has a second key, because a new value would restart the time of the first.
 
-import type { DeduplicationOptions, JobJson } from 'bullmq'
+import type { DeduplicationOptions, JobsOptions } from 'bullmq'
+
 import { durationOf, type Plan } from './plan.ts'
-import type { Ending } from './records.ts'
-import { additionOf, dueTimeOf, type JobRecord, type NewJob } from './records.ts'
+import { additionOf, dueTimeOf, type Ending, type JobRecord, type NewJob } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 /** BullMQ has `reschedule` from 6.9 on. */
@@ -103,26 +103,10 @@ function claimOf(job: string, { ttl = 0, keepLastIfActive }: Options): Claim {
   return ttl > 0 && !keepLastIfActive ? { job, ttlMs: ttl } : { job }
 }
 
-/** Adds a job with `deduplication`. Resolves with its id, or with that of the job that keeps it out. */
-export async function addDeduplicated(queue: SidecarQueue, job: JobJson, givenId: string | undefined): Promise<string> {
-  const addition = additionOf(queue.storeName, job, givenId)
-  const id = givenId ?? (await drawNumber(queue))
-  const { value } = await queue.optimistically(async (plan, round) => {
-    if (givenId !== undefined && round > 0 && (await queue.job(id)) !== null) {
-      plan.changes.push(queue.event('duplicated', { jobId: id }))
-      return id
-    }
-    if (givenId !== undefined) plan.if.push({ job: id, queue: queue.storeName, missing: true })
-    const holder = await planDeduplication(queue, job, id, plan)
-    if (holder === undefined) plan.changes.push({ ...addition, id, numbered: undefined })
-    return holder ?? id
-  })
-  return value
-}
-
-/** The key must name the job in the transaction that adds it, so its number is needed earlier. */
-async function drawNumber(queue: SidecarQueue): Promise<string> {
-  return (await queue.change({ drawNumber: queue.storeName }))[0]?.id as string
+/** Whether an add with these options may change the claim or the job that keeps it out. */
+export function changesHolder({ deduplication }: JobsOptions): boolean {
+  const { replace, extend, reschedule, keepLastIfActive }: Partial<Options> = deduplication ?? {}
+  return Boolean(replace || extend || reschedule || keepLastIfActive)
 }
 
 /** Resolves with the id of the job that keeps this one out. Otherwise the caller must add the job with this plan. */

@@ -115,7 +115,7 @@ async function planUpsert(
   const { id, every, pattern, tz } = template
   const old = await read(queue, id, plan)
   const run = old && (await queue.job(runIdOf(old)))
-  const replaced = run?.state === 'delayed' || run?.state === 'waiting' ? run : undefined
+  const replaced = run && ['delayed', 'waiting', 'cancelled'].includes(run.state) ? run : undefined
   const same = old?.every === every && old?.pattern === pattern && old?.tz === tz ? old : undefined
   let { offset } = template
   let nextMs = patternMs

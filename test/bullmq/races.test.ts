@@ -114,6 +114,29 @@ test('adds that race with the end of the active job lead to exactly one further 
   assert.deepEqual([await queue.count(), await keys()], [0, []])
 })
 
+test('a bulk keeps its order, and its adds see each other', async (t) => {
+  const { queue, take } = open(t)
+  const add = (data: string, id?: string, more = {}) => ({
+    name: 'job',
+    data,
+    opts: { ...(id && { deduplication: { id } }), ...more },
+  })
+  const replacing = { delay: hourMs, deduplication: { id: 'r', replace: true } }
+  const jobs = await queue.addBulk([
+    ...[add('a', 'a'), add('b', 'b', { jobId: 'own' }), add('a again', 'a'), add('same id', 'c', { jobId: 'own' })],
+    ...[add('old', 'r', replacing), add('new', 'r', replacing), add('plain'), add('c', 'c')],
+  ])
+  assert.deepEqual(
+    jobs.map(({ id }) => id),
+    ['1', 'own', '1', 'own', '3', '4', '5', '6'],
+  )
+  assert.deepEqual(
+    (await queue.getDelayed()).map(({ data }) => data),
+    ['new'],
+  )
+  for (const data of ['a', 'b', 'plain', 'c']) assert.equal((await take()).data, data)
+})
+
 test('the last job that was kept runs even if the handler removes the deduplication key', async (t) => {
   const { queue, take, complete } = open(t)
   const opts = { deduplication: { id: 'same', keepLastIfActive: true } }
@@ -252,6 +275,16 @@ test('an upsert does not bring back a time that has had its run', async (t) => {
   assert.deepEqual([(await upsert()).id, await queue.count()], [next?.id, 1])
 })
 
+test('an upsert restores a next run that was deleted or cancelled outside of BullMQ', async (t) => {
+  const { queue, storeName } = open(t)
+  const upsert = () => queue.upsertJobScheduler('beat', { pattern: '0 0 29 2 *' })
+  const { id } = await upsert()
+  for (const change of ['deleteJob', 'cancelJob']) {
+    await client.transaction({ then: [{ [change]: id, queue: storeName } as never] })
+    assert.deepEqual([(await upsert()).id, await queue.getDelayedCount()], [id, 1])
+  }
+})
+
 test('a scheduler goes on when an earlier job has the id of its next run', async (t) => {
   const { queue, take, complete } = open(t)
   const startDate = Date.now() + hourMs
@@ -304,8 +337,9 @@ test('a scheduler keeps one chain while processes upsert it, and while workers a
   await until('the running jobs to end', async () => (await queue.getActiveCount()) === 0)
   assert.deepEqual(completed().sort(), [...new Set(completed())].sort())
   const next = `repeat:beat:${(await queue.getJobScheduler('beat'))?.next}`
-  const unstarted = await queue.getJobs(['waiting', 'delayed'])
-  assert(unstarted.some(({ id }) => id === next))
+  await until('the next run to be due', async () => (await queue.getDelayedCount()) === 0)
+  const unstarted = await queue.getWaiting()
+  assert.equal(await queue.getJobState(next), 'waiting')
   assert.deepEqual(
     unstarted.filter(({ id = '' }) => id > next),
     [],
