@@ -79,7 +79,8 @@ test('a large flow that was cut off does not run, until it is added again', asyn
     Transactions.prototype,
     'send',
     function (this: Transactions, ...all: Parameters<typeof send>) {
-      return ++parts > 2 ? Promise.reject(new Error('The process has died')) : send.apply(this, all)
+      if (all[0].includes('"addJob"')) parts++
+      return parts > 2 ? Promise.reject(new Error('The process has died')) : send.apply(this, all)
     },
   )
   await assert.rejects(producer.add(flow), /has died/)
