@@ -6,6 +6,7 @@ import { planRemovalOfDeduplicated } from './deduplication.ts'
 import { unsupported } from './errors.ts'
 import { deleteChildren } from './flow-removal.ts'
 import type { Fields } from './plan.ts'
+import { metadataWritten } from './queue-metadata.ts'
 import { countsAfterRetry, type JobRecord, jobJsonOf } from './records.ts'
 import { isNextOfScheduler } from './schedulers.ts'
 import { pagesOf, type Section, sectionsOf } from './sections.ts'
@@ -47,6 +48,7 @@ export const cleaning = {
     for await (const records of pagesOf(queue, sections)) await removeAll(queue, records.filter(hasParentElsewhere))
     await queue.write(`DELETE /v1/queues/${storeName}`)
     connection.limits.forget(storeName)
+    await metadataWritten(queue)
     await connection.kv.deletePrefix(queue.key(''), callOptions)
     while ((await queue.info()).isBeingDeleted) await pause(deletionPollMs)
     // Workers that still run must not get the limits of an ordinary queue.

@@ -1,11 +1,15 @@
 // The metadata of a queue. Its pause and its global concurrency are settings of the queue, and the rest is one key.
 
+import { nextTurn } from '../client/clock.ts'
 import { durationOf, type Fields } from './plan.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 type Metadata = Readonly<Record<string, string>>
 
 const settingFields = ['paused', 'concurrency']
+
+/** A new `Queue` object begins a write that no caller awaits. Later calls wait for it, as they do on Redis. */
+const writes = new WeakMap<SidecarQueue, Promise<unknown>>()
 
 export const queueMetadata = {
   async setQueueMeta(queue, { concurrency, ...values }) {
@@ -44,10 +48,18 @@ export const queueMetadata = {
 
 /** Has at least these fields, as far as they are set. Null means all. */
 async function read(queue: SidecarQueue, fields: readonly string[] | null): Promise<Metadata> {
+  await metadataWritten(queue)
   const needs = (isSetting: boolean) => fields?.some((field) => settingFields.includes(field) === isSetting) ?? true
   const [info, item] = await Promise.all([needs(true) ? queue.info() : null, needs(false) ? itemOf(queue) : null])
   const { paused, concurrency } = info?.settings ?? {}
   return { ...item?.value, ...(paused && { paused: '1' }), ...(concurrency ? { concurrency: `${concurrency}` } : {}) }
+}
+
+export async function metadataWritten(queue: SidecarQueue): Promise<void> {
+  // That write begins when the sidecar has answered for the first time.
+  await queue.connection.reach(queue.callOptions)
+  await nextTurn()
+  await writes.get(queue)
 }
 
 function itemOf(queue: SidecarQueue) {
@@ -56,7 +68,9 @@ function itemOf(queue: SidecarQueue) {
 
 /** Resolves with the earlier fields. Each new `Queue` object calls this, so it writes only what has changed. */
 async function rewrite(queue: SidecarQueue, change: (stored: Metadata) => Metadata): Promise<Metadata> {
-  const { value } = await queue.optimistically(async (plan) => {
+  const earlier = writes.get(queue)
+  const written = queue.optimistically(async (plan) => {
+    await earlier
     const item = await itemOf(queue)
     const before: Metadata = item?.value ?? {}
     const after = change(before)
@@ -65,5 +79,9 @@ async function rewrite(queue: SidecarQueue, change: (stored: Metadata) => Metada
     plan.changes.push({ set: queue.key('meta'), value: after })
     return before
   })
-  return value
+  writes.set(
+    queue,
+    written.catch(() => {}),
+  )
+  return (await written).value
 }
