@@ -158,4 +158,11 @@ class Core extends EventEmitter {
   }
 }
 
-export const Backend = Core as unknown as new (queue: SidecarQueue, shared: SharedConnection | null) => IQueueBackend
+/** A method that a later BullMQ adds to its interface must keep the adapter from compiling. */
+type Complete = [Exclude<keyof IQueueBackend, keyof Core | keyof typeof subjects | 'maximumBlockTimeout'>] extends [
+  never,
+]
+  ? IQueueBackend
+  : 'A method of IQueueBackend is missing'
+
+export const Backend = Core as unknown as new (queue: SidecarQueue, shared: SharedConnection | null) => Complete

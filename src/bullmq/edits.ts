@@ -71,7 +71,7 @@ export const edits = {
         const record = await queue.job(id)
         if (record === null) return 1
         if (await isNextOfScheduler(queue, record)) throw refusals.ofScheduler(id, 'removeJob')
-        if (record.state === 'running') return 0
+        if (record.state === 'running' && !queue.connection.holds.isAbandoned(queue.storeName, id)) return 0
         if (isInFlow(record)) return Number(await removeTree({ queue, id }, () => removesChildren))
         await planRemovalOfDeduplicated(queue, record, plan)
         plan.if.push({ job: id, queue: queue.storeName, version: record.version })

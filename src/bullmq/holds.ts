@@ -42,6 +42,8 @@ export class Holds {
   #known = new Set<string>()
   /** For each queue: the stalled jobs that no worker has reported yet. */
   readonly #stalled = new Map<string, string[]>()
+  /** The newest jobs that this process has abandoned itself. It does not report them again when they return. */
+  #abandoned: string[] = []
   #isCheckPlanned = false
 
   constructor(connection: Parts, onArrival: (hold: Hold) => void) {
@@ -69,6 +71,12 @@ export class Holds {
   /** The newest attempt of this job that runs in this process. */
   find(storeName: string, id: string): Hold | undefined {
     return this.#all.get(`${storeName} ${id}`)
+  }
+
+  /** Whether the job runs in this process, and its worker has stopped renewing its lock. */
+  isAbandoned(storeName: string, id: string): boolean {
+    const hold = this.find(storeName, id)
+    return hold !== undefined && hasExpired(hold)
   }
 
   lock(hold: Hold, lock: string, durationMs: number): void {
@@ -124,6 +132,8 @@ export class Holds {
     if (++this.#arrived > renewAfterJobs + this.#all.size) [this.#all, this.#arrived] = [new Map(this.#all), 0]
     const hold: Hold = { job, state: 'arrived', lock: '', lockedUntilMs: 0, isOverdue: false }
     this.#all.set(`${job.queue} ${job.id}`, hold)
+    if ((job.lost ?? 0) > (job.meta?.stalls ?? 0) && !this.#abandoned.includes(`${job.queue} ${job.id}`))
+      this.#noteStalled(job)
     this.#planCheck()
     this.#onArrival(hold)
   }
@@ -153,6 +163,7 @@ export class Holds {
     })
     await Promise.all(
       abandoned.map(async (hold) => {
+        this.#abandoned = [...this.#abandoned.slice(-maxStalledIds), `${hold.job.queue} ${hold.job.id}`]
         if (await this.giveBack(hold, { lost: true })) this.#noteStalled(hold.job)
       }),
     )

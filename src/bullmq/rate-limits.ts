@@ -1,15 +1,42 @@
 // Rate limits and the pause of a queue. All are settings of the queue, so they hold for each of its workers.
 
+import { inBackgroundAfter } from '../client/clock.ts'
+import { refuseUnknownFields } from './errors.ts'
 import { durationOf } from './plan.ts'
 import { queueMetadata } from './queue-metadata.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
-/** The worker that starts last decides, so a deployment can remove the limiter. A global rate limit comes first. */
-export async function applyLimiter(queue: SidecarQueue): Promise<void> {
+const checkEveryMs = 30_000
+
+/**
+ * A worker's `limiter` is the rate of its queue, unless that has a global rate limit. A key says that such a worker
+ * runs. When it has expired, any other worker removes the rate. So a deployment can also remove a limiter.
+ */
+export async function followLimiter(queue: SidecarQueue): Promise<void> {
+  refuseUnknownFields('limiter', queue.options.limiter, ['max', 'duration'])
+  await applyLimiter(queue)
+  const check = () => {
+    cancel = inBackgroundAfter(checkEveryMs, check)
+    // The next check tries again.
+    applyLimiter(queue).catch(() => {})
+  }
+  let cancel = inBackgroundAfter(checkEveryMs, check)
+  queue.atClose.push(() => cancel())
+}
+
+async function applyLimiter(queue: SidecarQueue): Promise<void> {
   const { limiter } = queue.options
-  if (!limiter && (await queue.info()).settings.rate === null) return
+  const key = queue.key('limiter')
+  const rate = limiter ? `${limiter.max}/${durationOf(Math.abs(limiter.duration))}` : null
+  const current = (await queue.info()).settings.rate
+  if (rate === null && current === null) return
   if ((await queueMetadata.getQueueMetaField(queue, 'max')) !== null) return
-  await queue.configure({ rate: limiter ? `${limiter.max}/${durationOf(Math.abs(limiter.duration))}` : null })
+  const known = await queue.connection.kv.get<readonly [string, string]>(key, queue.callOptions)
+  if (rate === null) return known === null ? void (await queue.configure({ rate })) : undefined
+  // The sidecar shows a rate in its own words, so the key has both forms.
+  const isSet = known?.value[0] === rate && known.value[1] === current
+  const shown = isSet ? current : (await queue.configure({ rate })).settings.rate
+  await queue.change({ set: key, value: [rate, shown], ttl: durationOf(3 * checkEveryMs) })
 }
 
 export async function limitedForMs(queue: SidecarQueue): Promise<number> {

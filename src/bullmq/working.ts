@@ -2,11 +2,10 @@
 
 import type { JobJson } from 'bullmq'
 import { deferred, within } from '../client/calls/waiting.ts'
-import { refuseUnknownFields } from './errors.ts'
 import type { Hold } from './holds.ts'
 import { patiently } from './options.ts'
 import type { ChangeResult } from './plan.ts'
-import { applyLimiter } from './rate-limits.ts'
+import { followLimiter } from './rate-limits.ts'
 import { jobJsonOfStarted } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 import type { Idler } from './takes.ts'
@@ -101,10 +100,9 @@ class Fetcher {
   }
 
   async #session(): Promise<string> {
-    const { connection, storeName, options } = this.#queue
-    refuseUnknownFields('limiter', options.limiter, ['max', 'duration'])
+    const { connection, storeName } = this.#queue
     await connection.limits.lift(storeName, patiently)
-    this.#prepared ??= applyLimiter(this.#queue)
+    this.#prepared ??= followLimiter(this.#queue)
     await this.#prepared.catch((error) => {
       this.#prepared = null
       throw error
