@@ -157,9 +157,10 @@ export class Holds {
     if (isAway) for (const hold of expired) hold.isOverdue = false
     if (isAway || expired.length === 0) return
     const abandoned = expired.filter(({ isOverdue }) => isOverdue)
-    // All timers that are due run first, and the renewal is one of them.
+    const checkedMs = nowMs()
+    // All timers that are due run first, and the renewal is one of them. It counts even if its lock has expired again.
     afterTurn(() => {
-      for (const hold of expired) hold.isOverdue = hasExpired(hold)
+      for (const hold of expired) hold.isOverdue = hold.lockedUntilMs < checkedMs
     })
     await Promise.all(
       abandoned.map(async (hold) => {

@@ -1,7 +1,8 @@
-// How the jobs of one queue reach the workers of this process. The answer to a take names a job, and the job itself
-// comes on the stream of the session, before or after that answer. Idle workers share one waiting take.
+// How the jobs of one queue reach the workers of this process. The answer to a take says that a job has started, and
+// the job itself comes on the stream of the session, before or after that answer. Each such answer claims the oldest
+// job, so jobs start in the order of their queue even if answers overtake each other.
 //
-// No job stays without a worker. One that no answer names goes to an idle worker, or back to its queue.
+// Idle workers share one waiting take. A job that no answer claims goes to one of them, or back to its queue.
 
 import { type Deferred, deferred } from '../client/calls/waiting.ts'
 import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../client/clock.ts'
@@ -39,10 +40,10 @@ export class Takes {
   /** In the order of sending, each with its number. */
   readonly #open = new Map<Take, number>()
   #sent = 0
-  /** Jobs that no answer has named yet, each with the number of the last take that may still do so. */
-  readonly #unnamed = new Map<Hold, number>()
-  /** Jobs that an answer has named, and that have not arrived. */
-  readonly #expected = new Map<string, Deferred<Hold | null> & { readonly token: number }>()
+  /** Jobs that no answer has claimed yet, each with the number of the last take that may still do so. */
+  readonly #unclaimed = new Map<Hold, number>()
+  /** Claims whose jobs have not arrived, oldest first. */
+  readonly #expected: Deferred<Hold | null>[] = []
   #isLateCheckPlanned = false
   /** The workers that are not paused or closing. */
   readonly #workers = new Set<object>()
@@ -57,14 +58,12 @@ export class Takes {
     this.#parts = parts
     this.#storeName = storeName
     parts.session.listen({
-      cancelled: ({ queue, id, token }) => {
-        if (queue !== storeName) return
-        if (this.#expected.get(id)?.token === token) this.#giveUp(id)
-        else this.#renewWaiting()
+      cancelled: ({ queue }) => {
+        if (queue === storeName) this.#renewWaiting()
       },
       synced: () => this.#renewWaiting(),
       ended: () => {
-        for (const id of this.#expected.keys()) this.#giveUp(id)
+        for (const { resolve } of this.#expected.splice(0)) resolve(null)
         this.#isWorker = false
         this.#waitingSinceMs = null
       },
@@ -86,10 +85,9 @@ export class Takes {
 
   /** The job that the take has started, if any. */
   end(take: Take, result?: ChangeResult): Hold | null | Promise<Hold | null> {
-    const id = result?.ids?.[0]
-    const hold = id === undefined ? null : this.#claim(take, id, result?.token ?? 0)
+    const hold = result?.ids?.length ? this.#claim(take) : null
     this.#open.delete(take)
-    if (this.#unnamed.size > 0) this.#placeUnnamed()
+    if (this.#unclaimed.size > 0) this.#placeUnclaimed()
     return hold
   }
 
@@ -110,14 +108,13 @@ export class Takes {
   }
 
   arrive(hold: Hold): void {
-    const expected = this.#expected.get(hold.job.id)
-    if (expected?.token === hold.job.token) {
-      this.#expected.delete(hold.job.id)
+    const expected = this.#expected.shift()
+    if (expected !== undefined) {
       expected.resolve(hold)
       return
     }
-    this.#unnamed.set(hold, this.#sent)
-    this.#placeUnnamed()
+    this.#unclaimed.set(hold, this.#sent)
+    this.#placeUnclaimed()
   }
 
   join(worker: object): void {
@@ -156,47 +153,41 @@ export class Takes {
     if (at !== -1) this.#idlers.splice(at, 1)
   }
 
-  #claim({ session }: Take, id: string, token: number): Hold | null | Promise<Hold | null> {
-    for (const hold of this.#unnamed.keys()) {
-      if (hold.job.id !== id || hold.job.token !== token) continue
-      this.#unnamed.delete(hold)
+  #claim({ session }: Take): Hold | null | Promise<Hold | null> {
+    const [hold] = this.#unclaimed.keys()
+    if (hold !== undefined) {
+      this.#unclaimed.delete(hold)
       return hold.state === 'arrived' ? hold : null
     }
     if (session !== this.#parts.session.currentId) return null
-    this.#giveUp(id)
-    const expected = { ...deferred<Hold | null>(), token }
-    this.#expected.set(id, expected)
+    const expected = deferred<Hold | null>()
+    this.#expected.push(expected)
     this.#planLateCheck()
     return expected.promise
   }
 
-  #giveUp(id: string): void {
-    this.#expected.get(id)?.resolve(null)
-    this.#expected.delete(id)
-  }
-
-  /** Giving up too early does no harm, because a job that arrives without a name is passed on. */
+  /** Giving up too early does no harm, because a job that arrives without a claim is passed on. */
   #planLateCheck(): void {
     if (this.#isLateCheckPlanned) return
     this.#isLateCheckPlanned = true
-    const before = [...this.#expected]
+    const before = new Set(this.#expected)
     const check = () => {
-      for (const [id, expected] of before) if (this.#expected.get(id) === expected) this.#giveUp(id)
+      while (before.has(this.#expected[0] as Deferred<Hold | null>)) this.#expected.shift()?.resolve(null)
       this.#isLateCheckPlanned = false
-      if (this.#expected.size > 0) this.#planLateCheck()
+      if (this.#expected.length > 0) this.#planLateCheck()
     }
     // After a blocked event loop, the job may be waiting to be read.
     inBackgroundAfter(lateAfterMs, () => afterTurn(check))
   }
 
-  #placeUnnamed(): void {
+  #placeUnclaimed(): void {
     const [oldest = Number.POSITIVE_INFINITY] = this.#open.values()
-    for (const [hold, last] of this.#unnamed) {
+    for (const [hold, last] of this.#unclaimed) {
       if (last >= oldest) break
-      // Only the take that waits starts a job without naming it.
+      // Only the take that waits starts a job without an answer.
       this.#waitingSinceMs = null
       if (this.#idlers.length === 0 && this.#stopLingering !== null) break
-      this.#unnamed.delete(hold)
+      this.#unclaimed.delete(hold)
       this.passOn(hold)
       this.#adjust()
     }
@@ -205,7 +196,7 @@ export class Takes {
   #endLingering(): void {
     this.#stopLingering?.()
     this.#stopLingering = null
-    this.#placeUnnamed()
+    this.#placeUnclaimed()
     this.#adjust()
   }
 
