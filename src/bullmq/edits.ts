@@ -6,6 +6,7 @@ import { refusals, unsupported } from './errors.ts'
 import { isInFlow, removeTree } from './flow-removal.ts'
 import { planRetryInFlow } from './flows.ts'
 import { durationOf, type Fields, type Plan } from './plan.ts'
+import { readTogether } from './reading-together.ts'
 import { countsAfterRetry, type JobRecord, stateOf } from './records.ts'
 import { isNextOfScheduler } from './schedulers.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
@@ -68,7 +69,7 @@ export const edits = {
   async remove(queue, id, removesChildren) {
     const { value } = await inTurn(queue, id, () =>
       queue.optimistically(async (plan) => {
-        const record = await queue.job(id)
+        const record = await readTogether(queue, String(id))
         if (record === null) return 1
         if (await isNextOfScheduler(queue, record)) throw refusals.ofScheduler(id, 'removeJob')
         if (record.state === 'running' && !queue.connection.holds.isAbandoned(queue.storeName, id)) return 0
