@@ -138,6 +138,11 @@ export class LocalSession {
   }
 
   #extend(stream: Stream): void {
+    // A snapshot may have replaced the store a moment before `compareAll` is called.
+    if (stream.state !== 'new' && !this.isOpenHere) {
+      this.#endStream()
+      return
+    }
     const untilMs = this.#validUntilMs(stream)
     if (this.#nowMs >= untilMs || (stream.state === 'new' && !this.#sync(stream))) return
     const { listener, unansweredPing: ping } = stream
