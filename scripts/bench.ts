@@ -32,7 +32,7 @@ interface Part {
 const usage = `npm run bench -- [OPTIONS]
   --against DIR     another checkout of raft-sidecar with its packages installed, which is built first; may be repeated
   --no-build        takes the checkouts of --against as they were last built
-  --without NAMES   leaves out some of floor, etcd, bullmq and bullmq-replicas: --without floor,etcd
+  --without NAMES   leaves out some of floor, etcd, bullmq-adapter, bullmq and bullmq-replicas: --without floor,etcd
   --part PART       throughput (default), jobs, clients, store, fleet, fail-over, log or snapshots
   --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
@@ -46,7 +46,7 @@ Only for --part throughput, jobs, clients, store and fleet:
   --case NAMES      some of the cases below; default: all, or the first four of jobs
   --warm-up N       seconds of load before the first round of a case, default 3
   --size N          replaces the first number in the description of a case
-  --packages DIR    the directory of "npm install --prefix DIR bullmq@6 ioredis"
+  --packages DIR    another BullMQ for Redis, from "npm install --prefix DIR bullmq ioredis"
   --with-options    gives the jobs of the three instances a name, a group among 10,000, a unique key and attempts
 Cases of --load application, beside the Go client of etcd:
   every-node          propose, with an application on every node, each through its own sidecar
@@ -56,7 +56,8 @@ Cases of --load application, beside the Go client of etcd:
   connections         writes of keys over plain connections instead of the client library
 Cases of --part jobs:
   128:1, 128:20,      bytes of a job : adds at a time in each of three instances, which add and work through their own
-  2048:20, 32768:4    sidecars; beside BullMQ on one Redis, and on a Redis whose adds wait for one of two replicas
+  2048:20, 32768:4    sidecars; beside BullMQ on sidecars (bullmq-adapter), on one Redis, and on a Redis whose adds
+                      wait for one of two replicas
   idle                the same instances: time from adding to the start on an idle queue
   backlog             1,000,000 waiting jobs beside 1,000, or beside --against: memory, and the cost of one more
   children            10,000 children of one parent, beside as many plain jobs
@@ -115,6 +116,7 @@ const size = options.size === undefined ? null : Math.ceil(positive(options.size
 const without = options.without.split(',')
 const cores = options.pin === undefined ? undefined : pinLoad(options.pin)
 const ours: System = { ...sidecar('working tree', project), cores, profiles: pathOf(options.profile) }
+const adapter: System = { ...ours, name: 'bullmq-adapter' }
 const recoveryColumns =
   'join, restart: time until the node has caught up. p99: writes of 8 clients during the snapshot and the join. peak: memory of the leader.'
 const parts: Readonly<Record<string, Part>> = {
@@ -148,8 +150,15 @@ all instances. peak MiB: memory of the largest server.`,
           if (name === 'children') return measureChildren(ours, size ?? 10_000, slots, rounds)
           if (name === 'turns') return measureTurns(ours, size ?? 1_000_000, slots, rounds)
           if (name === 'empty') return measureEmptyNode(systems, rounds)
-          redis ??= installedRedis(pathOf(options.packages), without)
-          return measureService(systems, redis, name, options['with-options'], turns)
+          redis ??= installedRedis(pathOf(options.packages) ?? project, without)
+          return measureService(
+            systems,
+            without.includes(adapter.name) ? null : adapter,
+            redis,
+            name,
+            options['with-options'],
+            turns,
+          )
         },
         loads.filter((name) => name !== 'idle'),
       )
@@ -217,6 +226,10 @@ const results = [...new Set(measurements.map((one) => one.case))].flatMap((name)
 const ratio = part === 'clients' ? 'the line above it ÷ the first line' : 'the first line ÷ the line above it'
 if (options.part === 'fail-over') console.log(`${distributions(measurements, names)}\n\n${columns}`)
 else console.log(`${table(results)}\n\nMedians ± noise. ratio: ${ratio}.\n${columns}`)
+for (const { case: name, ratios } of summarize(measurements, [ours.name, adapter.name], true)) {
+  const share = ratios['jobs/s']?.median.toFixed(2)
+  if (share !== undefined) console.log(`${name}: BullMQ on sidecars does ${share} × the jobs of our own client.`)
+}
 for (const { name } of others) console.log(differences(results, name))
 if (options.json !== undefined) {
   const machine = { node: process.version, cpu: cpus()[0]?.model, cores: cpus().length }

@@ -1,5 +1,4 @@
 // The servers of BullMQ: a Redis that syncs each write before it answers, alone or with two replicas that do the same.
-// BullMQ is not a dependency of this project, so it comes from a directory that the user names.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
@@ -19,23 +18,21 @@ export interface Redis {
 }
 
 /** Says how to install what is missing. */
-export function installedRedis(packages: string | undefined, without: readonly string[]): Redis[] {
+export function installedRedis(packages: string, without: readonly string[]): Redis[] {
   const names = (['bullmq', 'bullmq-replicas'] as const).filter((name) => !without.includes(name))
   if (names.length === 0) return []
   const { stdout } = spawnSync('redis-server', ['--version'], { encoding: 'utf8' })
   const [, major, minor] = /v=(\d+)\.(\d+)/.exec(stdout ?? '') ?? []
   const hasWaitAof = Number(major) * 100 + Number(minor) >= 702
-  const isInstalled = (name: string) => existsSync(join(packages ?? '', 'node_modules', name))
-  if (packages !== undefined && hasWaitAof && ['bullmq', 'ioredis'].every(isInstalled))
-    return names.map((name) => ({ name, packages, start: name === 'bullmq' ? startAlone : startWithReplicas }))
-  console.log(
-    'BullMQ is left out: put redis-server 7.2 or later on the PATH, run "npm install --prefix DIR bullmq@6 ioredis", and add "--packages DIR"',
-  )
+  const isInstalled = (name: string) => existsSync(join(packages, 'node_modules', name))
+  if (hasWaitAof && ['bullmq', 'ioredis'].every(isInstalled))
+    return names.map((name) => ({ name, packages, start: name === 'bullmq' ? startRedis : startWithReplicas }))
+  console.log(`Redis is left out: put redis-server 7.2 or later on the PATH, and bullmq and ioredis into ${packages}`)
   return []
 }
 
 /** The single server gets the cores of all three nodes. */
-async function startAlone(own: Own, cores: readonly string[] | undefined) {
+export async function startRedis(own: Own, cores?: readonly string[]) {
   const { port, pid } = await startServer(own, cores?.join(','), [], /ready to accept connections/i)
   return { port, pids: [pid] }
 }

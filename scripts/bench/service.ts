@@ -1,7 +1,9 @@
 // Jobs as teams deploy them: three instances of a service, each of which adds and works through its own sidecar.
-// The same instances run beside them with BullMQ. A measurement counts only if every job ran exactly once.
+// The same instances run beside them with BullMQ, on Redis and on sidecars. A measurement counts only if every job ran
+// exactly once.
 
 import { setTimeout as pause } from 'node:timers/promises'
+import { project } from '../build/compile.ts'
 import { cpuMs, memoryMiB } from '../harness/process-usage.ts'
 import { Cluster } from './cluster.ts'
 import { servedOf } from './load.ts'
@@ -48,6 +50,7 @@ let nextNumber = 1e9
 /** Each case starts its own servers, so that their memory and their warm-up do not depend on the cases before. */
 export function measureService(
   systems: readonly System[],
+  withAdapter: System | null,
   others: readonly Redis[],
   title: keyof typeof serviceCases,
   hasOptions: boolean,
@@ -58,8 +61,13 @@ export function measureService(
     const setup = { bytes: load.bytes, slots, hasOptions }
     const subjects: Subject[] = []
     for (const system of systems) {
-      if (system.checkout !== undefined) subjects.push(await startSidecars(own, system, system.checkout, setup))
+      if (system.checkout !== undefined)
+        subjects.push(
+          await startSidecars(own, system, { ...setup, library: 'raft-sidecar', directory: system.checkout }),
+        )
     }
+    if (withAdapter !== null)
+      subjects.push(await startSidecars(own, withAdapter, { ...setup, library: 'bullmq-adapter', directory: project }))
     for (const { name, packages, start } of others) {
       const { port, pids } = await start(own, systems[0]?.cores)
       const setups = [port, port, port].map((port) => ({ ...setup, library: name, directory: packages, port }))
@@ -85,17 +93,10 @@ export function measureService(
   })
 }
 
-async function startSidecars(
-  own: Own,
-  system: System,
-  directory: string,
-  setup: Pick<Setup, 'bytes' | 'slots' | 'hasOptions'>,
-): Promise<Subject> {
+async function startSidecars(own: Own, system: System, setup: Omit<Setup, 'port'>): Promise<Subject> {
   const cluster = own(await Cluster.start(system))
   await cluster.leader()
-  const setups = cluster.nodes.map(
-    ({ apiPort }): Setup => ({ ...setup, library: 'raft-sidecar', directory, port: apiPort }),
-  )
+  const setups = cluster.nodes.map(({ apiPort }): Setup => ({ ...setup, port: apiPort }))
   const servers = cluster.nodes.map((node) => cluster.pid(node))
   return { name: system.name, cluster, servers, instances: await startInstances(own, setups, system) }
 }

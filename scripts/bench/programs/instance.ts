@@ -6,7 +6,7 @@ import { repeatCalls } from '../load.ts'
 import { builtClient, requireFrom, serve } from './serve.ts'
 
 export interface Setup {
-  readonly library: 'raft-sidecar' | 'bullmq' | 'bullmq-replicas'
+  readonly library: 'raft-sidecar' | 'bullmq-adapter' | 'bullmq' | 'bullmq-replicas'
   /** The checkout, or the directory in which BullMQ is installed. */
   readonly directory: string
   readonly port: number
@@ -54,6 +54,10 @@ interface BullMq {
   ) => { waitUntilReady(): Promise<unknown> }
 }
 
+interface Adapter {
+  useSidecar(options: { url: string }): unknown
+}
+
 interface IoRedis {
   Redis: new (options: object) => { call(...command: (string | number)[]): Promise<unknown> }
 }
@@ -82,8 +86,11 @@ function ownQueue(): Queue {
 function bullQueue(): Queue {
   const { Queue, Worker } = requireFrom<BullMq>(directory, 'bullmq')
   const address = { host: '127.0.0.1', port }
-  const connection = new (requireFrom<IoRedis>(directory, 'ioredis').Redis)(address)
-  const queue = new Queue('bench', { connection })
+  if (library === 'bullmq-adapter')
+    requireFrom<Adapter>(directory, 'raft-sidecar/bullmq').useSidecar({ url: `http://127.0.0.1:${port}` })
+  const connection =
+    library === 'bullmq-replicas' ? new (requireFrom<IoRedis>(directory, 'ioredis').Redis)(address) : null
+  const queue = new Queue('bench', { connection: connection ?? address })
   const optionsOf = ({ number }: Data) => ({ deduplication: { id: `order/${number}` }, attempts: 5 })
   const add = (data: Data) => queue.add('paid', data, hasOptions ? optionsOf(data) : undefined)
   let nextWait: Promise<unknown> | null = null
@@ -92,14 +99,14 @@ function bullQueue(): Queue {
   function untilOnReplica(): Promise<unknown> {
     nextWait ??= nextTurn().then(() => {
       nextWait = null
-      return connection.call('WAITAOF', 1, 1, 0)
+      return connection?.call('WAITAOF', 1, 1, 0)
     })
     return nextWait
   }
 
   const options = { connection: address, concurrency: slots, removeOnComplete: { count: 1000 } }
   return {
-    add: library === 'bullmq' ? add : (data) => add(data).then(untilOnReplica),
+    add: connection === null ? add : (data) => add(data).then(untilOnReplica),
     work: (handle) => new Worker('bench', handle, options).waitUntilReady(),
     unfinished: () => queue.getJobCountByTypes('waiting', 'delayed', 'active'),
   }
