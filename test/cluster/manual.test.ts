@@ -26,6 +26,7 @@ before(async () => {
   shared = await ClusterProcesses.start({ size: 1 })
   await mkdir(join(shared.directory, 'node_modules'))
   await symlink(project, join(shared.directory, 'node_modules/raft-sidecar'))
+  await symlink(join(project, 'node_modules/bullmq'), join(shared.directory, 'node_modules/bullmq'))
   const launcher = `#!/bin/sh\nexec '${process.execPath}' '${process.env.CACHED_SIDECAR ?? sidecarProgram}' "$@"\n`
   await writeFile(join(shared.directory, 'raft-sidecar'), launcher, { mode: 0o755 })
   await shared.leader()
@@ -82,6 +83,7 @@ async function check(example: Example): Promise<void> {
 async function run({ language, code }: Example, ports: ReadonlyMap<string, number>): Promise<void> {
   const text = code
     .replaceAll('createClient()', "createClient({ url: 'http://127.0.0.1:4001' })")
+    .replaceAll('useSidecar()', "useSidecar({ url: 'http://127.0.0.1:4001' })")
     .replaceAll(' Sidecar()', ' Sidecar("http://127.0.0.1:4001")')
     .replace(/(?<=127\.0\.0\.1:|listen\()\d{4}/g, (number) => String(ports.get(number)))
   const [program = '', ...args] = commandOf(language, text)
