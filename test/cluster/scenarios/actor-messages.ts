@@ -12,6 +12,13 @@ export type Part =
       /** Some jobs add a job to this queue, in one step with their result. */
       readonly receipts?: { readonly queue: string; readonly every: number }
     }
+  /** A BullMQ worker for each queue. */
+  | {
+      readonly type: 'bullmq'
+      readonly queues: readonly string[]
+      readonly concurrency: number
+      readonly waits: boolean
+    }
   /** Runs the handlers of order-handlers.ts. */
   | { readonly type: 'shop' }
   /** Makes this many calls at a time until the order `finish`. */
@@ -25,6 +32,8 @@ export type Happening =
   | { readonly type: 'lost' }
   | { readonly type: 'held'; readonly token: number }
   | { readonly type: 'started'; readonly id: string; readonly token: number }
+  | { readonly type: 'completed'; readonly id: string; readonly token: number }
+  | { readonly type: 'trouble'; readonly message: string }
   | { readonly type: 'step'; readonly order: number; readonly step: string; readonly token: number }
   | { readonly type: 'counted'; readonly counts: readonly number[] }
 

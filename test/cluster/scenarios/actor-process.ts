@@ -91,7 +91,11 @@ function keyWriter(key: string) {
 if (part.type === 'holder') await hold(part.lock)
 else if (part.type === 'worker') await work(part)
 else if (part.type === 'caller') await call(part.lanes, part.pauseMs)
-else {
+else if (part.type === 'bullmq') {
+  // The other parts start more quickly without BullMQ.
+  const { runBullMqWorkers } = await import('./bullmq-workers.ts')
+  await runBullMqWorkers(url, part, finished, report)
+} else {
   await runShop(raft, (entry) => report({ type: 'step', ...entry }))
   report({ type: 'ready' })
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { until } from '../../../scripts/harness/until.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { Actor } from './actor.ts'
-import { patient } from './actor-messages.ts'
+import { type Part, patient } from './actor-messages.ts'
 import type { Figure, Stage, StageNode } from './stage.ts'
 
 const receipts = { queue: 'receipts', every: 10 }
@@ -14,16 +14,46 @@ export async function jobsUnderKills(stage: Stage, jobs: number, kills: number):
   const [{ client }] = stage.nodes
   const queue = client.queue<number>(part.queue)
   await queue.configure({ maxResults: 2 * jobs })
+  const ids: string[] = []
+  const { killed, survivors } = await killInShares(stage, part, jobs, kills, 64, async (number) => {
+    ids[number] = (await queue.add(number, patient)).id
+  })
+  const { lost, tokens } = await assertFinishedOnce(client, ids)
+  for (const worker of survivors) await worker.kill()
+  const starts = [...killed, ...survivors].flatMap((worker) => worker.all('started'))
+  assert.equal(new Set(starts.map(({ id, token }) => `${id} ${token}`)).size, starts.length, 'An attempt ran twice')
+  const inVain = (actors: readonly Actor[]) =>
+    actors.flatMap((actor) => actor.all('started')).filter(({ id, token }) => tokens.get(id) !== token).length
+  return [
+    { name: 'jobs, each finished once', value: tokens.size },
+    { name: 'killed sidecars', value: kills - killed.length },
+    { name: 'killed workers', value: killed.length },
+    {
+      name: 'repeated attempts, all because the session of their worker ended',
+      value: lost,
+      atMost: killed.length * part.slots,
+    },
+    { name: '  a killed worker had started them', value: inVain(killed) },
+    { name: '  a surviving worker had started them', value: inVain(survivors), atMost: 0 },
+    { name: '  no worker had reported their start', value: lost - inVain([...killed, ...survivors]) },
+  ]
+}
+
+/** Calls `add` for each number below `jobs`, `lanes` at a time, while a worker with this part runs on each node. */
+export async function killInShares(
+  stage: Stage,
+  part: Part,
+  jobs: number,
+  kills: number,
+  lanes: number,
+  add: (number: number) => Promise<void>,
+): Promise<{ killed: readonly Actor[]; survivors: readonly Actor[] }> {
   const workers = new Map(stage.nodes.map((node) => [node, stage.actor(node, part)]))
   const killed: Actor[] = []
-  const ids: string[] = []
   let added = 0
 
   async function addThrough(count: number): Promise<void> {
-    while (added < count) {
-      const number = added++
-      ids[number] = (await queue.add(number, patient)).id
-    }
+    while (added < count) await add(added++)
   }
 
   /** Kills a sidecar and a worker in turn. Every second sidecar is the leader. */
@@ -44,29 +74,10 @@ export async function jobsUnderKills(stage: Stage, jobs: number, kills: number):
   const shares = Math.max(kills, 1)
   for (let share = 0; share < shares; share++) {
     for (const worker of workers.values()) await worker.said('ready')
-    const adding = Promise.all(Array.from({ length: 64 }, () => addThrough((jobs * (share + 1)) / shares)))
+    const adding = Promise.all(Array.from({ length: lanes }, () => addThrough((jobs * (share + 1)) / shares)))
     await Promise.all([adding, share < kills && killAt((jobs * (share + 0.3)) / shares, share, adding)])
   }
-  const { lost, tokens } = await assertFinishedOnce(client, ids)
-  const survivors = [...workers.values()]
-  for (const worker of survivors) await worker.kill()
-  const starts = [...killed, ...survivors].flatMap((worker) => worker.all('started'))
-  assert.equal(new Set(starts.map(({ id, token }) => `${id} ${token}`)).size, starts.length, 'An attempt ran twice')
-  const inVain = (actors: readonly Actor[]) =>
-    actors.flatMap((actor) => actor.all('started')).filter(({ id, token }) => tokens.get(id) !== token).length
-  return [
-    { name: 'jobs, each finished once', value: tokens.size },
-    { name: 'killed sidecars', value: kills - killed.length },
-    { name: 'killed workers', value: killed.length },
-    {
-      name: 'repeated attempts, all because the session of their worker ended',
-      value: lost,
-      atMost: killed.length * part.slots,
-    },
-    { name: '  a killed worker had started them', value: inVain(killed) },
-    { name: '  a surviving worker had started them', value: inVain(survivors), atMost: 0 },
-    { name: '  no worker had reported their start', value: lost - inVain([...killed, ...survivors]) },
-  ]
+  return { killed, survivors: [...workers.values()] }
 }
 
 /** Jobs are added and run through all nodes for as long as `disturb` takes. None may need a second attempt. */

@@ -1,6 +1,7 @@
 // The scenarios of `npm run test:faults -- --only NAME`. scenarios.test.ts has their short forms.
 
 import { previousClusterVersion, previousRelease } from '../kit/previous-release.ts'
+import { bullMqUnderKills, runningBullMqJob } from './bullmq.ts'
 import { callUnderKills } from './calls.ts'
 import { scale, upgradeTenVoters } from './fleet.ts'
 import { jobsDuring, jobsUnderKills } from './jobs.ts'
@@ -79,6 +80,16 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
     orders: {
       claim: '1,000 orders with steps, a sleep and children have the right sums, while sidecars and workers are killed',
       run: (stage, { kills = 20 }) => ordersUnderKills(stage, 1000, Math.max(kills, 1)),
+    },
+    bullmq: {
+      claim: '20,000 BullMQ jobs are completed once under kills, and a worker blocked for 60 s keeps its job',
+      async run(stage, { kills = 20 }) {
+        return [
+          ...(await bullMqUnderKills(stage, 20_000, kills)),
+          ...(await killOwners(stage, runningBullMqJob, 3)),
+          ...(await blockOwner(await runningBullMqJob(stage, stage.nodes[0], stage.nodes[1]), 60_000)),
+        ]
+      },
     },
     fleet: {
       claim: 'a fleet scales from 3 to 15 machines and back three times, with machines that vanish, and loses nothing',

@@ -10,7 +10,7 @@ import { machineMs, patient } from './actor-messages.ts'
 import type { Figure, Stage, StageNode } from './stage.ts'
 
 /** One process has a lock or a job, and a process on another node is ready to take it. */
-interface Contest {
+export interface Contest {
   readonly owner: Actor
   readonly rival: Actor
   /** Waits until the rival has it, and returns that time. */
