@@ -14,6 +14,7 @@ import { buildCachedSidecar } from './test/cached-sidecar.ts'
 const waiting = [
   'test/cluster/',
   'test/apps/',
+  'test/bullmq/',
   'test/clients/',
   'test/sim/',
   'test/storage/disk/real-disk',
@@ -36,6 +37,9 @@ const slow = [
   'test/store/heap',
   'test/cluster/recovery/failing-disks',
   'test/dashboard/',
+  'test/bullmq/dashboards',
+  'test/bullmq/faults',
+  'test/bullmq/like-redis',
   'test/package/',
   'test/sim/bugs/smoke',
   'test/cluster/members/rivals',
