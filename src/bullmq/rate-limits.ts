@@ -1,6 +1,7 @@
 // Rate limits and the pause of a queue. All are settings of the queue, so they hold for each of its workers.
 
 import { inBackgroundAfter } from '../client/clock.ts'
+import { hasCode } from '../client/error.ts'
 import { refuseUnknownFields } from './errors.ts'
 import { durationOf } from './plan.ts'
 import { queueMetadata } from './queue-metadata.ts'
@@ -36,7 +37,10 @@ async function applyLimiter(queue: SidecarQueue): Promise<void> {
   // The sidecar shows a rate in its own words, so the key has both forms.
   const isSet = known?.value[0] === rate && known.value[1] === current
   const shown = isSet ? current : (await queue.configure({ rate })).settings.rate
-  await queue.change({ set: key, value: [rate, shown], ttl: durationOf(3 * checkEveryMs) })
+  await queue.change({ set: key, value: [rate, shown], ttl: durationOf(3 * checkEveryMs) }).catch((error) => {
+    // Only workers can empty a full store. The rate is set, and a later check adds the key.
+    if (!hasCode(error, 'store-full')) throw error
+  })
 }
 
 export async function limitedForMs(queue: SidecarQueue): Promise<number> {

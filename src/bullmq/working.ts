@@ -2,6 +2,7 @@
 
 import type { JobJson } from 'bullmq'
 import { deferred, within } from '../client/calls/waiting.ts'
+import { nowMs } from '../client/clock.ts'
 import type { Hold } from './holds.ts'
 import { patiently } from './options.ts'
 import type { ChangeResult } from './plan.ts'
@@ -15,6 +16,8 @@ export type Next = [JobJson | 0, string | 0, number, number]
 
 /** A worker that stops does not wait longer for a cluster that is away. */
 const patienceMs = 2000
+/** BullMQ asks again at once after a refusal. Without a pause, that floods the log, or blocks the event loop. */
+const pauseAfterErrorMs = 1000
 /** BullMQ then does not ask for a job before its next wait. */
 const interrupted = { member: '0', score: Number.POSITIVE_INFINITY }
 
@@ -25,6 +28,7 @@ class Fetcher {
   #reserved: Hold | null = null
   #hasWaitedInVain = false
   #idler: Idler | null = null
+  #pausedUntilMs = 0
   /** Each ends a call that waits for the cluster. */
   readonly #interrupts = new Set<() => void>()
 
@@ -39,6 +43,25 @@ class Fetcher {
   }
 
   async next(lock: string): Promise<Next> {
+    if (this.#pausedUntilMs > nowMs() && (await this.#isInterruptedInPause())) return [0, 0, 0, 0]
+    try {
+      return await this.#fetch(lock)
+    } catch (error) {
+      this.#pausedUntilMs = nowMs() + pauseAfterErrorMs
+      throw error
+    }
+  }
+
+  async #isInterruptedInPause(): Promise<boolean> {
+    const { promise, resolve } = deferred<true>()
+    const interrupt = () => resolve(true)
+    this.#interrupts.add(interrupt)
+    const isInterrupted = await within(promise, this.#pausedUntilMs - nowMs())
+    this.#interrupts.delete(interrupt)
+    return isInterrupted ?? false
+  }
+
+  async #fetch(lock: string): Promise<Next> {
     const { connection, storeName } = this.#queue
     const takes = connection.takesOf(storeName)
     const [reserved, hasWaitedInVain] = [this.#reserved, this.#hasWaitedInVain]
