@@ -46,7 +46,8 @@ export class Connection {
   /** Resolves when the sidecar answers. Rejects if it refuses this client. */
   async reach(options: CallOptions): Promise<void> {
     if (this.#wasReached) return
-    await this.caller.repeat(options, (attemptMs) => this.caller.callOnce('caller', 'GET /v1/caller', {}, attemptMs))
+    const ask = (attemptMs: number) => this.caller.callOnce('caller', 'GET /v1/caller', {}, attemptMs)
+    await this.transactions.explainEarlier('BullMQ', this.caller.repeat(options, ask))
     this.#wasReached = true
   }
 

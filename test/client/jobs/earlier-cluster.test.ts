@@ -1,11 +1,14 @@
 // The client with a cluster that keeps no records of jobs yet: one node of the earlier release, and one of this one.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import { after, before, describe, test } from 'node:test'
+import { Queue, QueueEvents } from 'bullmq'
 import { sidecarProgram } from '../../../scripts/build/compile.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
+import { useSidecar } from '../../../src/bullmq/bullmq.ts'
 import type { JobContext } from '../../../src/client/client.ts'
 import { buildPreviousRelease, previousClusterVersion, type Release } from '../../cluster/kit/previous-release.ts'
 import { connect, failure } from '../client-kit.ts'
@@ -27,6 +30,17 @@ describe('an earlier cluster', { skip: previousClusterVersion() === '' && 'needs
   after(async () => {
     await cluster.close()
     await rm(release.directory, { recursive: true })
+  })
+
+  test('on a node of the earlier release, BullMQ is told to upgrade', async (t) => {
+    useSidecar({ url: cluster.get('n1').apiUrl })
+    const queue = new Queue('moved', { connection: {} })
+    const events = new QueueEvents('moved', { connection: {} }).on('error', () => {})
+    t.after(() => Promise.all([queue.close(), events.close()]))
+    const heard = once(events, 'error').then(([error]) => error)
+    const calls = [queue.waitUntilReady(), queue.add('n', {})].map(failure)
+    for (const { message } of await Promise.all([heard, ...calls]))
+      assert.match(message, /^Cannot use BullMQ: .* Upgrade every member/)
   })
 
   for (const [id, node] of [
