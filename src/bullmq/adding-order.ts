@@ -3,10 +3,21 @@
 
 import type { Caller, CallOptions } from '../client/calls/caller.ts'
 import { nextTurn, nowMs } from '../client/clock.ts'
+import { SidecarError } from '../client/error.ts'
+import type { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
+import { patiently } from './options.ts'
 import type { Answer } from './plan.ts'
 
+interface Parts {
+  readonly caller: Caller
+  readonly session: Session
+  readonly transactions: Transactions
+}
+
 interface Turn {
+  /** The changes of an add that reads nothing. */
+  readonly changes: readonly string[]
   /** Infinite for a turn that shares its request with no other. */
   readonly length: number
   readonly deadlineMs: number
@@ -19,20 +30,26 @@ interface Turn {
 /** What the client puts into one request. */
 const maxLines = 1000
 const maxLength = 256 * 1024
+/** What one transaction takes. */
+const maxChanges = 128
+const maxJointLength = 64 * 1024
 
 export class AddingOrder {
   /** Other calls would take room in the request, and push some adds into a second one. */
   readonly #transactions: Transactions
+  readonly #parts: Parts
   readonly #waiting: Turn[] = []
   #isRunning = false
 
-  constructor(caller: Caller) {
-    this.#transactions = new Transactions(caller)
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#transactions = new Transactions(parts.caller)
   }
 
   /** Sends the transaction after all earlier ones. `prepare` runs once before each request. */
-  send(line: string, options: CallOptions, prepare: Turn['prepare']): Promise<Answer> {
-    return this.#enter(line.length, options, (left) => this.#transactions.send(line, left, true), prepare)
+  send(changes: readonly string[], options: CallOptions, prepare: Turn['prepare']): Promise<Answer> {
+    const line = lineOf(changes)
+    return this.#enter(line.length, options, (left) => this.#transactions.send(line, left, true), prepare, changes)
   }
 
   /** For an add that reads first. Later adds wait until it has ended. */
@@ -45,10 +62,16 @@ export class AddingOrder {
     return this.#waiting.at(-1)?.act
   }
 
-  #enter<Result>(length: number, options: CallOptions, act: Turn['act'], prepare: Turn['prepare']): Promise<Result> {
+  #enter<Result>(
+    length: number,
+    options: CallOptions,
+    act: Turn['act'],
+    prepare: Turn['prepare'],
+    changes: readonly string[] = [],
+  ): Promise<Result> {
     const deadlineMs = nowMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY)
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ length, deadlineMs, act, prepare, resolve, reject })
+      this.#waiting.push({ changes, length, deadlineMs, act, prepare, resolve, reject })
       if (!this.#isRunning) void this.#run()
     })
   }
@@ -63,12 +86,32 @@ export class AddingOrder {
       const options = { timeoutMs: Math.max(Math.ceil(last.deadlineMs - nowMs()), 1000) }
       try {
         await last.prepare?.(options)
+        if (await this.#sendJointly(turns)) continue
         await Promise.all(turns.map(({ act, resolve, reject }) => act(options).then(resolve as () => void, reject)))
       } catch (error) {
         for (const { reject } of turns) reject(error)
       }
     }
     this.#isRunning = false
+  }
+
+  /**
+   * In a process with workers, adds share the request of the finishes, which saves entries in the log. As one
+   * transaction they cannot be split between two requests. False if they had no effect.
+   */
+  async #sendJointly(turns: readonly Turn[]): Promise<boolean> {
+    const changes = turns.flatMap((turn) => turn.changes)
+    const length = turns.reduce((sum, turn) => sum + turn.length, 0)
+    if (this.#parts.session.isIdle || changes.length > maxChanges || length > maxJointLength) return false
+    try {
+      const answer = await this.#parts.transactions.send(lineOf(changes), patiently, true)
+      const results = [...answer.results]
+      for (const turn of turns) turn.resolve({ ...answer, results: results.splice(0, turn.changes.length) } as never)
+      return true
+    } catch (error) {
+      if (error instanceof SidecarError && isRefusal(error)) return false
+      throw error
+    }
   }
 
   #next(): readonly Turn[] {
@@ -79,4 +122,13 @@ export class AddingOrder {
     })
     return this.#waiting.splice(0, end === -1 ? this.#waiting.length : Math.max(end, 1))
   }
+}
+
+function lineOf(changes: readonly string[]): string {
+  return `{"then":[${changes.join()}]}`
+}
+
+/** Such as one invalid add, or one id twice. The store refuses a transaction as a whole. */
+function isRefusal({ code, outcome }: SidecarError): boolean {
+  return outcome === 'not_applied' || ['queue-full', 'store-full', 'meta-too-large', 'too-many-queues'].includes(code)
 }

@@ -65,7 +65,7 @@ async function addTogether(queue: SidecarQueue, changes: readonly string[]): Pro
   const { connection, storeName, callOptions } = queue
   const { results } = await connection
     .orderOf(storeName)
-    .send(`{"then":[${changes.join()}]}`, callOptions, (left) => connection.limits.lift(storeName, left))
+    .send(changes, callOptions, (left) => connection.limits.lift(storeName, left))
   const events = results.filter(({ existed }) => existed).map(({ id }) => queue.event('duplicated', { jobId: id }))
   // The add has succeeded, even if its event is lost.
   if (events.length > 0) await queue.change(...events).catch(() => {})

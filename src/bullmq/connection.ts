@@ -38,7 +38,7 @@ export class Connection {
   }
 
   orderOf(storeName: string): AddingOrder {
-    const order = this.#orders.get(storeName) ?? new AddingOrder(this.caller)
+    const order = this.#orders.get(storeName) ?? new AddingOrder(this)
     this.#orders.set(storeName, order)
     return order
   }

@@ -150,15 +150,16 @@ export async function endAttempt(
       const take = sessionId === undefined ? undefined : takes.begin(sessionId)
       if (take !== undefined) plan.changes.push(take.change)
       let answer: Answer | null | undefined
-      let taken: ReturnType<typeof takes.end> = null
+      let taken: ReturnType<typeof takes.end> = []
       try {
         answer = await deliver(queue, plan)
       } finally {
         if (take !== undefined) taken = takes.end(take, answer?.results.at(-1))
       }
       if (answer === null || answer.succeeded) {
+        const next = (await taken[0]) ?? null
         holds.drop(hold)
-        return take && nextOf(queue, await taken, lock, answer?.results.at(-1))
+        return take && nextOf(queue, next, lock, answer?.results.at(-1))
       }
       await yieldToRivals(round)
       const record = await queue.job(id)

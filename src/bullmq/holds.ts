@@ -19,6 +19,8 @@ export interface Hold {
   lock: string
   lockedUntilMs: number
   isOverdue: boolean
+  /** The worker that has fetched it. */
+  worker: object | null
 }
 
 /** For a process in which no worker of the queue checks for stalled jobs. */
@@ -79,6 +81,12 @@ export class Holds {
     return hold !== undefined && hasExpired(hold)
   }
 
+  countOf(worker: object): number {
+    let count = 0
+    for (const hold of this.#all.values()) if (hold.worker === worker) count++
+    return count
+  }
+
   lock(hold: Hold, lock: string, durationMs: number): void {
     if (hold.state === 'arrived') hold.state = 'locked'
     hold.lock = lock
@@ -130,7 +138,7 @@ export class Holds {
     if (earlier !== undefined) this.drop(earlier)
     // An old Map keeps deleted attempts alive until a full garbage collection. See node/writes/pending.ts.
     if (++this.#arrived > renewAfterJobs + this.#all.size) [this.#all, this.#arrived] = [new Map(this.#all), 0]
-    const hold: Hold = { job, state: 'arrived', lock: '', lockedUntilMs: 0, isOverdue: false }
+    const hold: Hold = { job, state: 'arrived', lock: '', lockedUntilMs: 0, isOverdue: false, worker: null }
     this.#all.set(`${job.queue} ${job.id}`, hold)
     if ((job.lost ?? 0) > (job.meta?.stalls ?? 0) && !this.#abandoned.includes(`${job.queue} ${job.id}`))
       this.#noteStalled(job)

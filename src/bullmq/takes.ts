@@ -83,16 +83,16 @@ export class Takes {
     return take
   }
 
-  /** The job that the take has started, if any. */
-  end(take: Take, result?: ChangeResult): Hold | null | Promise<Hold | null> {
-    const hold = result?.ids?.length ? this.#claim(take) : null
+  /** One job for each that the take has started, or null if it is gone. */
+  end(take: Take, result?: ChangeResult): readonly (Hold | null | Promise<Hold | null>)[] {
+    const holds = result?.ids?.map(() => this.#claim(take)) ?? []
     this.#open.delete(take)
     if (this.#unclaimed.size > 0) this.#placeUnclaimed()
-    return hold
+    return holds
   }
 
   /** Sends a take in a transaction of its own. One that waits replaces the one that may wait already. */
-  async take(session: string, fields?: Fields): Promise<readonly [Hold | null, ChangeResult | undefined]> {
+  async take(session: string, fields?: Fields): Promise<readonly [Hold[], ChangeResult | undefined]> {
     const take = this.begin(session, fields)
     const replaces = take.change.wait === true && take.change.count === 1
     const changes = replaces ? [{ ...take.change, count: 0 }, take.change] : [take.change]
@@ -100,11 +100,11 @@ export class Takes {
     try {
       result = (await this.#parts.transactions.send(lineOf({ changes }), patiently, true)).results.at(-1)
     } catch (error) {
-      void this.end(take)
-      if (hasCode(error, 'session-ended')) return [null, undefined]
+      this.end(take)
+      if (hasCode(error, 'session-ended')) return [[], undefined]
       throw error
     }
-    return [await this.end(take, result), result]
+    return [(await Promise.all(this.end(take, result))).filter((hold) => hold !== null), result]
   }
 
   arrive(hold: Hold): void {
@@ -220,9 +220,9 @@ export class Takes {
     this.#isWorker = fields.wait === true
     this.#waitingSinceMs = fields.count === 0 ? null : nowMs()
     this.#adjusting = this.take(session, fields).then(
-      ([hold, result]) => {
+      ([[hold], result]) => {
         if (result?.ids?.length) this.#waitingSinceMs = null
-        if (hold !== null) this.passOn(hold)
+        if (hold !== undefined) this.passOn(hold)
         this.#adjusting = null
         this.#adjust()
       },

@@ -2,7 +2,7 @@
 
 import type { JobJson } from 'bullmq'
 import { deferred, within } from '../client/calls/waiting.ts'
-import { nowMs } from '../client/clock.ts'
+import { type Cancel, inBackgroundAfter, nowMs } from '../client/clock.ts'
 import type { Hold } from './holds.ts'
 import { patiently } from './options.ts'
 import type { ChangeResult } from './plan.ts'
@@ -21,11 +21,24 @@ const pauseAfterErrorMs = 1000
 /** BullMQ then does not ask for a job before its next wait. */
 const interrupted = { member: '0', score: Number.POSITIVE_INFINITY }
 
+const maxTake = 100
+const spareForMs = 250
+
+/**
+ * BullMQ asks for one job at a time until all its slots are full, and only then runs them. So one take fetches jobs for
+ * all free slots. The number of slots may change without a word. Spare jobs then go back, and correct the estimate.
+ */
 class Fetcher {
   readonly #queue: SidecarQueue
   #prepared: Promise<void> | null = null
-  /** The job with which the last wait has ended. */
-  #reserved: Hold | null = null
+  #slots: number
+  /** The jobs that takes in progress may bring. */
+  #asked = 0
+  /** Jobs for the next calls. */
+  readonly #spare: Hold[] = []
+  /** The result of a take that got fewer jobs than it asked for. It answers the call after its last job. */
+  #shortfall: ChangeResult | undefined
+  #keepSpare: Cancel | undefined
   #hasWaitedInVain = false
   #idler: Idler | null = null
   #pausedUntilMs = 0
@@ -35,6 +48,7 @@ class Fetcher {
   constructor(queue: SidecarQueue) {
     const { session } = queue.connection
     this.#queue = queue
+    this.#slots = Math.ceil(queue.options.concurrency ?? 1)
     session.enter()
     queue.atClose.push(async () => {
       await this.interrupt()
@@ -64,18 +78,18 @@ class Fetcher {
   async #fetch(lock: string): Promise<Next> {
     const { connection, storeName } = this.#queue
     const takes = connection.takesOf(storeName)
-    const [reserved, hasWaitedInVain] = [this.#reserved, this.#hasWaitedInVain]
+    const hasWaitedInVain = this.#hasWaitedInVain
     takes.join(this)
-    this.#reserved = null
     this.#hasWaitedInVain = false
-    if (reserved?.state === 'arrived') return nextOf(this.#queue, reserved, lock)
+    const spare = this.#nextSpare(lock)
+    if (spare !== undefined) return spare
     if (hasWaitedInVain && takes.isWaiting) return nextOf(this.#queue, null, lock)
     let isWanted = true
-    const taken = this.#session().then(async (session) => {
-      const [hold, result] = isWanted ? await takes.take(session) : [null]
-      if (isWanted) return nextOf(this.#queue, hold, lock, result)
-      if (hold !== null) takes.passOn(hold)
-      return nextOf(this.#queue, null, lock)
+    const taken = this.#take(() => isWanted).then(([holds, result, count]) => {
+      this.#spare.push(...holds)
+      if (holds.length < count) this.#shortfall = result
+      if (!isWanted) this.#returnSpare()
+      return this.#nextSpare(lock) ?? nextOf(this.#queue, null, lock)
     })
     const { promise, resolve, reject } = deferred<Next>()
     const giveUp = () => {
@@ -90,6 +104,7 @@ class Fetcher {
 
   async wait(timeoutMs: number): Promise<typeof interrupted | null> {
     const takes = this.#queue.connection.takesOf(this.#queue.storeName)
+    if (this.#spare.length > 0) return { member: '0', score: 0 }
     const { promise, resolve, reject } = deferred<Hold | null>()
     let hold: Hold | null | undefined
     const idler: Idler = {
@@ -110,7 +125,7 @@ class Fetcher {
     if (hold === null) return interrupted
     if (hold === undefined) takes.endWait(idler)
     this.#hasWaitedInVain = hold === undefined
-    this.#reserved = hold ?? null
+    if (hold !== undefined) this.#spare.push(hold)
     return hold === undefined ? null : { member: '0', score: 0 }
   }
 
@@ -118,8 +133,46 @@ class Fetcher {
     const takes = this.#queue.connection.takesOf(this.#queue.storeName)
     const withdrawn = takes.leave(this, this.#idler)
     this.#idler?.resolve(null)
+    this.#returnSpare()
     for (const interrupt of this.#interrupts) interrupt()
     await within(withdrawn, patienceMs)
+  }
+
+  async #take(isWanted: () => boolean): Promise<readonly [Hold[], ChangeResult | undefined, number]> {
+    const { connection, storeName } = this.#queue
+    const session = await this.#session()
+    if (!isWanted()) return [[], undefined, 0]
+    const busy = connection.holds.countOf(this.#queue) + this.#asked
+    this.#slots = Math.max(this.#slots, busy + 1)
+    const count = Math.min(this.#slots - busy, maxTake)
+    this.#asked += count
+    try {
+      return [...(await connection.takesOf(storeName).take(session, { count })), count]
+    } finally {
+      this.#asked -= count
+    }
+  }
+
+  #nextSpare(lock: string): Next | undefined {
+    let hold = this.#spare.shift()
+    while (hold !== undefined && hold.state !== 'arrived') hold = this.#spare.shift()
+    const shortfall = this.#shortfall
+    this.#keepSpare?.()
+    if (hold === undefined) {
+      this.#shortfall = undefined
+      return shortfall && nextOf(this.#queue, null, lock, shortfall)
+    }
+    if (this.#spare.length > 0 || shortfall !== undefined)
+      this.#keepSpare = inBackgroundAfter(spareForMs, () => this.#returnSpare())
+    return nextOf(this.#queue, hold, lock)
+  }
+
+  #returnSpare(): void {
+    const { connection, storeName } = this.#queue
+    this.#shortfall = undefined
+    if (this.#spare.length > 0) this.#slots = connection.holds.countOf(this.#queue)
+    // Each goes to the front of the queue.
+    for (const hold of this.#spare.splice(0).reverse()) connection.takesOf(storeName).passOn(hold)
   }
 
   async #session(): Promise<string> {
@@ -149,6 +202,7 @@ export function nextOf(queue: SidecarQueue, hold: Hold | null, lock: string, res
   const { id, lost = 0, meta } = hold.job
   const job = jobJsonOfStarted(hold.job)
   queue.connection.holds.lock(hold, lock, lockDuration)
+  hold.worker = queue
   if (name) job.processedBy = name
   if (lost > maxStalledCount && lost > (meta?.stalls ?? 0) && job.repeatJobKey === undefined)
     job.deferredFailure = 'job stalled more than allowable limit'

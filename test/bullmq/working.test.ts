@@ -87,6 +87,31 @@ test('adds that are not awaited keep their order, over many requests and among b
   )
 })
 
+test('beside a worker, a refused add and a repeated id do not harm the adds that are made with them', async (t) => {
+  const { queue, work } = setUp(t)
+  await drained(work(async () => {}))
+  const ids = ['a', 'a', 'x'.repeat(300), 'b']
+  const added = await Promise.allSettled(ids.map((jobId) => queue.add('n', {}, { jobId })))
+  assert.deepEqual(
+    added.map((one) => (one.status === 'fulfilled' ? one.value.id : null)),
+    ['a', 'a', null, 'b'],
+  )
+})
+
+test('jobs that were fetched for slots that no longer exist go back in their order', async (t) => {
+  const { queue, work } = setUp(t)
+  await queue.addBulk([1, 2, 3, 4, 5, 6].map((data) => ({ name: 'n', data })))
+  const worker = work(() => new Promise(() => {}), { concurrency: 5, autorun: false })
+  worker.concurrency = 2
+  void worker.run()
+  await new Promise((resolve) => worker.once('active', resolve))
+  await until('only two jobs are active', async () => (await queue.getActiveCount()) === 2)
+  assert.deepEqual(
+    (await queue.getJobs('waiting', 0, -1, true)).map(({ data }) => data),
+    [3, 4, 5, 6],
+  )
+})
+
 test('an idle worker that pauses gets no job, and its neighbour in the process still does', async (t) => {
   const { queue, work, untilCount, stored } = setUp(t)
   const [first, second] = [work(async () => 'first'), work(async () => 'second')]
