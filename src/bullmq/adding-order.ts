@@ -2,7 +2,7 @@
 // other when one is repeated. So the adds of a queue have one request in progress, and the next ones gather meanwhile.
 
 import type { Caller, CallOptions } from '../client/calls/caller.ts'
-import { nextTurn, nowMs } from '../client/clock.ts'
+import { nowMs } from '../client/clock.ts'
 import { SidecarError } from '../client/error.ts'
 import type { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
@@ -13,6 +13,7 @@ interface Parts {
   readonly caller: Caller
   readonly session: Session
   readonly transactions: Transactions
+  endOfTurn(): Promise<void>
 }
 
 interface Turn {
@@ -79,7 +80,7 @@ export class AddingOrder {
   async #run(): Promise<void> {
     this.#isRunning = true
     while (this.#waiting.length > 0) {
-      await nextTurn()
+      await this.#parts.endOfTurn()
       const turns = this.#next()
       const last = turns.at(-1) as Turn
       // Calls share a request only if they have the same time-out.

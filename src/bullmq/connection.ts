@@ -1,6 +1,7 @@
 // The one client that all queues and workers of a process share. It closes with the last of them.
 
 import { Caller, type CallOptions } from '../client/calls/caller.ts'
+import { nextTurn } from '../client/clock.ts'
 import { createKeyValue, type KeyValue } from '../client/key-value.ts'
 import { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
@@ -20,6 +21,7 @@ export class Connection {
   readonly #takes = new Map<string, Takes>()
   readonly #orders = new Map<string, AddingOrder>()
   #wasReached = false
+  #turn: Promise<void> | null = null
 
   constructor(options: SidecarOptions) {
     // BullMQ rounds large integers, as JSON does.
@@ -29,6 +31,14 @@ export class Connection {
     this.kv = createKeyValue(this.caller, this.transactions, this.session)
     this.limits = new QueueLimits(this.caller, this.transactions)
     this.holds = new Holds(this, (hold) => this.takesOf(hold.job.queue).arrive(hold))
+  }
+
+  /** Adds, takes and finishes wait for this, so that they leave in one request. That halves the log entries. */
+  endOfTurn(): Promise<void> {
+    this.#turn ??= nextTurn().then(() => {
+      this.#turn = null
+    })
+    return this.#turn
   }
 
   takesOf(storeName: string): Takes {

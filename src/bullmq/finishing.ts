@@ -16,7 +16,7 @@ import { type Answer, durationOf, type Fields, lineOf, maxCount, type Plan } fro
 import { limitedForMs } from './rate-limits.ts'
 import type { Ending, Meta } from './records.ts'
 import { type Methods, type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
-import { type Next, nextOf } from './working.ts'
+import { fetcherOf, type Next, nextOf } from './working.ts'
 
 /** Adds to the plan, and returns the fields of `finishJob`. Null leaves the job running. */
 type Decide = (plan: Plan, meta: Meta, round: number) => Finish | null | Promise<Finish | null>
@@ -159,6 +159,7 @@ export async function endAttempt(
       if (answer === null || answer.succeeded) {
         const next = (await taken[0]) ?? null
         holds.drop(hold)
+        if (take !== undefined && next === null) fetcherOf(queue).noteShortfall(answer?.results.at(-1))
         return take && nextOf(queue, next, lock, answer?.results.at(-1))
       }
       await yieldToRivals(round)
@@ -196,6 +197,7 @@ function finishOf({ options: { name } }: SidecarQueue, { job }: Hold, finish: Fi
 async function deliver({ connection }: SidecarQueue, plan: Plan): Promise<Answer | null> {
   const line = lineOf(plan)
   for (const { addJob } of plan.changes) if (addJob) await connection.limits.lift(addJob as string, patiently)
+  await connection.endOfTurn()
   for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
     try {
       return await connection.transactions.send(line, patiently, true)

@@ -17,6 +17,7 @@ interface Parts {
   readonly session: Session
   readonly transactions: Transactions
   readonly holds: Holds
+  endOfTurn(): Promise<void>
 }
 
 /** A take that is sent and not yet answered. */
@@ -98,6 +99,7 @@ export class Takes {
     const changes = replaces ? [{ ...take.change, count: 0 }, take.change] : [take.change]
     let result: ChangeResult | undefined
     try {
+      await this.#parts.endOfTurn()
       result = (await this.#parts.transactions.send(lineOf({ changes }), patiently, true)).results.at(-1)
     } catch (error) {
       this.end(take)

@@ -2,7 +2,7 @@
 
 import type { JobJson } from 'bullmq'
 import { deferred, within } from '../client/calls/waiting.ts'
-import { type Cancel, inBackgroundAfter, nowMs } from '../client/clock.ts'
+import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../client/clock.ts'
 import type { Hold } from './holds.ts'
 import { patiently } from './options.ts'
 import type { ChangeResult } from './plan.ts'
@@ -36,7 +36,7 @@ class Fetcher {
   #asked = 0
   /** Jobs for the next calls. */
   readonly #spare: Hold[] = []
-  /** The result of a take that got fewer jobs than it asked for. It answers the call after its last job. */
+  /** The result of a take that got fewer jobs than it asked for. It answers one call in the same turn. */
   #shortfall: ChangeResult | undefined
   #keepSpare: Cancel | undefined
   #hasWaitedInVain = false
@@ -87,7 +87,7 @@ class Fetcher {
     let isWanted = true
     const taken = this.#take(() => isWanted).then(([holds, result, count]) => {
       this.#spare.push(...holds)
-      if (holds.length < count) this.#shortfall = result
+      if (holds.length < count) this.noteShortfall(result)
       if (!isWanted) this.#returnSpare()
       return this.#nextSpare(lock) ?? nextOf(this.#queue, null, lock)
     })
@@ -129,6 +129,16 @@ class Fetcher {
     return hold === undefined ? null : { member: '0', score: 0 }
   }
 
+  /** BullMQ starts no job while it waits for a take. So it must not ask for what the cluster has just denied. */
+  noteShortfall(result: ChangeResult | undefined): void {
+    if (result === undefined || result.nextInMs === 0) return
+    if (this.#shortfall === undefined)
+      afterTurn(() => {
+        this.#shortfall = undefined
+      })
+    this.#shortfall = result
+  }
+
   async interrupt(): Promise<void> {
     const takes = this.#queue.connection.takesOf(this.#queue.storeName)
     const withdrawn = takes.leave(this, this.#idler)
@@ -162,14 +172,12 @@ class Fetcher {
       this.#shortfall = undefined
       return shortfall && nextOf(this.#queue, null, lock, shortfall)
     }
-    if (this.#spare.length > 0 || shortfall !== undefined)
-      this.#keepSpare = inBackgroundAfter(spareForMs, () => this.#returnSpare())
+    if (this.#spare.length > 0) this.#keepSpare = inBackgroundAfter(spareForMs, () => this.#returnSpare())
     return nextOf(this.#queue, hold, lock)
   }
 
   #returnSpare(): void {
     const { connection, storeName } = this.#queue
-    this.#shortfall = undefined
     if (this.#spare.length > 0) this.#slots = connection.holds.countOf(this.#queue)
     // Each goes to the front of the queue.
     for (const hold of this.#spare.splice(0).reverse()) connection.takesOf(storeName).passOn(hold)
@@ -189,7 +197,7 @@ class Fetcher {
 
 const fetchers = new WeakMap<SidecarQueue, Fetcher>()
 
-function fetcherOf(queue: SidecarQueue): Fetcher {
+export function fetcherOf(queue: SidecarQueue): Fetcher {
   const fetcher = fetchers.get(queue) ?? new Fetcher(queue)
   fetchers.set(queue, fetcher)
   return fetcher
