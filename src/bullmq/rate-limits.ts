@@ -3,7 +3,7 @@
 import { inBackgroundAfter } from '../client/clock.ts'
 import { hasCode } from '../client/error.ts'
 import { refuseUnknownFields } from './errors.ts'
-import { durationOf } from './plan.ts'
+import { durationOf, type Fields } from './plan.ts'
 import { queueMetadata } from './queue-metadata.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
@@ -27,18 +27,24 @@ export async function followLimiter(queue: SidecarQueue): Promise<void> {
 
 async function applyLimiter(queue: SidecarQueue): Promise<void> {
   const { limiter } = queue.options
-  const key = queue.key('limiter')
+  const [key, rateKey] = [queue.key('limiter'), queue.key('limiter-rate')]
   const rate = limiter ? `${limiter.max}/${durationOf(Math.abs(limiter.duration))}` : null
   const current = (await queue.info()).settings.rate
   if (rate === null && current === null) return
   if ((await queueMetadata.getQueueMetaField(queue, 'max')) !== null) return
-  const known = await queue.connection.kv.get<readonly [string, string]>(key, queue.callOptions)
-  if (rate === null) return known === null ? void (await queue.configure({ rate })) : undefined
+  const { kv } = queue.connection
   // The sidecar shows a rate in its own words, so the key has both forms.
-  const isSet = known?.value[0] === rate && known.value[1] === current
-  const shown = isSet ? current : (await queue.configure({ rate })).settings.rate
-  await queue.change({ set: key, value: [rate, shown], ttl: durationOf(3 * checkEveryMs) }).catch((error) => {
-    // Only workers can empty a full store. The rate is set, and a later check adds the key.
+  const [asked, shown] = (await kv.get<readonly string[]>(rateKey, queue.callOptions))?.value ?? []
+  if (rate === null) {
+    // A rate that an operator has set stays.
+    if (shown === current && (await kv.get(key, queue.callOptions)) === null) await queue.configure({ rate })
+    return
+  }
+  const changes: Fields[] = [{ set: key, value: true, ttl: durationOf(3 * checkEveryMs) }]
+  if (asked !== rate || shown !== current)
+    changes.push({ set: rateKey, value: [rate, (await queue.configure({ rate })).settings.rate] })
+  await queue.change(...changes).catch((error) => {
+    // Only workers can empty a full store. The rate is set, and a later check adds the keys.
     if (!hasCode(error, 'store-full')) throw error
   })
 }

@@ -147,6 +147,13 @@ test('a worker without a limiter removes the rate only when no worker with one h
   assert.equal((await stored.info()).settings.rate, null)
 })
 
+test('a worker leaves a rate that an operator has set', async (t) => {
+  const { work, stored } = setUp(t)
+  await stored.configure({ rate: '7/1m' })
+  await drained(work(async () => {}))
+  assert.equal((await stored.info()).settings.rate, '7/1m')
+})
+
 test('a result that the sidecar refuses fails the job with the cause, and without another run', async (t) => {
   const { queue, work, untilCount } = setUp(t)
   work(async () => 'x'.repeat(3 * 1024 * 1024)).on('error', () => {})
