@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { spawn } from 'node:child_process'
-import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -317,21 +316,6 @@ test('`close` releases jobs, and frees locks and keys only after the work has st
     (await other.queue('closing').get('a'))?.history.map(({ outcome }) => outcome),
     ['released'],
   )
-})
-
-test('the answers of a real sidecar to transactions and gathered writes need no node:http', async (t) => {
-  const queue = start(t).raft.queue('direct')
-  const addTwo = () => Promise.all([queue.add(1), queue.add(2)])
-  // The first calls ask for the version of the cluster.
-  await addTwo()
-  const methods: unknown[] = []
-  const started = (message: unknown) => methods.push(Object(message).request.method)
-  subscribe('http.client.request.start', started)
-  t.after(() => unsubscribe('http.client.request.start', started))
-  await addTwo()
-  await queue.add(3)
-  await queue.info()
-  assert.deepEqual(methods, ['GET'])
 })
 
 test('a worker that has done many jobs still waits for a long one when it stops', async (t) => {

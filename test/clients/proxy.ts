@@ -67,7 +67,9 @@ export class NodeProxy {
         this.losesAnswerTo = null
         losesAnswer = true
       }
-      node.write(chunk)
+      // Like most HTTP proxies, it drops the upgrade to a channel. test/client/channel disturbs channels.
+      const asksForChannel = String(chunk).startsWith('GET /v1/channel ')
+      node.write(asksForChannel ? String(chunk).replace(/^upgrade: .*\r\n/im, '') : chunk)
     })
     node.on('data', (chunk) => {
       if (losesAnswer) client.destroy()

@@ -28,8 +28,8 @@ const earlyEnd = bug(
 const lostJob = bug(
   'job lost with its killed worker',
   'store/jobs/attempts.ts',
-  "else this.#fail(job, this.stop(job, 'lost'),",
-  "else if (!wasLost) { this.stop(job, 'lost'); jobs.replace(job, null) } else this.#fail(job, this.stop(job, 'lost'),",
+  "this.#fail(job, this.stop(job, 'lost'),",
+  "if (!wasLost) { this.stop(job, 'lost'); this.#queue.jobs.replace(job, null) } else this.#fail(job, this.stop(job, 'lost'),",
 )
 
 export const hunts: readonly Hunt[] = [

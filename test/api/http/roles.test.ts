@@ -19,7 +19,7 @@ function as(role: string): Record<string, string> {
 }
 
 const forOperators = /^(?!GET)\w+ \/v1\/(members|voters|leader|backups|commands\/.*\/skip)|\/v1\/snapshot/
-const readsWithPost = /^POST \/v1\/(reads|job-waits)/
+const readsWithPost = /^POST \/v1\/(reads|job-waits|jobs\/\{queue\}\/read$)/
 const open = /^\w+ \/(|openapi\.json|livez|readyz.*|health\/.*)$/
 
 /** The rules of the manual, independent of what the routes declare. */
