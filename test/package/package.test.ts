@@ -61,6 +61,8 @@ test('the package holds the programs, the client, licences, manuals and examples
     'LICENSE',
     'README.md',
     'dist/LICENCES.txt',
+    'dist/bullmq.cjs',
+    'dist/bullmq.mjs',
     'dist/client.cjs',
     'dist/client.mjs',
     'dist/dashboard.html',
@@ -68,6 +70,8 @@ test('the package holds the programs, the client, licences, manuals and examples
     'dist/hooks.mjs',
     'dist/main.js',
     'dist/part-of-main.js',
+    'dist/register.cjs',
+    'dist/register.mjs',
     'dist/testing.cjs',
     'dist/testing.mjs',
     'dist/types',
@@ -114,6 +118,7 @@ test('the installation of a clone in another project builds the package, and its
   await run('npm', ['--prefix', clone, 'run', 'prepare'], { cwd: directory })
   assert.deepEqual((await readdir(join(clone, 'dist/types'))).sort(), [
     'api',
+    'bullmq',
     'client',
     'errors.d.ts',
     'package.json',
