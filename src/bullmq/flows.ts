@@ -72,7 +72,7 @@ export async function planEndInFlow(queue: SidecarQueue, ending: Ending, plan: P
 function refuseOpenChildren(id: string, meta: Meta): void {
   if (childKeysOf(meta, 'failed').length > 0 && childKeysOf(meta, 'unprocessed').length === 0)
     throw refusals.failedChildren(id, 'moveToFinished')
-  // This includes signals that are no children, because they would fail the condition indefinitely.
+  // This includes signals that are not children, because they would fail the condition indefinitely.
   if (Object.keys(meta).some((name) => name.startsWith('awaits:'))) throw refusals.pendingChildren(id, 'moveToFinished')
 }
 

@@ -101,7 +101,7 @@ export function transactionOf(body: Buffer, what: string): Transaction {
   return { conditions, changes }
 }
 
-/** An add is no second change of a finished job, where it adds nothing, or of a deleted one, which it replaces. */
+/** An add is not a second change of a finished job, where it adds nothing, or of a deleted one, which it replaces. */
 function changedTwice(changes: readonly TransactionChange[]): string | undefined {
   const edits = changes.filter((change): change is Extract<TransactionChange, { op: `${string}-job` }> =>
     change.op.endsWith('-job'),

@@ -82,7 +82,7 @@ def api(request, body):
             with closing(connect()) as database:
                 return 200, {"article": article, "stock": stock_of(database, article)}
         case "POST", ["", "articles", article, "receive" | "reserve" as op], {"quantity": int(quantity)}:
-            # A customer who repeats a request with the same key gets the first answer.
+            # A repeated request with the same key gets the first answer.
             command = {"op": op, "article": article, "quantity": quantity}
             result = raft.propose(command, key=request.headers["Idempotency-Key"]).result
             return 200 if result["ok"] else 409, result

@@ -128,7 +128,7 @@ test('an invalid call, another route and one call too many are refused alone', a
   assert.equal(await channel.call(propose, '1'), '200')
 })
 
-test('bytes that are no messages close the channel, with the cause', async (t) => {
+test('bytes that are not messages close the channel, with the cause', async (t) => {
   const { port, node } = await startApi(t)
   node.onBarrier = () => new Promise(() => {})
   const twice = callMessage(1, barrier).repeat(2)

@@ -170,5 +170,5 @@ def key_of(job: dict[str, Any]) -> tuple[str, int, str]:
 
 
 def _is_shutdown(error: BaseException | None) -> bool:
-    """An event loop that closes cancels all tasks, which is no fault of the job. Python 3.10 cannot tell."""
+    """An event loop that closes cancels all tasks, which is not the job's fault. Python 3.10 cannot tell."""
     return isinstance(error, asyncio.CancelledError) and bool(getattr(asyncio.current_task(), "cancelling", int)())

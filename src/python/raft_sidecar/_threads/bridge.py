@@ -114,7 +114,7 @@ class Bridge:
     def _log(
         self, loop: asyncio.AbstractEventLoop, context: dict[str, Any], *, is_ending: Any = sys.is_finalizing
     ) -> None:
-        """Tasks are still pending in a forked child and at the exit, which is no fault."""
+        """Tasks are still pending in a forked child and at the exit, which is harmless."""
         if not is_ending() and self.pid == os.getpid():
             loop.default_exception_handler(context)
 
