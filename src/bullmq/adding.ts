@@ -3,7 +3,7 @@
 import type { IQueueBackend, JobJson } from 'bullmq'
 import { partsOf } from '../client/changes.ts'
 import { addDeduplicated } from './deduplicated-adds.ts'
-import { addChild } from './flow-adding.ts'
+import { addChild } from './flows/flow-adding.ts'
 import { additionOf } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 

@@ -4,12 +4,12 @@
 import { pause } from '../client/calls/waiting.ts'
 import { planRemovalOfDeduplicated } from './deduplication.ts'
 import { unsupported } from './errors.ts'
-import { deleteChildren } from './flow-removal.ts'
+import { deleteChildren } from './flows/flow-removal.ts'
 import type { Fields } from './plan.ts'
 import { metadataWritten } from './queue-metadata.ts'
+import { pagesOf, type Section, sectionsOf } from './reading/sections.ts'
 import { countsAfterRetry, type JobRecord, jobJsonOf } from './records.ts'
 import { isNextOfScheduler } from './schedulers.ts'
-import { pagesOf, type Section, sectionsOf } from './sections.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 const deletionPollMs = 20

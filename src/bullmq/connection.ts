@@ -6,10 +6,10 @@ import { createKeyValue, type KeyValue } from '../client/key-value.ts'
 import { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
 import { AddingOrder } from './adding-order.ts'
-import { Holds } from './holds.ts'
 import type { SidecarOptions } from './options.ts'
 import { QueueLimits } from './queue-limits.ts'
-import { Takes } from './takes.ts'
+import { Holds } from './workers/holds.ts'
+import { Takes } from './workers/takes.ts'
 
 export class Connection {
   readonly caller: Caller

@@ -4,10 +4,10 @@
 import type { JobProgress } from 'bullmq'
 import { inTurn, lastEditOf } from './edit-order.ts'
 import { refusals } from './errors.ts'
-import type { Hold } from './holds.ts'
 import type { Fields } from './plan.ts'
 import type { Meta } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+import type { Hold } from './workers/holds.ts'
 
 interface Lines {
   /** Number of the oldest line. */

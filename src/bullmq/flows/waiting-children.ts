@@ -1,10 +1,10 @@
 // The end of an attempt by which a job waits for the children that it has added.
 
+import { refusals } from '../errors.ts'
+import type { Methods } from '../sidecar-queue.ts'
+import { endAttempt } from '../workers/finishing.ts'
 import { childKeysOf, conditionOn, entryName, hasEntry } from './dependencies.ts'
-import { refusals } from './errors.ts'
-import { endAttempt } from './finishing.ts'
 import { placeOfParent } from './flows.ts'
-import type { Methods } from './sidecar-queue.ts'
 
 export const waitingChildren = {
   async moveToWaitingChildren(queue, id, lock, { child } = {}) {

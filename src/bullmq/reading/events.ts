@@ -2,11 +2,11 @@
 // reads the jobs that `waitUntilFinished` waits for, and tells the ends that it has missed.
 
 import type { IQueueBackend } from 'bullmq'
-import { type JobEvent, jobEvents } from '../client/jobs/job-events.ts'
-import { unsupported } from './errors.ts'
+import { type JobEvent, jobEvents } from '../../client/jobs/job-events.ts'
+import { unsupported } from '../errors.ts'
+import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 import { type EventFields, endOf, eventsOf, textsOf } from './event-fields.ts'
 import { readAll } from './reading-together.ts'
-import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 type Entries = Awaited<ReturnType<IQueueBackend['readEvents']>>
 

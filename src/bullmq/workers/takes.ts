@@ -4,14 +4,14 @@
 //
 // Idle workers share one waiting take. A job that no answer claims goes to one of them, or back to its queue.
 
-import { type Deferred, deferred } from '../client/calls/waiting.ts'
-import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../client/clock.ts'
-import { hasCode } from '../client/error.ts'
-import type { Session } from '../client/session/session.ts'
-import type { Transactions } from '../client/transactions.ts'
+import { type Deferred, deferred } from '../../client/calls/waiting.ts'
+import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
+import { hasCode } from '../../client/error.ts'
+import type { Session } from '../../client/session/session.ts'
+import type { Transactions } from '../../client/transactions.ts'
+import { patiently } from '../options.ts'
+import { type ChangeResult, type Fields, lineOf } from '../plan.ts'
 import type { Hold, Holds } from './holds.ts'
-import { patiently } from './options.ts'
-import { type ChangeResult, type Fields, lineOf } from './plan.ts'
 
 interface Parts {
   readonly session: Session

@@ -1,9 +1,9 @@
 // An event of the store as the events that Redis would have, in its order. Others, such as `removed`, cannot be told
 // from the change of a job. The call that causes them publishes them.
 
-import type { JobEvents } from '../api/jobs/job-events.ts'
-import type { JobEvent } from '../client/jobs/job-events.ts'
-import { type JobRecord, jobJsonOf, stateOf } from './records.ts'
+import type { JobEvents } from '../../api/jobs/job-events.ts'
+import type { JobEvent } from '../../client/jobs/job-events.ts'
+import { type JobRecord, jobJsonOf, stateOf } from '../records.ts'
 
 /** All values are texts, as on Redis. */
 export type EventFields = { readonly event: string } & Readonly<Record<string, string>>

@@ -3,10 +3,10 @@
 
 import { createHash } from 'node:crypto'
 import type { DependenciesOpts, ParentKeys } from 'bullmq'
-import { splitLast } from './names.ts'
-import type { Fields } from './plan.ts'
-import { type JobRecord, jobJsonOf, type Meta } from './records.ts'
-import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+import { splitLast } from '../names.ts'
+import type { Fields } from '../plan.ts'
+import { type JobRecord, jobJsonOf, type Meta } from '../records.ts'
+import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 
 /** `failed` is a child with `failParentOnFailure`. It keeps its parent from completing until it is tried again. */
 const prefixes = { unprocessed: 'awaits:child ', failed: 'awaits:failed ', processed: 'done ', ignored: 'ignored ' }

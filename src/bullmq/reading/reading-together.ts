@@ -1,7 +1,7 @@
 // BullMQ reads each job of a list with a call of its own. Calls that begin together share one request here.
 
-import type { JobRecord } from './records.ts'
-import type { SidecarQueue } from './sidecar-queue.ts'
+import type { JobRecord } from '../records.ts'
+import type { SidecarQueue } from '../sidecar-queue.ts'
 
 const maxIds = 1000
 const maxIdLength = 200

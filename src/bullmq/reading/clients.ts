@@ -3,9 +3,9 @@
 
 import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
-import { deferred, within } from '../client/calls/waiting.ts'
-import type { Connection } from './connection.ts'
-import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+import { deferred, within } from '../../client/calls/waiting.ts'
+import type { Connection } from '../connection.ts'
+import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 
 interface Client {
   readonly name: string

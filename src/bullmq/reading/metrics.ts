@@ -1,9 +1,9 @@
 // The numbers of completed and failed jobs for each minute. A worker saves its counts once a second and when it closes.
 // If each finish changed the same key, concurrent finishes would keep undoing each other's conditions.
 
-import { within } from '../client/calls/waiting.ts'
-import { type Cancel, inBackgroundAfter } from '../client/clock.ts'
-import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+import { within } from '../../client/calls/waiting.ts'
+import { type Cancel, inBackgroundAfter } from '../../client/clock.ts'
+import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 
 type Kind = 'completed' | 'failed'
 

@@ -1,13 +1,13 @@
 // Reading jobs, their states and their counts.
 
 import type { JobType } from 'bullmq'
-import type { QueueResponse } from '../api/jobs/queues.ts'
+import type { QueueResponse } from '../../api/jobs/queues.ts'
+import { jobJsonOf, stateOf } from '../records.ts'
+import { schedulers } from '../schedulers.ts'
+import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 import { awaitEnd } from './events.ts'
 import { readTogether } from './reading-together.ts'
-import { jobJsonOf, stateOf } from './records.ts'
-import { schedulers } from './schedulers.ts'
 import { maxPerPage, readPage, sectionsOf } from './sections.ts'
-import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 /** The answers of `isFinished`. */
 const [missing, open, completed, failed] = [-1, 0, 1, 2]

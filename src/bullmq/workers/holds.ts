@@ -3,13 +3,13 @@
 // BullMQ sometimes abandons a job, and counts on its lock to expire. So a job is given back when two checks in a row
 // find its lock expired. A blocked event loop keeps its job: the overdue renewal runs before the second check.
 
-import { afterTurn, inBackgroundAfter, nowMs } from '../client/clock.ts'
-import { hasCode } from '../client/error.ts'
-import type { Session } from '../client/session/session.ts'
-import type { Transactions } from '../client/transactions.ts'
-import { patiently } from './options.ts'
-import { type Fields, lineOf } from './plan.ts'
-import type { StartedJob } from './records.ts'
+import { afterTurn, inBackgroundAfter, nowMs } from '../../client/clock.ts'
+import { hasCode } from '../../client/error.ts'
+import type { Session } from '../../client/session/session.ts'
+import type { Transactions } from '../../client/transactions.ts'
+import { patiently } from '../options.ts'
+import { type Fields, lineOf } from '../plan.ts'
+import type { StartedJob } from '../records.ts'
 
 export interface Hold {
   readonly job: StartedJob

@@ -1,7 +1,7 @@
 // Where the jobs of each of BullMQ's states are in the store's lists.
 
-import type { JobRecord } from './records.ts'
-import type { SidecarQueue } from './sidecar-queue.ts'
+import type { JobRecord } from '../records.ts'
+import type { SidecarQueue } from '../sidecar-queue.ts'
 
 /** The filter of one list. */
 export type Section = Readonly<Record<string, string>>

@@ -2,6 +2,10 @@
 // has the child's entry. So siblings never undo each other's conditions, and a child that succeeds reads nothing.
 
 import type { ParentKeys } from 'bullmq'
+import { refusals } from '../errors.ts'
+import type { Fields, Plan } from '../plan.ts'
+import type { Ending, JobRecord, Meta } from '../records.ts'
+import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 import {
   childKeysOf,
   conditionOn,
@@ -14,10 +18,6 @@ import {
   parentNamed,
   updateOf,
 } from './dependencies.ts'
-import { refusals } from './errors.ts'
-import type { Fields, Plan } from './plan.ts'
-import type { Ending, JobRecord, Meta } from './records.ts'
-import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 export const flows = {
   async removeChildDependency(queue, id, parentKey) {

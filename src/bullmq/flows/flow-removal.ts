@@ -2,7 +2,10 @@
 // needs several transactions loses its root last. So no job within it starts early, and the removal can be repeated.
 
 import type { ParentKeys } from 'bullmq'
-import { planRemovalOfDeduplicated } from './deduplication.ts'
+import { planRemovalOfDeduplicated } from '../deduplication.ts'
+import type { Plan } from '../plan.ts'
+import { type JobRecord, stateOf } from '../records.ts'
+import { type Methods, type SidecarQueue, yieldToRivals } from '../sidecar-queue.ts'
 import {
   childKeysOf,
   conditionOn,
@@ -18,9 +21,6 @@ import {
   updateOf,
 } from './dependencies.ts'
 import { planSignal } from './flows.ts'
-import type { Plan } from './plan.ts'
-import { type JobRecord, stateOf } from './records.ts'
-import { type Methods, type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
 
 interface Found extends JobName {
   readonly record: JobRecord

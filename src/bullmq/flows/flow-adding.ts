@@ -5,7 +5,12 @@
 // exist. If the process dies in between, the jobs stay blocked. Adding the flow again with the same ids completes it.
 
 import type { IQueueBackend, JobJson } from 'bullmq'
-import { planDeduplication } from './deduplication.ts'
+import { planDeduplication } from '../deduplication.ts'
+import { refusals } from '../errors.ts'
+import { patiently } from '../options.ts'
+import { type Fields, lineOf, type Plan } from '../plan.ts'
+import { additionOf, type JobRecord } from '../records.ts'
+import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 import {
   conditionOn,
   entryName,
@@ -16,13 +21,8 @@ import {
   parentNamed,
   updateOf,
 } from './dependencies.ts'
-import { refusals } from './errors.ts'
 import { removeTree } from './flow-removal.ts'
 import { placeOfParent, planSignal } from './flows.ts'
-import { patiently } from './options.ts'
-import { type Fields, lineOf, type Plan } from './plan.ts'
-import { additionOf, type JobRecord } from './records.ts'
-import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 interface Node extends JobName {
   readonly job: JobJson

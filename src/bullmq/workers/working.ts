@@ -1,14 +1,14 @@
 // What a worker of BullMQ asks for: the next job, the wait for one, and its locks.
 
 import type { JobJson } from 'bullmq'
-import { deferred, within } from '../client/calls/waiting.ts'
-import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../client/clock.ts'
+import { deferred, within } from '../../client/calls/waiting.ts'
+import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
+import { patiently } from '../options.ts'
+import type { ChangeResult } from '../plan.ts'
+import { followLimiter } from '../rate-limits.ts'
+import { jobJsonOfStarted } from '../records.ts'
+import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 import type { Hold } from './holds.ts'
-import { patiently } from './options.ts'
-import type { ChangeResult } from './plan.ts'
-import { followLimiter } from './rate-limits.ts'
-import { jobJsonOfStarted } from './records.ts'
-import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 import type { Idler } from './takes.ts'
 
 /** The job, its id, the time for which a rate limit holds, and when to ask again. */
