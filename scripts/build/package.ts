@@ -19,7 +19,13 @@ const common = {
 } as const satisfies BuildOptions
 
 /** What applications import, as paths in src/. */
-export const libraries = ['client/client', 'client/hooks', 'testing/testing', 'bullmq/bullmq', 'bullmq/register'] as const
+export const libraries = [
+  'client/client',
+  'client/hooks',
+  'testing/testing',
+  'bullmq/bullmq',
+  'bullmq/register',
+] as const
 
 /** Packages in CommonJS call `require` for Node's own modules. */
 const require =

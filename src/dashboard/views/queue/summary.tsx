@@ -196,7 +196,8 @@ function Workers({ queue, workers }: Omit<SummaryProps, 'range'>) {
             {
               name: 'Busy',
               kind: 'number',
-              cell: ({ running, slots, takes }) => (takes || slots === 0 ? count(running) : `${count(running)} of ${count(slots)}`),
+              cell: ({ running, slots, takes }) =>
+                takes || slots === 0 ? count(running) : `${count(running)} of ${count(slots)}`,
             },
           ]}
         />
