@@ -1,18 +1,16 @@
 // Adds a job, unless its id, its unique key or its place among the children of its parent has one already.
 
 import { since } from '../../base/cluster-version.ts'
-import type { AddJob } from '../commands/job-changes.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
 import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
-import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
-import { hasSignals, isTooLarge, patched } from './meta.ts'
-import { placed, withRequestedPlace } from './places.ts'
+import { type Added, asKnown, detailsOf, isPlain } from './added.ts'
+import { addedMsOf, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
+import { hasSignals, isTooLarge } from './meta.ts'
+import { placed } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 import { awaitingWith } from './signals.ts'
-
-type Added = Omit<AddJob, 'op'>
 
 export interface AddResult {
   readonly id: string
@@ -87,40 +85,6 @@ export function addJob(
     : jobWith(as, state, dueMs, noRuns, json, details)
   queue.jobs.replace(null, placed(null, job, queues))
   return { id, existed: false }
-}
-
-/** Earlier releases ignore the fields that they do not know. */
-function asKnown(added: Added, version: number): Added {
-  if (version >= since.v9) return added
-  const { queue, json, id, group, priority, delayMs, atMs } = added
-  return { queue, json, id, group, priority, delayMs, atMs }
-}
-
-/** See `hasLaterFields`. */
-function isPlain({ name, settings, unique, meta, parent, toFront, toBack }: Added): boolean {
-  return (name ?? settings ?? unique ?? meta ?? parent ?? toFront ?? toBack) === undefined
-}
-
-/** It copies the known fields, because a command may have any others. */
-function detailsOf(added: Added, family: number | null, addedMs?: number, isAway?: true): Details {
-  const { name, unique, settings: own, parent: given } = added
-  const settings = own && {
-    attempts: own.attempts,
-    minBackoffMs: own.minBackoffMs,
-    maxBackoffMs: own.maxBackoffMs,
-    maxRunMs: own.maxRunMs,
-    keepMs: own.keepMs,
-  }
-  const parent =
-    given === undefined || family === null
-      ? undefined
-      : { queue: given.queue, id: given.id, family, step: given.step, position: given.position, isPinned: true }
-  const meta = patched(null, added.meta)
-  return withRequestedPlace(
-    { ...noDetails, name, addedMs, settings, unique, parent, isAway, meta },
-    added.group ?? null,
-    added,
-  )
 }
 
 function existingId(queues: Queues, queue: Queue | undefined, { id, parent }: Added): string | undefined {
