@@ -72,12 +72,7 @@ func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 		return nil
 	}
 	if suspension != nil {
-		// A snooze ends the attempt at once, so only now is there time to ask for the version of the cluster.
-		pending := a.all.transactions.version.require(context.Background(), suspension.what)
-		if pending == nil {
-			return suspension
-		}
-		err = pending
+		return suspension
 	}
 	if err != nil {
 		a.report(err)
@@ -85,7 +80,7 @@ func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 	}
 	text, problem := encode(result)
 	if problem == nil {
-		problem = own.changes.list.summary.err
+		problem = own.changes.list.err
 	}
 	if problem != nil {
 		failure := unstorable("its result or a change of OnFinish is not JSON: " + problem.Message)
@@ -108,10 +103,8 @@ func (a *attempt) finish(result *outcome) {
 }
 
 func (a *attempt) send(result *outcome) (isOver bool) {
-	ctx, transactions := context.Background(), a.all.transactions
 	for wait, isReported := firstPause, false; ; {
-		hasStack := result.stack != "" && transactions.version.hasRecords(ctx)
-		_, err := transactions.send(ctx, result.transactionOf(a.key, hasStack), sending{isOfAttempt: true})
+		_, err := a.all.transactions.send(context.Background(), result.transactionOf(a.key), sending{isOfAttempt: true})
 		replacement := (*outcome)(nil)
 		if isFinal(err) {
 			replacement = result.replacement(err)

@@ -39,7 +39,6 @@ func (c LockIsHeld) writeCondition(o *object) {
 }
 
 func (c JobIs) writeCondition(o *object) {
-	o.needsRecords = true
 	o.string("job", c.ID)
 	o.string("queue", c.Queue)
 	o.maybeInt("token", c.Token)
@@ -178,29 +177,25 @@ func (j JobOptions) write(o *object, trace trace) {
 			}
 		}
 	}
-	o.recordFields(func() {
-		o.maybeString("name", j.Name)
-		o.maybeString("unique", j.Unique)
-		o.maybeTrue("replace", j.Replace)
-		o.maybeDuration("maxDelay", j.MaxDelay)
-		o.maybeInt("attempts", int64(j.Attempts))
-		o.maybeDuration("minBackoff", j.MinBackoff)
-		o.maybeDuration("maxBackoff", j.MaxBackoff)
-		o.maybeDuration("maxRun", j.MaxRun)
-		o.maybeDuration("keep", j.Keep)
-	})
+	o.maybeString("name", j.Name)
+	o.maybeString("unique", j.Unique)
+	o.maybeTrue("replace", j.Replace)
+	o.maybeDuration("maxDelay", j.MaxDelay)
+	o.maybeInt("attempts", int64(j.Attempts))
+	o.maybeDuration("minBackoff", j.MinBackoff)
+	o.maybeDuration("maxBackoff", j.MaxBackoff)
+	o.maybeDuration("maxRun", j.MaxRun)
+	o.maybeDuration("keep", j.Keep)
 	writeMeta(o, meta, nil)
 }
 
 func writeMeta(o *object, meta map[string]any, deleted []string) {
-	o.recordFields(func() {
-		if len(meta) > 0 {
-			o.value("meta", meta)
-		}
-		if len(deleted) > 0 {
-			o.value("deleteMeta", deleted)
-		}
-	})
+	if len(meta) > 0 {
+		o.value("meta", meta)
+	}
+	if len(deleted) > 0 {
+		o.value("deleteMeta", deleted)
+	}
 }
 
 func (c FinishJob) writeChange(o *object, _ trace) {
@@ -215,7 +210,7 @@ func (c FinishJob) writeChange(o *object, _ trace) {
 		o.string("retryIn", retryInText(c.RetryIn))
 	}
 	o.maybeTrue("release", c.Release)
-	o.recordFields(func() { o.maybeDelay("snooze", c.Snooze) })
+	o.maybeDelay("snooze", c.Snooze)
 	writeMeta(o, c.Meta, c.DeleteMeta)
 }
 
@@ -238,7 +233,6 @@ func (c CancelJob) writeChange(o *object, _ trace) { writeJobChange(o, "cancelJo
 func (c DeleteJob) writeChange(o *object, _ trace) { writeJobChange(o, "deleteJob", c.Queue, c.ID) }
 
 func writeJobChange(o *object, kind, queue, id string) {
-	o.needsRecords = true
 	o.string(kind, id)
 	o.string("queue", queue)
 }
@@ -246,8 +240,7 @@ func writeJobChange(o *object, kind, queue, id string) {
 // changeList has changes as JSON, so that they no longer depend on the values that they were made of.
 type changeList struct {
 	texts [][]byte
-	// summary has their first error, and their needs.
-	summary object
+	err   *Error // the first one
 }
 
 func (l *changeList) add(trace trace, changes ...Change) {
@@ -262,16 +255,25 @@ func (l *changeList) add(trace trace, changes ...Change) {
 	}
 }
 
-func (l *changeList) addObject(o *object) { l.texts = append(l.texts, l.summary.absorb(o)) }
+func (l *changeList) fail(err *Error) {
+	if l.err == nil {
+		l.err = err
+	}
+}
+
+func (l *changeList) addObject(o *object) {
+	l.fail(o.err)
+	l.texts = append(l.texts, o.end())
+}
 
 func (l *changeList) addList(other *changeList) {
-	l.summary.absorb(&other.summary)
+	l.fail(other.err)
 	l.texts = append(l.texts, other.texts...)
 }
 
 // part has the changes in this range.
 func (l *changeList) part(from, to int) *changeList {
-	return &changeList{texts: l.texts[from:to], summary: l.summary}
+	return &changeList{texts: l.texts[from:to], err: l.err}
 }
 
 // Limits for one transaction of many adds.
@@ -295,7 +297,7 @@ func (l *changeList) endOfPart(from int, idOf func(at int) string) int {
 
 // transactionOf returns the transaction with these changes.
 func (l *changeList) transactionOf(conditions ...Condition) *object {
-	o := &object{err: l.summary.err, needsRecords: l.summary.needsRecords}
+	o := &object{err: l.err}
 	if len(conditions) > 0 {
 		texts := make([][]byte, len(conditions))
 		for at, condition := range conditions {

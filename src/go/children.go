@@ -137,7 +137,7 @@ func (a *attempt) addChildren(step string, jobs []AddJob, isKnown map[int]bool, 
 		adds.addObject(&add)
 		positions = append(positions, position)
 	}
-	if err := adds.summary.err; err != nil {
+	if err := adds.err; err != nil {
 		return err.after(fmt.Sprintf("Cannot add the children %q: ", step))
 	}
 	type part struct {

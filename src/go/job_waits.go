@@ -15,7 +15,7 @@ const (
 	maxWaitsPerRequest = 1000
 	// A caller that waits for one job after the other keeps its connection.
 	waitsIdleTime = time.Second
-	// A node of an earlier release has no such stream, but it may be upgraded.
+	// A proxy may refuse or buffer the stream, until its configuration is corrected.
 	tryWaitsAgainAfter = time.Minute
 	// Without the stream, further calls poll. Otherwise they would take every connection.
 	maxWaitingRequests = 32

@@ -15,8 +15,6 @@ import (
 type object struct {
 	text []byte
 	err  *Error
-	// needsRecords is set by fields that a cluster below recordsVersion refuses.
-	needsRecords bool
 }
 
 func (o *object) name(name string) {
@@ -66,10 +64,9 @@ func (o *object) child(name string, child *object) {
 	o.raw(name, o.absorb(child))
 }
 
-// absorb returns the text of a part, and takes over its error and its needs.
+// absorb returns the text of a part, and takes over its error.
 func (o *object) absorb(part *object) []byte {
 	o.fail(part.err)
-	o.needsRecords = o.needsRecords || part.needsRecords
 	return part.end()
 }
 
@@ -123,13 +120,6 @@ func (o *object) maybeTime(name string, value time.Time) {
 	if !value.IsZero() {
 		o.string(name, timeText(value))
 	}
-}
-
-// recordFields notes whether `write` adds anything.
-func (o *object) recordFields(write func()) {
-	before := len(o.text)
-	write()
-	o.needsRecords = o.needsRecords || len(o.text) > before
 }
 
 func (o *object) end() []byte {

@@ -68,36 +68,33 @@ func (q Queue[Data, Result]) Count(ctx context.Context, filter JobFilter) (int, 
 
 // RetryAll is like Retry, for the jobs that match and have failed, or pause after a failed attempt.
 func (q Queue[Data, Result]) RetryAll(ctx context.Context, filter JobFilter) (JobCount, error) {
-	count, err := q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/retry", q.name))
-	return count, err.orNil()
+	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/retry", q.name))
 }
 
 // CancelAll cancels the jobs that match and have not ended. The filter must not be empty.
 func (q Queue[Data, Result]) CancelAll(ctx context.Context, filter JobFilter) (JobCount, error) {
-	count, err := q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/cancel", q.name))
-	return count, q.client.transactions.version.explain(ctx, "CancelAll", err).orNil()
+	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/cancel", q.name))
 }
 
 // RunAllNow makes the delayed jobs that match due now. The filter must not be empty.
 func (q Queue[Data, Result]) RunAllNow(ctx context.Context, filter JobFilter) (JobCount, error) {
-	count, err := q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/run", q.name))
-	return count, q.client.transactions.version.explain(ctx, "RunAllNow", err).orNil()
+	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/run", q.name))
 }
 
 // RemoveAll is like Remove, for the jobs that match. The filter must not be empty.
 func (q Queue[Data, Result]) RemoveAll(ctx context.Context, filter JobFilter) (JobCount, error) {
-	count, err := q.client.changeJobs(ctx, filter.requestOf("DELETE", "/v1/jobs/*", q.name))
-	return count, err.orNil()
+	return q.client.changeJobs(ctx, filter.requestOf("DELETE", "/v1/jobs/*", q.name))
 }
 
 // changeJobs repeats only a request that had no effect. It has no idempotency key, so a repeat could hit later jobs.
-func (c *Client) changeJobs(ctx context.Context, r *request) (count JobCount, err *Error) {
+func (c *Client) changeJobs(ctx context.Context, r *request) (count JobCount, _ error) {
 	deadline := c.caller.deadlineOf(ctx)
 	// The request gets no second chance, so it must not go to a node that hangs.
 	if c.caller.nodes.areSeveral() && r.err == nil {
 		c.caller.askNow(ctx, "/v1/leader", probeEvery, &Leader{})
 	}
 	var text []byte
+	var err *Error
 	failure := c.caller.repeat(ctx, deadline, func(time.Duration) *Error {
 		text, err = c.caller.attempt(ctx, r, clamp(time.Until(deadline), shortestTimeout, longestTimeout))
 		if err != nil && (err.Outcome == "" || err.Outcome == NotApplied) {
@@ -111,5 +108,5 @@ func (c *Client) changeJobs(ctx context.Context, r *request) (count JobCount, er
 	if err == nil {
 		err = parse(text, &count, true)
 	}
-	return count, err
+	return count, err.orNil()
 }

@@ -54,7 +54,7 @@ type finishChanges struct {
 }
 
 // transactionOf puts the finish first, so that a repeat is refused with `job-finished`, whatever else has changed.
-func (o *outcome) transactionOf(key attemptKey, hasStack bool) *object {
+func (o *outcome) transactionOf(key attemptKey) *object {
 	var finish object
 	var changes changeList
 	FinishJob{Queue: key.Queue, ID: key.ID, Token: key.Token}.writeChange(&finish, nil)
@@ -63,13 +63,11 @@ func (o *outcome) transactionOf(key attemptKey, hasStack bool) *object {
 		finish.raw("result", o.result)
 	case outcomeFailed:
 		finish.string("error", o.error)
-		if hasStack {
-			finish.string("stack", o.stack)
-		}
+		finish.maybeString("stack", o.stack)
 		finish.maybeString("retryIn", o.retryIn)
 		finish.maybeString("failedStep", o.failedStep)
 	case outcomeSuspended:
-		finish.recordFields(func() { o.write(&finish) })
+		o.write(&finish)
 	case outcomeReleased:
 		finish.bool("release", true)
 	}

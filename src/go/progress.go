@@ -95,9 +95,6 @@ func (p *progress) write(text []byte) *Error {
 	ctx, cancel := context.WithTimeout(context.Background(), progressTimeout)
 	defer cancel()
 	a := p.attempt
-	if err := a.all.transactions.version.require(ctx, "Progress"); err != nil {
-		return err
-	}
 	var changes changeList
 	changes.addObject(a.metaChange("progress", text))
 	_, err := a.all.transactions.send(ctx, changes.transactionOf(a.isRunning()), sending{isOfAttempt: true})

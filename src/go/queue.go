@@ -180,8 +180,5 @@ func (q Queue[Data, Result]) Retry(ctx context.Context, id string) (JobCount, er
 
 // Children yields the children of a job by step and position, until that job is done. An empty step means all.
 func (q Queue[Data, Result]) Children(ctx context.Context, id, step string) *Iterator[ChildInfo] {
-	if err := q.client.transactions.version.require(ctx, "Children"); err != nil {
-		return &Iterator[ChildInfo]{err: err}
-	}
 	return listChildren(ctx, q.client.caller, q.name, id, step)
 }

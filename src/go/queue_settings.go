@@ -97,19 +97,17 @@ func (s QueueSettings) write(o *object) {
 	limit("concurrency", int64(s.Concurrency))
 	rate("rate", s.Rate)
 	flag("paused", s.Paused)
-	o.recordFields(func() {
-		if s.KeepData == None {
-			o.int("keepData", 0)
-		} else {
-			o.maybeInt("keepData", int64(s.KeepData))
-		}
-		flag("fair", s.Fair)
-		o.maybeInt("groupConcurrency", int64(s.GroupConcurrency))
-		rate("groupRate", s.GroupRate)
-		limit("maxWaiting", int64(s.MaxWaiting))
-		limit("maxBytes", s.MaxBytes)
-		o.maybeDuration("pauseFor", s.PauseFor)
-	})
+	if s.KeepData == None {
+		o.int("keepData", 0)
+	} else {
+		o.maybeInt("keepData", int64(s.KeepData))
+	}
+	flag("fair", s.Fair)
+	o.maybeInt("groupConcurrency", int64(s.GroupConcurrency))
+	rate("groupRate", s.GroupRate)
+	limit("maxWaiting", int64(s.MaxWaiting))
+	limit("maxBytes", s.MaxBytes)
+	o.maybeDuration("pauseFor", s.PauseFor)
 }
 
 // Queues returns all queues as they were at one moment.
@@ -128,9 +126,6 @@ func (q Queue[Data, Result]) Configure(ctx context.Context, settings QueueSettin
 	var body object
 	settings.write(&body)
 	err := q.client.caller.write(ctx, newRequest("PUT", "/v1/queues/*", q.name).withObject(&body), &info)
-	if body.needsRecords {
-		err = q.client.transactions.version.explain(ctx, "this setting", err)
-	}
 	return info, err.orNil()
 }
 
@@ -147,5 +142,5 @@ func (q Queue[Data, Result]) Resume(ctx context.Context) (QueueInfo, error) {
 // Delete deletes the queue with its jobs, ids and settings, and cancels running jobs. Workers and schedules stay.
 func (q Queue[Data, Result]) Delete(ctx context.Context) (existed bool, _ error) {
 	existed, err := q.client.caller.delete(ctx, "/v1/queues/*", q.name)
-	return existed, q.client.transactions.version.explain(ctx, "Delete", err).orNil()
+	return existed, err.orNil()
 }

@@ -71,9 +71,6 @@ func (c *Client) schedule(ctx context.Context, name string, schedule Schedule) (
 		body.child("job", &job)
 	}
 	err = c.caller.write(ctx, newRequest("PUT", "/v1/schedules/*", name).withObject(&body), &answer)
-	if body.needsRecords {
-		err = c.transactions.version.explain(ctx, "this option of a schedule's job", err)
-	}
 	return answer, err
 }
 

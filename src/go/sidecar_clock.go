@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// greeting is the first event of a session. A sidecar of an earlier release names no host, so its sessions ping.
+// greeting is the first event of a session.
 type greeting struct {
 	ID         string
 	Pings      bool

@@ -58,7 +58,7 @@ func (s *scope) runStep(ctx context.Context, name string, work func(context.Cont
 	entry.value("result", result)
 	saved = entry.end()
 	var changes changeList
-	changes.summary.fail(entry.err)
+	changes.fail(entry.err)
 	changes.addObject(a.metaChange(stepPrefix+name, saved))
 	changes.addList(&inner.changes.list)
 	// A repeat fails the second condition if an earlier copy has arrived.
@@ -113,9 +113,6 @@ func (s *scope) claim(ctx context.Context, call, name string) (json.RawMessage, 
 	}
 	if saved := a.job.Meta[stepPrefix+name]; saved != nil {
 		return saved, nil
-	}
-	if err := a.all.transactions.version.require(ctx, call); err != nil {
-		return nil, err
 	}
 	return nil, Reason(ctx)
 }

@@ -57,7 +57,6 @@ func (c *Client) Transact(ctx context.Context, transaction Transaction) (Transac
 type transactions struct {
 	caller    *caller
 	gathering *gathering
-	version   *clusterVersion
 	trace     func(context.Context) (string, string)
 }
 
@@ -83,16 +82,15 @@ func newTransactions(c *caller, trace func(context.Context) (string, string)) *t
 		}
 		return append(ofAttempts, others...)
 	}
-	return &transactions{c, newGathering(c, true, together), &clusterVersion{caller: c}, trace}
+	return &transactions{c, newGathering(c, true, together), trace}
 }
 
-// traceOf is nil for a cluster without records of jobs, which would refuse the trace, and the job with it.
 func (t *transactions) traceOf(ctx context.Context) trace {
 	if t.trace == nil {
 		return nil
 	}
 	parent, state := t.trace(ctx)
-	if parent == "" || !t.version.hasRecords(ctx) {
+	if parent == "" {
 		return nil
 	}
 	if state == "" {
@@ -111,16 +109,13 @@ func (t *transactions) send(ctx context.Context, body *object, how sending) (res
 		return t.caller.writeUntil(ctx, deadline, r.withKey(how.key, maxKeyLength))
 	}
 	var text []byte
-	// An earlier cluster would refuse a whole shared request because of this line.
-	if how.key != "" || body.needsRecords && t.version.require(ctx, "") != nil {
+	if how.key != "" {
 		text, err = alone(ctx, t.caller.deadlineOf(ctx))
 	} else {
 		text, err = t.gathering.add(ctx, &call{line: line, alone: alone, isOfAttempt: how.isOfAttempt})
 	}
-	if err == nil {
-		result, err = parseTransaction(text)
-	} else if body.needsRecords {
-		err = t.version.explain(ctx, "this option or change of a job", err)
+	if err != nil {
+		return result, err
 	}
-	return result, err
+	return parseTransaction(text)
 }

@@ -249,7 +249,7 @@ func (ws *workers) forget(a *attempt) {
 func (ws *workers) freePlace(key attemptKey) {
 	ctx, cancel := context.WithTimeout(context.Background(), releasePatience)
 	defer cancel()
-	ws.transactions.send(ctx, (&outcome{kind: outcomeReleased}).transactionOf(key, false), sending{isOfAttempt: true})
+	ws.transactions.send(ctx, (&outcome{kind: outcomeReleased}).transactionOf(key), sending{isOfAttempt: true})
 }
 
 // passOn starts a job that found no free slot before, or releases it.

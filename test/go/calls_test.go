@@ -59,20 +59,6 @@ func TestACancelledWriteEndsItsRequest(t *testing.T) {
 	<-ended
 }
 
-func TestAnEarlierClusterGivesUpgradePending(t *testing.T) {
-	client := clientOf(t, rs.Options{}, func(_ *httptest.Server, w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/v1/status" {
-			fmt.Fprint(w, `{"clusterVersion":8}`)
-			return
-		}
-		w.WriteHeader(400)
-		fmt.Fprint(w, `{"code":"invalid-command","detail":"The field is unknown.","outcome":"not_applied"}`)
-	})
-	queue := rs.NewQueue[int, int](client, "queue")
-	is(t, errorOf(queue.Add(ctx, 1, rs.JobOptions{Unique: "key"})), rs.ErrUpgradePending)
-	is(t, errorOf(queue.Add(ctx, 1, rs.JobOptions{Group: "group"})), rs.Code("invalid-command"))
-}
-
 func TestAnAddressThatCannotWorkIsRefusedWithoutItsPassword(t *testing.T) {
 	for _, url := range []string{"127.0.0.1", "http://127.0.0.1:1,127.0.0.1", "http://ada:secret@127.0.0.1:1/v1", "unix:"} {
 		err := errorOf(rs.New(rs.Options{URL: url}))

@@ -76,7 +76,7 @@ class Core:
             except SidecarError as error:
                 if is_transient(error):
                     raise changed(error, outcome=None) from error.__cause__
-                return calls  # One of the keys is invalid, or the sidecar is too old for this route.
+                return calls  # One of the keys is invalid.
             for call, item in zip(calls, answer["items"], strict=False):
                 call.settle(item)
             return calls[len(answer["items"]) :]

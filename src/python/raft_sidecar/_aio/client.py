@@ -13,7 +13,6 @@ from .._calls.batch import Batch
 from .._calls.caller import TIMEOUT
 from .._calls.connection import Request
 from .._calls.event_stream import subscribe
-from .._calls.transactions import needs_records
 from .._core import Cores
 from .._errors import SidecarError, changed
 from .._jobs import signals
@@ -85,8 +84,7 @@ class AsyncSidecar:
         """Makes all changes, such as {"add_job": "mails", "data": 1}, together if all conditions hold."""
         conditions, converted = list(map(api_fields, only_if)), list(map(api_fields, changes))
         line = dumps({"if": conditions, "then": converted} if conditions else {"then": converted})
-        is_later = needs_records(*conditions, *converted)
-        return TransactionResult(await self._cores().transactions.send(line, timeout, is_later, idempotency_key))
+        return TransactionResult(await self._cores().transactions.send(line, timeout, idempotency_key))
 
     # Locks and sessions
 
@@ -151,16 +149,13 @@ class AsyncSidecar:
 
         `timezone` is a name or a ZoneInfo. With the same timing as before, the due times stay.
         """
-        core, own = self._cores(), job and api_fields(job)
+        own = job and api_fields(job)
         zone = None if timezone is None else str(timezone)
         fields = api_fields({"cron": cron, "timezone": zone, "every": every, "at": at, "missed": missed, "job": own})
         if command is not _NO_COMMAND:
             fields["command"] = command
-        answer = core.caller.write(Request("PUT", f"/v1/schedules/{segment(name)}", body=dumps(fields)), timeout)
-        is_later = needs_records(own or {})
-        return Answer(
-            await (core.transactions.explain_earlier("this option of a schedule's job", answer) if is_later else answer)
-        )
+        request = Request("PUT", f"/v1/schedules/{segment(name)}", body=dumps(fields))
+        return Answer(await self._cores().caller.write(request, timeout))
 
     async def set_schedules(
         self, prefix: str, schedules: Mapping[str, Fields], *, timeout: Duration = TIMEOUT

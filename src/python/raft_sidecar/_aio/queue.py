@@ -14,7 +14,7 @@ from .._answers import AddedJob, Answer, Event, JobInfo
 from .._calls.caller import TIMEOUT
 from .._calls.connection import Request
 from .._calls.event_stream import subscribe
-from .._calls.transactions import needs_records, parts_of
+from .._calls.transactions import parts_of
 from .._core import Cores
 from .._errors import SidecarError
 from .._jobs import signals
@@ -41,7 +41,6 @@ _FILTERS = {
     "before": "to",
     "search": "search",
 }
-_LATER_SETTINGS = frozenset(("keepData", "fair", "groupConcurrency", "groupRate", "maxWaiting", "maxBytes", "pauseFor"))
 _UNCHANGED: Any = object()
 
 
@@ -95,7 +94,7 @@ class AsyncQueue:
         given = {option: value for option, value in options.items() if value is not None}
         fields = given and api_fields(given)
         line = dumps({"then": [{"addJob": self.name, **fields, "data": data}]})
-        return AddedJob((await self._cores().transactions.send(line, timeout, needs_records(fields)))["results"][0])
+        return AddedJob((await self._cores().transactions.send(line, timeout))["results"][0])
 
     async def add_many(
         self,
@@ -194,10 +193,8 @@ class AsyncQueue:
         self, id: Name, *, step: str | None = None, page_size: int | None = None, timeout: Duration = TIMEOUT
     ) -> AsyncGenerator[Answer, None]:
         """The children of a job, by step and position, until that job is done."""
-        core = self._cores()
-        await core.transactions.require_records("children")
         request = Request("GET", f"{self._path_of(id)}/children", {"step": step, "limit": page_size})
-        async for child in core.caller.pages(request, "children", timeout):
+        async for child in self._cores().caller.pages(request, "children", timeout):
             yield Answer(child)
 
     def events(self, *, job: Name = _UNCHANGED) -> AsyncGenerator[Event, None]:
@@ -231,7 +228,7 @@ class AsyncQueue:
         change = {"updateJob": _id_of(id), "queue": self.name, **api_fields(fields)}
         if data is not _UNCHANGED:
             change["data"] = data
-        await self._cores().transactions.send(dumps({"then": [change]}), timeout, True)
+        await self._cores().transactions.send(dumps({"then": [change]}), timeout)
 
     async def retry(self, id: Name, *, timeout: Duration = TIMEOUT) -> int:
         """Gives a failed job all its attempts again, or ends the pause after a failed attempt. Returns 1 or 0."""
@@ -247,13 +244,11 @@ class AsyncQueue:
 
     async def cancel_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> Answer:
         """Cancels the jobs that match and have not ended. It needs a filter."""
-        answer = self._change_all("cancel_all", Request("POST", f"{self._jobs}/cancel"), filters, timeout)
-        return Answer(await self._cores().transactions.explain_earlier("cancel_all", answer))
+        return await self._change_all("cancel_all", Request("POST", f"{self._jobs}/cancel"), filters, timeout)
 
     async def run_all_now(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> Answer:
         """Makes the delayed jobs that match due now. It needs a filter."""
-        answer = self._change_all("run_all_now", Request("POST", f"{self._jobs}/run"), filters, timeout)
-        return Answer(await self._cores().transactions.explain_earlier("run_all_now", answer))
+        return await self._change_all("run_all_now", Request("POST", f"{self._jobs}/run"), filters, timeout)
 
     async def remove_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> Answer:
         """Like `remove`, for all jobs that match. It needs a filter."""
@@ -264,10 +259,8 @@ class AsyncQueue:
 
     async def configure(self, /, *, timeout: Duration = TIMEOUT, **settings: Any) -> Answer:
         """Settings that are not named stay as they are. None removes a limit."""
-        core, fields = self._cores(), api_fields(settings, keeps_none=True)
-        answer = core.caller.write(Request("PUT", self._settings, body=dumps(fields)), timeout)
-        later = ", ".join(_LATER_SETTINGS.intersection(fields))
-        return Answer(await (core.transactions.explain_earlier(f"the setting {later}", answer) if later else answer))
+        request = Request("PUT", self._settings, body=dumps(api_fields(settings, keeps_none=True)))
+        return Answer(await self._cores().caller.write(request, timeout))
 
     async def pause(self, *, timeout: Duration = TIMEOUT) -> Answer:
         """No job starts until `resume`. Running jobs continue."""
@@ -278,9 +271,7 @@ class AsyncQueue:
 
     async def delete(self, *, timeout: Duration = TIMEOUT) -> bool:
         """Deletes the queue with its jobs, ids and settings. Returns whether it existed."""
-        core = self._cores()
-        answer = core.caller.write(Request("DELETE", self._settings), timeout)
-        return bool((await core.transactions.explain_earlier("delete", answer))["existed"])
+        return bool((await self._cores().caller.write(Request("DELETE", self._settings), timeout))["existed"])
 
     def _path_of(self, id: Name) -> str:
         return f"{self._jobs}/{segment(_id_of(id))}"
@@ -300,9 +291,8 @@ class AsyncQueue:
 
     async def _add_all(self, adds: Sequence[Fields], timeout: Duration) -> builtins.list[AddedJob]:
         added: builtins.list[AddedJob] = []
-        is_later = needs_records(*adds)
         for part in parts_of([(dumps(add), add.get("id")) for add in adds]):
-            answer = await self._cores().transactions.send(f'{{"then":[{",".join(part)}]}}', timeout, is_later)
+            answer = await self._cores().transactions.send(f'{{"then":[{",".join(part)}]}}', timeout)
             added += map(AddedJob, answer["results"])
         return added
 

@@ -29,8 +29,6 @@ _MAX_CALLS_IN_PROGRESS = 10_000
 class Call:
     line: str
     """The call as one line of a shared request."""
-    version: int
-    """A cluster below this version would refuse the whole request because of this line."""
     alone: Alone
     deadline: float
     answer: asyncio.Future[Any]
@@ -67,12 +65,12 @@ class Gathering:
         self._lanes: dict[float, _Lane] = {}
         self._in_progress = 0
 
-    def add(self, line: str, timeout: float, alone: Alone, version: int = 0) -> Awaitable[Any]:
+    def add(self, line: str, timeout: float, alone: Alone) -> Awaitable[Any]:
         if len(line) > _MAX_LENGTH:
             return alone(line, timeout)
         lane = self._lanes.get(timeout) or self._lanes.setdefault(timeout, _Lane(timeout))
         answer = self._loop.create_future()
-        lane.waiting.append(Call(line, version, alone, monotonic() + timeout, answer))
+        lane.waiting.append(Call(line, alone, monotonic() + timeout, answer))
         self._schedule(lane)
         return answer
 

@@ -13,7 +13,7 @@ from typing import Any, Literal, TypeAlias
 
 from .._answers import Answer
 from .._calls.caller import Caller
-from .._calls.transactions import Transactions, needs_records
+from .._calls.transactions import Transactions
 from .._errors import JobError, SidecarError
 from .._reports import OnError, report, text_of
 from .._values import Fields, api_fields, dumps
@@ -92,18 +92,14 @@ class Attempt:
         if self.state != "open" or _is_shutdown(raised):
             return released()
         if self._steps is not None and self._steps.suspension is not None:
-            try:
-                await self.transactions.require_records("a wait of a job")
-                return self._steps.suspension
-            except SidecarError as error:
-                raised = error
+            return self._steps.suspension
         if raised is not None:
             self.report(raised)
             return failure_of(raised, self._steps.failed_step_of(raised) if self._steps else None)
         try:
             changes = self._changes = [api_fields(change) for change in self._changes]
             line = self._line_of({} if result is None else {"result": result}, changes)
-            return Outcome("done", line=line, needs_records=needs_records(*changes))
+            return Outcome("done", line=line)
         except Exception as error:
             failure = unstorable(f"its result or a change of on_finish is not JSON: {text_of(error)}")
             self.report(TypeError(failure.fields["error"]))
@@ -114,12 +110,8 @@ class Attempt:
         self.state = "finishing"
         pause = FIRST_PAUSE
         while self.state == "finishing":
-            if "stack" in outcome.fields and not await self.transactions.has_records():
-                del outcome.fields["stack"]
             try:
-                await self.transactions.send(
-                    outcome.line or self._line_of(outcome.fields), is_later=outcome.needs_records
-                )
+                await self.transactions.send(outcome.line or self._line_of(outcome.fields))
                 return self._accepted(outcome)
             except SidecarError as raised:
                 error = raised

@@ -46,7 +46,6 @@ class Outcome:
     """The fields of the finish."""
     line: str = ""
     """For `done`: the whole transaction, so that later changes of the result's objects do not count."""
-    needs_records: bool = False
 
 
 def released() -> Outcome:

@@ -26,7 +26,7 @@ _MAX_PER_REQUEST = 1000
 _MAX_WAITING_REQUESTS = 32
 """Without the stream, further calls poll. Otherwise they would take every connection."""
 _TRY_AGAIN = 60
-"""A node of an earlier release has no such stream, but it may be upgraded."""
+"""A proxy may refuse or buffer the stream, until its configuration is corrected."""
 _IDLE = 1
 """A caller that waits for one job after the other keeps its connection."""
 

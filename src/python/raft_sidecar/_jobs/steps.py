@@ -95,7 +95,6 @@ class Steps:
             return saved if isinstance(saved, dict) else {}
         work.is_counted = True
         self._in_progress += 1
-        await self._require("step")
         return None
 
     async def save(self, work: Work, result: Any) -> Any:
@@ -123,17 +122,17 @@ class Steps:
         """It is saved together with the end of the attempt. So a saved sleep is over, whatever this clock says."""
         length = _length_of(duration)
         if await self._claim("sleep", name) is None:
-            with self._counted():
-                await self._require("sleep")
             await self._wait(name, length)
 
     async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
         await self._claim("children", name)
         if not (adds := children.adds_of(self._job, name, jobs)):
             return []
-        with self._counted():
-            await self._require("children")
+        self._in_progress += 1
+        try:
             ended = await self._unless_aborted(self._complete_children(name, adds))
+        finally:
+            self._leave()
         if ended is None:
             await self._wait(name, None)
         try:
@@ -151,8 +150,7 @@ class Steps:
         """A late call does nothing, because it often comes from a timer or another thread."""
 
         async def write(text: str) -> None:
-            await self._transactions.require_records("progress")
-            await self._transactions.send(self._meta_line("progress", text, [], []), 5, True)
+            await self._transactions.send(self._meta_line("progress", text, [], []), 5)
 
         if not self._is_over:
             self._progress = self._progress or Progress(write, self._attempt.report)
@@ -207,18 +205,6 @@ class Steps:
         self._names.add(name)
         return self._job.get("meta", {}).get(_PREFIX + name)
 
-    async def _require(self, call: str) -> None:
-        await self._transactions.require_records(call)
-        self._raise_if_aborted()
-
-    @contextlib.contextmanager
-    def _counted(self) -> Iterator[None]:
-        self._in_progress += 1
-        try:
-            yield
-        finally:
-            self._leave()
-
     def _leave(self) -> None:
         self._in_progress -= 1
         if not self._in_progress and self._returned.done():
@@ -244,7 +230,7 @@ class Steps:
         pause = FIRST_PAUSE
         while True:
             try:
-                return await self._transactions.send(line, is_later=True)
+                return await self._transactions.send(line)
             except SidecarError as error:
                 if error.code in ("client-closed", "upgrade-pending"):
                     raise
@@ -315,7 +301,7 @@ class Steps:
         self._suspend("the sleep", {"snooze": duration_text(longest), "leaveGroup": True, "meta": meta})
 
     def _suspend(self, what: str, fields: dict[str, Any]) -> None:
-        self.suspension = Outcome("suspended", fields, needs_records=True)
+        self.suspension = Outcome("suspended", fields)
         warning = SidecarError(
             f"The handler still runs, so {what} cannot begin: let JobSuspended pass", "handler-lingers"
         )
