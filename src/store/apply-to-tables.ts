@@ -2,6 +2,7 @@
 
 import { since } from '../base/cluster-version.ts'
 import { withReport } from './backups.ts'
+import { copyTarget } from './commands/add-fields.ts'
 import { limits } from './commands/limits.ts'
 import type { RefusalCode } from './commands/refusals.ts'
 import type { TableCommand } from './commands/table-command.ts'
@@ -172,15 +173,8 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
     case 'due': {
       const schedule = schedules.advance(command)
       if (schedule?.job && command.dueMs !== null) {
-        const { queue, group, priority, name, unique, settings } = schedule.job
         const id = `${schedule.name}@${command.dueMs}`
-        addJob(
-          queues,
-          { queue, group, priority, name, unique, settings, json: schedule.json, id },
-          tables.version,
-          now,
-          false,
-        )
+        addJob(queues, { ...copyTarget(schedule.job), json: schedule.json, id }, tables.version, now, false)
       }
       return done
     }

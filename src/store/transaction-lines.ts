@@ -13,6 +13,7 @@
 
 import { since } from '../base/cluster-version.ts'
 import { fieldsOf, parseJson } from '../json/json.ts'
+import { compileHasMoreThan } from './commands/add-fields.ts'
 import { limits } from './commands/limits.ts'
 import type { Transaction, TransactionChange } from './commands/transaction.ts'
 import { hasLaterFields } from './commands/transaction.ts'
@@ -21,6 +22,7 @@ import { hasLaterFields } from './commands/transaction.ts'
 const head = '{"op":"transaction-lines"}'
 const [tab, newline, carriageReturn, openBrace] = [0x09, 0x0a, 0x0d, 0x7b]
 const simpleName = /^[\w ./:@-]+$/
+const exceedsAddLine = compileHasMoreThan('queue', 'id', 'group', 'name', 'unique', 'json')
 
 /** `version` is the cluster version. */
 export function encodeLines(list: readonly Transaction[], version: number): Buffer {
@@ -56,16 +58,10 @@ function shortLineOf(change: TransactionChange): string | null {
     return ttlMs === undefined && session === undefined && isSimple(key) ? `s\t${key}\t${json}` : null
   }
   if (change.op === 'add') {
-    const { queue, id, group, json, priority, delayMs, atMs } = change
-    const isPlain =
-      (priority ?? delayMs ?? atMs ?? change.replace ?? change.maxDelayMs) === undefined &&
-      isSimple(id) &&
-      isSimple(group)
-    if (!isPlain) return null
-    if (!hasLaterFields(change)) return `a\t${queue}\t${id ?? ''}\t${group ?? ''}\t${json}`
-    const { name, unique, settings, meta, parent } = change
-    if ((change.numbered ?? change.toFront ?? change.toBack) !== undefined) return null
-    if ((settings ?? meta ?? parent) !== undefined || !isSimple(name) || !isSimple(unique)) return null
+    const { queue, id, group, name, unique, json } = change
+    if (exceedsAddLine(change) || !isSimple(id) || !isSimple(group)) return null
+    if ((name ?? unique) === undefined) return `a\t${queue}\t${id ?? ''}\t${group ?? ''}\t${json}`
+    if (!isSimple(name) || !isSimple(unique)) return null
     return `n\t${queue}\t${id ?? ''}\t${group ?? ''}\t${name ?? ''}\t${unique ?? ''}\t${json}`
   }
   if (change.op !== 'finish' || hasLaterFields(change)) return null

@@ -6,8 +6,8 @@ import { type Static, Type } from 'typebox'
 import { since } from '../../base/cluster-version.ts'
 import { nextDueMs, timingProblem } from '../../node/time/calendar.ts'
 import { ambiguityOf, hasShortStep } from '../../node/time/cron-dialects.ts'
+import { copyTarget, versionOfAdd } from '../../store/commands/add-fields.ts'
 import type { Timing } from '../../store/commands/schedule-commands.ts'
-import { hasLaterFields } from '../../store/commands/transaction.ts'
 import type { Schedule } from '../../store/schedules.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
@@ -114,8 +114,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const target = targetOf(wanted, texts)
       await requireClear(context, request, name, timing)
       if (hasShortStep(timing)) await requireClusterVersion(context, request, since.v9)
-      if (target.job !== null && hasLaterFields({ op: 'add', ...target.job, json: target.json }))
-        await requireClusterVersion(context, request, since.v9)
+      if (target.job !== null) await requireClusterVersion(context, request, versionOfAdd(target.job))
       const { existed } = await recordChange(context, request, ['set-schedule', name], () =>
         changeStore(context, request, { op: 'schedule', name, timing, missed, ...target }),
       )
@@ -236,12 +235,8 @@ function targetOf({ command, job }: ScheduleRequest, texts: readonly string[]): 
   if ((command === undefined) === (job === undefined))
     throw new Refusal('invalid-command', 'A schedule needs exactly one of `command` and `job`.')
   if (job === undefined) return { job: null, json: texts[command as number] as string }
-  const { queue, group, priority, name, unique, settings, json } = additionOf(
-    job.queue,
-    texts[job.data as number] ?? 'null',
-    job,
-  )
-  return { job: { queue, group, priority, name, unique, settings }, json }
+  const added = additionOf(job.queue, texts[job.data as number] ?? 'null', job)
+  return { job: copyTarget(added), json: added.json }
 }
 
 function nextOf(schedule: Schedule): string | null {

@@ -2,7 +2,7 @@
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
-import { since } from '../../base/cluster-version.ts'
+import { newestVersion, since } from '../../base/cluster-version.ts'
 import { ProposalError } from '../../base/errors.ts'
 import { jsonProblem } from '../../json/json.ts'
 import type { AppliedCommand, CommittedCommand } from '../../node/contract.ts'
@@ -11,7 +11,7 @@ import { limits } from '../../store/commands/limits.ts'
 import type { RefusalCode } from '../../store/commands/refusals.ts'
 import { needsVersion9, type TableCommand, versionOf } from '../../store/commands/table-command.ts'
 import type { Transaction, TransactionChange } from '../../store/commands/transaction.ts'
-import { hasLaterFields } from '../../store/commands/transaction.ts'
+import { versionOfFields } from '../../store/commands/transaction.ts'
 import type { StoreResult, StoreView } from '../../store/store.ts'
 import { encodeLines } from '../../store/transaction-lines.ts'
 import type { TransactionResult } from '../../store/transactions.ts'
@@ -216,10 +216,10 @@ export async function transactMany(
 
 /** A cluster that has the newest version needs no look at the transactions. */
 function versionFor({ node }: ApiContext, list: readonly Transaction[]): number {
-  if (node.store.version >= since.v9) return since.v9
-  const isLater =
-    needsVersion9({ op: 'transactions', list }) || list.some(({ changes }) => changes.some(hasLaterFields))
-  return isLater ? since.v9 : since.v6
+  if (node.store.version >= newestVersion) return newestVersion
+  let version: number = needsVersion9({ op: 'transactions', list }) ? since.v9 : since.v6
+  for (const { changes } of list) for (const change of changes) version = Math.max(version, versionOfFields(change))
+  return version
 }
 
 function lengthOf(change: TransactionChange): number {

@@ -2,7 +2,18 @@
 // was sent.
 
 import { isIndex } from '../../json/json.ts'
-import { flag, integer, listOf, object, oneOf, optional, orNull, tuple, type ValueOf } from '../shape.ts'
+import {
+  addOptionRows,
+  byName,
+  type JobOption,
+  jobSettingRows,
+  type KindOf,
+  type OptionKind,
+  type OptionName,
+  type OptionRow,
+  rowsFor,
+} from '../../protocol/job-options.ts'
+import { flag, integer, listOf, object, oneOf, optional, orNull, type Shape, tuple, type ValueOf } from '../shape.ts'
 import { durationMs, errorText, isPlainName, jsonText, name, priority, stackText, unixMs } from './fields.ts'
 import { limits } from './limits.ts'
 
@@ -32,24 +43,35 @@ export type JobCondition = ValueOf<typeof JobCondition>
 const MetaPatch = listOf(tuple(name, orNull(jsonText)), limits.patchEntries)
 export type MetaPatch = ValueOf<typeof MetaPatch>
 
+const shapeOfKind = {
+  name: () => name,
+  count: ({ least = 1 }) => integer(least, limits.count),
+  priority: () => priority,
+  duration: ({ least = 0 }) => integer(least, limits.durationMs),
+  time: () => unixMs,
+  flag: () => flag,
+} satisfies Readonly<Record<OptionKind, (option: JobOption) => Shape<unknown>>>
+
+type OptionValue<Name extends OptionName> = ValueOf<ReturnType<(typeof shapeOfKind)[KindOf<Name>]>>
+
+function shapesOf<Name extends OptionName>(rows: readonly OptionRow<Name>[]) {
+  return byName(rows, (row) => optional<unknown>(shapeOfKind[row.kind](row))) as {
+    readonly [Own in Name]: Shape<OptionValue<Own> | undefined>
+  }
+}
+
 /** Each replaces the setting of the queue. `keepMs` replaces `keepResultsMs`, and the 24 hours of a chosen id. */
-export const JobSettings = object({
-  attempts: optional(integer(1, limits.count)),
-  minBackoffMs: optional(durationMs),
-  maxBackoffMs: optional(durationMs),
-  maxRunMs: optional(integer(1, limits.durationMs)),
-  keepMs: optional(durationMs),
-})
+export const JobSettings = object(shapesOf(jobSettingRows))
 export type JobSettings = ValueOf<typeof JobSettings>
 
+/** The job of a schedule, without its data. */
 export const jobTarget = {
   queue: isPlainName,
-  group: optional(name),
-  priority: optional(priority),
-  name: optional(name),
-  unique: optional(name),
+  ...shapesOf(rowsFor('schedule', addOptionRows)),
   settings: optional(JobSettings),
 }
+export const JobTarget = object(jobTarget)
+export type JobTarget = ValueOf<typeof JobTarget>
 
 const dueTime = { delayMs: optional(durationMs), atMs: optional(unixMs) }
 /** See jobs/places.ts. */
@@ -57,16 +79,13 @@ const placeRequest = { toFront: optional(flag), toBack: optional(flag) }
 
 export const AddJob = object({
   op: oneOf('add'),
-  ...jobTarget,
-  ...dueTime,
-  ...placeRequest,
+  queue: isPlainName,
   json: jsonText,
-  id: optional(name),
+  ...shapesOf(addOptionRows),
+  settings: optional(JobSettings),
+  ...placeRequest,
   /** Without `id`: its id is the next number of the queue. */
   numbered: optional(flag),
-  /** With `unique`: the job that has not started gets this data and due time, at most `maxDelayMs` after its adding. */
-  replace: optional(flag),
-  maxDelayMs: optional(durationMs),
   meta: optional(MetaPatch),
   /** A child has no `id` and no `unique`. */
   parent: optional(object({ ...jobName, token: isIndex, step: name, position: integer(0, limits.children - 1) })),

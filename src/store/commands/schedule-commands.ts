@@ -2,7 +2,7 @@
 
 import { either, integer, object, oneOf, orNull, type ValueOf } from '../shape.ts'
 import { isPlainName, jsonText, name, unixMs } from './fields.ts'
-import { jobTarget } from './job-changes.ts'
+import { JobTarget } from './job-changes.ts'
 import { limits } from './limits.ts'
 
 const Timing = either(
@@ -17,7 +17,7 @@ export const scheduleFields = {
   timing: Timing,
   missed: oneOf('run-once', 'skip'),
   /** Null: the schedule proposes a command of the application. */
-  job: orNull(object(jobTarget)),
+  job: orNull(JobTarget),
 }
 
 export const ScheduleCommand = either(

@@ -1,7 +1,9 @@
 // A transaction: conditions, and changes of keys and jobs that take effect together or not at all.
 
+import { since } from '../../base/cluster-version.ts'
 import { isIndex } from '../../json/json.ts'
 import { either, listOf, object, oneOf, optional, type ValueOf } from '../shape.ts'
+import { versionOfAdd } from './add-fields.ts'
 import { durationMs, isPlainName, jsonText, key, name } from './fields.ts'
 import { AddJob, FinishJob, JobCondition, jobName, TakeJobs, UpdateJob } from './job-changes.ts'
 import { limits } from './limits.ts'
@@ -54,10 +56,13 @@ export function isInAttempt({ conditions, changes }: Transaction): boolean {
   return conditions?.some(hasToken) ?? false
 }
 
-/** Whether the change has fields that are ignored before `since.v9`. */
-export function hasLaterFields(change: TransactionChange): boolean {
-  if (change.op !== 'finish' && change.op !== 'add') return false
-  if ((change.meta ?? change.toFront ?? change.toBack) !== undefined) return true
-  if (change.op === 'finish') return (change.failedStep ?? change.deletes ?? change.trim) !== undefined
-  return (change.name ?? change.unique ?? change.settings ?? change.parent ?? change.numbered) !== undefined
+/** The first cluster version that ignores none of the fields of the change. */
+export function versionOfFields(change: TransactionChange): number {
+  if (change.op === 'add') return versionOfAdd(change)
+  return change.op === 'finish' && hasLaterFields(change) ? since.v9 : since.v6
+}
+
+/** Whether the finish has fields that are ignored before `since.v9`. */
+export function hasLaterFields({ meta, toFront, toBack, failedStep, deletes, trim }: FinishJob): boolean {
+  return (meta ?? toFront ?? toBack ?? failedStep ?? deletes ?? trim) !== undefined
 }

@@ -1,35 +1,38 @@
-// What an add gives to its job: the fields that the cluster version knows, and the details that follow from them.
+// The details that a job gets from its add.
 
-import { since } from '../../base/cluster-version.ts'
-import type { AddJob } from '../commands/job-changes.ts'
+import { jobSettingRows } from '../../protocol/job-options.ts'
+import { type Added, compileHasMoreThan } from '../commands/add-fields.ts'
+import { compileCopy } from '../commands/field-lists.ts'
 import { type Details, noDetails } from './job.ts'
 import { patched } from './meta.ts'
 import { withRequestedPlace } from './places.ts'
 
-export type Added = Omit<AddJob, 'op'>
+export { type Added, asKnown } from '../commands/add-fields.ts'
 
-/** Earlier releases ignore the fields that they do not know. */
-export function asKnown(added: Added, version: number): Added {
-  if (version >= since.v9) return added
-  const { queue, json, id, group, priority, delayMs, atMs } = added
-  return { queue, json, id, group, priority, delayMs, atMs }
+const needsDetails = compileHasMoreThan(
+  'queue',
+  'json',
+  'id',
+  'numbered',
+  'group',
+  'priority',
+  'delayMs',
+  'atMs',
+  'replace',
+  'maxDelayMs',
+)
+
+export function isPlain(added: Added): boolean {
+  return !needsDetails(added)
 }
 
-/** See `hasLaterFields`. */
-export function isPlain({ name, settings, unique, meta, parent, toFront, toBack }: Added): boolean {
-  return (name ?? settings ?? unique ?? meta ?? parent ?? toFront ?? toBack) === undefined
-}
+/** This takes only numbers. A text or an object also needs its bytes in `detailsBytes`, and an object its own copy. */
+const copySettings = compileCopy<Readonly<Record<string, number | undefined>>>(jobSettingRows.map(({ name }) => name))
 
 /** It copies the known fields, because a command may have any others. */
 export function detailsOf(added: Added, family: number | null, addedMs?: number, isAway?: true): Details {
   const { name, unique, settings: own, parent: given } = added
-  const settings = own && {
-    attempts: own.attempts,
-    minBackoffMs: own.minBackoffMs,
-    maxBackoffMs: own.maxBackoffMs,
-    maxRunMs: own.maxRunMs,
-    keepMs: own.keepMs,
-  }
+  const settings = own && copySettings(own)
   const parent =
     given === undefined || family === null
       ? undefined
