@@ -51,13 +51,13 @@ export class DrivenStore {
   }
 
   /** Lets some time pass, and applies a random command. Some have an idempotency key. */
-  runAny(random: Random): StoreResult | null {
+  runAny(random: Random, nextCommand = randomCommand): StoreResult | null {
     const stepsMs = random.chance(0.01) ? [hourMs, 25 * hourMs] : [0, 0, 1, 60, 1000]
     this.clusterTimeMs += random.pick(stepsMs)
     this.timestampMs += random.pick(stepsMs)
     const numbered = `~0123456789abcde${random.integer(2)}.${this.index}.${random.integer(this.index)}`
     const key = random.chance(0.1) ? random.pick([`k${this.index}`, numbered, `${numbered}/3`]) : null
-    const command = randomCommand(random, this.store)
+    const command = nextCommand(random, this.store)
     const isShort = command.op === 'transactions' && this.store.version >= since.v8 && random.chance(0.5)
     const payload = isShort ? encodeLines(command.list, this.store.version) : commandOf(command)
     const isSigned = !isShort && this.store.version >= since.v9 && random.chance(0.2)

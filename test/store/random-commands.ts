@@ -3,15 +3,17 @@
 
 import { since } from '../../src/base/cluster-version.ts'
 import type { Signature } from '../../src/store/audit/signature.ts'
-import { type AddJob, jobStates } from '../../src/store/commands/job-changes.ts'
+import { type AddJob, type FinishJob, jobStates, type UpdateJob } from '../../src/store/commands/job-changes.ts'
 import type { TableCommand } from '../../src/store/commands/table-command.ts'
 import type { Condition, TransactionChange } from '../../src/store/commands/transaction.ts'
-import { jobVersion } from '../../src/store/jobs/job.ts'
+import { hasEnded, type Job, jobVersion } from '../../src/store/jobs/job.ts'
 import type { SomeQueueSettings } from '../../src/store/jobs/settings.ts'
 import type { StoreView } from '../../src/store/store.ts'
 import type { Random } from '../random.ts'
 
 const names = ['a', 'b', 'ü\t"\n', '__proto__']
+/** Numbered jobs must skip the ids that are numbers. */
+const ids = [...names, '2', '3']
 const queues = ['q', 'q', 'q', 'r']
 const texts = ['1', '12345678901234567890', '{"a":\t"\\ud800 😀"}']
 const steps = ['a', '\n']
@@ -27,6 +29,8 @@ const settings: readonly SomeQueueSettings[] = [
   { paused: false, rate: null, concurrency: null },
   { fair: true, groupConcurrency: 2, keepData: 1 },
   { groupRate: { jobs: 2, perMs: 1000 }, maxWaiting: 6 },
+  { groupRate: { jobs: 1, perMs: 5000 }, groupConcurrency: 3 },
+  { groupRate: { jobs: 5, perMs: 20_000 }, groupConcurrency: 3 },
   { fair: false, groupConcurrency: 1, groupRate: null, maxWaiting: null, maxBytes: 5000 },
 ]
 
@@ -106,6 +110,19 @@ export function randomCommand(random: Random, store: StoreView): TableCommand {
   return { op, ...fields[op as keyof typeof fields] } as TableCommand
 }
 
+/** One step in the life of a job. It reaches rare states much sooner than `randomCommand`. */
+export function randomJobCommand(random: Random, store: StoreView): TableCommand {
+  const queue = random.pick(queues)
+  const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
+  const only = (change: TransactionChange): TableCommand => ({ op: 'transactions', list: [{ changes: [change] }] })
+  if (random.chance(0.03)) return { op: 'configure', queue, settings: random.pick(settings) }
+  if (running.length > 0 && random.chance(0.45)) return only(finishOf(random, store, queue, random.pick(running)))
+  if (running.length === 0 && random.chance(0.2))
+    return { op: 'work', queue, session: sessionOf(random, store), slots: 3 }
+  if (isAtVersion9(store) && random.chance(0.15)) return only(removalOf(random, store))
+  return only(isAtVersion9(store) && random.chance(0.6) ? updateOf(random, store) : addOf(random, store, queue))
+}
+
 export function randomSignature(random: Random): Signature {
   const state = random.pick(['running', 'running', 'done', 'interrupted', 'refused'] as const)
   const [id, subject, by] = [random.pick(steps), random.pick(names), random.pick(['ana', 'ben'])]
@@ -148,7 +165,8 @@ function conditionOf(random: Random, store: StoreView): Condition {
   if (isAtVersion9(store) && random.chance(0.5)) {
     const { queue, id, job } = jobOf(random, store)
     const [token, version] = [maybe(random, [job?.runs.token ?? 1]), maybe(random, [job ? jobVersion(job) : name])]
-    return { op: 'job', queue, id, token, version, state: maybe(random, ['running']), lacksMeta: maybe(random, names) }
+    const more = random.pick([{ lacksMeta: name }, { hasMeta: name }, { awaits: true }, { isMissing: true }, {}, {}])
+    return { op: 'job', queue, id, token, version, state: maybe(random, ['running']), ...more }
   }
   if (random.chance(0.5)) return { op: 'lock', lock: name, token: store.locks.holderOf(name)?.token ?? 1 }
   return { op: 'key', key: name, modifiedIndex: random.pick([0, store.get(name)?.modifiedIndex ?? 1]) }
@@ -157,57 +175,15 @@ function conditionOf(random: Random, store: StoreView): Condition {
 function changeOf(random: Random, store: StoreView): TransactionChange {
   const [key, json, queue] = [random.pick(names), random.pick(texts), random.pick(queues)]
   const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
-  if (running.length > 0 && random.chance(0.4)) {
-    const { id, runs } = random.pick(running)
-    const later = isAtVersion9(store) ? (['snoozed', 'blocked', 'lost'] as const) : []
-    const outcome = random.pick(['done', 'failed', 'released', ...later] as const)
-    return {
-      op: 'finish',
-      id,
-      token: runs.token,
-      queue: maybe(random, [queue]),
-      outcome,
-      json,
-      error: key,
-      stack: maybe(random, [key]),
-      meta: metaOf(random),
-      leavesGroup: random.chance(0.5),
-      failedStep: maybe(random, steps),
-      retryInMs: maybe(random, [null, 0, 100]),
-      ...(isAtVersion9(store) &&
-        random.pick([{}, {}, ...places, { deletes: true }, { trim: { count: 1, ageMs: 100 } }])),
-    }
-  }
+  if (running.length > 0 && random.chance(0.4)) return finishOf(random, store, queue, random.pick(running))
   if (isAtVersion9(store) && random.chance(0.1))
     return { op: 'take', queue, session: sessionOf(random, store), count: random.integer(3), waits: random.chance(0.5) }
   if (isAtVersion9(store) && random.chance(0.15)) {
-    const { queue, id } = jobOf(random, store)
-    if (random.chance(0.3)) return { op: random.pick(['cancel-job', 'delete-job'] as const), queue, id }
+    if (random.chance(0.3)) return removalOf(random, store)
     if (random.chance(0.05)) return { op: 'publish', queue, event: key, json }
-    const edits = [
-      {},
-      { unblock: true },
-      { json },
-      { priority: 1 },
-      { delayMs: 0 },
-      { delayMs: 100 },
-      { retry: true },
-      { retry: true, json },
-    ]
-    return { op: 'update-job', queue, id, meta: metaOf(random), ...random.pick(edits), ...maybe(random, places) }
+    return random.chance(0.05) ? { op: 'draw-number', queue } : updateOf(random, store)
   }
-  if (random.chance(0.6))
-    return {
-      op: 'add',
-      queue,
-      json,
-      id: maybe(random, names),
-      group: maybe(random, ['g', 'h']),
-      priority: maybe(random, [-1, 1]),
-      delayMs: maybe(random, durationsMs),
-      ...(random.chance(0.6) && optionsOf(random, store)),
-      ...(isAtVersion9(store) && maybe(random, [...places, { numbered: true }])),
-    }
+  if (random.chance(0.6)) return addOf(random, store, queue)
   if (random.chance(0.6))
     return {
       op: 'set',
@@ -217,6 +193,71 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
       session: maybe(random, [sessionOf(random, store)]),
     }
   return random.chance(0.5) ? { op: 'delete', key } : { op: 'extend', key, ttlMs: random.pick(durationsMs) }
+}
+
+function addOf(random: Random, store: StoreView, queue: string): AddJob {
+  return {
+    op: 'add',
+    queue,
+    json: random.pick(texts),
+    id: maybe(random, ids),
+    group: maybe(random, ['g', 'h']),
+    priority: maybe(random, [-1, 1]),
+    ...maybe(random, [...durationsMs.map((delayMs) => ({ delayMs })), { atMs: store.now.timestampMs + 100 }]),
+    ...(random.chance(0.6) && optionsOf(random, store)),
+    ...(isAtVersion9(store) && maybe(random, [...places, { numbered: true }])),
+  }
+}
+
+function finishOf(random: Random, store: StoreView, queue: string, { id, runs, details }: Job): FinishJob {
+  const later = isAtVersion9(store) ? (['snoozed', 'blocked', 'lost'] as const) : []
+  const finish: FinishJob = {
+    op: 'finish',
+    id,
+    token: runs.token,
+    queue: maybe(random, [queue]),
+    outcome: random.pick(['done', 'failed', 'released', ...later] as const),
+    json: random.pick(texts),
+    error: random.pick(names),
+    stack: maybe(random, names),
+    meta: metaOf(random),
+    leavesGroup: random.chance(0.5),
+    failedStep: maybe(random, steps),
+    retryInMs: maybe(random, [null, 0, 100, 5000]),
+    ...(isAtVersion9(store) && random.pick([{}, {}, ...places, { deletes: true }, { trim: { count: 1, ageMs: 100 } }])),
+  }
+  if (finish.outcome === 'snoozed' && random.chance(0.5)) return { ...finish, retryInMs: 60_000 }
+  // In a family, a job often fails for good, and a parent often waits for its children.
+  if ((details.family ?? details.parent) !== undefined && random.chance(0.3))
+    return { ...finish, outcome: 'failed', retryInMs: null, failedStep: random.pick(steps) }
+  return details.family !== undefined && random.chance(0.5) ? { ...finish, outcome: 'blocked' } : finish
+}
+
+function removalOf(random: Random, store: StoreView): TransactionChange {
+  const { queue, id } = jobOf(random, store)
+  return { op: random.pick(['cancel-job', 'delete-job'] as const), queue, id }
+}
+
+function updateOf(random: Random, store: StoreView): UpdateJob {
+  const { queue, id, job } = jobOf(random, store)
+  const json = random.pick(texts)
+  const retries = [{ retry: true }, { retry: true, json }]
+  const edits = [
+    {},
+    { meta: [['awaits:a', '1']] as const },
+    { meta: [['awaits:a', null]] as const },
+    { unblock: true },
+    { keepsState: true },
+    { json },
+    { json, delayMs: 100 },
+    { priority: 1 },
+    { delayMs: 0 },
+    { delayMs: 100 },
+    { atMs: store.now.timestampMs + 100 },
+    ...retries,
+  ]
+  const edit = job !== undefined && hasEnded(job) && random.chance(0.5) ? random.pick(retries) : random.pick(edits)
+  return { op: 'update-job', queue, id, meta: metaOf(random), ...edit, ...maybe(random, places) }
 }
 
 /** Earlier cluster versions ignore these. */
@@ -242,13 +283,19 @@ function optionsOf(random: Random, store: StoreView): Partial<AddJob> {
 
 function metaOf(random: Random): AddJob['meta'] {
   const signal = [random.pick(['awaits:a', 'awaits:b']), random.pick(['1', null])] as const
-  return maybe(random, [[[random.pick([...names, 'step:a']), random.pick([...texts, null])]], [signal]])
+  // Hundreds of entries have another form in memory. See src/store/jobs/meta-entries.ts.
+  if (random.chance(0.02)) return Array.from({ length: 250 + random.integer(100) }, (_, step) => [`step:${step}`, '1'])
+  const name = random.pick([...names, 'step:a', `step:${random.integer(400)}`])
+  return maybe(random, [[[name, random.pick([...texts, null])]], [signal]])
 }
 
+/** It picks the state first, so that a backlog does not hide the jobs in rare states. */
 function jobOf(random: Random, store: StoreView) {
   const queue = random.pick(queues)
-  const all = jobStates.flatMap((state) => store.queues.get(queue)?.jobs.byState[state].all() ?? [])
-  const job = all.length === 0 ? undefined : random.pick(all)
+  const lists = Object.values(store.queues.get(queue)?.jobs.byState ?? {}).filter(({ size }) => size > 0)
+  const all = lists.length === 0 ? [] : random.pick(lists).all()
+  const away = random.chance(0.5) ? all.filter(({ details }) => details.isAway) : []
+  const job = all.length === 0 ? undefined : random.pick(away.length > 0 ? away : all)
   return { queue, id: job?.id ?? 'none', job }
 }
 

@@ -62,11 +62,16 @@ function newestCommit(...options: readonly string[]): string {
 export async function buildPreviousRelease(commit = previousRelease()): Promise<Release> {
   if (commit === '') throw new Error('Cannot build the earlier release: use a clone with the whole history')
   const directory = await mkdtemp(join(tmpdir(), 'raft-previous-release-'))
-  const archive = join(directory, 'source.tar')
-  await run('git', ['archive', '--output', archive, commit], { cwd: project })
-  await run('tar', ['-xf', archive, '-C', directory])
+  await extract(commit, directory)
   await symlink(join(project, 'node_modules'), join(directory, 'node_modules'))
   const build = "import('./scripts/build/package.ts').then(({ buildPackage }) => buildPackage())"
   await run(process.execPath, ['--import', 'tsx', '--eval', build], { cwd: directory })
   return { directory, program: join(directory, 'dist/main.js') }
+}
+
+/** Writes the files of a commit into the directory: all of them, or those with these paths. */
+export async function extract(commit: string, directory: string, paths: readonly string[] = []): Promise<void> {
+  const archive = join(directory, 'source.tar')
+  await run('git', ['archive', '--output', archive, commit, ...paths], { cwd: project })
+  await run('tar', ['-xf', archive, '-C', directory])
 }

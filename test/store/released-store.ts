@@ -1,0 +1,39 @@
+// The store of release 0.5.0, compiled from the history of this repository. It needs only a few folders of the source,
+// so this takes a fraction of the time of a whole build.
+
+import { mkdtemp, rm } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { build } from 'esbuild'
+import { since } from '../../src/base/cluster-version.ts'
+import type { Store } from '../../src/store/store.ts'
+import { extract, releaseOf } from '../cluster/kit/previous-release.ts'
+
+export type ReleasedStore = Pick<Store, 'apply' | 'isDue' | 'sizeBytes'>
+
+/** The two functions of the release's own store-kit.ts that a comparison needs. */
+export interface ReleasedKit {
+  newStore(): ReleasedStore
+  textOf(store: ReleasedStore): Promise<string>
+}
+
+const kit = 'test/store/store-kit.ts'
+const sources = [kit, 'test/entries.ts', 'src/store', 'src/raft', 'src/json', 'src/storage', ':(glob)src/*.ts']
+
+/** Why the store cannot be loaded, or false. */
+export function whyNoReleasedStore(): string | false {
+  return releaseOf(since.v9) === '' && 'needs release 0.5.0 in the history'
+}
+
+export async function loadReleasedKit(): Promise<ReleasedKit> {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-released-store-'))
+  try {
+    await extract(releaseOf(since.v9), directory, sources)
+    const outfile = join(directory, 'kit.cjs')
+    await build({ entryPoints: [join(directory, kit)], outfile, bundle: true, platform: 'node', logLevel: 'error' })
+    return createRequire(outfile)(outfile)
+  } finally {
+    await rm(directory, { recursive: true })
+  }
+}
