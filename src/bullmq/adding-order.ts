@@ -50,7 +50,7 @@ export class AddingOrder {
   /** Sends the transaction after all earlier ones. `prepare` runs once before each request. */
   send(changes: readonly string[], options: CallOptions, prepare: Turn['prepare']): Promise<Answer> {
     const line = jsonOfChanges(changes)
-    return this.#enter(line.length, options, (left) => this.#transactions.send(line, left, true), prepare, changes)
+    return this.#enter(line.length, options, (left) => this.#transactions.send(line, left), prepare, changes)
   }
 
   /** For an add that reads first. Later adds wait until it has ended. */
@@ -105,7 +105,7 @@ export class AddingOrder {
     const length = turns.reduce((sum, turn) => sum + turn.length, 0)
     if (this.#parts.session.isIdle || changes.length > maxChanges || length > maxJointLength) return false
     try {
-      const answer = await this.#parts.transactions.send(jsonOfChanges(changes), patiently, true)
+      const answer = await this.#parts.transactions.send(jsonOfChanges(changes), patiently)
       const results = [...answer.results]
       for (const turn of turns) turn.resolve({ ...answer, results: results.splice(0, turn.changes.length) } as never)
       return true

@@ -29,7 +29,7 @@ export class Connection {
     this.transactions = new Transactions(this.caller)
     this.session = new Session(this.caller, options, this.caller.report)
     this.kv = createKeyValue(this.caller, this.transactions, this.session)
-    this.limits = new QueueLimits(this.caller, this.transactions)
+    this.limits = new QueueLimits(this.caller)
     this.holds = new Holds(this, (hold) => this.takesOf(hold.job.queue).arrive(hold))
   }
 
@@ -57,7 +57,7 @@ export class Connection {
   async reach(options: CallOptions): Promise<void> {
     if (this.#wasReached) return
     const ask = (attemptMs: number) => this.caller.callOnce('caller', 'GET /v1/caller', {}, attemptMs)
-    await this.transactions.explainEarlier('BullMQ', this.caller.repeat(options, ask))
+    await this.caller.repeat(options, ask)
     this.#wasReached = true
   }
 

@@ -5,7 +5,6 @@ import type { QueueResponse } from '../api/jobs/queues.ts'
 import type { Caller, CallOptions } from '../client/calls/caller.ts'
 import { call } from '../client/calls/request.ts'
 import { nowMs } from '../client/clock.ts'
-import type { Transactions } from '../client/transactions.ts'
 import { durationOf, maxCount, maxDurationMs } from './plan.ts'
 
 const noLimits = JSON.stringify({
@@ -23,12 +22,10 @@ const checkAgainMs = 10_000
 
 export class QueueLimits {
   readonly #caller: Caller
-  readonly #transactions: Transactions
   readonly #checkedMs = new Map<string, number>()
 
-  constructor(caller: Caller, transactions: Transactions) {
+  constructor(caller: Caller) {
     this.#caller = caller
-    this.#transactions = transactions
   }
 
   /** Returns nothing when there is nothing to wait for. */
@@ -49,10 +46,7 @@ export class QueueLimits {
   async #check(storeName: string, options: CallOptions): Promise<void> {
     const path = `/v1/queues/${storeName}`
     const { settings } = await this.#caller.call<QueueResponse, CallOptions>('info', `GET ${path}`, options, call)
-    if (settings.attempts !== maxCount) {
-      const answer = this.#caller.write('configure', `PUT ${path}`, options, call, noLimits)
-      await this.#transactions.explainEarlier('BullMQ', answer)
-    }
+    if (settings.attempts !== maxCount) await this.#caller.write('configure', `PUT ${path}`, options, call, noLimits)
     this.#checkedMs.set(storeName, nowMs())
   }
 }

@@ -102,7 +102,7 @@ export class SidecarQueue {
     for (const { addJob } of plan.changes ?? []) {
       if (addJob !== undefined) await limits.lift(addJob as string, this.callOptions)
     }
-    return await transactions.send(transactionJson(plan), this.callOptions, true)
+    return await transactions.send(transactionJson(plan), this.callOptions)
   }
 
   async change(...changes: Fields[]): Promise<readonly ChangeResult[]> {

@@ -1,5 +1,4 @@
-// The conditions and changes of transactions: their types, their form in the API, and which of them need a cluster that
-// keeps records of jobs.
+// The conditions and changes of transactions: their types, and their form in the API.
 
 import { inspect } from 'node:util'
 import type { JobResponse } from '../api/jobs/job-response.ts'
@@ -161,12 +160,6 @@ const durations: ReadonlySet<string> = new Set([
 ])
 /** Applications often have numbers for these, such as the id of a row. */
 const names: ReadonlySet<string> = new Set(['id', 'group', 'unique'])
-const recordFields: ReadonlySet<string> = new Set([
-  ...Object.keys(ownSettings),
-  ...['name', 'unique', 'replace', 'maxDelay', 'meta', 'deleteMeta', 'parent'],
-  ...['job', 'updateJob', 'cancelJob', 'deleteJob', 'snooze', 'waitForChildren', 'failedStep', 'publish'],
-  ...['takeJobs', 'toFront', 'toBack', 'numbered', 'drawNumber', 'lost', 'trim'],
-])
 
 /** Limits for one transaction of many adds. */
 const maxChanges = 128
@@ -213,13 +206,6 @@ export function changeOf(change: TransactionChange, trace?: Trace): object {
   // The sidecar must still refuse a meta that is not an object.
   const isObject = typeof meta === 'object' && meta !== null && !Array.isArray(meta)
   return withTexts(isObject ? { ...change, meta: { ...meta, ...trace } } : change)
-}
-
-/** Whether a condition, a change or the options of a job use what came with the records of jobs. */
-export function needsRecords(fields: object | undefined): boolean {
-  for (const field in fields) if (recordFields.has(field) && fields[field as keyof object] !== undefined) return true
-  // The change that deletes a key has a field of the same name.
-  return (fields as { readonly delete?: unknown } | undefined)?.delete === true
 }
 
 /** Divides adds into transactions. A transaction may name each id only once. */

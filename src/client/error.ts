@@ -265,6 +265,9 @@ export function errorOf(
   const details = { code, outcome, status, committed, retryAfterMs }
   if (code === 'compacted' && firstIndex !== undefined) return new CompactedError(detail, firstIndex, details)
   if (code === 'condition-failed') return new ConditionFailedError(detail, modifiedIndex, details)
+  // The client asks only for routes that its own release has.
+  if (code === 'method-not-allowed' || detail === 'There is nothing at this path.')
+    return new SidecarError(`${detail} If the node is older than this client, upgrade the nodes first.`, details)
   return new SidecarError(detail, details)
 }
 

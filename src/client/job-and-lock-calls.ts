@@ -8,7 +8,7 @@ import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { call, jsonOf, once } from './calls/request.ts'
 import { within } from './calls/waiting.ts'
-import { type Duration, durationText, type JobSettings, needsRecords, withTexts } from './changes.ts'
+import { type Duration, durationText, type JobSettings, withTexts } from './changes.ts'
 import { SidecarError } from './error.ts'
 import { createQueues, type Queue } from './jobs/queue.ts'
 import { Workers } from './jobs/workers.ts'
@@ -110,8 +110,7 @@ export function createJobAndLockCalls(
       refuseNonNumbers('schedule', { every, ...schedule, ...schedule.job })
       const job = schedule.job && withTexts(schedule.job)
       const body = jsonOf(caller.json, { ...schedule, job, every: every === undefined ? every : durationText(every) })
-      const answer = caller.write<never, CallOptions>('schedule', `PUT ${schedulePath(name)}`, options, call, body)
-      return await (needsRecords(job) ? transactions.explainEarlier("this option of a schedule's job", answer) : answer)
+      return await caller.write('schedule', `PUT ${schedulePath(name)}`, options, call, body)
     },
     async setSchedules(prefix, schedules, options) {
       refuseUnknown('setSchedules', options, call)

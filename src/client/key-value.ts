@@ -195,7 +195,7 @@ function readTogether(caller: Caller, consistency: NonNullable<ReadOptions['cons
       return calls.slice(items.length)
     } catch (error) {
       if (!(error instanceof SidecarError)) throw error
-      // One of the keys is invalid, or the sidecar is too old for this route.
+      // One of the keys is invalid.
       if (!isTransient(error)) return calls
       throw new SidecarError(error.message, { ...error, outcome: null, cause: error.cause })
     }

@@ -25,8 +25,8 @@ test('a cluster is upgraded node by node under load, can go back before that, an
   const { cluster } = stage
   const previous = stage.previous ?? assert.fail()
   const [here, there] = await stage.ranked()
-  // The sidecar of this client changes its release three times.
-  const caller = stage.actor(here, { type: 'caller', lanes: 8, pauseMs: 200 })
+  // The sidecar of this client changes its release three times. The client's writes of keys need cluster version 9.
+  const caller = stage.actor(here, { type: 'caller', lanes: 8, pauseMs: 200, onlyCommands: true })
   await caller.said('ready')
   const workload = new Workload(cluster, 'upgrade').start()
 

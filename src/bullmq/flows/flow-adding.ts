@@ -237,7 +237,7 @@ async function release(queue: SidecarQueue, jobs: readonly JobName[]): Promise<v
   async function send(some: readonly JobName[]): Promise<void> {
     const changes = some.map((job) => updateOf(job, { deleteMeta: [restOfFlow] }))
     const line = transactionJson({ if: some.map((job) => conditionOn(job)), changes })
-    const { failed } = await queue.connection.transactions.send(line, patiently, true)
+    const { failed } = await queue.connection.transactions.send(line, patiently)
     // That job was removed meanwhile.
     if (failed !== undefined && some.length > 1) await send(some.toSpliced(failed.condition, 1))
   }

@@ -100,7 +100,7 @@ class Listener {
     const { signal } = this.#closing
     try {
       this.#stream ??= jobEvents(connection.caller, `/v1/queues/${storeName}`, { signal })
-      const { value } = await connection.transactions.explainEarlier('BullMQ', this.#stream.next())
+      const { value } = await this.#stream.next()
       if (value === undefined) return []
       return value.type === 'synced' ? await this.#missedEnds() : await this.#eventsOf(value)
     } catch (error) {

@@ -200,7 +200,7 @@ async function deliver({ connection }: SidecarQueue, plan: Plan): Promise<Answer
   await connection.endOfTurn()
   for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
     try {
-      return await connection.transactions.send(line, patiently, true)
+      return await connection.transactions.sendForAttempt(line, patiently)
     } catch (error) {
       if (hasCode(error, 'job-finished')) return null
       const isOver = hasCode(error, 'job-passed-on') || hasCode(error, 'client-closed')

@@ -107,7 +107,7 @@ export class Holds {
     const changes = [{ finishJob: id, queue, token, release: true, toFront: true, ...fields }]
     hold.state = 'finishing'
     try {
-      await this.#connection.transactions.send(transactionJson({ changes }), patiently, true)
+      await this.#connection.transactions.sendForAttempt(transactionJson({ changes }), patiently)
       this.drop(hold)
       return true
     } catch (error) {

@@ -100,7 +100,7 @@ export class Takes {
     let result: ChangeResult | undefined
     try {
       await this.#parts.endOfTurn()
-      result = (await this.#parts.transactions.send(transactionJson({ changes }), patiently, true)).results.at(-1)
+      result = (await this.#parts.transactions.send(transactionJson({ changes }), patiently)).results.at(-1)
     } catch (error) {
       this.end(take)
       if (hasCode(error, 'session-ended')) return [[], undefined]

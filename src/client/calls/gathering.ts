@@ -10,8 +10,8 @@ export type Alone = (options: CallOptions) => Promise<unknown>
 export interface Call {
   /** The call as one line of a shared request. */
   readonly line: string
-  /** A cluster below this version would refuse the whole request because of this line. */
-  readonly version?: number | undefined
+  /** The line belongs to a running job, so a full disk takes it. */
+  readonly isOfAttempt: boolean
   readonly resolve: (answer: unknown) => void
   readonly reject: (error: unknown) => void
 }
@@ -55,14 +55,14 @@ export class Gathering {
     this.#together = together
   }
 
-  add<Answer>(line: string, options: CallOptions | undefined, alone: Alone, version?: number): Promise<Answer> {
+  add<Answer>(line: string, options: CallOptions | undefined, alone: Alone, isOfAttempt = false): Promise<Answer> {
     const signal = options?.signal
     if (options?.minIndex !== undefined || signal?.aborted || line.length > maxLength || line.includes('\n'))
       return alone({}) as Promise<Answer>
     const lane = this.#laneOf(options?.timeoutMs ?? defaultTimeoutMs)
     const deadlineMs = nowMs() + lane.timeoutMs
     const answer = new Promise((resolve, reject) =>
-      lane.waiting.push({ line, version, resolve, reject, alone, signal, deadlineMs }),
+      lane.waiting.push({ line, isOfAttempt, resolve, reject, alone, signal, deadlineMs }),
     )
     this.#schedule(lane)
     return (signal === undefined ? answer : untilAborted(answer, signal)) as Promise<Answer>

@@ -1,5 +1,5 @@
 // Idempotency keys of the form ~CLIENT.NUMBER.FLOOR. The floor is the oldest request in progress, so the cluster can
-// forget all earlier ones. To a sidecar of 0.4, they are ordinary keys.
+// forget all earlier ones.
 
 import { randomBytes } from 'node:crypto'
 

@@ -8,7 +8,7 @@ import { pause } from '../calls/waiting.ts'
 import type { TransactionChange } from '../changes.ts'
 import { hasCode, ownError, type SidecarError } from '../error.ts'
 import { exactJson } from '../exact-json.ts'
-import { recordsVersion, type Transactions } from '../transactions.ts'
+import type { Transactions } from '../transactions.ts'
 import type { JobContext, JobHandler } from './context.ts'
 import { errorTextOf } from './error-text.ts'
 import {
@@ -23,7 +23,6 @@ import {
   longestPauseMs,
   type Outcome,
   replacementOf,
-  type Suspension,
   unstorable,
 } from './outcomes.ts'
 import { Steps, type WorkerParts } from './steps.ts'
@@ -95,7 +94,7 @@ export class Attempt implements JobContext {
     return inTrace(this.job, () => this.#run(handler, parts), errorOf)
   }
 
-  async #run(handler: JobHandler, { caller: { json }, transactions, report }: WorkerParts): Promise<Outcome | null> {
+  async #run(handler: JobHandler, { caller: { json }, report }: WorkerParts): Promise<Outcome | null> {
     let result: unknown
     let thrown: { readonly error: unknown } | undefined
     try {
@@ -110,7 +109,7 @@ export class Attempt implements JobContext {
     this.#hasReturned = true
     if (this.#steps !== undefined) await this.#steps.close()
     if (this.state !== 'open') return null
-    if (this.#steps?.suspension) return await this.#suspended(this.#steps.suspension, transactions, report)
+    if (this.#steps?.suspension) return this.#steps.suspension
     if (thrown !== undefined) {
       if (thrown.error instanceof GiveBack) return null
       report(thrown.error, this.job)
@@ -118,27 +117,11 @@ export class Attempt implements JobContext {
     }
     try {
       const fields = result === undefined ? '' : `,"result":${jsonOf(json, result)}`
-      const changes = this.#changes === undefined ? '' : await this.#changes.text(transactions, json)
-      return {
-        kind: 'done',
-        line: finishJson(this.job, fields, changes),
-        needsRecords: this.#changes?.needRecords ?? false,
-      }
+      return { kind: 'done', line: finishJson(this.job, fields, this.#changes?.text(json)) }
     } catch (error) {
       const failure = unstorable(`its result or a change of onFinish is not JSON: ${errorTextOf(error).error}`)
       report(new TypeError(failure.error, { cause: error }), this.job)
       return failure
-    }
-  }
-
-  /** A snooze ends the attempt at once, so only now is there time to ask for the version of the cluster. */
-  async #suspended(suspension: Suspension, transactions: Transactions, report: OnError): Promise<Outcome> {
-    try {
-      await transactions.requireRecords(suspension.what)
-      return suspension
-    } catch (error) {
-      report(error, this.job)
-      return failureOf(error)
     }
   }
 
@@ -155,13 +138,7 @@ export class Attempt implements JobContext {
     let isReported = false
     for (let pauseMs = firstPauseMs; this.state === 'finishing'; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
       try {
-        if (outcome.kind === 'done') await transactions.send(outcome.line, undefined, outcome.needsRecords)
-        else
-          await transactions.send(
-            await this.#outcomeJson(outcome, transactions),
-            undefined,
-            outcome.kind === 'suspended',
-          )
+        await transactions.sendForAttempt(this.#transactionOf(outcome))
         return this.#accepted(outcome, report)
       } catch (error) {
         if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
@@ -212,15 +189,11 @@ export class Attempt implements JobContext {
     collected.add(changes)
   }
 
-  async #outcomeJson(
-    outcome: Exclude<Outcome, { readonly kind: 'done' }>,
-    transactions: Transactions,
-  ): Promise<string> {
+  #transactionOf(outcome: Outcome): string {
+    if (outcome.kind === 'done') return outcome.line
     if (outcome.kind === 'released') return finishJson(this.job, releaseField)
     if (outcome.kind === 'suspended') return finishJson(this.job, `,${JSON.stringify(outcome.fields).slice(1, -1)}`)
-    const { error, retryIn, failedStep } = outcome
-    const stack =
-      outcome.stack !== undefined && (await transactions.hasVersion(recordsVersion)) ? outcome.stack : undefined
+    const { error, stack, retryIn, failedStep } = outcome
     return finishJson(this.job, `,${JSON.stringify({ error, stack, retryIn, failedStep }).slice(1, -1)}`)
   }
 }
@@ -232,7 +205,7 @@ const releaseField = ',"release":true'
  * answer is always a refusal. Without this call, the cluster frees the place after 10 s.
  */
 export async function freePlace(transactions: Transactions, job: JobToken): Promise<void> {
-  await transactions.send(finishJson(job, releaseField)).catch(() => {})
+  await transactions.sendForAttempt(finishJson(job, releaseField)).catch(() => {})
 }
 
 /** A handler may never await the promise, because another has rejected first. That must not end the process. */

@@ -7,7 +7,6 @@ import { type PageOptions, paged, read } from '../calls/pages.ts'
 import { type ApiRequest, call, requestOf } from '../calls/request.ts'
 import { SidecarError } from '../error.ts'
 import type { ReadOptions } from '../key-value.ts'
-import type { Transactions } from '../transactions.ts'
 
 export type { JobCount }
 export type JobState = JobResponse['state']
@@ -65,11 +64,7 @@ const filters = {
 } as const
 
 /** `path` is that of the queue's jobs. */
-export function manyJobsOf<Data, Result>(
-  caller: Caller,
-  transactions: Transactions,
-  path: string,
-): ManyJobs<Data, Result> {
+export function manyJobsOf<Data, Result>(caller: Caller, path: string): ManyJobs<Data, Result> {
   /** A search may take longer than an ordinary attempt, and a repeat would begin it again. So it gets all the time. */
   function attempt(request: ApiRequest, options?: CallOptions) {
     const attemptMs = Math.min(Math.max(Math.round(options?.timeoutMs ?? defaultTimeoutMs), 100), 60_000)
@@ -114,9 +109,8 @@ export function manyJobsOf<Data, Result>(
       return (await readPage(request, { count: 'true', limit: '1' }, options)).count
     },
     retryAll: (options) => change('retryAll', `POST ${path}/retry`, options),
-    cancelAll: (options) =>
-      transactions.explainEarlier('cancelAll', change('cancelAll', `POST ${path}/cancel`, options)),
-    runAllNow: (options) => transactions.explainEarlier('runAllNow', change('runAllNow', `POST ${path}/run`, options)),
+    cancelAll: (options) => change('cancelAll', `POST ${path}/cancel`, options),
+    runAllNow: (options) => change('runAllNow', `POST ${path}/run`, options),
     removeAll: (which, options) =>
       change('removeAll', `DELETE ${path}`, { ...options, ...(typeof which === 'string' ? { state: which } : which) }),
   }

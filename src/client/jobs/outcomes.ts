@@ -2,10 +2,9 @@
 
 import type { Job } from '../answers.ts'
 import { jsonOf } from '../calls/request.ts'
-import { changeOf, durationText, needsRecords, type TransactionChange } from '../changes.ts'
+import { changeOf, durationText, type TransactionChange } from '../changes.ts'
 import { JobError, SidecarError } from '../error.ts'
 import type { Json } from '../exact-json.ts'
-import { recordsVersion, type Transactions } from '../transactions.ts'
 import { type ErrorText, errorTextOf, maxErrorLength } from './error-text.ts'
 import { currentTrace, type Trace } from './trace.ts'
 
@@ -27,7 +26,7 @@ export interface Suspension {
 
 /** `line` is the transaction. */
 export type Outcome =
-  | { readonly kind: 'done'; readonly line: string; readonly needsRecords: boolean }
+  | { readonly kind: 'done'; readonly line: string }
   | Failure
   | Suspension
   | { readonly kind: 'released' }
@@ -62,10 +61,6 @@ export class Changes {
   /** For each change: the trace in which it was made. */
   readonly #traces: (Trace | undefined)[] = []
 
-  get needRecords(): boolean {
-    return this.list.some(needsRecords)
-  }
-
   add(changes: readonly TransactionChange[]): void {
     const trace = currentTrace()
     for (const change of changes) {
@@ -75,11 +70,8 @@ export class Changes {
   }
 
   /** Each change follows a comma. */
-  async text(transactions: Transactions, json: Json): Promise<string> {
-    const isTraced = this.#traces.some(Boolean) && (await transactions.hasVersion(recordsVersion))
-    const textOf = (change: TransactionChange, at: number) =>
-      `,${jsonOf(json, changeOf(change, isTraced ? this.#traces[at] : undefined))}`
-    return this.list.map(textOf).join('')
+  text(json: Json): string {
+    return this.list.map((change, at) => `,${jsonOf(json, changeOf(change, this.#traces[at]))}`).join('')
   }
 }
 

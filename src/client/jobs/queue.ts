@@ -9,20 +9,11 @@ import { refuseNonNumbers } from '../calls/refuse-non-numbers.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'
 import { call, jsonOf, once, requestOf } from '../calls/request.ts'
 import { Retries } from '../calls/retries.ts'
-import {
-  changeOf,
-  type Duration,
-  type JobOptions,
-  type JobUpdate,
-  jobOptions,
-  needsRecords,
-  partsOf,
-  withTexts,
-} from '../changes.ts'
+import { changeOf, type Duration, type JobOptions, type JobUpdate, jobOptions, partsOf, withTexts } from '../changes.ts'
 import { nowMs } from '../clock.ts'
 import { hasCode, ownError } from '../error.ts'
 import type { ReadOptions } from '../key-value.ts'
-import { recordsVersion, type TransactionResponse, type Transactions } from '../transactions.ts'
+import type { TransactionResponse, Transactions } from '../transactions.ts'
 import { type ChildInfo, type ChildrenOptions, listChildren } from './children.ts'
 import type { JobHandler, JobHandlers } from './context.ts'
 import type { Handlers } from './handlers.ts'
@@ -129,16 +120,6 @@ const updateFields = {
   unblock: '',
   keepState: '',
 } as const
-/** Earlier releases do not know these. */
-const laterSettings = [
-  'keepData',
-  'fair',
-  'groupConcurrency',
-  'groupRate',
-  'maxWaiting',
-  'maxBytes',
-  'pauseFor',
-] as const
 /** Without a stream of waits, further calls of `result` poll. Otherwise they would take every connection. */
 const maxWaitingRequests = 32
 
@@ -172,9 +153,9 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
     }
   }
 
-  function add(changes: string, options: CallOptions | undefined, isLater: boolean): Promise<TransactionResponse> {
+  function add(changes: string, options: CallOptions | undefined): Promise<TransactionResponse> {
     const own = options && { timeoutMs: options.timeoutMs, signal: options.signal, minIndex: options.minIndex }
-    return transactions.send(`{"then":[${changes}]}`, own as CallOptions, isLater)
+    return transactions.send(`{"then":[${changes}]}`, own as CallOptions)
   }
 
   /** The JSON of a change that adds a job, up to its data. */
@@ -193,9 +174,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
     async function configure(settings: QueueSettings, options?: CallOptions): Promise<QueueResponse> {
       refuseNonNumbers('configure', settings)
       const body = JSON.stringify(withTexts({ ...settings }))
-      const answer = caller.write<QueueResponse, CallOptions>('configure', `PUT ${settingsPath}`, options, call, body)
-      const later = laterSettings.find((setting) => settings?.[setting] !== undefined)
-      return await (later === undefined ? answer : transactions.explainEarlier(`the setting ${later}`, answer))
+      return await caller.write('configure', `PUT ${settingsPath}`, options, call, body)
     }
 
     return {
@@ -203,12 +182,9 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
       async add(data, options) {
         if (options !== undefined) refuseUnknown('add', options, forOne)
         const text = jsonOf(caller.json, data ?? null)
-        let trace = currentTrace()
-        // A cluster without records of jobs would refuse the trace, and the job with it.
-        if (trace !== undefined && !transactions.hasRecords && !(await transactions.hasVersion(recordsVersion)))
-          trace = undefined
+        const trace = currentTrace()
         const head = (options ?? trace) === undefined ? plainHead : headOf(name, options ?? {}, trace)
-        return (await add(`${head}${text}}`, options, needsRecords(options))).results[0] as AddedJob
+        return (await add(`${head}${text}}`, options)).results[0] as AddedJob
       },
       async addMany(data, options) {
         const shared = refuseUnknown('addMany', options, forMany)
@@ -216,33 +192,28 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
           const own = shared.each && refuseUnknown('addMany', eachOf(shared.each(one, index)), jobOptions)
           return { own, text: jsonOf(caller.json, one ?? null) }
         })
-        let trace = currentTrace()
-        if (trace !== undefined && !transactions.hasRecords && !(await transactions.hasVersion(recordsVersion)))
-          trace = undefined
+        const trace = currentTrace()
         const head = headOf(name, shared, trace)
         const adds = jobs.map(({ own, text }) => ({
           id: own?.id,
           text: `${own === undefined ? head : headOf(name, { ...shared, ...own }, trace)}${text}}`,
         }))
-        const isLater = needsRecords(shared) || jobs.some(({ own }) => needsRecords(own))
         const added: AddedJob[] = []
         for (const part of partsOf(adds)) {
-          const { results } = await add(part.map(({ text }) => text).join(','), options, isLater)
+          const { results } = await add(part.map(({ text }) => text).join(','), options)
           added.push(...(results as AddedJob[]))
         }
         return added
       },
       work: (handlers, options) => workers.start(name, handlers as Handlers, options),
       async *children(id, options) {
-        await transactions.requireRecords('children')
         yield* listChildren(caller, pathOf(id), options)
       },
       async update(id, update, options) {
         const change = { updateJob: id, queue: name, ...refuseUnknown('update', update, updateFields) }
         await transactions.run({ then: [change] }, refuseUnknown('update', options, call))
       },
-      delete: (options) =>
-        transactions.explainEarlier('delete', caller.write('delete', `DELETE ${settingsPath}`, options, call)),
+      delete: (options) => caller.write('delete', `DELETE ${settingsPath}`, options, call),
       async get(id, options) {
         try {
           return await caller.call('get', `GET ${pathOf(id)}`, options, read)
@@ -252,7 +223,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
         }
       },
       result: async (id, options) => await result(name, id, `GET ${pathOf(id)}`, options),
-      ...manyJobsOf(caller, transactions, jobs),
+      ...manyJobsOf(caller, jobs),
       events: (options) => jobEvents(caller, settingsPath, options),
       remove: async (id, options) => await caller.write('remove', `DELETE ${pathOf(id)}`, options, call),
       retry: async (id, options) => await caller.write('retry', `POST ${pathOf(id)}/retry`, options, call),

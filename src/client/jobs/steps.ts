@@ -110,7 +110,6 @@ export class Steps {
       throw new TypeError(`Cannot run the step ${JSON.stringify(name)}: give its work as a function`)
     if (saved !== undefined) return Object(saved).result
     return await this.#track(async () => {
-      await this.#require('step')
       const changes = new Changes()
       const result = await this.#runWork({ steps: this, name, changes, isRunning: true }, work)
       return await this.#save(name, result, changes)
@@ -122,7 +121,6 @@ export class Steps {
     if (this.#isOver) return await this.#refuse()
     const durationMs = millisecondsOf('sleep', duration)
     if (this.#claim('sleep', name) !== undefined) return
-    await this.#track(() => this.#require('sleep'))
     await this.#wait(name, durationMs)
   }
 
@@ -153,10 +151,7 @@ export class Steps {
     const { job } = this.#owner
     const text = jsonOf(caller.json, value ?? null)
     this.#progress ??= new Progress(
-      async (text) => {
-        await transactions.requireRecords('progress')
-        await transactions.send(metaLineOf(job, 'progress', text), { timeoutMs: progressTimeoutMs }, true)
-      },
+      (text) => transactions.sendForAttempt(metaLineOf(job, 'progress', text), { timeoutMs: progressTimeoutMs }),
       (error) => report(explained('Cannot save the progress', error), job),
     )
     await this.#progress.set(text)
@@ -210,11 +205,6 @@ export class Steps {
     return this.#owner.job.meta?.[stepPrefix + name]
   }
 
-  async #require(call: string): Promise<void> {
-    await this.#parts.transactions.requireRecords(call)
-    this.#owner.signal.throwIfAborted()
-  }
-
   async #track<Value>(act: () => Promise<Value>): Promise<Value> {
     this.#inProgress++
     try {
@@ -245,7 +235,7 @@ export class Steps {
 
   /** Resolves with the result as later attempts will get it. */
   async #save(name: string, result: unknown, changes: Changes): Promise<unknown> {
-    const { caller, transactions } = this.#parts
+    const { caller } = this.#parts
     const { job, signal } = this.#owner
     const what = `the step ${JSON.stringify(name)}`
     const entry = stepPrefix + name
@@ -257,7 +247,7 @@ export class Steps {
     try {
       const text = result === undefined ? '{}' : `{"result":${jsonOf(caller.json, result)}}`
       saved = Object(caller.json.parse(text)).result
-      line = metaLineOf(job, entry, text, isFirst, await changes.text(transactions, caller.json))
+      line = metaLineOf(job, entry, text, isFirst, changes.text(caller.json))
     } catch (cause) {
       const reason = `its result or a change of onFinish is not JSON: ${errorTextOf(cause).error}`
       throw new JobError(`Cannot save ${what}: ${reason}`, { retryIn: 'never' })
@@ -272,10 +262,10 @@ export class Steps {
     const { job, signal } = this.#owner
     for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
       try {
-        return await this.#parts.transactions.send(line, { signal }, true)
+        return await this.#parts.transactions.sendForAttempt(line, { signal })
       } catch (error) {
         signal.throwIfAborted()
-        if (hasCode(error, 'client-closed') || hasCode(error, 'upgrade-pending')) throw error
+        if (hasCode(error, 'client-closed')) throw error
         // Another attempt would repeat the work, and most likely end the same way.
         if (isFinal(error) || hasCode(error, 'job-passed-on') || hasCode(error, 'job-finished'))
           throw new JobError(`Cannot save ${what}: ${(error as SidecarError).message}`, { retryIn: 'never' })
@@ -299,7 +289,6 @@ export class Steps {
     const { job, signal } = this.#owner
     const what = `the children ${JSON.stringify(step)}`
     const trace = currentTrace()
-    await this.#require('children')
     const found: ChildInfo[] = []
     const path = `/v1/jobs/${encodeURIComponent(job.queue)}/${encodeURIComponent(job.id)}`
     const options = { step, pageSize, signal, timeoutMs: Number.POSITIVE_INFINITY }

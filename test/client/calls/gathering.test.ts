@@ -112,12 +112,12 @@ test('writes of keys share a batch of transactions, and get the answers of their
     { succeeded: true, index: 9, results: [{ createdIndex: 9, modifiedIndex: 9 }] },
     { succeeded: false, index: 9, results: [], failed: { condition: 0, modifiedIndex: 7, term: 3 } },
   ]
-  const { client, sidecar } = await scene(t, [ok({ clusterVersion: 6 }), ok({ results })])
+  const { client, sidecar } = await scene(t, [ok({ results })])
   const [set, error] = await Promise.all([
     client.kv.set('a', 2n ** 60n, { ttl: 1500 }),
     failure(client.kv.delete('b', { ifMatch: 5 })),
   ])
-  assert.deepEqual(String(sidecar.requests[1]?.body).split('\n'), [
+  assert.deepEqual(String(sidecar.requests[0]?.body).split('\n'), [
     '{"then":[{"set":"a","value":1152921504606846976,"ttl":"1500ms"}]}',
     '{"if":[{"key":"b","modifiedIndex":5}],"then":[{"delete":"b"}]}',
   ])
@@ -126,40 +126,13 @@ test('writes of keys share a batch of transactions, and get the answers of their
   assert.deepEqual([error.status, error.modifiedIndex, error.committed], [412, 7, { index: 9, term: 3 }])
 })
 
-test('writes and reads of keys use their own routes while the cluster is too old for batches', async (t) => {
-  const { client, sidecar } = await scene(t, (request) =>
-    request.path === '/v1/reads' ? problem(404, 'not-found') : ok({ clusterVersion: 5 }),
-  )
-  await Promise.all([client.kv.set('a', 1), client.kv.set('b', 1), client.kv.get('c'), client.kv.get('d')])
-  assert.deepEqual(pathsOf(sidecar).sort(), ['/v1/kv/a', '/v1/kv/b', '/v1/kv/c', '/v1/kv/d', '/v1/reads', '/v1/status'])
-})
-
 const added = { succeeded: true, index: 9, results: [{ id: 'a', existed: false }] }
 const linesOf = ({ body }: Request) => body.split('\n')
-
-for (const [what, first] of [
-  ['gives no answer', null],
-  ['knows no leader', ok({ clusterVersion: 1, leader: null })],
-] as const) {
-  test(`the first calls of a client stay together while the sidecar ${what}`, async (t) => {
-    const { client, sidecar } = await scene(t, [first, ok({ clusterVersion: 6 }), ok({ results: [added, added] })])
-    await Promise.all([1, 2].map((data) => client.queue('q').add(data)))
-    assert.deepEqual(pathsOf(sidecar), ['/v1/status', '/v1/status', '/v1/transactions/batch'])
-  })
-}
-
-test('calls that never learn the version of the cluster have had no effect', async (t) => {
-  const { client, sidecar } = await scene(t, [null])
-  const errors = await Promise.all([1, 2].map((data) => failure(client.queue('q').add(data, { timeoutMs: 200 }))))
-  for (const { code, outcome } of errors) assert.deepEqual([code, outcome], ['no-answer', 'not_applied'])
-  assert.deepEqual([...new Set(pathsOf(sidecar))], ['/v1/status'])
-})
 
 for (const count of [1, 3]) {
   test(`${count} finishes that a full disk refuses because of their neighbours are sent without them`, async (t) => {
     const full = { code: 'storage-full', outcome: 'not_applied' }
     const { client, sidecar } = await scene(t, (request) => {
-      if (request.path === '/v1/status') return ok({ clusterVersion: 6 })
       const adds = linesOf(request).some((line) => !line.includes('finishJob'))
       if (request.path.endsWith('batch')) return ok({ results: linesOf(request).map(() => (adds ? full : added)) })
       return adds ? problem(507, 'storage-full', full) : ok(added)

@@ -1,18 +1,14 @@
-// The client with a cluster that keeps no records of jobs yet: one node of the earlier release, and one of this one.
+// The client needs cluster version 9, and does not check it. So an earlier cluster must refuse all that it does not know.
+// The cluster has one node of the earlier release, and one of this one.
 
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import { after, before, describe, test } from 'node:test'
-import { Queue, QueueEvents } from 'bullmq'
 import { sidecarProgram } from '../../../scripts/build/compile.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { useSidecar } from '../../../src/bullmq/bullmq.ts'
-import type { JobContext } from '../../../src/client/client.ts'
 import { buildPreviousRelease, type Release, releaseOf } from '../../cluster/kit/previous-release.ts'
 import { connect, failure } from '../client-kit.ts'
-import { startTracing } from './telemetry-kit.ts'
 
 describe('an earlier cluster', { skip: releaseOf(8) === '' && 'needs the history' }, () => {
   let release: Release
@@ -32,24 +28,14 @@ describe('an earlier cluster', { skip: releaseOf(8) === '' && 'needs the history
     await rm(release.directory, { recursive: true })
   })
 
-  test('on a node of the earlier release, BullMQ is told to upgrade', async (t) => {
-    useSidecar({ url: cluster.get('n1').apiUrl })
-    const queue = new Queue('moved', { connection: {} })
-    const events = new QueueEvents('moved', { connection: {} }).on('error', () => {})
-    t.after(() => Promise.all([queue.close(), events.close()]))
-    const heard = once(events, 'error').then(([error]) => error)
-    const calls = [queue.waitUntilReady(), queue.add('n', {})].map(failure)
-    for (const { message } of await Promise.all([heard, ...calls]))
-      assert.match(message, /^Cannot use BullMQ: .* Upgrade every member/)
-  })
-
-  for (const [id, node] of [
-    ['n1', 'a node of the earlier release'],
-    ['n2', 'an upgraded node'],
+  for (const [id, node, reason] of [
+    ['n1', 'a node of the earlier release', /unknown field|none of the fields|does not offer|upgrade the nodes/],
+    ['n2', 'an upgraded node', /needs cluster version 9, and the cluster has 8/],
   ] as const) {
-    test(`on ${node}, new calls fail with upgrade-pending, and their neighbours succeed`, async (t) => {
+    test(`${node} refuses new calls and options with the reason, and changes nothing`, async (t) => {
       const raft = connect(t, { url: cluster.get(id).apiUrl })
-      const queue = raft.queue(`calls-${id}`)
+      const queue = raft.queue(id)
+      await queue.add(1)
       // An upgraded node asks for repeats, because the upgrade may end at any moment.
       const soon = { timeoutMs: 3000 }
       const calls = [
@@ -59,32 +45,20 @@ describe('an earlier cluster', { skip: releaseOf(8) === '' && 'needs the history
         raft.transaction({ if: [{ job: 'a', queue: queue.name }], then: [] }, soon),
         queue.configure({ fair: true }, soon),
         queue.delete(soon),
-        queue.children('a')[Symbol.asyncIterator]().next(),
+        queue.cancelAll({ state: 'waiting', ...soon }),
+        queue.retryAll({ group: 'g', ...soon }),
+        queue.removeAll({ state: 'waiting', group: 'g', ...soon }),
         raft.schedule('s', { every: '1h', job: { queue: queue.name, unique: 'u' } }, soon),
       ].map(failure)
-      await Promise.all([queue.add({ name: 'n' }, { group: 'g', ...soon }), queue.addMany([2, 3], soon)])
-      for (const { code, message } of await Promise.all(calls)) assert.equal(code, 'upgrade-pending', message)
-      assert.equal((await queue.info()).waiting, 3)
-    })
-
-    test(`on ${node}, steps fail before their work, and traces and progress fail no job`, async (t) => {
-      const { inSpan } = startTracing(t)
-      const codes: unknown[] = []
-      const raft = connect(t, { url: cluster.get(id).apiUrl, onError: (error) => codes.push(Object(error).code) })
-      const queue = raft.queue<number>(`handlers-${id}`)
-      const handlers: readonly ((context: JobContext) => unknown)[] = [
-        ({ progress, onFinish }) => inSpan('own', () => progress(1).then(() => onFinish({ addJob: 'next', data: 1 }))),
-        ({ step }) => step('a', () => assert.fail()),
-        ({ sleep }) => sleep('a', 1),
-        ({ snooze }) => snooze(1),
-        ({ children }) => children('a', [{ queue: 'next' }]),
-      ]
-      await queue.configure({ attempts: 1 })
-      queue.work(({ data }, context) => handlers[data]?.(context), { slots: 5 })
-      await queue.result((await inSpan('request', () => queue.add(0))).id)
-      for (const { id } of await inSpan('request', () => queue.addMany([1, 2, 3, 4])))
-        assert.match((await failure(queue.result(id))).message, /needs cluster version 9, and the cluster has 8/)
-      assert.deepEqual(codes, Array(5).fill('upgrade-pending'))
+      for (const { message } of await Promise.all(calls)) assert.match(message, reason)
+      assert.equal((await queue.info()).waiting, 1)
     })
   }
+
+  test('the error for a path that a node of the earlier release lacks says to upgrade', async (t) => {
+    const events = connect(t, { url: cluster.get('n1').apiUrl })
+      .queue('q')
+      .events()
+    assert.match((await failure(events.next())).message, /upgrade the nodes first/)
+  })
 })

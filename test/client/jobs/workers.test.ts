@@ -16,7 +16,7 @@ const release = { ...finish, release: true }
 const accepted = ok({ succeeded: true, index: 9, results: [] })
 const passedOn = problem(409, 'job-passed-on', { outcome: 'committed' })
 
-async function start(t: TestContext, answer: (count: number) => FakeAnswer, clusterVersion = 9) {
+async function start(t: TestContext, answer: (count: number) => FakeAnswer) {
   const streams: ServerResponse[] = []
   const finishes: Record<string, unknown>[] = []
   const errors: unknown[] = []
@@ -26,7 +26,7 @@ async function start(t: TestContext, answer: (count: number) => FakeAnswer, clus
     t,
     ({ path, body }) => {
       if (path === '/v1/transactions') return answer(finishes.push(JSON.parse(body).then[0]))
-      if (path !== '/v1/sessions') return ok({ clusterVersion })
+      if (path !== '/v1/sessions') return ok({})
       return (response) => {
         streams.push(response.writeHead(200, { 'content-type': 'text/event-stream' }))
         send('session', { id: 's', pings: true, nowMs: nowMs() })
@@ -82,19 +82,17 @@ test('a failure that is too large loses its stack first, and then the end of its
   await client.close()
 })
 
-for (const version of [8, 9]) {
-  test(`a failure ${version < 9 ? 'has no' : 'has its'} stack in cluster version ${version}`, async (t) => {
-    const { client, queue, send, finishes } = await start(t, () => accepted, version)
-    await queue.work(function renderAddress() {
-      throw new Error('no street')
-    }).ready
-    send('job', job)
-    const { error, stack } = await until(() => finishes[0])
-    assert.equal(error, 'no street')
-    assert.match(String(stack), version < 9 ? /^undefined$/ : /^Error: no street\n +at renderAddress /)
-    await client.close()
-  })
-}
+test('a failure has its stack', async (t) => {
+  const { client, queue, send, finishes } = await start(t, () => accepted)
+  await queue.work(function renderAddress() {
+    throw new Error('no street')
+  }).ready
+  send('job', job)
+  const { error, stack } = await until(() => finishes[0])
+  assert.equal(error, 'no street')
+  assert.match(String(stack), /^Error: no street\n +at renderAddress /)
+  await client.close()
+})
 
 for (const how of ['cancelled', 'timed-out', 'missing in a new stream'] as const) {
   test(`the place of a job that is ${how} is freed when its handler has returned, without a report`, async (t) => {
