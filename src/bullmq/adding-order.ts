@@ -6,6 +6,7 @@ import { nowMs } from '../client/clock.ts'
 import { SidecarError } from '../client/error.ts'
 import type { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
+import { maxChanges } from '../protocol/transaction-limits.ts'
 import { patiently } from './options.ts'
 import type { Answer } from './plan.ts'
 
@@ -32,7 +33,6 @@ interface Turn {
 const maxLines = 1000
 const maxLength = 256 * 1024
 /** What one transaction takes. */
-const maxChanges = 128
 const maxJointLength = 64 * 1024
 
 export class AddingOrder {

@@ -3,6 +3,7 @@
 
 import type { JobJson } from 'bullmq'
 import { deferred } from '../client/calls/waiting.ts'
+import { maxChanges } from '../protocol/transaction-limits.ts'
 import { changesHolder, planDeduplication } from './deduplication.ts'
 import type { Fields, Plan } from './plan.ts'
 import { additionOf } from './records.ts'
@@ -19,7 +20,6 @@ interface Add {
 }
 
 /** The transactions of a turn fit into one request, so they keep their order. */
-const maxAdds = 128
 const maxLength = 128 * 1024
 
 /** The adds of each turn that has not begun, by its function. */
@@ -31,7 +31,7 @@ export async function addDeduplicated(queue: SidecarQueue, job: JobJson, id: str
   const add = { job, addition: additionOf(queue.storeName, job, id), id, hasFailed: false, resolve, reject }
   const order = queue.connection.orderOf(queue.storeName)
   const group = order.lastWaiting && groups.get(order.lastWaiting)
-  if (group !== undefined && group.adds.length < maxAdds && group.length + job.data.length <= maxLength) {
+  if (group !== undefined && group.adds.length < maxChanges && group.length + job.data.length <= maxLength) {
     group.adds.push(add)
     group.length += job.data.length
   } else {

@@ -6,6 +6,7 @@ import { InvalidArgumentError } from 'commander'
 import { hasCode, messageOf } from '../base/errors.ts'
 import { withScheme } from '../client/calls/addresses.ts'
 import { roles } from '../config/roles.ts'
+import { readDurationMs, unitsMs } from '../protocol/duration.ts'
 import { CliFailure, usageError } from './failure.ts'
 import { json } from './number-text.ts'
 
@@ -14,7 +15,6 @@ const commandLimit = { bytes: 16 * 1024 * 1024, text: '16 MiB, the limit for a c
 /** All lines stay in memory, so that they can be checked before the first one is sent. */
 const linesLimit = { bytes: 256 * 1024 * 1024, text: '256 MiB: split it' }
 const maxTokenBytes = 65_536
-const unitsMs = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /** The JSON value that the text holds; undefined when it is not JSON. */
 export function parseJson(text: string): unknown {
@@ -184,13 +184,8 @@ export function parseUrl(text: string): URL {
 /** Returns a parser for commander, whose error gives this advice. */
 function duration(minimumMs: number, maximumMs: number, advice: string) {
   return (text: string): number => {
-    let durationMs = 0
-    const rest = text.replace(/(\d+(?:\.\d+)?) ?(ms|s|m|h|d)/g, (_, number, unit: keyof typeof unitsMs) => {
-      durationMs += Math.round(Number(number) * unitsMs[unit])
-      return ''
-    })
-    const isDuration = text === '0' || (rest !== text && rest.trim() === '')
-    if (isDuration && durationMs >= minimumMs && durationMs <= maximumMs) return durationMs
+    const durationMs = Math.round(readDurationMs(text))
+    if (durationMs >= minimumMs && durationMs <= maximumMs) return durationMs
     throw new InvalidArgumentError(advice)
   }
 }

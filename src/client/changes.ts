@@ -2,6 +2,8 @@
 
 import { inspect } from 'node:util'
 import type { JobResponse } from '../api/jobs/job-response.ts'
+import { readDurationMs } from '../protocol/duration.ts'
+import { maxChanges } from '../protocol/transaction-limits.ts'
 import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
 import type { Trace } from './jobs/trace.ts'
 
@@ -161,28 +163,20 @@ const durations: ReadonlySet<string> = new Set([
 /** Applications often have numbers for these, such as the id of a row. */
 const names: ReadonlySet<string> = new Set(['id', 'group', 'unique'])
 
-/** Limits for one transaction of many adds. */
-const maxChanges = 128
+/** The limit for one transaction of many adds. */
 const maxLength = 64 * 1024
 
 export function durationText(duration: Duration): string {
   return typeof duration === 'number' ? `${Math.ceil(duration)}ms` : duration
 }
 
-const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
-const durationPart = /(\d+(?:\.\d+)?) ?(ms|s|m|h|d)/g
-
 /** Throws TypeError. The caller or the sidecar checks the upper limit. */
 export function millisecondsOf(call: string, duration: Duration): number {
   // A time that was calculated from a date may have passed.
   if (typeof duration === 'number' && Number.isFinite(duration)) return Math.max(duration, 0)
-  if (duration === '0') return 0
-  if (typeof duration !== 'string' || duration.trim() === '' || duration.replace(durationPart, '').trim() !== '')
-    throw new TypeError(
-      `Cannot ${call} for ${inspect(duration)}: give milliseconds, or a text such as 30s, 1h30m or 3d`,
-    )
-  const parts = [...duration.matchAll(durationPart)]
-  return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (unitsMs[unit] as number), 0)
+  const durationMs = typeof duration === 'string' ? readDurationMs(duration) : Number.NaN
+  if (durationMs >= 0) return durationMs
+  throw new TypeError(`Cannot ${call} for ${inspect(duration)}: give milliseconds, or a text such as 30s, 1h30m or 3d`)
 }
 
 /** The fields with texts in place of the numbers that the API does not take. */

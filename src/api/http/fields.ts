@@ -4,13 +4,11 @@
 import { Type } from 'typebox'
 import { parseSizeBytes } from '../../config/size.ts'
 import { isWellFormed } from '../../json/json.ts'
+import { readDurationMs, unitsMs } from '../../protocol/duration.ts'
 import { isPlainName } from '../../store/commands/fields.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { Refusal } from './problem.ts'
-
-const unitsMs: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 }
-const durationPart = /(\d+(?:\.\d+)?) ?(ms|s|m|h|d)/g
 
 export function Duration(description: string) {
   return Type.String({ description: `${description}. A number with ms, s, m, h or d`, examples: ['30s'] })
@@ -20,18 +18,8 @@ export function Time(description: string) {
   return Type.String({ description: `${description}. ISO 8601, with a time zone`, examples: ['2027-01-31T03:00:00Z'] })
 }
 
-/** Takes `90s`, `1.5m` and `1m30s`. NaN when the text is not a duration. */
-export function parseDurationMs(text: string): number {
-  let sumMs = 0
-  const rest = text.slice(0, 50).replace(durationPart, (_, number, unit) => {
-    sumMs += Number(number) * (unitsMs[unit] ?? 0)
-    return ''
-  })
-  return text === '0' || (text.length <= 50 && rest !== text && rest.trim() === '') ? sumMs : Number.NaN
-}
-
 export function durationOf(name: string, text: string, minimumMs = 0): number {
-  const sumMs = parseDurationMs(text)
+  const sumMs = readDurationMs(text)
   if (Number.isNaN(sumMs)) throw wrong(name, text, 'give a number with ms, s, m, h or d, such as 30s')
   if (sumMs >= minimumMs && sumMs <= limits.durationMs) return Math.round(sumMs)
   throw wrong(name, text, `give ${durationText(minimumMs)} to ${durationText(limits.durationMs)}`)

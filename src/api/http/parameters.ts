@@ -2,7 +2,7 @@
 // client may rely on it.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { parseDurationMs } from './fields.ts'
+import { readDurationMs } from '../../protocol/duration.ts'
 import { Refusal } from './problem.ts'
 
 const defaultTimeoutMs = 5_000
@@ -74,7 +74,7 @@ export function meaningless(header: string): Refusal {
 }
 
 function durationMsOf(name: string, text: string, minimumMs: number): number {
-  const durationMs = parseDurationMs(text)
+  const durationMs = readDurationMs(text)
   if (durationMs >= minimumMs && durationMs <= maxTimeoutMs) return Math.round(durationMs)
   throw invalid(name, text, `give ${minimumMs}ms to 60s, with the unit`)
 }

@@ -5,6 +5,7 @@
 // exist. If the process dies in between, the jobs stay blocked. Adding the flow again with the same ids completes it.
 
 import type { IQueueBackend, JobJson } from 'bullmq'
+import { maxChanges } from '../../protocol/transaction-limits.ts'
 import { planDeduplication } from '../deduplication.ts'
 import { refusals } from '../errors.ts'
 import { patiently } from '../options.ts'
@@ -38,8 +39,7 @@ const missingParent = -5
 const otherParent = -7
 
 const restOfFlow = 'awaits:the rest of its flow'
-/** Limits for one transaction. */
-const maxChanges = 128
+/** The limit for one transaction. */
 const maxLength = 256 * 1024
 
 export const flowAdding = {

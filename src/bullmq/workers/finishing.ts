@@ -2,9 +2,9 @@
 // BullMQ fails a job on any error of this call. So an outcome is sent until the cluster has it, or can never take it.
 
 import { type KeepJobs, UnrecoverableError } from 'bullmq'
-import { pause } from '../../client/calls/waiting.ts'
 import { hasCode, SidecarError } from '../../client/error.ts'
-import { firstPauseMs, isFinal, keptBecause, longestPauseMs } from '../../client/jobs/outcomes.ts'
+import { isFinal } from '../../client/jobs/outcomes.ts'
+import { Resends } from '../../client/jobs/resends.ts'
 import { planEndOfDeduplicated } from '../deduplication.ts'
 import { lastEditOf } from '../edit-order.ts'
 import { refusals, unsupported } from '../errors.ts'
@@ -198,15 +198,15 @@ async function deliver({ connection }: SidecarQueue, plan: Plan): Promise<Answer
   const line = transactionJson(plan)
   for (const { addJob } of plan.changes) if (addJob) await connection.limits.lift(addJob as string, patiently)
   await connection.endOfTurn()
-  for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
+  const resends = new Resends('the outcome', connection.caller.report)
+  for (;;) {
     try {
       return await connection.transactions.sendForAttempt(line, patiently)
     } catch (error) {
       if (hasCode(error, 'job-finished')) return null
       const isOver = hasCode(error, 'job-passed-on') || hasCode(error, 'client-closed')
       if (!(error instanceof SidecarError) || isOver || isFinal(error)) throw error
-      if (pauseMs === firstPauseMs) connection.caller.report(keptBecause('the outcome', error))
-      await pause(pauseMs)
+      await resends.pauseAfter(error)
     }
   }
 }

@@ -1,6 +1,7 @@
 // `enqueue`: adds one job, or one for each line of a file.
 
 import type { Client, Queue } from '../../client/client.ts'
+import { maxChanges } from '../../protocol/transaction-limits.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { given, parseData, parseJson, readLines, readText } from '../input.ts'
@@ -21,7 +22,7 @@ export interface EnqueueOptions extends TimeoutOption, OutputOptions, JobFlags {
 }
 
 /** The client sends this much as one transaction, so an error can name the first line that was not added. */
-const linesPerStep = 128
+const linesPerStep = maxChanges
 const lengthPerStep = 64 * 1024
 
 export async function* enqueue(

@@ -4,7 +4,6 @@
 import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import type { OnError } from '../calls/reports.ts'
 import { jsonOf } from '../calls/request.ts'
-import { pause } from '../calls/waiting.ts'
 import type { TransactionChange } from '../changes.ts'
 import { hasCode, ownError, type SidecarError } from '../error.ts'
 import { exactJson } from '../exact-json.ts'
@@ -16,15 +15,13 @@ import {
   type Failure,
   failureOf,
   finishJson,
-  firstPauseMs,
   isFinal,
   type JobToken,
-  keptBecause,
-  longestPauseMs,
   type Outcome,
   replacementOf,
   unstorable,
 } from './outcomes.ts'
+import { Resends } from './resends.ts'
 import { Steps, type WorkerParts } from './steps.ts'
 import { inTrace } from './trace.ts'
 
@@ -135,8 +132,8 @@ export class Attempt implements JobContext {
   /** Sends the outcome until the cluster has it, or no longer wants it. Never rejects. */
   async finish(transactions: Transactions, report: OnError, outcome: Outcome = { kind: 'released' }): Promise<void> {
     this.state = 'finishing'
-    let isReported = false
-    for (let pauseMs = firstPauseMs; this.state === 'finishing'; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
+    const resends = new Resends('the outcome', (error) => report(error, this.job))
+    while (this.state === 'finishing') {
       try {
         await transactions.sendForAttempt(this.#transactionOf(outcome))
         return this.#accepted(outcome, report)
@@ -159,9 +156,7 @@ export class Attempt implements JobContext {
           outcome = replacement
           continue
         }
-        if (!isReported) report(keptBecause('the outcome', error), this.job)
-        isReported = true
-        await pause(pauseMs)
+        await resends.pauseAfter(error)
       }
     }
   }

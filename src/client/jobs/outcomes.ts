@@ -31,9 +31,6 @@ export type Outcome =
   | Suspension
   | { readonly kind: 'released' }
 
-export const firstPauseMs = 250
-/** A refusal by the store is an entry in the log, so repeats slow down. */
-export const longestPauseMs = 2000
 /** For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error. */
 const shortErrorLength = 100
 
@@ -130,11 +127,4 @@ export function unstorable(reason: string): Failure {
 
 function forGood(error: string): Failure {
   return { kind: 'failed', error: error.slice(0, maxErrorLength), stack: undefined, retryIn: 'never' }
-}
-
-/** `what` is the thing that could not be stored. */
-export function keptBecause(what: string, error: unknown): unknown {
-  if (!(error instanceof SidecarError)) return error
-  const message = `The worker keeps ${what}, and sends it until it is accepted. ${error.message}`
-  return new SidecarError(message, { ...error, cause: error.cause })
 }

@@ -11,7 +11,7 @@ import type { Job } from '../answers.ts'
 import type { Caller } from '../calls/caller.ts'
 import type { OnError } from '../calls/reports.ts'
 import { jsonOf } from '../calls/request.ts'
-import { type Deferred, deferred, pause } from '../calls/waiting.ts'
+import { type Deferred, deferred } from '../calls/waiting.ts'
 import { type Duration, durationText, millisecondsOf, partsOf, type TransactionChange } from '../changes.ts'
 import { afterTurn, type Cancel, inBackgroundAfter, nextTurn } from '../clock.ts'
 import { hasCode, JobError, ownError, SidecarError } from '../error.ts'
@@ -19,17 +19,9 @@ import type { TransactionResponse, Transactions } from '../transactions.ts'
 import { type ChildInfo, isOpen, listChildren, missingAdds, refuseWrongChildren, resultsOf } from './children.ts'
 import type { ChildJob, StepContext } from './context.ts'
 import { causesOf, errorTextOf } from './error-text.ts'
-import {
-  Changes,
-  firstPauseMs,
-  isFinal,
-  keptBecause,
-  longestPauseMs,
-  metaLineOf,
-  runningText,
-  type Suspension,
-} from './outcomes.ts'
+import { Changes, isFinal, metaLineOf, runningText, type Suspension } from './outcomes.ts'
 import { Progress } from './progress.ts'
+import { Resends } from './resends.ts'
 import { currentTrace } from './trace.ts'
 
 /** What the attempts of one worker share. */
@@ -260,7 +252,8 @@ export class Steps {
   /** Sends a transaction whose repeat changes nothing, until the cluster has it or the attempt is over. */
   async #write(what: string, line: string): Promise<TransactionResponse> {
     const { job, signal } = this.#owner
-    for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
+    const resends = new Resends(what, (error) => this.#parts.report(error, job))
+    for (;;) {
       try {
         return await this.#parts.transactions.sendForAttempt(line, { signal })
       } catch (error) {
@@ -269,8 +262,7 @@ export class Steps {
         // Another attempt would repeat the work, and most likely end the same way.
         if (isFinal(error) || hasCode(error, 'job-passed-on') || hasCode(error, 'job-finished'))
           throw new JobError(`Cannot save ${what}: ${(error as SidecarError).message}`, { retryIn: 'never' })
-        if (pauseMs === firstPauseMs) this.#parts.report(keptBecause(what, error), job)
-        await pause(pauseMs)
+        await resends.pauseAfter(error)
       }
     }
   }

@@ -1,6 +1,7 @@
 // Work under a lock. Each attempt has a claim of its own, which is released only after the work has stopped.
 
 import type { SessionEvents } from '../../api/sessions/session-stream.ts'
+import { readDurationMs } from '../../protocol/duration.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'
 import { type Deferred, deferred, within } from '../calls/waiting.ts'
 import type { Duration } from '../changes.ts'
@@ -203,15 +204,8 @@ export function lockPath(lock: string): string {
   return `/v1/locks/${encodeURIComponent(lock)}`
 }
 
-const unitsMs: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 }
-
 function waitMsOf(wait: Duration = Number.POSITIVE_INFINITY): number {
-  if (wait === '0' || (typeof wait === 'number' && wait >= 0)) return Number(wait)
-  let sumMs = 0
-  const rest = String(wait).replace(/(\d+(?:\.\d+)?) ?(ms|s|m|h|d)/g, (_, number, unit) => {
-    sumMs += Number(number) * (unitsMs[unit] ?? 0)
-    return ''
-  })
-  if (rest !== wait && rest.trim() === '') return sumMs
+  const waitMs = typeof wait === 'number' ? wait : readDurationMs(String(wait))
+  if (waitMs >= 0) return waitMs
   throw new TypeError(`Cannot wait "${wait}" for a lock: give a number of milliseconds, or a text such as 30s`)
 }

@@ -1,8 +1,10 @@
 // The limits of the store. They decide what `apply` does, so changing one needs a new cluster version.
 
+import { maxChanges } from '../../protocol/transaction-limits.ts'
+
 export const limits = {
   /** Conditions, and changes, of one transaction. */
-  changes: 128,
+  changes: maxChanges,
   transactionsPerEntry: 1000,
   /** Keys, locks and jobs that one entry expires, frees or assigns. The leader appends another entry for the rest. */
   itemsPerEntry: 1000,
