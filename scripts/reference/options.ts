@@ -2,6 +2,7 @@
 
 import { QueueSettingsRequest, showSettings } from '../../src/api/jobs/queue-settings.ts'
 import { ScheduleRequest } from '../../src/api/jobs/schedules.ts'
+import { jobSettingRows } from '../../src/protocol/job-options.ts'
 import { defaultSettings, publicName, type SettingName, settingRows } from '../../src/store/jobs/settings.ts'
 import type { DocumentedTypes, Property } from './documented-types.ts'
 import { code, number, page, sentence, table } from './markdown.ts'
@@ -108,7 +109,7 @@ function sameText(one: Property, other: Property): boolean {
 }
 
 function isSetting({ name }: Property): boolean {
-  return name === 'keep' || name in QueueSettingsRequest.properties
+  return jobSettingRows.some(({ publicName }) => publicName === name)
 }
 
 function isApply({ name }: Property): boolean {

@@ -2,8 +2,9 @@
 
 import { type Command, Option } from 'commander'
 import type { Client } from '../client/client.ts'
+import { optionRows } from '../protocol/job-options.ts'
 import { type EnqueueOptions, enqueue } from './commands/enqueue.ts'
-import { jobFlagNames, priorityHelp, withJobFlags } from './commands/job-options.ts'
+import { scheduleRows, timeHelp, withJobFlags } from './commands/job-options.ts'
 import { type EditOptions, editJob, showJob } from './commands/job-record.ts'
 import { listLocks, listSessions, runLocked, unlock } from './commands/locks.ts'
 import { withSettings } from './commands/queue-settings.ts'
@@ -25,7 +26,6 @@ export interface Builders {
   ): (...given: unknown[]) => Promise<void>
 }
 
-const timeHelp = 'with its zone, such as 2027-01-31T03:00:00Z'
 const dashesHint = '(--help lists the options; put -- before the program, so that it gets its own options)'
 
 export function examples(...lines: readonly string[]): string {
@@ -33,7 +33,7 @@ export function examples(...lines: readonly string[]): string {
 }
 
 export function addJobCommands({ command, timed, call }: Builders, environment: CliEnvironment): void {
-  withJobFlags(timed('enqueue', 'add a job to a queue, or many, and print the id of each', 30))
+  withJobFlags(timed('enqueue', 'add a job to a queue, or many, and print the id of each', 30), optionRows)
     .argument('<queue>', 'name of the queue', parseName)
     .argument('[data]', 'a JSON value; any other text is a string; - is standard input')
     .addOption(
@@ -42,11 +42,6 @@ export function addJobCommands({ command, timed, call }: Builders, environment: 
         'wait',
       ]),
     )
-    .option('--id <id>', 'add nothing if a job with this id exists, or has ended within 24 hours')
-    .option('--delay <duration>', 'start after this time, such as 10m')
-    .addOption(new Option('--at <time>', `start at this time, ${timeHelp}`).conflicts('delay'))
-    .option('--replace', 'with --unique: the job that has not started gets this data and this due time')
-    .option('--max-delay <duration>', 'with --replace: the job is due at most this long after its first add')
     .option('--wait', 'wait until the job has ended, and print its result; exit code 10 if it failed or was cancelled')
     .addHelpText(
       'after',
@@ -132,7 +127,7 @@ ${examples(
     .argument('<queue>', 'name of the queue', parseName)
     .argument('<id>', 'id of the job', parseName)
     .option('--data <data>', 'new data; this deletes the saved steps of the job, and cancels its children')
-    .option('--priority <number>', priorityHelp, parsePriority)
+    .option('--priority <number>', 'jobs with a higher number start first', parsePriority)
     .option('--delay <duration>', 'start after this time; 0s is now')
     .addOption(new Option('--at <time>', `start at this time, ${timeHelp}`).conflicts('delay'))
     .addHelpText(
@@ -147,7 +142,7 @@ ${examples(
 }
 
 export function addScheduleCommands({ timed, call }: Builders): void {
-  withJobFlags(timed('schedule', 'add a job, or propose a command, once for each due time'))
+  withJobFlags(timed('schedule', 'add a job, or propose a command, once for each due time'), scheduleRows)
     .argument('<name>', 'replaces any schedule of this name', parseName)
     .option('--cron <fields>', 'minute, hour, day, month and weekday, in quotes; seconds may come first')
     .addOption(new Option('--timezone <zone>', 'time zone of --cron (default: UTC)').conflicts(['every', 'at']))
@@ -164,7 +159,7 @@ export function addScheduleCommands({ timed, call }: Builders): void {
       new Option('--propose <json>', 'propose this command to the application').conflicts([
         'queue',
         'data',
-        ...jobFlagNames,
+        ...scheduleRows.map(({ publicName }) => publicName),
       ]),
     )
     .addHelpText(

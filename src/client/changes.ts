@@ -3,6 +3,7 @@
 import { inspect } from 'node:util'
 import type { JobResponse } from '../api/jobs/job-response.ts'
 import { readDurationMs } from '../protocol/duration.ts'
+import { byPublicName, optionRows, rowsFor } from '../protocol/job-options.ts'
 import { maxChanges } from '../protocol/transaction-limits.ts'
 import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
 import type { Trace } from './jobs/trace.ts'
@@ -151,14 +152,13 @@ export type TransactionChange =
   /** The present listeners of the queue `publish` get the event `published`. Nothing is stored. */
   | { readonly publish: string; readonly event: string; readonly data: unknown }
 
-const ownSettings = { attempts: '', minBackoff: '', maxBackoff: '', maxRun: '', keep: '' } as const
-/** For `refuseUnknown`. */
-export const childOptions = { name: '', delay: '', at: '', group: '', priority: '', ...ownSettings, meta: '' } as const
-export const jobOptions = { id: '', ...childOptions, unique: '', replace: '', maxDelay: '' } as const
+/** For `refuseUnknown`. The compiler names here each row of the table that `JobOptions` lacks. */
+export const jobOptions = { ...byPublicName(optionRows, ({ publicName }): keyof JobOptions => publicName), meta: '' }
+export const childOptions = { ...byPublicName(rowsFor('child', optionRows), () => ''), meta: '' }
 
 const durations: ReadonlySet<string> = new Set([
-  ...['ttl', 'delay', 'retryIn', 'snooze', 'maxDelay'],
-  ...['minBackoff', 'maxBackoff', 'maxRun', 'keep', 'keepResults', 'age', 'pauseFor'],
+  ...optionRows.filter(({ kind }) => kind === 'duration').map(({ publicName }) => publicName),
+  ...['ttl', 'retryIn', 'snooze', 'keepResults', 'age', 'pauseFor'],
 ])
 /** Applications often have numbers for these, such as the id of a row. */
 const names: ReadonlySet<string> = new Set(['id', 'group', 'unique'])

@@ -4,6 +4,13 @@
 import { types } from 'node:util'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
+import {
+  byPublicName,
+  type JobOption,
+  type JobSettingName,
+  jobSettingRows,
+  type KindOf,
+} from '../protocol/job-options.ts'
 import type { MachineJobOptions } from './types.ts'
 import { refuseNonJson, shortText } from './values.ts'
 
@@ -14,20 +21,21 @@ const lastTimeMs = Date.UTC(10_000, 0) - 1
 
 type Check = (option: string, value: unknown, nowMs: number) => unknown
 
+const checkOfKind: Readonly<Record<KindOf<JobSettingName>, (row: JobOption) => Check>> = {
+  count: (row) => (option, value) => integerOf(option, value, row.least ?? 1),
+  duration: (row) => (option, value) => `${durationOf(option, value, row.least ?? 0)}ms`,
+}
+
 const checks: Readonly<Record<keyof MachineJobOptions, Check>> = {
   id: nameOf,
   name: nameOf,
   group: nameOf,
   unique: nameOf,
   priority: (option, value) => integerOf(option, value, -maxCount),
-  attempts: (option, value) => integerOf(option, value, 1),
   // The delay counts from the command, and not from the moment at which the job is moved.
   delay: (option, value, nowMs) => timeOf(option, new Date(nowMs + durationOf(option, value, 0))),
   at: timeOf,
-  minBackoff: (option, value) => `${durationOf(option, value, 0)}ms`,
-  maxBackoff: (option, value) => `${durationOf(option, value, 0)}ms`,
-  maxRun: (option, value) => `${durationOf(option, value, 1)}ms`,
-  keep: (option, value) => `${durationOf(option, value, 0)}ms`,
+  ...byPublicName(jobSettingRows, (row) => checkOfKind[row.kind](row)),
 }
 
 /** Throws TypeError or RangeError. */

@@ -78,7 +78,6 @@ const jobSettings = {
 
 type Table = typeof addOptions & typeof jobSettings
 export type OptionName = keyof Table
-export type AddOptionName = keyof typeof addOptions
 export type JobSettingName = keyof typeof jobSettings
 export type KindOf<Name extends OptionName> = Table[Name]['kind']
 export type PublicName<Name extends OptionName> = Name extends `${infer Short}Ms` ? Short : Name
@@ -92,6 +91,7 @@ export type NameFor<Job extends Taker> = {
 
 export interface OptionRow<Name extends OptionName = OptionName> extends JobOption {
   readonly name: Name
+  readonly kind: KindOf<Name>
   readonly publicName: PublicName<Name>
 }
 
@@ -113,7 +113,7 @@ export function rowsFor<Job extends Taker, Name extends OptionName>(job: Job, ro
 /** An object with one field for each row, under the name that the store uses. */
 export function byName<Name extends OptionName, Value>(
   rows: readonly OptionRow<Name>[],
-  fieldOf: (row: OptionRow) => Value,
+  fieldOf: (row: OptionRow<Name>) => Value,
 ) {
   return Object.fromEntries(rows.map((row) => [row.name, fieldOf(row)])) as Record<Name, Value>
 }
@@ -121,7 +121,7 @@ export function byName<Name extends OptionName, Value>(
 /** The same under the names that users see. */
 export function byPublicName<Name extends OptionName, Value>(
   rows: readonly OptionRow<Name>[],
-  fieldOf: (row: OptionRow) => Value,
+  fieldOf: (row: OptionRow<Name>) => Value,
 ) {
   return Object.fromEntries(rows.map((row) => [row.publicName, fieldOf(row)])) as Record<PublicName<Name>, Value>
 }

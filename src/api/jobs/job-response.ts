@@ -10,7 +10,7 @@ import { timeText } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { orNull } from '../http/schemas.ts'
 import { SessionResponse, sessionResponse } from '../sessions/session-response.ts'
-import { ownSettingFields, showOwnSettings } from '../store/job-changes.ts'
+import { ownSettingFields, showOwnSettings } from '../store/job-options.ts'
 import { MetaResponse, metaJson, ParentResponse, parentResponse } from './job-parts.ts'
 
 export const State = Type.Enum([...jobStates], {

@@ -18,10 +18,11 @@ import { refuseConditions, timeoutMsOf } from '../http/parameters.ts'
 import { ProblemResponse, Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { CommittedResponse, closed, flag, Timeout, WaitQuery } from '../http/schemas.ts'
+import { CommittedResponse, closed, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { SessionStream, streamAnswer, streamFields, streamProblems } from '../sessions/session-stream.ts'
-import { additionOf, finishFields, finishOf, jobFields } from '../store/job-changes.ts'
+import { additionOf, finishFields, finishOf } from '../store/job-changes.ts'
+import { jobQueryFields, optionsOfQuery } from '../store/job-options.ts'
 import {
   answerLines,
   changeProblems,
@@ -37,10 +38,7 @@ import { JobResponse, jobJson, jobNotFound, queueParams } from './job-response.t
 
 const AddQuery = Type.Object(
   {
-    ...jobFields,
-    priority: Type.Optional(Type.String({ description: 'A whole number. Higher ones start first; 0 by default' })),
-    attempts: Type.Optional(Type.String({ description: 'Attempts of this job' })),
-    replace: flag('With `unique`: the job that has not started gets this data and this due time'),
+    ...jobQueryFields,
     wait: Type.Optional(
       Type.Enum(['finished'], {
         description: 'Answer with the job when it has ended, or with 202 after `timeout`, which is 60s by default here',
@@ -99,14 +97,8 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
       ],
     },
     async (request, reply) => {
-      const { priority, attempts, replace, wait, timeout, ...given } = request.query
-      const options = {
-        ...given,
-        ...(priority !== undefined && { priority: integerOf('priority', priority, -limits.count, limits.count) }),
-        ...(attempts !== undefined && { attempts: integerOf('attempts', attempts, 1, limits.count) }),
-        replace: replace === 'true',
-      }
-      const job = additionOf(request.params.queue, 'null', options)
+      const { wait, timeout, ...options } = request.query
+      const job = additionOf(request.params.queue, 'null', optionsOfQuery(options))
       const adding = (data: Buffer) => ({ changes: [{ ...job, json: onOneLine(data.toString()) }] })
       const type = bodyTypeOf(request.headers)
       refuseConditions(request.headers)

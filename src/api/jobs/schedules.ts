@@ -19,7 +19,8 @@ import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Existed, orNull, Page, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { additionOf, showOwnSettings, targetFields } from '../store/job-changes.ts'
+import { additionOf } from '../store/job-changes.ts'
+import { showOwnSettings, targetFields } from '../store/job-options.ts'
 import { recordChange } from '../store/recording.ts'
 import {
   changeProblems,

@@ -5,7 +5,6 @@ import {
   type AddJob,
   type FinishJob,
   type JobCondition,
-  type JobSettings,
   jobStates,
   type MetaPatch,
   type TakeJobs,
@@ -13,9 +12,10 @@ import {
 } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { checked, parseExact } from '../bodies/exact-body.ts'
-import { Duration, durationOf, durationText, nameOf, queueNameOf, Time, timeOf } from '../http/fields.ts'
+import { Duration, durationOf, nameOf, queueNameOf, timeOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { closed } from '../http/schemas.ts'
+import { jobFields, ownSettingsOf } from './job-options.ts'
 
 export const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const Id = Type.String({ description: 'The id' })
@@ -26,44 +26,6 @@ function optionalText(description: string) {
 
 function yes(description: string) {
   return Type.Optional(Type.Literal(true, { description }))
-}
-
-/** Each replaces the setting of the queue for one job. */
-export const ownSettingFields = {
-  attempts: Type.Optional(Type.Integer({ minimum: 1, maximum: limits.count, description: 'Attempts of this job' })),
-  minBackoff: Type.Optional(Duration('The pause after its first failed attempt')),
-  maxBackoff: Type.Optional(Duration('Its longest pause')),
-  maxRun: Type.Optional(Duration('An attempt that takes longer has failed')),
-  keep: Type.Optional(Duration('How long it and a chosen id stay when it is done or cancelled')),
-}
-type OwnSettings = Static<ReturnType<typeof Type.Object<typeof ownSettingFields>>>
-
-/** What the job of a schedule takes, too. */
-export const targetFields = {
-  name: optionalText('The kind of job, by which a worker chooses its handler'),
-  group: optionalText('Jobs of one group start in the order of adding, and one at a time by default'),
-  priority: Type.Optional(
-    Type.Integer({
-      minimum: -limits.count,
-      maximum: limits.count,
-      description: 'Higher ones start first; 0 by default',
-    }),
-  ),
-  unique: optionalText(
-    'While a job with this key has not started, nothing is added. While one has started and not ended, the new job waits for it',
-  ),
-  ...ownSettingFields,
-}
-
-export const jobFields = {
-  id: optionalText('While a job with this id exists, and for 24 hours after its end, nothing is added'),
-  delay: Type.Optional(Duration('The job starts after this time')),
-  at: Type.Optional(Time('The job starts at this time')),
-  ...targetFields,
-  replace: Type.Optional(
-    Type.Boolean({ description: 'With `unique`: the job that has not started gets this data and this due time' }),
-  ),
-  maxDelay: Type.Optional(Duration('With `replace`: the job is due at most this long after its first add')),
 }
 
 /** `parseExact` puts a number in its place, so the schema cannot demand an object. */
@@ -240,7 +202,7 @@ export function additionOf(
   const { delayMs, atMs } = dueTimeOf(options)
   // A repeated request must give the same bytes as in earlier releases, so new fields come last.
   return {
-    op: 'add',
+    op: 'add' as const,
     queue: queueNameOf(queue),
     json,
     id: given('id', id, nameOf),
@@ -262,7 +224,7 @@ export function additionOf(
     },
     numbered: options.numbered,
     ...placeOf(options),
-  }
+  } satisfies Record<keyof AddJob, unknown>
 }
 
 export function finishOf(
@@ -330,23 +292,6 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
     retry,
     unblock,
     keepsState: keepState,
-  }
-}
-
-export function showOwnSettings({ attempts, minBackoffMs, maxBackoffMs, maxRunMs, keepMs }: JobSettings): OwnSettings {
-  const durations = { minBackoff: minBackoffMs, maxBackoff: maxBackoffMs, maxRun: maxRunMs, keep: keepMs }
-  const texts = Object.entries(durations).flatMap(([name, ms]) => (ms === undefined ? [] : [[name, durationText(ms)]]))
-  return { ...(attempts !== undefined && { attempts }), ...Object.fromEntries(texts) }
-}
-
-function ownSettingsOf({ attempts, minBackoff, maxBackoff, maxRun, keep }: OwnSettings): JobSettings | undefined {
-  if ((attempts ?? minBackoff ?? maxBackoff ?? maxRun ?? keep) === undefined) return undefined
-  return {
-    attempts,
-    minBackoffMs: given('minBackoff', minBackoff, durationOf),
-    maxBackoffMs: given('maxBackoff', maxBackoff, durationOf),
-    maxRunMs: maxRun === undefined ? undefined : durationOf('maxRun', maxRun, 1),
-    keepMs: given('keep', keep, durationOf),
   }
 }
 

@@ -1,6 +1,7 @@
 // `enqueue`: adds one job, or one for each line of a file.
 
 import type { Client, Queue } from '../../client/client.ts'
+import { optionRows } from '../../protocol/job-options.ts'
 import { maxChanges } from '../../protocol/transaction-limits.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
@@ -12,11 +13,6 @@ import type { TimeoutOption } from './commands.ts'
 import { givenJobFlags, type JobFlags } from './job-options.ts'
 
 export interface EnqueueOptions extends TimeoutOption, OutputOptions, JobFlags {
-  readonly id?: string
-  readonly delay?: string
-  readonly at?: string
-  readonly replace?: true
-  readonly maxDelay?: string
   readonly lines?: string
   readonly wait?: boolean
 }
@@ -113,6 +109,5 @@ function whyExisted({ id, replace }: EnqueueOptions, existing: string): string {
 }
 
 function addOptions(options: EnqueueOptions) {
-  const { id, delay, at, replace, maxDelay, timeout } = options
-  return { ...givenJobFlags(options), ...given({ id, delay, at, replace, maxDelay, timeoutMs: timeout }) }
+  return { ...givenJobFlags(options, optionRows), ...given({ timeoutMs: options.timeout }) }
 }

@@ -1,47 +1,65 @@
-// The flags that `enqueue` and the job of a schedule share.
+// The flags for the options of a job. They follow from the table in protocol/job-options.ts.
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
+import type { JobOptions } from '../../client/client.ts'
+import {
+  byPublicName,
+  type OptionKind,
+  type OptionName,
+  type OptionRow,
+  optionRows,
+  type PublicName,
+  rowsFor,
+} from '../../protocol/job-options.ts'
 import { given, parseCount, parseName, parsePriority } from '../input.ts'
+import { flagOf } from './queue-settings.ts'
 
-export interface JobFlags {
-  readonly name?: string
-  readonly group?: string
-  readonly priority?: number
-  readonly unique?: string
-  readonly attempts?: number
-  readonly minBackoff?: string
-  readonly maxBackoff?: string
-  readonly maxRun?: string
-  readonly keep?: string
+export type JobFlags<Name extends OptionName = OptionName> = Pick<JobOptions, PublicName<Name>>
+
+export const scheduleRows = rowsFor('schedule', optionRows)
+export const timeHelp = 'with its zone, such as 2027-01-31T03:00:00Z'
+
+interface Argument {
+  readonly placeholder: string
+  /** Without it, the sidecar checks the text. */
+  readonly parse?: (text: string) => unknown
+  readonly hint?: string
 }
 
-export const priorityHelp = 'jobs with a higher number start first'
-
-type Flag = readonly [flag: string, help: string, parse?: (text: string) => unknown]
-
-const flags: Readonly<Record<keyof JobFlags, Flag>> = {
-  name: ['--name <name>', 'the kind of job, by which a worker chooses what to do', parseName],
-  group: ['--group <name>', 'jobs of one group start in the order of adding, and one at a time by default'],
-  priority: ['--priority <number>', `${priorityHelp} (default: 0)`, parsePriority],
-  unique: [
-    '--unique <key>',
-    'add nothing while a job with this key has not started; a later job waits for that job to end',
-    parseName,
-  ],
-  attempts: ['--attempts <count>', 'number of attempts (default: as in its queue)', parseCount],
-  minBackoff: ['--min-backoff <duration>', 'backoff before the first retry (default: as in its queue)'],
-  maxBackoff: ['--max-backoff <duration>', 'longest backoff (default: as in its queue)'],
-  maxRun: ['--max-run <duration>', 'timeout of each attempt (default: as in its queue)'],
-  keep: ['--keep <duration>', 'how long a done or cancelled job and its id are kept'],
+const argumentOfKind: Readonly<Record<OptionKind, Argument | null>> = {
+  name: { placeholder: 'name', parse: parseName },
+  count: { placeholder: 'count', parse: parseCount },
+  priority: { placeholder: 'number', parse: parsePriority },
+  duration: { placeholder: 'duration' },
+  time: { placeholder: 'time', hint: timeHelp },
+  flag: null,
+}
+const ownArguments: Readonly<Partial<Record<OptionName, Argument>>> = {
+  id: { placeholder: 'id' },
+  group: { placeholder: 'name' },
+  unique: { placeholder: 'key', parse: parseName },
 }
 
-export const jobFlagNames = Object.keys(flags) as readonly (keyof JobFlags)[]
+function optionOf({ name, publicName, kind, about }: OptionRow): Option {
+  const flag = flagOf(publicName)
+  const help = `${about[0]?.toLowerCase()}${about.slice(1)}`.replace(/`(\w+)`/g, (_, other) => flagOf(other))
+  const argument = ownArguments[name] ?? argumentOfKind[kind]
+  if (argument === null) return new Option(flag, help)
+  const { placeholder, parse, hint } = argument
+  const option = new Option(`${flag} <${placeholder}>`, hint ? `${help}, ${hint}` : help)
+  if (name === 'atMs') option.conflicts('delay')
+  return parse === undefined ? option : option.argParser(parse)
+}
 
-export function withJobFlags(command: Command): Command {
-  for (const [flag, help, parse = (text: string) => text] of Object.values(flags)) command.option(flag, help, parse)
+export function withJobFlags(command: Command, rows: readonly OptionRow[]): Command {
+  for (const row of rows) command.addOption(optionOf(row))
   return command
 }
 
-export function givenJobFlags(options: JobFlags): JobFlags {
-  return given(Object.fromEntries(jobFlagNames.map((name) => [name, options[name]])))
+/** The options of a job among those of the command, as the client takes them. */
+export function givenJobFlags<Name extends OptionName>(
+  options: NoInfer<JobFlags<Name>>,
+  rows: readonly OptionRow<Name>[],
+): JobFlags<Name> {
+  return given(byPublicName(rows, ({ publicName }) => options[publicName])) as JobFlags<Name>
 }

@@ -2,6 +2,7 @@
 
 import type { ScheduleRequest, ScheduleResponse } from '../../api/jobs/schedules.ts'
 import type { Client } from '../../client/client.ts'
+import type { NameFor } from '../../protocol/job-options.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import { given, parseData, parseDocument } from '../input.ts'
@@ -9,10 +10,13 @@ import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
-import { givenJobFlags, type JobFlags } from './job-options.ts'
+import { givenJobFlags, type JobFlags, scheduleRows } from './job-options.ts'
 import { table } from './table.ts'
 
-interface ScheduleOptions extends TimeoutOption, JobFlags, Omit<ScheduleRequest, 'command' | 'job'> {
+interface ScheduleOptions
+  extends TimeoutOption,
+    JobFlags<NameFor<'schedule'>>,
+    Omit<ScheduleRequest, 'command' | 'job'> {
   readonly propose?: string
   readonly queue?: string
   readonly data?: string
@@ -53,7 +57,8 @@ function timingOf({ cron, timezone, every, at }: ScheduleOptions) {
 function targetOf(options: ScheduleOptions) {
   const { propose, queue, data = 'null' } = options
   if (propose !== undefined) return { command: parseDocument(propose, 'The command') }
-  if (queue !== undefined) return { job: { queue, data: parseData(data, 'The data'), ...givenJobFlags(options) } }
+  if (queue !== undefined)
+    return { job: { queue, data: parseData(data, 'The data'), ...givenJobFlags(options, scheduleRows) } }
   throw usageError('Say what the schedule does: give --queue or --propose')
 }
 

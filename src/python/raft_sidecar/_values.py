@@ -12,6 +12,8 @@ from typing import Any, TypeAlias
 from urllib.parse import quote
 from uuid import UUID
 
+from ._job_options import JOB_OPTIONS
+
 Duration: TypeAlias = timedelta | float | str
 """A timedelta, a number of seconds, or a text such as "1h30m"."""
 Time: TypeAlias = datetime | str
@@ -19,22 +21,6 @@ Fields: TypeAlias = Mapping[str, Any]
 
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 _PART = r"(\d+(?:\.\d+)?) ?(ms|s|m|h|d)"
-_DURATIONS = frozenset(
-    (
-        "ttl",
-        "delay",
-        "retryIn",
-        "snooze",
-        "maxDelay",
-        "minBackoff",
-        "maxBackoff",
-        "maxRun",
-        "keep",
-        "keepResults",
-        "pauseFor",
-        "every",
-    )
-)
 _NAMES = frozenset(("id", "group", "unique"))
 _MAY_BE_NULL = frozenset(("value", "data", "result", "command"))
 _MAX_VERSION = 2**31 - 1
@@ -58,6 +44,14 @@ def loads(text: str | bytes) -> Any:
 def camel(name: str) -> str:
     first, *rest = name.split("_")
     return first + "".join(word.capitalize() for word in rest)
+
+
+_DURATIONS = frozenset(
+    (
+        *(camel(name) for name, kind in JOB_OPTIONS.items() if kind == "duration"),
+        *("ttl", "retryIn", "snooze", "keepResults", "pauseFor", "every"),
+    )
+)
 
 
 def seconds(duration: Duration) -> float:

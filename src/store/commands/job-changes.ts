@@ -55,7 +55,7 @@ const shapeOfKind = {
 type OptionValue<Name extends OptionName> = ValueOf<ReturnType<(typeof shapeOfKind)[KindOf<Name>]>>
 
 function shapesOf<Name extends OptionName>(rows: readonly OptionRow<Name>[]) {
-  return byName(rows, (row) => optional<unknown>(shapeOfKind[row.kind](row))) as {
+  return byName(rows, (row: OptionRow) => optional<unknown>(shapeOfKind[row.kind](row))) as {
     readonly [Own in Name]: Shape<OptionValue<Own> | undefined>
   }
 }

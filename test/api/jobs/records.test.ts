@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
+import { jobSettingRows } from '../../../src/protocol/job-options.ts'
+import { examples } from '../../store/jobs/option-examples.ts'
 import { startStoreApi } from '../store-api.ts'
 
 const transact = 'POST /v1/transactions'
@@ -132,3 +134,15 @@ test('until the last member is upgraded, new features wait and the others work',
   ] as const)
     await refuses(/^503 upgrade-pending: .*needs cluster version 9/, request, body)
 })
+
+for (const version of new Set(jobSettingRows.map((row) => row.since))) {
+  test(`the settings of a job that came with cluster version ${version} are refused before it`, async (t) => {
+    const { refuses } = await startStoreApi(t, { version: version - 1 })
+    const pending = new RegExp(`^503 upgrade-pending: .*needs cluster version ${version}`)
+    for (const { publicName, kind } of jobSettingRows.filter((row) => row.since === version)) {
+      const option = { [publicName]: examples[kind].given }
+      await refuses(pending, transact, then({ addJob: 'q', data: 1, ...option }))
+      await refuses(pending, 'PUT /v1/schedules/s', { every: '1h', job: { queue: 'q', ...option } })
+    }
+  })
+}

@@ -17,9 +17,9 @@ from .._calls.event_stream import subscribe
 from .._calls.transactions import parts_of
 from .._core import Cores
 from .._errors import SidecarError
+from .._job_options import SHARED_OPTIONS
 from .._jobs import signals
 from .._jobs.attempt import Attempt
-from .._jobs.children import CHILD_OPTIONS
 from .._jobs.handlers import handler_of, surrounded
 from .._jobs.workers import GRACE
 from .._reports import OnError
@@ -31,7 +31,6 @@ from .worker import AsyncWorker, StopBySignal
 AsyncHandler: TypeAlias = Callable[[AsyncJob], Any]
 Name: TypeAlias = str | int | UUID
 
-_SHARED_OPTIONS = (*CHILD_OPTIONS, "unique", "replace", "max_delay")
 _FILTERS = {
     "state": "state",
     "name": "name",
@@ -281,12 +280,12 @@ class AsyncQueue:
     ) -> builtins.list[dict[str, Any]]:
         if isinstance(items, (str, bytes, Mapping)):
             raise TypeError("Cannot call add_many with a text or a dict: give a list with the data of each job")
-        refuse_unknown("add_many", options, _SHARED_OPTIONS)
+        refuse_unknown("add_many", options, SHARED_OPTIONS)
         shared, adds = api_fields(options), []
         for index, data in enumerate(items):
             own = (each(data, index) if each else None) or {}
             adds.append({"addJob": self.name, **shared, **api_fields(own), "data": data})
-            refuse_unknown("add_many", own, ("id", *_SHARED_OPTIONS))
+            refuse_unknown("add_many", own, ("id", *SHARED_OPTIONS))
         return adds
 
     async def _add_all(self, adds: Sequence[Fields], timeout: Duration) -> builtins.list[AddedJob]:

@@ -7,21 +7,9 @@ from typing import Any
 
 from .._answers import Answer
 from .._errors import ChildrenError
+from .._job_options import CHILD_OPTIONS
 from .._values import Fields, api_fields, dumps, refuse_unknown
 
-CHILD_OPTIONS = (
-    "name",
-    "delay",
-    "at",
-    "group",
-    "priority",
-    "attempts",
-    "min_backoff",
-    "max_backoff",
-    "max_run",
-    "keep",
-    "meta",
-)
 _MAX_CHILDREN = 100_000
 
 

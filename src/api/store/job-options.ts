@@ -1,0 +1,99 @@
+// The options of a job as requests and answers have them. All of it follows from the table in protocol/job-options.ts.
+
+import { type Static, type TObject, type TOptional, type TSchema, type TString, Type } from 'typebox'
+import {
+  addOptionRows,
+  byName,
+  byPublicName,
+  type JobSettingName,
+  jobSettingRows,
+  type KindOf,
+  type OptionKind,
+  type OptionName,
+  type OptionRow,
+  optionRows,
+  type PublicName,
+  rowsFor,
+} from '../../protocol/job-options.ts'
+import { compileHasAny } from '../../store/commands/field-lists.ts'
+import type { JobSettings } from '../../store/commands/job-changes.ts'
+import { limits } from '../../store/commands/limits.ts'
+import { Duration, durationOf, durationText, integerOf, Time } from '../http/fields.ts'
+import { flag } from '../http/schemas.ts'
+
+const schemaOfKind = {
+  name: ({ about }) => Type.String({ description: about }),
+  count: ({ about, least = 1 }) => Type.Integer({ minimum: least, maximum: limits.count, description: about }),
+  priority: ({ about }) => Type.Integer({ minimum: -limits.count, maximum: limits.count, description: about }),
+  duration: ({ about }) => Duration(about),
+  time: ({ about }) => Time(about),
+  flag: ({ about }) => Type.Boolean({ description: about }),
+} satisfies Readonly<Record<OptionKind, (row: OptionRow) => TSchema>>
+
+function fieldsOf<Name extends OptionName>(rows: readonly OptionRow<Name>[]) {
+  return byPublicName(rows, (row: OptionRow) => Type.Optional(schemaOfKind[row.kind](row))) as unknown as {
+    [Own in Name as PublicName<Own>]: TOptional<ReturnType<(typeof schemaOfKind)[KindOf<Own>]>>
+  }
+}
+
+export const jobFields = fieldsOf(optionRows)
+/** Each replaces the setting of the queue for one job. */
+export const ownSettingFields = fieldsOf(jobSettingRows)
+/** What the job of a schedule takes. */
+export const targetFields = { ...fieldsOf(rowsFor('schedule', addOptionRows)), ...ownSettingFields }
+
+type JobOptions = Static<TObject<typeof jobFields>>
+type OwnSettings = Static<TObject<typeof ownSettingFields>>
+
+interface Conversion {
+  /** Takes a value that fits its schema, and returns what the store keeps. Throws Refusal. */
+  read(given: unknown, row: OptionRow): unknown
+  show(stored: unknown): unknown
+}
+
+const conversions: Readonly<Record<KindOf<JobSettingName>, Conversion>> = {
+  count: { read: (count) => count, show: (count) => count },
+  duration: { read: (text: string, { publicName, least }) => durationOf(publicName, text, least), show: durationText },
+}
+
+const hasOwnSettings = compileHasAny(Object.keys(ownSettingFields))
+
+export function ownSettingsOf(options: OwnSettings): JobSettings | undefined {
+  if (!hasOwnSettings(options)) return undefined
+  return byName(jobSettingRows, (row) => {
+    const given = options[row.publicName]
+    return given === undefined ? undefined : conversions[row.kind].read(given, row)
+  }) as JobSettings
+}
+
+export function showOwnSettings(settings: JobSettings): OwnSettings {
+  const given = jobSettingRows.filter(({ name }) => settings[name] !== undefined)
+  return byPublicName(given, ({ name, kind }) => conversions[kind].show(settings[name])) as OwnSettings
+}
+
+/** A query has only texts. These return what the body of a transaction would have. */
+const queryReaders: Readonly<Record<OptionKind, ((text: string, row: OptionRow) => unknown) | null>> = {
+  name: null,
+  count: (text, { publicName, least = 1 }) => integerOf(publicName, text, least, limits.count),
+  priority: (text, { publicName }) => integerOf(publicName, text, -limits.count, limits.count),
+  duration: null,
+  time: null,
+  flag: (text) => text === 'true',
+}
+const rowsToRead = optionRows.filter(({ kind }) => queryReaders[kind] !== null)
+
+export const jobQueryFields = {
+  ...jobFields,
+  ...byPublicName(rowsToRead, ({ kind, about }) =>
+    kind === 'flag' ? flag(about) : Type.Optional(Type.String({ description: about })),
+  ),
+} as Record<PublicName<OptionName>, TOptional<TString>>
+
+export function optionsOfQuery(query: Static<TObject<typeof jobQueryFields>>): JobOptions {
+  const options: Record<string, unknown> = { ...query }
+  for (const row of rowsToRead) {
+    const text = query[row.publicName]
+    if (text !== undefined) options[row.publicName] = queryReaders[row.kind]?.(text, row)
+  }
+  return options
+}
