@@ -3,6 +3,7 @@
 import { commandsPage } from './commands.ts'
 import type { DocumentedTypes } from './documented-types.ts'
 import { errorsPage } from './errors.ts'
+import { jobLifePage } from './job-life.ts'
 import { limitsPage } from './limits.ts'
 import { metricsPage } from './metrics.ts'
 import { optionsPage } from './options.ts'
@@ -16,5 +17,6 @@ export async function renderPages(types: DocumentedTypes): Promise<Readonly<Reco
     commands: commandsPage(),
     metrics: await metricsPage(),
     limits: limitsPage(),
+    'job-life': jobLifePage(),
   }
 }

@@ -33,7 +33,7 @@ const done = { ok: true } as const
 export function applyToTables(tables: Tables, command: TableCommand): TableResult {
   const budget = { left: limits.itemsPerEntry }
   const result = execute(tables, command, budget)
-  advanceFamilies(tables.queues, tables.now, budget)
+  advanceFamilies(tables.queues, budget)
   tables.queues.advance(budget)
   // Keys come last, because no reader sees a due key.
   if (command.op === 'sweep') tables.expireKeys(budget)
@@ -126,9 +126,9 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       const queue = queues.get(command.queue)
       const job = queue?.jobs.get(command.id)
       if (queue === undefined || job === undefined) return 'job-not-found'
-      if (isPausing(job) && tables.version >= since.v8) queues.change(queue.name).enqueue(job, now.timestampMs)
+      if (isPausing(job) && tables.version >= since.v8) queues.change(queue.name).life.reschedule(job, now.timestampMs)
       else if (job.state !== 'failed') return 'job-not-failed'
-      else if (queue.mayRetry(job)) queues.change(queue.name).retry(job)
+      else if (queue.mayRetry(job)) queues.change(queue.name).life.retry(job)
       else return 'unique-in-use'
       return { ok: true, count: 1 }
     }
@@ -141,7 +141,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
         (jobs) => jobs.byState.failed,
         (queue, job) => {
           if (!queue.mayRetry(job)) return false
-          queue.retry(job)
+          queue.life.retry(job)
           return true
         },
       )
@@ -150,7 +150,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
         tables,
         command,
         (jobs) => jobs.pausing,
-        (queue, job) => queue.enqueue(job, now.timestampMs),
+        (queue, job) => queue.life.reschedule(job, now.timestampMs),
       )
     case 'free-ids': {
       const count = Math.min(command.count, queues.get(command.queue)?.keptIds.size ?? 0)
@@ -205,8 +205,8 @@ function lock({ sessions, locks, now }: Tables, command: Command<'lock'>): Table
 
 /** Cancels a job that has not ended, and deletes one that has. */
 function remove(queue: Queue, job: Job): void {
-  if (hasEnded(job)) queue.erase(job)
-  else queue.cancel(job)
+  if (hasEnded(job)) queue.life.delete(job)
+  else queue.life.cancel(job)
 }
 
 /** A job for which `change` returns false is not counted. */

@@ -217,7 +217,18 @@ export class RowReader {
     const [id, isNamed, sequence, group, priority] = head
     const { 5: state, 6: atMs } = this.#lastJob
     const runs = this.#lastJob[7] ?? noRuns
-    const job = jobWith({ id, isNamed, sequence, group, priority }, state, atMs, runs, json, this.#takeDetails())
+    const job = jobWith({
+      id,
+      isNamed,
+      sequence,
+      group,
+      priority,
+      state,
+      atMs,
+      runs,
+      json,
+      details: this.#takeDetails(),
+    })
     if (sequence === 0 || sequence > queues.sequence || this.#sequences.has(sequence)) return false
     if (jobs.getStored(id) !== undefined || keptIds.stateOf(id) !== undefined || !this.#fits(job, this.#queue))
       return false

@@ -214,7 +214,7 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
     case 'cancel-job': {
       const job = queues.get(change.queue)?.jobs.get(change.id)
       const existed = job !== undefined && !hasEnded(job)
-      if (existed) queues.change(change.queue).cancel(job)
+      if (existed) queues.change(change.queue).life.cancel(job)
       return { id: change.id, existed }
     }
     case 'publish':
@@ -224,7 +224,7 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
       if (queues.get(change.queue) === undefined) return { id: change.id, existed: false }
       const queue = queues.change(change.queue)
       const job = queue.jobs.get(change.id)
-      if (job !== undefined) queue.erase(job)
+      if (job !== undefined) queue.life.delete(job)
       return { id: change.id, existed: job !== undefined || queue.keptIds.delete(change.id) }
     }
     default:

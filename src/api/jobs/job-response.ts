@@ -2,7 +2,16 @@
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
-import { type Attempt, addedMsOf, hasEnded, type Job, jobVersion, outcomes } from '../../store/jobs/job.ts'
+import {
+  type Attempt,
+  addedMsOf,
+  dataOf,
+  hasEnded,
+  type Job,
+  jobVersion,
+  outcomes,
+  resultOf,
+} from '../../store/jobs/job.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -93,7 +102,7 @@ function predecessorOf({ jobs, settings }: Queue, job: Job): Job | undefined {
 }
 
 export function jobJson(store: StoreView, queueName: string, job: Job): string {
-  const { id, state, atMs, group, priority, runs, json, details } = job
+  const { id, state, atMs, group, priority, runs, details } = job
   const { name = null, unique = null, settings, parent, meta } = details
   const queue = store.queues.get(queueName)
   const first = queue && predecessorOf(queue, job)
@@ -130,8 +139,8 @@ export function jobJson(store: StoreView, queueName: string, job: Job): string {
   const texts = {
     progress: meta?.entries.get('progress'),
     meta: meta === null ? undefined : metaJson(meta),
-    data: state === 'done' ? queue?.jobs.keptData.of(job) : state === 'cancelled' ? undefined : json,
-    result: state === 'done' ? json : undefined,
+    data: state === 'done' ? queue?.jobs.keptData.of(job) : dataOf(job),
+    result: resultOf(job),
   }
   const fields = Object.entries(texts).map(([field, text]) => (text === undefined ? '' : `,"${field}":${text}`))
   return `${head.slice(0, -1)}${fields.join('')}}`

@@ -42,5 +42,5 @@ export function scanOfLines(lines: Lines, priorities: Priorities, order: StartOr
 /** A place before all jobs of this priority, and after those of higher ones. No job has half a priority. */
 function headOf(priority: number): Job {
   const identity = { id: '', isNamed: false, sequence: 0, group: null, priority: priority + 0.5 }
-  return jobWith(identity, 'waiting', 0, noRuns, 'null', noDetails)
+  return jobWith({ ...identity, state: 'waiting', atMs: 0, runs: noRuns, json: 'null', details: noDetails })
 }

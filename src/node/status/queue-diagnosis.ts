@@ -2,10 +2,10 @@
 // that need a token may give them.
 
 import { hasEnded, isPausing, type Job } from '../../store/jobs/job.ts'
+import { phaseOf } from '../../store/jobs/life.ts'
 import { type Meta, signalPrefix } from '../../store/jobs/meta.ts'
 import { namesOf } from '../../store/jobs/meta-entries.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
-import { awaitsSignals } from '../../store/jobs/signals.ts'
 import type { StoreView } from '../../store/store.ts'
 import type { QueueStatus } from '../contract.ts'
 import { type Problem, plural, type WaitReason, waitReasons } from '../problem.ts'
@@ -59,7 +59,8 @@ export function diagnoseQueue(
 /** Why the job does not run now. */
 export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: Job, unixMs: number): JobWait {
   if (job.state === 'running' || hasEnded(job)) return { reason: null, isStuck: false, why: null }
-  if (awaitsSignals(job)) return { reason: 'signals', isStuck: false, why: signalsSentence(job.details.meta) }
+  if (phaseOf(job) === 'awaiting-signals')
+    return { reason: 'signals', isStuck: false, why: signalsSentence(job.details.meta) }
   if (job.state === 'blocked') {
     const open = queues.families.openIn(job.details.family ?? 0)
     return { reason: 'children', isStuck: false, why: `It waits for ${plural(open, 'child', 'children')}.` }

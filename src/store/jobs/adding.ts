@@ -1,13 +1,15 @@
-// Adds a job, unless its id, its unique key or its place among the children of its parent has one already.
+// Adds a job, unless it matches one that exists: by its id, by its place among the children of its parent, or by its
+// unique key. A transaction first asks `growthOfAdd` for each of its adds, and calls `addJob` only if all can pass.
 
 import { since } from '../../base/cluster-version.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
 import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
 import { type Added, asKnown, detailsOf, isPlain } from './added.ts'
+import { dueMsOf } from './editing.ts'
 import { addedMsOf, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
+import { blockedWith } from './life.ts'
 import { hasSignals, isTooLarge } from './meta.ts'
-import { placed } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 import { awaitingWith } from './signals.ts'
@@ -22,16 +24,20 @@ export interface Growth {
   readonly bytes: number
 }
 
+/** `replaced`: the job that gets the data of the add. */
+interface Match {
+  readonly id: string
+  readonly replaced?: Job
+}
+
 /** What the add would put into its queue, or why it is impossible. */
 export function growthOfAdd(queues: Queues, given: Added, version: number): Growth | RefusalCode {
   const added = asKnown(given, version)
   const { json, parent } = added
   if (!queues.hasRoomFor(added.queue)) return 'too-many-queues'
   if (parent !== undefined && !queues.isRunning(parent)) return 'job-passed-on'
-  const queue = queues.get(added.queue)
-  if (existingId(queues, queue, added) !== undefined) return { jobs: 0, bytes: 0 }
-  const waiting = unstartedOf(queue, added)
-  if (waiting !== undefined) return { jobs: 0, bytes: added.replace ? memoryOf(json) - memoryOf(waiting.json) : 0 }
+  const match = matchOf(queues, added)
+  if (match !== null) return { jobs: 0, bytes: match.replaced ? memoryOf(json) - memoryOf(match.replaced.json) : 0 }
   const bytes = jobOverheadBytes + (version >= since.v9 ? memoryOf(json) : Buffer.byteLength(json))
   if (isPlain(added)) return { jobs: 1, bytes }
   const details = detailsOf(added, 0)
@@ -47,26 +53,23 @@ export function addJob(
   isNamed = given.id !== undefined,
 ): AddResult {
   let added = asKnown(given, version)
-  const { group = null, priority = 0, delayMs = 0, json, unique } = added
   const queue = queues.change(added.queue)
-  const existing = existingId(queues, queue, added)
-  if (existing !== undefined) return { id: existing, existed: true }
-  const atMs = Math.max(added.atMs ?? 0, now.timestampMs + delayMs)
-  const waiting = unstartedOf(queue, added)
-  if (waiting !== undefined) {
-    if (added.replace) replace(queue, waiting, added, atMs, now)
-    return { id: waiting.id, existed: true }
+  const match = matchOf(queues, added)
+  if (match !== null) {
+    if (match.replaced !== undefined) replace(queue, match.replaced, added, now)
+    return { id: match.id, existed: true }
   }
   if (added.numbered && added.id === undefined) added = { ...added, id: queue.nextNumber() }
-  eraseRemains(queue, added)
+  deleteRemains(queue, added)
+  const { group = null, priority = 0, json, unique } = added
   const sequence = ++queues.sequence
   // The time keeps ids apart after a backup was restored. An index could not, because `recover` changes indexes.
   let id = added.id ?? [now.timestampMs, sequence].join('-')
   while (queue.jobs.getStored(id) !== undefined || queue.keptIds.stateOf(id) !== undefined)
     id = [now.timestampMs, ++queues.sequence].join('-')
-  const dueMs = Math.min(atMs, now.timestampMs + (added.maxDelayMs ?? Number.POSITIVE_INFINITY))
-  const state = dueMs > now.timestampMs ? 'delayed' : 'waiting'
-  // See `addedMsOf`.
+  const atMs = Math.min(dueMsOf(added, now), now.timestampMs + (added.maxDelayMs ?? Number.POSITIVE_INFINITY))
+  const state = atMs > now.timestampMs ? 'delayed' : 'waiting'
+  // `addedMsOf` reads the time of adding from an id of the store, or from the `atMs` of a named job that waits.
   const needsTime = added.id !== undefined && (state === 'delayed' || !isNamed) && version >= since.v9
   let details = noDetails
   if (needsTime || !isPlain(added)) {
@@ -79,46 +82,46 @@ export function addJob(
     )
   }
   queue.totals.added++
-  const as = { id, isNamed, sequence, group, priority }
-  const job = hasSignals(details.meta)
-    ? jobWith(as, 'blocked', now.timestampMs, noRuns, json, { ...details, isAway: true, awaiting: awaitingWith(added) })
-    : jobWith(as, state, dueMs, noRuns, json, details)
-  queue.jobs.replace(null, placed(null, job, queues))
+  const job = { id, isNamed, sequence, group, priority, state, atMs, runs: noRuns, json, details } as const
+  queue.life.add(
+    hasSignals(details.meta)
+      ? jobWith(job, { state: 'blocked', atMs: now.timestampMs, details: blockedWith(details, awaitingWith(added)) })
+      : jobWith(job),
+  )
   return { id, existed: false }
 }
 
-function existingId(queues: Queues, queue: Queue | undefined, { id, parent }: Added): string | undefined {
-  if (id !== undefined && queue?.usesId(id)) return id
-  if (parent === undefined) return undefined
-  const family = queues.get(parent.queue)?.jobs.get(parent.id)?.details.family
-  return family === undefined ? undefined : queues.families.linkAt({ ...parent, family })?.id
-}
-
-function unstartedOf(queue: Queue | undefined, { unique }: Added): Job | undefined {
+/** Null when the add makes a new job. */
+function matchOf(queues: Queues, { queue: name, id, parent, unique, replace }: Added): Match | null {
+  const queue = queues.get(name)
+  if (id !== undefined && queue?.usesId(id)) return { id }
+  if (parent !== undefined) {
+    const family = queues.get(parent.queue)?.jobs.get(parent.id)?.details.family
+    return (family === undefined ? undefined : queues.families.linkAt({ ...parent, family })) ?? null
+  }
   const job = unique === undefined ? undefined : queue?.jobs.uniqueKeys.unstartedOf(unique)
-  return job === undefined || queue?.jobs.isDeleted(job) ? undefined : job
+  if (job === undefined || queue?.jobs.isDeleted(job)) return null
+  return replace ? { id: job.id, replaced: job } : { id: job.id }
 }
 
 /** Debounce: the job gets the new data, and waits again. */
-function replace(queue: Queue, job: Job, { json, maxDelayMs }: Added, atMs: number, { timestampMs }: Now): void {
-  const dueMs = Math.min(atMs, (addedMsOf(job) ?? timestampMs) + (maxDelayMs ?? Number.POSITIVE_INFINITY))
-  const details = { ...job.details, edits: (job.details.edits ?? 0) + 1 }
-  if (job.state === 'blocked') {
-    queue.move(job, 'blocked', job.atMs, job.runs, json, { ...details, awaiting: { atMs: dueMs } })
-    return
-  }
+function replace({ life }: Queue, job: Job, added: Added, now: Now): void {
+  const { timestampMs } = now
+  const latestMs = (addedMsOf(job) ?? timestampMs) + (added.maxDelayMs ?? Number.POSITIVE_INFINITY)
+  const dueMs = Math.min(dueMsOf(added, now), latestMs)
+  const edit = { json: added.json, details: { ...job.details, edits: (job.details.edits ?? 0) + 1 } }
+  if (job.state === 'blocked') life.awaitSignals(job, { atMs: dueMs }, edit)
   // A job that is due already keeps the time since which it waits.
-  queue.enqueue(job, dueMs > timestampMs ? dueMs : Math.min(job.atMs, timestampMs), job.runs, json, details)
+  else life.reschedule(job, dueMs > timestampMs ? dueMs : Math.min(job.atMs, timestampMs), edit)
 }
 
 /** Jobs that count as gone may still have the id or the unique key. */
-function eraseRemains(queue: Queue, { id, unique }: Added): void {
-  const { jobs } = queue
+function deleteRemains({ jobs, life, isBeingDeleted }: Queue, { id, unique }: Added): void {
   const old = id === undefined ? undefined : jobs.getStored(id)
-  if (old !== undefined) queue.erase(old)
-  if (unique === undefined || !queue.isBeingDeleted) return
+  if (old !== undefined) life.delete(old)
+  if (unique === undefined || !isBeingDeleted) return
   for (const job of [jobs.uniqueKeys.holderOf(unique), jobs.uniqueKeys.unstartedOf(unique)])
-    if (job !== undefined && jobs.isDeleted(job)) queue.erase(job)
+    if (job !== undefined && jobs.isDeleted(job)) life.delete(job)
 }
 
 /** Links the new job to its parent, and returns their family. Null if an earlier change has ended the parent. */
@@ -129,8 +132,7 @@ function adopt(queues: Queues, added: Added, id: string): number | null {
   if (parent === undefined || parent.state === 'done' || parent.state === 'cancelled') return null
   const queue = queues.change(name)
   const family = queue.familyOf(parent)
-  if (family !== parent.details.family)
-    queue.move(parent, parent.state, parent.atMs, parent.runs, parent.json, { ...parent.details, family })
+  if (family !== parent.details.family) queue.life.edit(parent, { details: { ...parent.details, family } })
   queues.families.link({ family, step, position, queue: added.queue, id })
   return family
 }

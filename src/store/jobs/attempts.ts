@@ -35,14 +35,13 @@ export class Attempts {
     this.#store = store
   }
 
-  get #isFair(): boolean {
+  get #isV9(): boolean {
     return this.#store.version >= since.v9
   }
 
   start(job: Job, session: string): void {
-    const { now, sessions } = this.#store
-    this.giveToWorker(this.#queue.move(job, 'running', now.timestampMs, this.#runsOfStart(job.runs, session)))
-    sessions.notify({ about: 'job', session, queue: this.#queue.name, id: job.id })
+    this.giveToWorker(this.#queue.life.start(job, this.#runsOfStart(job.runs, session)))
+    this.#store.sessions.notify({ about: 'job', session, queue: this.#queue.name, id: job.id })
   }
 
   /** Also for a running job from a snapshot. */
@@ -54,12 +53,11 @@ export class Attempts {
 
   finish(job: Job, finish: FinishJob): void {
     const { outcome, meta } = finish
-    const { version } = this.#store
-    const hasPatch = meta !== undefined && version >= since.v9
+    const hasPatch = meta !== undefined && this.#isV9
     const edited = hasPatch
       ? { ...job.details, meta: patched(job.details.meta, meta), edits: (job.details.edits ?? 0) + 1 }
       : job.details
-    const details = version >= since.v9 ? withRequestedPlace(edited, job.group, finish) : edited
+    const details = this.#isV9 ? withRequestedPlace(edited, job.group, finish) : edited
     if (outcome === 'done') this.#succeed(job, finish.json ?? 'null', details)
     else if (outcome === 'failed') this.#reportFailure(job, finish, details)
     else if (outcome === 'blocked') this.#block(job, details)
@@ -108,7 +106,7 @@ export class Attempts {
     workers.stop(session, id, pausesSlot ? clusterTimeMs : null)
     if (isSuspect(job)) sessions.countSuspect(session, -1)
     sessions.notify({ about: 'job', session, queue: name, id })
-    if ((outcome === 'cancelled' || outcome === 'timed-out') && this.#isFair && sessions.isOpen(session))
+    if ((outcome === 'cancelled' || outcome === 'timed-out') && this.#isV9 && sessions.isOpen(session))
       jobs.setStopping(
         { id, token, session, group, unique: details.unique, untilMs: clusterTimeMs + stopWithinMs },
         true,
@@ -116,7 +114,7 @@ export class Attempts {
     const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
     const same = last?.history.at(-1)
     if (same?.outcome === outcome && same.error === error && same.stack === stack) return last as Runs
-    const worker = this.#isFair ? sessions.get(session) : undefined
+    const worker = this.#isV9 ? sessions.get(session) : undefined
     const attempt = {
       token,
       outcome,
@@ -139,10 +137,9 @@ export class Attempts {
 
   #succeed(job: Job, result: string, details: Details): void {
     const { totals, jobs, settings } = this.#queue
-    const { now, version } = this.#store
-    const keepsData = version >= since.v9 && settings.keepData > 0 && !this.#store.isCrowded
+    const keepsData = this.#isV9 && settings.keepData > 0 && !this.#store.isCrowded
     totals.done++
-    const done = this.#queue.move(job, 'done', now.timestampMs, this.stop(job, 'done'), result, details)
+    const done = this.#queue.life.succeed(job, result, { runs: this.stop(job, 'done'), details })
     if (!keepsData) return
     jobs.keptData.add(done, job.json)
     if (jobs.keptData.size > settings.keepData) jobs.keptData.deleteOldest()
@@ -151,8 +148,8 @@ export class Attempts {
   #reportFailure(job: Job, { error = '', stack, retryInMs, failedStep }: FinishJob, details: Details): void {
     const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
     // A handler that puts its job away has judged the job. That says nothing against the worker.
-    const isVerdict = this.#isFair && retryInMs !== undefined && (retryInMs === null || retryInMs >= maxPauseMs)
-    const runs = this.stop(job, 'failed', { error, stack: this.#isFair ? stack : undefined, pausesSlot: !isVerdict })
+    const isVerdict = this.#isV9 && retryInMs !== undefined && (retryInMs === null || retryInMs >= maxPauseMs)
+    const runs = this.stop(job, 'failed', { error, stack: this.#isV9 ? stack : undefined, pausesSlot: !isVerdict })
     // Another attempt would only find the same failed children.
     if (failedStep !== undefined && details.family !== undefined)
       this.#fail(job, runs, null, { ...details, failedStep })
@@ -162,9 +159,7 @@ export class Attempts {
   #block(job: Job, details: Details): void {
     const awaiting = hasSignals(details.meta) ? { forChildren: details.family !== undefined || undefined } : undefined
     const family = awaiting === undefined || awaiting.forChildren ? this.#queue.familyOf(job) : undefined
-    const runs = this.#stopUnspent(job, 'blocked')
-    const blocked = { ...details, family, isAway: true, awaiting }
-    this.#queue.move(job, 'blocked', this.#store.now.timestampMs, runs, job.json, blocked)
+    this.#queue.life.block(job, awaiting, { runs: this.#stopUnspent(job, 'blocked'), details: { ...details, family } })
   }
 
   /** `pauseMs` is null when no attempt may follow. */
@@ -172,7 +167,7 @@ export class Attempts {
     const { totals, settings } = this.#queue
     if (pauseMs === null || runs.attempts >= (details.settings?.attempts ?? settings.attempts)) {
       totals.failed++
-      this.#queue.move(job, 'failed', this.#store.now.timestampMs, runs, job.json, details)
+      this.#queue.life.fail(job, { runs, details })
     } else {
       totals.retried++
       this.#tryAgain(job, runs, pauseMs, details)
@@ -182,9 +177,9 @@ export class Attempts {
   #tryAgain(job: Job, runs: Runs, pauseMs: number, details: Details): void {
     // A failure is never refused, or an outage could block all slots. So on a full store it must not take more room.
     const outcome = runs.history.at(-1)?.outcome
-    const isRecorded = (outcome !== 'failed' && outcome !== 'released') || !this.#isFair || !this.#store.isFull
+    const isRecorded = (outcome !== 'failed' && outcome !== 'released') || !this.#isV9 || !this.#store.isFull
     const kept = isRecorded ? runs : { ...runs, history: job.runs.history }
-    this.#queue.enqueue(job, this.#store.now.timestampMs + pauseMs, kept, job.json, details)
+    this.#queue.life.tryAgain(job, pauseMs, { runs: kept, details })
   }
 
   /** Up to a quarter is added, so that jobs that have failed together do not return together. */
@@ -192,7 +187,7 @@ export class Attempts {
     const leastMs = own?.minBackoffMs ?? this.#queue.settings.minBackoffMs
     const mostMs = Math.max(leastMs, own?.maxBackoffMs ?? this.#queue.settings.maxBackoffMs)
     const pauseMs = doubled(leastMs, Math.max(attempts - 1, 0), mostMs)
-    if (this.#store.version < since.v9) return pauseMs
+    if (!this.#isV9) return pauseMs
     const hash = Math.imul(sequence + 7919 * attempts, 0x9e3779b1) >>> 24
     return Math.min(pauseMs + Math.floor((pauseMs * hash) / 1024), mostMs)
   }

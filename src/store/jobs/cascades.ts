@@ -1,18 +1,18 @@
 // What follows from a change of a parent or a child: the parent continues, or its children are released, cancelled or
 // tried again. A family may have 100,000 children, so each call of `advanceFamily` changes one job.
 
-import type { Budget, Now } from '../entry-context.ts'
+import type { Budget } from '../entry-context.ts'
 import type { Family, Link } from './families.ts'
 import { hasEnded, type Parent } from './job.ts'
 import type { Queues } from './queues.ts'
 
 /** Half of the budget stays for the queues, so that a large family does not stop them. */
-export function advanceFamilies(queues: Queues, now: Now, budget: Budget): void {
+export function advanceFamilies(queues: Queues, budget: Budget): void {
   for (const kept = budget.left >> 1; budget.left > kept && queues.families.nextDue !== undefined; budget.left--)
-    advanceFamily(queues, queues.families.nextDue, now)
+    advanceFamily(queues, queues.families.nextDue)
 }
 
-function advanceFamily(queues: Queues, family: Family, now: Now): void {
+function advanceFamily(queues: Queues, family: Family): void {
   const { families } = queues
   const { number, task } = family
   if (task.kind === 'none') {
@@ -20,7 +20,7 @@ function advanceFamily(queues: Queues, family: Family, now: Now): void {
     // Without its parent, the queue of the parent is being deleted.
     if (parent?.details.family !== number || parent.state !== 'blocked')
       families.set({ ...family, task: { kind: 'cancel' } })
-    else queues.change(family.queue).enqueue(parent, now.timestampMs)
+    else queues.change(family.queue).life.resume(parent)
     return
   }
   const [link] = families.linksFrom(
@@ -33,7 +33,7 @@ function advanceFamily(queues: Queues, family: Family, now: Now): void {
   else {
     families.set({ ...family, task: { ...task, position: link.position + 1 } })
     const child = queues.childOf(link)
-    if (child?.state === 'failed') queues.change(link.queue).retry(child)
+    if (child?.state === 'failed') queues.change(link.queue).life.retry(child)
     // Its data is gone. Without the link, the parent adds it again.
     else if (child === undefined || child.state === 'cancelled') release(queues, link, false)
   }
@@ -43,8 +43,8 @@ function release(queues: Queues, link: Link, cancels: boolean): void {
   const child = queues.childOf(link, true)
   queues.families.unlink(link)
   if (child === undefined) return
-  const queue = queues.change(link.queue)
+  const { life } = queues.change(link.queue)
   const parent = { ...(child.details.parent as Parent), isPinned: false }
-  const free = queue.move(child, child.state, child.atMs, child.runs, child.json, { ...child.details, parent })
-  if (cancels && !hasEnded(free)) queue.cancel(free)
+  const free = life.edit(child, { details: { ...child.details, parent } })
+  if (cancels && !hasEnded(free)) life.cancel(free)
 }

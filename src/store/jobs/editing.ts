@@ -5,11 +5,12 @@ import type { RefusalCode } from '../commands/refusals.ts'
 import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
 import { hasEnded, isPausing, type Job, jobVersion } from './job.ts'
+import { type Edit, phaseOf } from './life.ts'
 import { hasSignals, isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
 import { withRequestedPlace } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
-import { addsSignal, awaitingAfter, awaitsSignals, unblock } from './signals.ts'
+import { addsSignal, awaitingAfter } from './signals.ts'
 
 export function holds(queues: Queues, condition: JobCondition): boolean {
   const { queue, id, token, state, version, lacksMeta, hasMeta, awaits } = condition
@@ -43,7 +44,9 @@ export function growthOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn:
   // Its handler would save steps that belong to the old data.
   if (json !== undefined && state === 'running' && !isOwn) return 'job-running'
   const getsDueTime =
-    state === 'waiting' || state === 'delayed' || (awaitsSignals(job) && !job.details.awaiting?.forChildren)
+    state === 'waiting' ||
+    state === 'delayed' ||
+    (phaseOf(job) === 'awaiting-signals' && !job.details.awaiting?.forChildren)
   if (hasDueTime(update) && !getsDueTime) return 'job-not-waiting'
   const growth = growthOfMeta(job, metaAfter(job, update))
   return typeof growth === 'string' || json === undefined ? growth : growth + memoryOf(json) - memoryOf(job.json)
@@ -53,45 +56,55 @@ export function growthOfMeta({ details }: Job, meta: Meta | null): number | Refu
   return isTooLarge(meta) ? 'meta-too-large' : (meta?.bytes ?? 0) - (details.meta?.bytes ?? 0)
 }
 
+/** An update edits the job. It may also end or begin a wait for signals, set a due time, or retry the job. */
 export function update(queue: Queue, job: Job, change: UpdateJob, now: Now): void {
-  const { timestampMs } = now
-  const { json = job.json, priority = job.priority, delayMs = 0, atMs = 0 } = change
+  const edit = editOf(job, change)
+  const blocks =
+    !change.unblock && (!change.keepsState || job.state === 'blocked') && addsSignal(job, change, edit.details)
+  if (phaseOf(job) === 'awaiting-signals' || (blocks && job.state !== 'running' && !hasEnded(job)))
+    followSignals(queue, job, change, edit)
+  else if (endsWait(job, change)) {
+    const dueMs = dueMsOf(change, now)
+    const runsNow = dueMs === now.timestampMs
+    // "Run now" must not wait for the slot that the job's failure has paused.
+    if (runsNow && isPausing(job)) queue.workers.resume(Number.MAX_SAFE_INTEGER)
+    queue.life.reschedule(job, runsNow && job.state === 'waiting' ? job.atMs : dueMs, edit)
+  } else if (change.retry && (job.state === 'failed' || job.state === 'done') && queue.mayRetry(job)) {
+    const back = retry(queue, job, edit)
+    if (blocks) queue.life.awaitSignals(back, awaitingAfter(back, change))
+  } else queue.life.edit(job, job.state === 'done' ? { ...edit, json: job.json } : edit)
+}
+
+function editOf(job: Job, change: UpdateJob): Edit & Pick<Job, 'details'> {
+  const { json = job.json, priority = job.priority } = change
   // Children belong to the old data, like saved steps.
   const restarted = change.json === undefined ? {} : { family: undefined, failedStep: undefined }
   const edited = { ...job.details, ...restarted, meta: metaAfter(job, change), edits: (job.details.edits ?? 0) + 1 }
-  const details = withRequestedPlace(edited, job.group, change)
-  const as = { ...job, priority }
-  const isQueued = job.state === 'waiting' || job.state === 'delayed'
-  const blocks = !change.unblock && (!change.keepsState || job.state === 'blocked') && addsSignal(job, change, details)
-  if (awaitsSignals(job) || (blocks && (isQueued || job.state === 'blocked'))) {
-    const awaiting = awaitingAfter(job, change)
-    const sinceMs = isQueued ? timestampMs : job.atMs
-    if (change.unblock || !hasSignals(details.meta)) unblock(queue, job, awaiting, { json, details, as }, now)
-    else queue.move(job, 'blocked', sinceMs, job.runs, json, { ...details, isAway: true, awaiting }, as)
-    return
-  }
-  const sleepsOrIsBlocked = details.isAway === true && job.runs.history.length > 0 && !hasEnded(job)
-  if ((isQueued && hasDueTime(change)) || (sleepsOrIsBlocked && change.json !== undefined)) {
-    const dueMs = Math.max(atMs, timestampMs + delayMs)
-    // "Run now" must not wait for the slot that the job's failure has paused.
-    if (dueMs === timestampMs && isPausing(job)) queue.workers.resume(Number.MAX_SAFE_INTEGER)
-    queue.enqueue(job, dueMs === timestampMs && job.state === 'waiting' ? job.atMs : dueMs, job.runs, json, details, as)
-    return
-  }
-  const retries = change.retry && (job.state === 'failed' || job.state === 'done') && queue.mayRetry(job)
+  return { json, priority, details: withRequestedPlace(edited, job.group, change) }
+}
+
+function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit): void {
+  const awaiting = awaitingAfter(job, change)
+  if (change.unblock || !hasSignals(edit.details?.meta ?? null)) life.unblock(job, awaiting, edit)
+  else life.awaitSignals(job, awaiting, edit)
+}
+
+/** A due time replaces the wait of a queued job. New data deletes the steps, so it ends a sleep or a wait for children. */
+function endsWait(job: Job, change: UpdateJob): boolean {
+  if ((job.state === 'waiting' || job.state === 'delayed') && hasDueTime(change)) return true
+  const sleepsOrIsBlocked = job.details.isAway === true && job.runs.history.length > 0 && !hasEnded(job)
+  return sleepsOrIsBlocked && change.json !== undefined
+}
+
+function retry({ life, jobs }: Queue, job: Job, edit: Edit): Job {
+  if (job.state === 'failed') return life.retry(life.edit(job, edit))
   // A done job holds its result in place of its data, so it must get its data and its next state in one change.
-  if (retries && job.state === 'done') {
-    queue.jobs.keptData.delete(job)
-    queue.retry(job, json, details, as)
-  } else {
-    const updated = queue.move(job, job.state, job.atMs, job.runs, job.state === 'done' ? job.json : json, details, as)
-    if (retries) queue.retry(updated)
-  }
-  if (retries && blocks) {
-    const back = queue.jobs.get(job.id) as Job
-    const awaiting = awaitingAfter(back, change)
-    queue.move(back, 'blocked', timestampMs, back.runs, back.json, { ...back.details, isAway: true, awaiting })
-  }
+  jobs.keptData.delete(job)
+  return life.retry(job, edit)
+}
+
+export function dueMsOf({ delayMs = 0, atMs = 0 }: Pick<UpdateJob, 'delayMs' | 'atMs'>, { timestampMs }: Now): number {
+  return Math.max(atMs, timestampMs + delayMs)
 }
 
 function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {

@@ -1,4 +1,5 @@
 // The jobs of one queue, in every order that the queue needs. `replace` is the only change, so the orders always agree.
+// Only life.ts calls it.
 
 import { type JobState, jobStates } from '../commands/job-changes.ts'
 import { shardOf } from '../key-values.ts'
@@ -47,20 +48,14 @@ export class JobTable {
   /** In shards, for the same reason as keys. No shard is empty, so that a small queue stays small. */
   readonly #byId = new Map<number, Map<string, Job>>()
   readonly #total: Size
-  readonly #changed: (old: Job | null, next: Job | null) => void
   #size = 0
 
   /** `total` counts the bytes of all queues. */
-  constructor(
-    owner: { readonly settings: QueueSettings },
-    total: Size,
-    changed: (old: Job | null, next: Job | null) => void,
-  ) {
+  constructor(owner: { readonly settings: QueueSettings }, total: Size) {
     this.keptData = new KeptData(total)
     this.groups = new Groups(owner, this.#stopping)
     this.uniqueKeys = new UniqueKeys(this.#stopping)
     this.#total = total
-    this.#changed = changed
   }
 
   get size(): number {
@@ -131,7 +126,6 @@ export class JobTable {
     }
     if (group !== null) this.groups.replace(group, old, next)
     if (details.unique !== undefined) this.uniqueKeys.replace(details.unique, old, next)
-    this.#changed(old, next)
   }
 
   /** The attempt keeps its place, or gives it up. */

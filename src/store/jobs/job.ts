@@ -76,7 +76,7 @@ export const SavedDetails = object({
   family: optional(isIndex),
   /** The step whose children have failed it. A retry of the job tries these children again. */
   failedStep: optional(name),
-  /** It is not in its group, and cannot start: it sleeps, is blocked, or waits for the holder of its unique key. */
+  /** It is in no line of jobs that may start, and holds up no job of its group. `phaseOf` in life.ts tells why. */
   isAway: optional(flag),
   /** Set while signals block it. */
   awaiting: optional(Awaiting),
@@ -119,23 +119,36 @@ export interface Job {
   /** Unix time at which it got its state. While it is delayed: the time at which it is due. */
   readonly atMs: number
   readonly runs: Runs
-  /** Its data. When it is done: its result. */
+  /** The one JSON text that it holds. Read it with `dataOf` or `resultOf`, unless only its size matters. */
   readonly json: string
   readonly details: Details
 }
 
-export type JobIdentity = Pick<Job, 'id' | 'isNamed' | 'sequence' | 'group' | 'priority'>
-
 /** Every job is created here, so that all have the same compact layout in memory. */
-export function jobWith(
-  { id, isNamed, sequence, group, priority }: JobIdentity,
-  state: JobState,
-  atMs: number,
-  runs: Runs,
-  json: string,
-  details: Details,
-): Job {
-  return { id, isNamed, sequence, group, priority, state, atMs, runs, json, details }
+export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
+  return {
+    id: job.id,
+    isNamed: job.isNamed,
+    sequence: changes.sequence ?? job.sequence,
+    group: job.group,
+    priority: changes.priority ?? job.priority,
+    state: changes.state ?? job.state,
+    atMs: changes.atMs ?? job.atMs,
+    runs: changes.runs ?? job.runs,
+    json: changes.json ?? job.json,
+    details: changes.details ?? job.details,
+  }
+}
+
+const noChanges: Partial<Job> = {}
+
+/** Undefined when it is done or cancelled. The queue may still have the data of a done job: see kept-data.ts. */
+export function dataOf({ state, json }: Job): string | undefined {
+  return state === 'done' || state === 'cancelled' ? undefined : json
+}
+
+export function resultOf({ state, json }: Job): string | undefined {
+  return state === 'done' ? json : undefined
 }
 
 export function hasEnded({ state }: Job): boolean {

@@ -1,13 +1,12 @@
 // What the parts of a queue need of it, and what it needs of the rest of the store.
 
-import type { JobState } from '../commands/job-changes.ts'
 import type { Now } from '../entry-context.ts'
 import type { Sessions } from '../sessions.ts'
 import type { Size } from '../size.ts'
-import type { Families } from './families.ts'
-import type { Details, Job, JobIdentity, Runs } from './job.ts'
+import type { Job } from './job.ts'
 import type { JobTable } from './job-table.ts'
 import type { KeptIds } from './kept-ids.ts'
+import type { AllQueues, Life } from './life.ts'
 import type { QueueSettings } from './settings.ts'
 import type { Workers } from './workers.ts'
 
@@ -22,11 +21,8 @@ export interface StoreState {
 }
 
 /** What all queues share. queues.ts describes it. */
-export interface Shared {
+export interface Shared extends AllQueues {
   readonly memory: Size
-  readonly families: Families
-  sequence: number
-  noteChange(queue: string, old: Job | null, next: Job | null): void
   isDoomed(job: Job): boolean
 }
 
@@ -38,7 +34,6 @@ export interface OpenQueue {
   readonly jobs: JobTable
   readonly keptIds: KeptIds
   readonly workers: Workers
-  move(job: Job, state: JobState, atMs: number, runs: Runs, json?: string, details?: Details, as?: JobIdentity): Job
-  enqueue(job: Job, dueMs: number, runs?: Runs, json?: string, details?: Details, as?: JobIdentity): Job
+  readonly life: Life
   familyOf(job: Job): number
 }

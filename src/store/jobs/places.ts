@@ -20,12 +20,12 @@ export function withRequestedPlace(details: Details, group: string | null, { toF
 
 /** `job` is about to replace `old`. A job gives up its place when it ends, so that a retry puts it at the back. */
 export function placed(old: Job | null, job: Job, numbers: { sequence: number }): Job {
-  const { state, atMs, runs, json, details } = job
+  const { state, details } = job
   if (details.place === undefined) return job
   if (old !== null && !hasEnded(old) && hasEnded(job))
-    return jobWith(job, state, atMs, runs, json, { ...details, place: undefined })
+    return jobWith(job, { details: { ...details, place: undefined } })
   if (state !== 'waiting' || typeof details.place === 'number') return job
   const number = ++numbers.sequence
-  if (details.place === 'front') return jobWith(job, state, atMs, runs, json, { ...details, place: number })
-  return jobWith({ ...job, sequence: number }, state, atMs, runs, json, { ...details, place: undefined })
+  if (details.place === 'front') return jobWith(job, { details: { ...details, place: number } })
+  return jobWith(job, { sequence: number, details: { ...details, place: undefined } })
 }

@@ -1,10 +1,10 @@
-// One queue: how its jobs change their state, and what time does to them. Only `#assign` starts jobs, and it runs once,
-// at the end of an entry. So no job gets the same token twice.
+// One queue: its limits, and what time does to its jobs. Only `#assign` starts jobs, and it runs once, at the end of an
+// entry. So no job gets the same token twice.
 
 import { since } from '../../base/cluster-version.ts'
 import { isIndex } from '../../json/json.ts'
 import { isPlainName } from '../commands/fields.ts'
-import { type JobState, jobStates } from '../commands/job-changes.ts'
+import { jobStates } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import { SettingsShape } from '../commands/queue-commands.ts'
 import type { Budget, Now } from '../entry-context.ts'
@@ -12,12 +12,12 @@ import { flag, listOf, object, optional, text, type ValueOf } from '../shape.ts'
 import { type Assignment, nextAssignment } from './assignment.ts'
 import { Attempts } from './attempts.ts'
 import type { GroupRecord } from './groups.ts'
-import { hasEnded, hasStarted, type Job, type JobIdentity, jobWith, type Runs } from './job.ts'
+import { hasEnded, type Job } from './job.ts'
 import { JobTable, ownEndMs } from './job-table.ts'
 import type { DataOfJob } from './kept-data.ts'
 import { KeptIds } from './kept-ids.ts'
+import { Life } from './life.ts'
 import type { OpenQueue, Shared, StoreState } from './open-queue.ts'
-import { placed } from './places.ts'
 import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
 import { defaultSettings, knownSettings, type QueueSettings, type SomeQueueSettings } from './settings.ts'
 import type { StoppingAttempt } from './stopping.ts'
@@ -57,6 +57,7 @@ export class Queue implements OpenQueue {
   readonly name: string
   readonly jobs: JobTable
   readonly attempts: Attempts
+  readonly life: Life
   readonly workers = new Workers()
   readonly takes = new Takes(this.workers)
   /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
@@ -83,9 +84,10 @@ export class Queue implements OpenQueue {
 
   constructor(name: string, store: StoreState, shared: Shared) {
     this.name = name
-    this.jobs = new JobTable(this, shared.memory, (old, next) => shared.noteChange(name, old, next))
+    this.jobs = new JobTable(this, shared.memory)
     this.keptIds = new KeptIds(shared.memory)
     this.attempts = new Attempts(this, store)
+    this.life = new Life(this, store, shared)
     this.#store = store
     this.#shared = shared
   }
@@ -169,58 +171,6 @@ export class Queue implements OpenQueue {
     return !hasEnded(job) || job.state === 'failed' || ownEndMs(job, 'keepMs') > this.#store.now.clusterTimeMs
   }
 
-  // Changes of a job
-
-  /** Every change of a job passes here. Returns the job as it is now. */
-  move(
-    job: Job,
-    state: JobState,
-    atMs: number,
-    runs: Runs,
-    json = job.json,
-    details = job.details,
-    as: JobIdentity = job,
-  ): Job {
-    // See `addedMsOf`.
-    const losesTime = job.isNamed && job.state === 'waiting' && details.addedMs === undefined && !hasStarted(job)
-    const kept = losesTime && this.#store.version >= since.v9 ? { ...details, addedMs: job.atMs } : details
-    const next = placed(job, jobWith(as, state, atMs, runs, json, kept), this.#shared)
-    this.jobs.replace(job, next)
-    return next
-  }
-
-  /** Lets the job wait until it is due. A job that has slept or was blocked returns to its group then. */
-  enqueue(
-    job: Job,
-    dueMs: number,
-    runs = job.runs,
-    json = job.json,
-    details = job.details,
-    as: JobIdentity = job,
-  ): Job {
-    if (dueMs > this.#store.now.timestampMs) return this.move(job, 'delayed', dueMs, runs, json, details, as)
-    const waiting = this.move(job, 'waiting', dueMs, runs, json, details, as)
-    return details.isAway && hasStarted(waiting) ? this.returnToGroup(waiting) : waiting
-  }
-
-  /** The job goes to the end of its group, because a later job may be running. */
-  returnToGroup(job: Job): Job {
-    const as = job.group === null ? job : { ...job, sequence: ++this.#shared.sequence }
-    return this.move(job, job.state, job.atMs, job.runs, job.json, { ...job.details, isAway: undefined }, as)
-  }
-
-  /** Gives an ended job all its attempts again, at the end of its group. Children that have failed it go first. */
-  retry(job: Job, json = job.json, given = job.details, identity: JobIdentity = job): void {
-    const { failedStep: step, family: number } = given
-    const { families } = this.#shared
-    const family = step === undefined ? undefined : families.get(number)
-    const details = step === undefined ? given : { ...given, failedStep: undefined, isAway: family && true }
-    const as = { ...identity, sequence: ++this.#shared.sequence }
-    const state = family === undefined ? 'waiting' : 'blocked'
-    this.move(job, state, this.#store.now.timestampMs, { ...job.runs, attempts: 0 }, json, details, as)
-    if (family !== undefined) families.set({ ...family, task: { kind: 'retry', step: step as string, position: 0 } })
-  }
-
   /** A job with a unique key must not return beside another job with that key, or beside its handler. */
   mayRetry({ id, details: { unique } }: Job): boolean {
     if (unique === undefined) return true
@@ -229,18 +179,6 @@ export class Queue implements OpenQueue {
       (uniqueKeys.holderOf(unique) ?? uniqueKeys.unstartedOf(unique)) === undefined &&
       (stopping.withKey(unique)?.id ?? id) === id
     )
-  }
-
-  /** For a job that has not ended. */
-  cancel(job: Job): Job {
-    const { clusterTimeMs, timestampMs } = this.#store.now
-    const runs = job.state === 'running' ? this.attempts.stop(job, 'cancelled') : { ...job.runs, clusterTimeMs }
-    return this.move(job, 'cancelled', timestampMs, runs, 'null')
-  }
-
-  /** Deletes the job in any state. Its id is free at once. */
-  erase(job: Job): void {
-    this.jobs.replace(job.state === 'running' ? this.cancel(job) : job, null)
   }
 
   /** The number of the family of the job's children. For a new family, the caller must put it into the job. */
@@ -314,7 +252,7 @@ export class Queue implements OpenQueue {
         if (this.jobs.isDeleted(job)) doomed.push(job)
       }
     }
-    for (const job of doomed) this.erase(job)
+    for (const job of doomed) this.life.delete(job)
     if (doomed.length < budget.left) this.jobs.deletedThrough = 0
     budget.left -= doomed.length
   }
@@ -328,7 +266,7 @@ export class Queue implements OpenQueue {
     else if (this.#reviewedThrough !== null)
       this.#reviewedThrough = groups.reviewAfter(this.#reviewedThrough, clusterTimeMs)
     else if (groups.nextWakeMs <= clusterTimeMs) groups.wake(clusterTimeMs)
-    else if (uniqueKeys.nextFreed !== undefined) this.returnToGroup(uniqueKeys.nextFreed)
+    else if (uniqueKeys.nextFreed !== undefined) this.life.returnToGroup(uniqueKeys.nextFreed)
     else if (keptData.size > this.#settings.keepData) keptData.deleteOldest()
     else return false
     return true
@@ -347,7 +285,7 @@ export class Queue implements OpenQueue {
     if (job.state === 'failed' && version >= since.v9)
       this.droppedFailed = { count: (this.droppedFailed?.count ?? 0) + 1, lastMs: timestampMs }
     if (job.state === 'running') this.attempts.timeOut(job)
-    else if (job.state === 'delayed') this.enqueue(job, job.atMs)
+    else if (job.state === 'delayed') this.life.becomeDue(job)
     else drop(this, job, version, now)
     return true
   }
@@ -359,7 +297,7 @@ export class Queue implements OpenQueue {
       if (next === null) return
       const { job, session } = next
       if (!sessions.isOpen(session)) this.workers.dismiss(session)
-      else if (this.#shared.isDoomed(job)) this.cancel(job)
+      else if (this.#shared.isDoomed(job)) this.life.cancel(job)
       else {
         this.attempts.start(job, session)
         this.takes.noteStart(session, job.id)
@@ -445,7 +383,7 @@ export class Queue implements OpenQueue {
   }
 
   loadJob(job: Job): void {
-    this.jobs.replace(null, job)
+    this.life.load(job)
     if (job.runs.session !== null) this.attempts.giveToWorker(job)
   }
 }

@@ -9,6 +9,7 @@ import type { Session } from '../sessions.ts'
 import { Size } from '../size.ts'
 import { Families, type Link } from './families.ts'
 import type { Details, Job } from './job.ts'
+import type { Transition } from './life.ts'
 import type { Shared, StoreState } from './open-queue.ts'
 import { Queue } from './queue.ts'
 
@@ -17,6 +18,7 @@ type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
 export interface JobChange {
   readonly queue: string
   readonly index: number
+  readonly transition: Transition
   /** Null for a new job. */
   readonly old: Job | null
   /** Null for a deleted job. */
@@ -95,9 +97,16 @@ export class Queues implements Shared {
     if (this.#changed.size > 0) this.#changed.clear()
   }
 
-  noteChange(queue: string, old: Job | null, next: Job | null): void {
+  noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
-    this.jobChanges?.push({ queue, index: this.#store.now.index, old, next, isIdle: isIdle(this.get(queue)) })
+    this.jobChanges?.push({
+      queue,
+      index: this.#store.now.index,
+      transition,
+      old,
+      next,
+      isIdle: isIdle(this.get(queue)),
+    })
     if (old !== null && next !== null && (old.state === 'running') !== (next.state === 'running'))
       this.observer?.attempted(queue, old, next, this.#store.now.timestampMs)
   }

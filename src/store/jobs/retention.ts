@@ -2,7 +2,7 @@
 
 import { since } from '../../base/cluster-version.ts'
 import type { Now } from '../entry-context.ts'
-import { type Job, jobWith } from './job.ts'
+import type { Job } from './job.ts'
 import { byClusterTime, type JobTable, ownEndMs } from './job-table.ts'
 import type { KeptId } from './kept-ids.ts'
 import type { OpenQueue } from './open-queue.ts'
@@ -12,7 +12,7 @@ const minResultMs = 1000
 /** An id that a client has chosen stays in use for this long after the end of its job, unless the job has `keep`. */
 const keepNamedMs = 24 * 60 * 60 * 1000
 
-type Retaining = Pick<OpenQueue, 'jobs' | 'keptIds' | 'settings'>
+type Retaining = Pick<OpenQueue, 'jobs' | 'life' | 'keptIds' | 'settings'>
 
 /** An ended job that need not be kept any more. */
 export function nextOutdated({ jobs, settings }: Retaining, version: number, clusterTimeMs: number): Job | undefined {
@@ -48,21 +48,13 @@ export function nextFreeId({ keptIds }: Retaining, clusterTimeMs: number): strin
 }
 
 /** Deletes an ended job because of its age or of a limit. */
-export function drop({ jobs, keptIds }: Retaining, job: Job, version: number, now: Now): void {
+export function drop({ jobs, keptIds, life }: Retaining, job: Job, version: number, now: Now): void {
   const { id, isNamed, state, runs, details } = job
-  if (version >= since.v9) {
-    const untilMs = runs.clusterTimeMs + (details.settings?.keepMs ?? keepNamedMs)
-    jobs.replace(job, null)
-    if (isNamed && untilMs > now.clusterTimeMs && !jobs.isDeleted(job))
-      keptIds.add([id, state as KeptId[1], Math.ceil(untilMs / 1000)])
-    return
-  }
-  // Earlier versions keep the id of a failed job as a cancelled job.
-  const cancelled = { ...runs, clusterTimeMs: now.clusterTimeMs }
-  jobs.replace(
-    job,
-    state === 'failed' && isNamed ? jobWith(job, 'cancelled', now.timestampMs, cancelled, 'null', details) : null,
-  )
+  if (version < since.v9 && state === 'failed' && isNamed) life.keepId(job)
+  else life.delete(job)
+  const untilMs = runs.clusterTimeMs + (details.settings?.keepMs ?? keepNamedMs)
+  if (version >= since.v9 && isNamed && untilMs > now.clusterTimeMs && !jobs.isDeleted(job))
+    keptIds.add([id, state as KeptId[1], Math.ceil(untilMs / 1000)])
 }
 
 /** Earlier versions keep the whole result of a job with a chosen id. */

@@ -2,20 +2,14 @@
 // entry. Such a job is blocked and in no group, and `details.awaiting` says how it continues.
 
 import type { UpdateJob } from '../commands/job-changes.ts'
-import type { Now } from '../entry-context.ts'
-import { type Awaiting, type Details, hasStarted, type Job, type JobIdentity } from './job.ts'
+import type { Awaiting, Details, Job } from './job.ts'
 import { signalPrefix } from './meta.ts'
-import type { Queue } from './queue.ts'
 
 /** Most jobs share this. */
 const atOnce: Awaiting = {}
 
 export function awaitingWith({ delayMs, atMs }: Pick<UpdateJob, 'delayMs' | 'atMs'>): Awaiting {
   return delayMs || atMs ? { delayMs: delayMs || undefined, atMs: atMs || undefined } : atOnce
-}
-
-export function awaitsSignals({ state, details }: Job): boolean {
-  return state === 'blocked' && details.awaiting !== undefined
 }
 
 /** Whether the update gives the job a signal to wait for that it did not have. `details` are those after the update. */
@@ -31,22 +25,4 @@ export function awaitingAfter({ state, atMs, details }: Job, update: UpdateJob):
   const awaiting = details.awaiting ?? { forChildren: true }
   // New data cancels the children.
   return awaiting.forChildren && update.json !== undefined ? atOnce : awaiting
-}
-
-/** Lets the job continue as `awaiting` says. */
-export function unblock(
-  queue: Queue,
-  job: Job,
-  { delayMs = 0, atMs = 0, forChildren }: Awaiting,
-  next: { readonly json: string; readonly details: Details; readonly as: JobIdentity },
-  { timestampMs }: Now,
-): void {
-  const details = { ...next.details, awaiting: undefined }
-  if (forChildren) {
-    queue.move(job, 'blocked', job.atMs, job.runs, next.json, details, next.as)
-    return
-  }
-  const queued = queue.enqueue(job, Math.max(atMs, timestampMs + delayMs), job.runs, next.json, details, next.as)
-  // A job that has started returns when it is due, and one with a unique key when that is free.
-  if (!hasStarted(queued) && details.unique === undefined) queue.returnToGroup(queued)
 }

@@ -37,5 +37,5 @@ function after({ atMs, sequence }: Job) {
 }
 
 function eraseUnlessPinned(queue: Queue, job: Job): void {
-  if (!job.details.parent?.isPinned) queue.erase(job)
+  if (!job.details.parent?.isPinned) queue.life.delete(job)
 }

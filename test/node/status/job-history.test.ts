@@ -15,7 +15,18 @@ function start() {
   const history = new JobHistory(() => clock.nowMs)
   history.applying(startMs)
   const job = (state: JobState, atMs: number) =>
-    jobWith({ id: 'a', isNamed: true, sequence: 1, group: null, priority: 0 }, state, atMs, noRuns, '1', noDetails)
+    jobWith({
+      id: 'a',
+      isNamed: true,
+      sequence: 1,
+      group: null,
+      priority: 0,
+      state,
+      atMs,
+      runs: noRuns,
+      json: '1',
+      details: noDetails,
+    })
   const finish = (queue: string, minute: number) => {
     const atMs = startMs + minute * minuteMs
     clock.nowMs = Math.max(clock.nowMs, atMs)

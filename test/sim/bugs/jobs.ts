@@ -21,18 +21,18 @@ export const jobBugs: readonly PlantedBug[] = withSessions([
     '=== true && !hasEnded(job)',
     "=== true && (!hasEnded(job) || job.state === 'cancelled')",
   ),
-  bug(
-    'children: added twice',
-    'store/jobs/adding.ts',
-    'queues.families.linkAt({ ...parent, family })?.id',
-    'undefined',
-  ),
+  bug('children: added twice', 'store/jobs/adding.ts', 'queues.families.linkAt({ ...parent, family })', 'undefined'),
   bug('children: result deleted early', 'store/jobs/job-table.ts', 'if (details.parent?.isPinned) return null', ''),
   bug('children: not cancelled with their parent', 'store/jobs/cascades.ts', 'cancels && !hasEnded(free)', 'false'),
 
   bug('signals: job starts before the last one', 'store/jobs/meta.ts', 'meta.signals > 0', 'meta.signals > 1'),
-  bug('signals: job stays out of its group', 'store/jobs/signals.ts', 'queue.returnToGroup(queued)', 'void 0'),
-  bug('signals: delay is forgotten', 'store/jobs/signals.ts', 'timestampMs + delayMs', 'timestampMs'),
+  bug(
+    'signals: job stays out of its group',
+    'store/jobs/life.ts',
+    'undefined ? next : this.returnToGroup(next)',
+    'undefined ? next : next',
+  ),
+  bug('signals: delay is forgotten', 'store/jobs/life.ts', 'this.#nowMs + delayMs', 'this.#nowMs'),
 
   bug(
     'unique: successor runs beside the holder',

@@ -17,6 +17,7 @@ import { Tables } from '../../../src/store/tables.ts'
 import type { Findings } from '../model/findings.ts'
 import { Model } from '../model/model.ts'
 import { ModelNumberedKeys } from '../model/numbered-keys.ts'
+import { checkingTransitions } from './transitions.ts'
 
 /** An idempotency key and the first command that used it. */
 export interface KeyedEntry {
@@ -88,7 +89,7 @@ export class ReferenceStore {
     const { index, kind, key, origin, timestampMs, clusterTimeMs, payload } = entry
     const { model } = this
     model.begin(index, clusterTimeMs, timestampMs)
-    const found = this.#witness.apply(entry)
+    const found = checkingTransitions(this.#witnessTables.queues, this.#findings, () => this.#witness.apply(entry))
     const result = kind === 'store' ? this.#execute(entry, found) : null
     if (origin === 0 && key?.startsWith('schedule/')) {
       const [, name = '', due, through] = key.split('/')
