@@ -2,6 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import { keyProblem } from '../../store/command.ts'
+import type { FinishJob } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
 import {
   type Condition,
@@ -103,15 +104,19 @@ export function transactionOf(body: Buffer, what: string): Transaction {
 
 /** An add is not a second change of a finished job, where it adds nothing, or of a deleted one, which it replaces. */
 function changedTwice(changes: readonly TransactionChange[]): string | undefined {
-  const edits = changes.filter((change): change is Extract<TransactionChange, { op: `${string}-job` }> =>
-    change.op.endsWith('-job'),
+  const finished = changes.find(
+    (one) => one.op === 'finish' && changes.some((other) => other !== one && mayChangeJobOf(one, other)),
   )
-  const finished = edits.find(({ queue, id }) =>
-    changes.some((other) => other.op === 'finish' && other.id === id && (other.queue ?? queue) === queue),
-  )
-  if (finished) return `job ${finished.id}`
-  const others = changes.filter((_, at) => !replacesJob(changes, at))
+  if (finished?.op === 'finish') return `job ${finished.id}`
+  const others = changes.filter((change, at) => change.op !== 'finish' && !replacesJob(changes, at))
   return subjectsOf({ changes: others }).find((subject, at, all) => all.indexOf(subject) < at)
+}
+
+/** Jobs of different queues may share an id. A finish without a queue finds its job in any queue, by its token. */
+function mayChangeJobOf(finish: FinishJob, other: TransactionChange): boolean {
+  if (other.op === 'add' || !('id' in other) || other.id !== finish.id) return false
+  if (finish.queue !== undefined && other.queue !== undefined) return finish.queue === other.queue
+  return other.op !== 'finish' || other.token === finish.token
 }
 
 function conditionOf(value: unknown, what: string): Condition {

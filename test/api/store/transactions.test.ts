@@ -61,6 +61,8 @@ test('a wrong transaction is refused with its cause, and nothing is proposed', a
     [/^400 .*unpaired surrogate/, { then: [{ delete: '\ud800' }] }],
     [/^400 .*the key "a" twice/, { then: [{ delete: 'a' }, { extend: 'a', ttl: '1s' }] }],
     [/^400 .*the job "j" twice/, { then: [finish, { ...finish, queue: 'q' }] }],
+    [/^400 .*the job "j" twice/, { then: [1, 2].map((token) => ({ finishJob: 'j', queue: 'q', token })) }],
+    [/^400 .*the job "j" twice/, { then: [{ cancelJob: 'j', queue: 'q' }, finish] }],
     [/^400 .*128/, { then: Array(129).fill({ addJob: 'q', data: 1 }) }],
     [/^413 /, { then: [{ set: 'a', value: 'x'.repeat(70_000) }] }],
   ] as const) {
@@ -71,6 +73,24 @@ test('a wrong transaction is refused with its cause, and nothing is proposed', a
   await refuses(/^400 .*Line 2 lacks/, batch, lines(create, {}), linesType)
   await refuses(/^400 .*A key is empty/, 'POST /v1/reads', { keys: [''] })
   assert.equal(kit.lastIndex, lastIndex)
+})
+
+test('one transaction finishes jobs that have the same id in different queues', async (t) => {
+  const { ok, open } = await startStoreApi(t)
+  const queues = ['a', 'b', 'c']
+  const finishes = []
+  for (const queue of queues) {
+    const worker = await open(`/v1/jobs/${queue}/work`)
+    await ok(`POST /v1/jobs/${queue}?id=j`, 1)
+    const { token } = await worker.next('job')
+    // The token alone identifies the last one.
+    finishes.push({ finishJob: 'j', token, result: queue, ...(queue !== 'c' && { queue }) })
+  }
+  await ok(transact, { then: finishes })
+  for (const queue of queues) {
+    const { state, result } = await ok(`GET /v1/jobs/${queue}/j`)
+    assert.deepEqual([state, result], ['done', queue])
+  }
 })
 
 test('each line of a batch has its own answer, and lines share an entry until a key repeats', async (t) => {
