@@ -146,7 +146,11 @@ function withWarning(text: string, { warning }: Snapshot): string {
   return warning === null ? text : `${text}\n${warning}`
 }
 
-function cannotWrite(path: string, cause: unknown): FatalError {
-  const reason = messageOf(cause)
+/** A missing directory is not created: if its volume is not mounted, backups would fill the wrong disk. */
+function cannotWrite(path: string, cause: Error): FatalError {
+  const { code } = cause as NodeJS.ErrnoException
+  let reason = messageOf(cause)
+  if (code === 'ENOENT') reason = `the directory ${dirname(path)} does not exist. Create it, or give another path`
+  if (code === 'ENOTDIR') reason = `${dirname(path)} is not a directory. Give another path`
   return new FatalError(exitCodes.ioError, `Cannot write ${path}: ${reason}`, { cause })
 }

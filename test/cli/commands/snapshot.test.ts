@@ -157,14 +157,17 @@ test('a file that cannot be written gives exit code 74', async (t) => {
   await mkdir(`${file}.part`)
   await writeFile(join(directory, 'note'), '')
   for (const [path, reason] of [
-    [join(directory, 'nowhere', 'file'), 'ENOENT'],
-    [join(directory, 'note', 'file'), 'ENOTDIR'],
+    [join(directory, 'nowhere', 'file'), `the directory ${join(directory, 'nowhere')} does not exist`],
+    [join(directory, 'note', 'file'), `${join(directory, 'note')} is not a directory`],
     [file, 'EISDIR'],
   ] as const) {
     const { exitCode, stderr } = await run(path)
     assert.equal(exitCode, 74)
     assert.ok(stderr.startsWith(`raft-sidecar: Cannot write ${path}: ${reason}`), stderr)
   }
+  const { exitCode, stderr } = await run(join(directory, 'nowhere'), '--keep', '3')
+  assert.equal(exitCode, 74)
+  assert.match(stderr, /: the directory \S+nowhere does not exist\. Create it/)
 })
 
 test('a refusal of the node is printed, and no file is created', async (t) => {
