@@ -170,6 +170,11 @@ export function some(names: readonly string[]): string {
   return list(names.length <= 6 ? names : [...names.slice(0, 5), `${names.length - 5} more`])
 }
 
+/** Names others that have a problem of this kind. It claims no common cause, because each may have its own. */
+export function alsoFor(others: string): string {
+  return `The same kind of problem exists for ${others}.`
+}
+
 export function sentence(text: string): string {
   return /[.!?]$/.test(text) ? text : `${text}.`
 }

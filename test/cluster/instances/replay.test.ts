@@ -113,7 +113,7 @@ it('a forced skip blames no instance, and those that have applied the command ma
   await cluster.add('n2', 2)
   await cluster.client('n3').skip(index, { force: true })
   await cluster.shows('n3', 'two instances with the command', ({ problems }) =>
-    problems.some(({ what }) => /n1 has applied a command that was skipped.* also affects n2/.test(what)),
+    problems.some(({ what }) => /n1 has applied a command that was skipped.* exists for n2/.test(what)),
   )
   const results = []
   for (const id of cluster.ids) results.push((await cluster.add(id, 4)).result)

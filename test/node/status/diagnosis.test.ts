@@ -376,7 +376,7 @@ const cases: readonly Case[] = [
   {
     when: '30 members have the same problem',
     change: { members: troubledFleet },
-    says: 'The application of w10 gets no commands: it answered 503. This also affects w11, w12, w13, w14, w15 and 24 more. On the machine of w10, run `raft-sidecar why`.',
+    says: 'The application of w10 gets no commands: it answered 503. The same kind of problem exists for w11, w12, w13, w14, w15 and 24 more. On the machine of w10, run `raft-sidecar why`.',
   },
   {
     when: 'two members without a vote have just stopped answering',

@@ -120,7 +120,7 @@ test('1,000 queues with the same problem are one problem, and reach the limit', 
   const queues = Array.from({ length: 1000 }, (_, n) => queue(`q${n}`, withoutWorkers))
   assert.match(
     problemsOf({ queues }),
-    /^.* q0, .* affects q1, q2 and 997 more queues\..*\nlimit-reached: .*1000 queues.*$/,
+    /^.* q0, .*\. The same kind of problem exists for q1, q2 and 997 more queues\..*\nlimit-reached: .*1000 queues.*$/,
   )
 })
 

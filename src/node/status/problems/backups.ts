@@ -2,7 +2,7 @@
 // warnings and fail no check of /readyz.
 
 import type { StoreStatus } from '../../contract.ts'
-import { type FoundProblem, list, plural, sentence, some, warning } from '../../problem.ts'
+import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../problem.ts'
 
 const droppedReportMs = 24 * 60 * 60 * 1000
 
@@ -21,7 +21,7 @@ export function backupProblems({ backups }: StoreStatus): readonly FoundProblem[
   }
   const [latest, ...others] = failing
   if (latest !== undefined) {
-    const more = others.length === 0 ? '' : ` This also affects ${some(others.map(({ member }) => member))}.`
+    const more = others.length === 0 ? '' : ` ${alsoFor(some(others.map(({ member }) => member)))}`
     const what = `The last backup through ${latest.member} has failed: ${sentence(latest.reason)}${more}`
     const next = 'Fix the cause, and run `systemctl start raft-sidecar-backup@NAME` there, or your own command.'
     problems.push({ ...warning('backup-failed', what, next), ageMs: latest.ageMs })
@@ -44,7 +44,7 @@ export function restoreProblems({ pausedByRestore: { queues, schedules } }: Stor
 export function droppedJobProblems({ queues }: StoreStatus): readonly FoundProblem[] {
   const [first, ...others] = queues.filter(({ droppedFailed }) => (droppedFailed?.ageMs ?? Infinity) < droppedReportMs)
   if (first === undefined) return []
-  const more = others.length === 0 ? '' : ` This also affects ${some(others.map(({ name }) => name))}.`
+  const more = others.length === 0 ? '' : ` ${alsoFor(some(others.map(({ name }) => name)))}`
   const jobs = plural(first.droppedFailed?.count ?? 0, 'failed job', 'failed jobs')
   const what = `The queue ${first.name} has deleted ${jobs} so far, because it had more than maxFailed.${more}`
   const next = `To keep more, run \`raft-sidecar queue ${first.name} --max-failed COUNT\`. This warning ends a day after the last deletion.`

@@ -3,7 +3,7 @@
 
 import type { FindingStatus, MachineStatus, PastDifference } from '../../application/views.ts'
 import type { NodeStatus } from '../../contract.ts'
-import { critical, type FoundProblem, sentence, some, warning } from '../../problem.ts'
+import { alsoFor, critical, type FoundProblem, sentence, some, warning } from '../../problem.ts'
 
 const showAnswers = '`raft-sidecar why` shows the command and the answers.'
 
@@ -90,9 +90,7 @@ function together<Item extends { readonly member: string }>(
   if (first === undefined) return []
   const problem = { ...problemOf(first), member: first.member }
   const others = [...new Set(items.map(({ member }) => member))].slice(1)
-  return [
-    others.length === 0 ? problem : { ...problem, others, what: `${problem.what} This also affects ${some(others)}.` },
-  ]
+  return [others.length === 0 ? problem : { ...problem, others, what: `${problem.what} ${alsoFor(some(others))}` }]
 }
 
 export function describeFinding({ member, by, index, others, isOutvoted, isDeterministic, isSetAside }: FindingStatus) {

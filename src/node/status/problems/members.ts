@@ -2,7 +2,7 @@
 // each other.
 
 import type { MemberReport, MemberStatus, NodeStatus } from '../../contract.ts'
-import { type FoundProblem, list, plural, sentence, some, warning } from '../../problem.ts'
+import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../problem.ts'
 import { applicationProblems } from './application.ts'
 import { countVoters } from './cluster.ts'
 import { diskProblems } from './own-node.ts'
@@ -44,9 +44,7 @@ function oneOfEachKind(problems: readonly FoundProblem[]): readonly FoundProblem
     const others = [
       ...new Set(rest.flatMap(({ member }) => (member === null || member === first.member ? [] : [member]))),
     ]
-    return [
-      others.length === 0 ? first : { ...first, others, what: `${first.what} This also affects ${some(others)}.` },
-    ]
+    return [others.length === 0 ? first : { ...first, others, what: `${first.what} ${alsoFor(some(others))}` }]
   })
 }
 

@@ -3,7 +3,16 @@
 
 import { stopWithinMs } from '../../../store/jobs/stopping.ts'
 import type { QueueStatus } from '../../contract.ts'
-import { type FoundProblem, list, type ProblemName, plural, some, type WaitReason, warning } from '../../problem.ts'
+import {
+  alsoFor,
+  type FoundProblem,
+  list,
+  type ProblemName,
+  plural,
+  some,
+  type WaitReason,
+  warning,
+} from '../../problem.ts'
 import { stuckAfterMs } from '../job-waits.ts'
 import { failingAfterAttempts } from '../queue-status.ts'
 import { remediesOf } from './remedies.ts'
@@ -138,7 +147,7 @@ function oneProblem(
   if (others.length === 0) return [problem]
   const names = others.slice(0, maxOtherNames).map(({ name }) => name)
   if (others.length > maxOtherNames) names.push(plural(others.length - maxOtherNames, 'more queue', 'more queues'))
-  return [{ ...problem, what: `${problem.what} This also affects ${list(names)}.` }]
+  return [{ ...problem, what: `${problem.what} ${alsoFor(list(names))}` }]
 }
 
 function longWait(name: ProblemName, queue: string, cause: string, next: string): FoundProblem {

@@ -2,7 +2,7 @@
 
 import { limits } from '../../../store/commands/limits.ts'
 import type { NodeStatus } from '../../contract.ts'
-import { type FoundProblem, plural, warning } from '../../problem.ts'
+import { alsoFor, type FoundProblem, plural, warning } from '../../problem.ts'
 
 export function scheduleProblems(status: NodeStatus, isCurrent: boolean, isFull: boolean): readonly FoundProblem[] {
   const { id, leader, store } = status
@@ -41,5 +41,5 @@ export function scheduleProblems(status: NodeStatus, isCurrent: boolean, isFull:
 }
 
 function others(count: number): string {
-  return count === 1 ? '' : ` This also affects ${plural(count - 1, 'more schedule', 'more schedules')}.`
+  return count === 1 ? '' : ` ${alsoFor(plural(count - 1, 'more schedule', 'more schedules'))}`
 }
