@@ -58,7 +58,7 @@ export interface Job<Data = unknown> {
   /** A fencing token: it grows with every attempt of the job. */
   readonly token: number
   readonly name?: string
-  /** ISO 8601. Only a job with a name has it. */
+  /** When the job was added, in ISO 8601. It can be missing if the job or the node is of an earlier release. */
   readonly addedAt?: string
   /** As it was at the start of this attempt. It includes `progress`. */
   readonly meta?: Readonly<Record<string, unknown>>

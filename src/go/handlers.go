@@ -23,7 +23,7 @@ type Job[Data any] struct {
 	// Token is a fencing token: it grows with every attempt of the job.
 	Token   int64      `json:"token"`
 	Name    string     `json:"name,omitempty"`
-	AddedAt *time.Time `json:"addedAt,omitempty"` // only for a job with a name
+	AddedAt *time.Time `json:"addedAt,omitempty"` // can be nil if the job or the node is of an earlier release
 	// Meta is as it was at the start of this attempt. Do not change it.
 	Meta   map[string]json.RawMessage `json:"meta,omitempty"`
 	Parent *Parent                    `json:"parent,omitempty"`
@@ -91,7 +91,7 @@ func ByName[Data, Result any](handlers map[string]Handler[Data, Result]) Handler
 		}
 		err := fmt.Errorf("The worker has no handler for the name %q: it has %s", job.Name, strings.Join(names, ", "))
 		within := scopeOf(ctx)
-		if job.AddedAt == nil || time.Since(*job.AddedAt) >= unknownNamePatience || within == nil {
+		if job.Name == "" || job.AddedAt == nil || time.Since(*job.AddedAt) >= unknownNamePatience || within == nil {
 			return none, err
 		}
 		mutex.Lock()

@@ -6,6 +6,7 @@ package raftsidecar
 import (
 	"bytes"
 	"encoding/json"
+	"time"
 )
 
 // cursor stops for good at the first thing that it does not expect.
@@ -109,6 +110,10 @@ func parseJob(text []byte) (*RawJob, *Error) {
 	job.Token, job.Attempt = c.numberAfter(`,"token":`), int(c.numberAfter(`,"attempt":`))
 	if !c.accept(`,"group":null`) {
 		job.Group = c.stringAfter(`,"group":`)
+	}
+	if c.accept(`,"addedAt":`) {
+		addedAt, err := time.Parse(time.RFC3339, c.stringAfter(""))
+		job.AddedAt, c.isUnusual = &addedAt, c.isUnusual || err != nil
 	}
 	if c.expect(`,"data":`); !c.isUnusual {
 		if job.Data = c.value(); c.endsWith("}") {

@@ -517,7 +517,7 @@ export type SessionEvent =
       readonly group: string | null
       readonly dataJson: string
       readonly details: Details
-      /** Only for a job with a name, or with `taken`. */
+      /** Null for some jobs that an earlier release has added. */
       readonly addedMs: number | null
       /** Only for a session that asks for its jobs. `lost` counts among the attempts in the job's history. */
       readonly taken?: { readonly priority: number; readonly startedMs: number; readonly lost: number }

@@ -63,7 +63,9 @@ export const SessionEvents = Type.Object({
     attempt: Type.Integer({ description: 'From 1' }),
     group: orNull(Type.String()),
     name: Type.Optional(Type.String()),
-    addedAt: Type.Optional(Type.String({ format: 'date-time', description: 'For a job with a name, or after a take' })),
+    addedAt: Type.Optional(
+      Type.String({ format: 'date-time', description: 'Missing for some jobs that an earlier release has added' }),
+    ),
     priority: Type.Optional(Type.Integer({ description: 'After a take' })),
     startedAt: Type.Optional(Type.String({ format: 'date-time', description: 'After a take' })),
     lost: Type.Optional(Type.Integer({ description: `After a take: lost attempts among its last ${maxHistory}` })),
@@ -267,7 +269,7 @@ function dataOf(event: SessionEvent): string {
 function detailsText({ details, addedMs, taken }: Extract<SessionEvent, { readonly type: 'job' }>): string {
   const { name, parent, meta } = details
   let text = name === undefined ? '' : `,"name":${stringJson(name)}`
-  if (name !== undefined || addedMs !== null) text += `,"addedAt":"${timeText(addedMs ?? 0)}"`
+  if (addedMs !== null) text += `,"addedAt":"${timeText(addedMs)}"`
   if (taken !== undefined)
     text += `,"priority":${taken.priority},"startedAt":"${timeText(taken.startedMs)}","lost":${taken.lost}`
   if (parent !== undefined) text += `,"parent":${JSON.stringify(parentResponse(parent))}`

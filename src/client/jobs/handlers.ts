@@ -46,8 +46,8 @@ function byName(handlers: JobHandlers<Record<string, unknown>>, report: OnError)
   }
 }
 
-function mayBeOfNewerRelease({ addedAt }: Job): boolean {
-  return addedAt !== undefined && Date.now() - Date.parse(addedAt) < unknownPatienceMs
+function mayBeOfNewerRelease({ name, addedAt }: Job): boolean {
+  return name !== undefined && addedAt !== undefined && Date.now() - Date.parse(addedAt) < unknownPatienceMs
 }
 
 function wrapped(handler: JobHandler, around: Around): JobHandler {

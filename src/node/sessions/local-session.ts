@@ -271,7 +271,7 @@ export class LocalSession {
     jobs.set(queue, tokens.set(id, token))
     const { runs, group, json: dataJson, details } = job
     const isTaken = !found?.workers.usesOnlySlots(this.#id)
-    const addedMs = details.name === undefined && !isTaken ? null : addedMsOf(job)
+    const addedMs = addedMsOf(job)
     const event = { type: 'job', queue, id, token, attempt: runs.attempts, group, dataJson, details, addedMs } as const
     listener.event(isTaken ? { ...event, taken: takenOf(job) } : event)
   }

@@ -13,8 +13,9 @@ test('a worker gets the exact data, a waiting request the exact result, and a re
   const { ok, call, open, refuses } = await startStoreApi(t)
   const worker = await open('/v1/jobs/q/work?label=w')
   const waiting = call('POST /v1/jobs/q?wait=finished&group=g', '[\r\n12345678901234567890\r\n]\r\n')
-  const { id, token } = await worker.next('job')
-  assert.match(worker.text(), /"attempt":1,"group":"g","data":\[ 12345678901234567890 \]\}\n/)
+  const { id, token, addedAt } = await worker.next('job')
+  assert.equal(addedAt, startTime)
+  assert.match(worker.text(), /"attempt":1,"group":"g","addedAt":"[^"]+","data":\[ 12345678901234567890 \]\}\n/)
   assert.equal((await ok(`GET /v1/jobs/q/${id}`)).worker.label, 'w')
   await refuses(/^409 job-passed-on/, finish, { id, token: token + 1 })
   for (const [result, type] of [

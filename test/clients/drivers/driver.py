@@ -222,7 +222,7 @@ class Calls:
         def handler_of(handler):
             async def handle(job):
                 given = {"id": job.id, "name": job.name, "data": job.data, "attempt": job.attempt, "handler": handler}
-                return await run_scope(call_id, given, job)
+                return await run_scope(call_id, {**given, "addedAt": job.added_at}, job)
 
             return function_of(handle)
 

@@ -8,6 +8,16 @@ import { assertHas, type Scenarios } from '../scene.ts'
 const hour = 3_600_000
 
 export const workers: Scenarios = {
+  async 'a handler learns when a job without a name was added, in each attempt'(s) {
+    const { worker, attempt } = await s.running()
+    attempt.end('fail', { message: 'not yet', retryIn: 1 })
+    const second = await worker.next()
+    second.end('return', { value: 1 })
+    const addedMs = Date.parse(String((await s.jobWhen('a', 'done')).addedAt))
+    assert(addedMs > 0)
+    for (const { given } of [attempt, second]) assert.equal(Date.parse(String(given.addedAt)), addedMs)
+  },
+
   async 'a handler gets its job, and its changes take effect only together with a result'(s) {
     const { worker, attempt } = await s.running({ name: 'mail' })
     assertHas(attempt.given, { id: 'a', name: 'mail', data: 'a', attempt: 1 })
@@ -45,6 +55,12 @@ export const workers: Scenarios = {
     assertHas(await s.job('b'), { state: 'waiting', waitsFor: 'a' })
     running.find(({ given }) => given.id === 'a')?.end('return')
     assertHas((await worker.next()).given, { id: 'b' })
+  },
+
+  async 'a worker with a handler for each name fails a job without a name at once'(s) {
+    s.work({ names: ['mail'] })
+    await s.add('a', { attempts: 1 })
+    assert.match(String((await s.jobWhen('a', 'failed')).error), /has no handler for/)
   },
 
   async 'a worker chooses its handler by the name, and snoozes a job whose name it does not know'(s) {

@@ -34,7 +34,7 @@ def handler_of(handlers: H | Mapping[str, H], run: Callable[[H, Attempt], Awaita
             return await run(named[name], attempt)
         what = "a job without a name" if name is None else f'the name "{name}"'
         message = f"The worker has no handler for {what}: it has {', '.join(map(str, named))}"
-        if added_at is None or _age_of(added_at) >= _UNKNOWN_PATIENCE:
+        if name is None or added_at is None or _age_of(added_at) >= _UNKNOWN_PATIENCE:
             raise JobError(message)
         # A snooze leaves no error in the record, so a mistyped name would be invisible for an hour.
         if name not in reported and len(reported) < _MAX_REPORTED_NAMES:

@@ -20,6 +20,8 @@ class BaseJob:
         """It counts from 1."""
         self.name: str | None = job.get("name")
         self.group: str | None = job.get("group")
+        self.added_at: str | None = job.get("addedAt")
+        """In ISO 8601. It can be None if the job or the node is of an earlier release."""
         self.data: Any = job.get("data")
         self.meta: dict[str, Any] = job.get("meta", {})
         self.parent: Answer | None = Answer(job["parent"]) if "parent" in job else None

@@ -134,6 +134,7 @@ func work(queue raftsidecar.Queue[any, any], r request) error {
 	handlerOf := func(name string) raftsidecar.Handler[any, any] {
 		return func(ctx context.Context, job *raftsidecar.Job[any]) (any, error) {
 			given := fields{"id": job.ID, "name": job.Name, "data": job.Data, "attempt": job.Attempt, "handler": name}
+			given["addedAt"] = job.AddedAt
 			return runScope(ctx, r.ID, given)
 		}
 	}
