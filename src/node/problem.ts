@@ -5,7 +5,7 @@ import type { NodeId } from '../raft/entry.ts'
 import type { JobState } from '../store/commands/job-changes.ts'
 
 /** The checks of /readyz. A problem may fail some of them. */
-export const readyChecks = ['leader', 'storage', 'caught-up', 'application'] as const
+export const readyChecks = ['leader', 'storage', 'caught-up', 'application', 'shutdown'] as const
 export type ReadyCheck = (typeof readyChecks)[number]
 
 /** The worst ones first. */
@@ -68,6 +68,7 @@ export const problemNames = [
   'settings-differ',
   'insecure-peers',
   'member-lost',
+  'stopping',
 ] as const
 export type ProblemName = (typeof problemNames)[number]
 

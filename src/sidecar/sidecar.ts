@@ -68,6 +68,7 @@ const joinTimeoutMs = 10_000
 interface Sidecar {
   readonly node: RaftNode
   readonly api: Api
+  readonly diagnosis: Diagnosis
   /** Null without APP_URL. */
   readonly application: Application | null
   readonly knownPeers: KnownPeersFile
@@ -128,6 +129,7 @@ export async function runSidecar(): Promise<void> {
     `raft-sidecar ${version} serves: API on ${api}, peers on ${peers}`,
   )
   const shutDown = async (signal: string) => {
+    sidecar.diagnosis.noteStop()
     const doing = sidecar.node.leader()?.self ? 'transferring leadership and stopping' : 'stopping'
     logger.info({ event: 'stopping', signal }, `${signal}: ${doing}`)
     await notifier.stopping()
@@ -253,7 +255,7 @@ async function assemble(
       activity.sample(status)
       return `${config.nodeId} of ${config.cluster}, ${status.role}. ${summarize(status, diagnosis.problems(status))}`
     }
-    const sidecar = { node, api, application, knownPeers, unlock, sample }
+    const sidecar = { node, api, diagnosis, application, knownPeers, unlock, sample }
     node.subscribe((change) => {
       if (change.type === 'leadership') application?.leadershipChanged(change.leadership)
     })

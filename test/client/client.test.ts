@@ -66,7 +66,7 @@ test('the client reads the barrier, the leader, the status and the readiness', a
   assert.deepEqual(await client.ready(), {
     ready: false,
     detail:
-      '[+]leader ok\n[-]storage failed: The disk of n1 is full. Free some space.\n[+]caught-up ok\n[+]application ok\nnot ready\n',
+      '[+]leader ok\n[-]storage failed: The disk of n1 is full. Free some space.\n[+]caught-up ok\n[+]application ok\n[+]shutdown ok\nnot ready\n',
   })
 })
 

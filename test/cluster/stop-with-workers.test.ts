@@ -31,12 +31,17 @@ async function startJob(t: TestContext, size: number, env: Record<string, string
 }
 
 for (const size of [1, 3]) {
-  test(`a job is finished when its worker and all nodes of a cluster of ${size} stop at once`, async (t) => {
+  test(`the nodes of a cluster of ${size} that stop with a worker are not ready, but finish its job`, async (t) => {
     const { cluster, worker, hasLogged, assertDone } = await startJob(t, size)
     const ids = cluster.sidecars.map(({ id }) => id)
     const workerEnded = worker.kill('SIGTERM')
     const exits = Promise.all(ids.map((id) => cluster.kill(id, 'SIGTERM')))
     await until('every node to wait', () => ids.every((id) => hasLogged(id, 'waiting-for-workers')))
+    for (const { id, apiUrl } of cluster.sidecars) {
+      const [ready, live] = await Promise.all([fetch(`${apiUrl}/readyz`), fetch(`${apiUrl}/livez`)])
+      assert.deepEqual([ready.status, live.status], [503, 200])
+      assert.match(await ready.text(), new RegExp(`shutdown failed: ${id} is stopping`))
+    }
     worker.order({ type: 'finish' })
     assert.deepEqual(await exits, Array(size).fill(0))
     await workerEnded

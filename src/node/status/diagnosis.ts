@@ -46,11 +46,17 @@ export class Diagnosis {
   readonly #settings: DiagnosisSettings
   readonly #unixMs: () => number
   #sinceMs: ReadonlyMap<string, number> = new Map()
+  #isStopping = false
 
   constructor(status: () => NodeStatus, settings: DiagnosisSettings, unixMs: () => number) {
     this.#status = status
     this.#settings = settings
     this.#unixMs = unixMs
+  }
+
+  /** From now on the node is not ready, so that load balancers turn away from it while it still answers. */
+  noteStop(): void {
+    this.#isStopping = true
   }
 
   /**
@@ -59,7 +65,8 @@ export class Diagnosis {
    */
   problems(status = this.#status()): readonly KnownProblem[] {
     const nowMs = this.#unixMs()
-    const found = findProblems(status, this.#settings).map(({ ageMs, ...problem }) => {
+    const stopping = this.#isStopping ? [warning('stopping', `${status.id} is stopping.`, null, ['shutdown'])] : []
+    const found = [...findProblems(status, this.#settings), ...stopping].map(({ ageMs, ...problem }) => {
       const sinceMs = this.#sinceMs.get(keyOf(problem)) ?? nowMs - ageMs
       return { ...problem, sinceMs }
     })

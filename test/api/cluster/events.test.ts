@@ -28,7 +28,11 @@ test('a stream begins with the current leader, membership, snapshot and health',
         'health',
         {
           ready: true,
-          checks: ['leader', 'storage', 'caught-up', 'application'].map((name) => ({ name, ok: true, why: null })),
+          checks: ['leader', 'storage', 'caught-up', 'application', 'shutdown'].map((name) => ({
+            name,
+            ok: true,
+            why: null,
+          })),
         },
       ],
     ],

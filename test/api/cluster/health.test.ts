@@ -48,7 +48,7 @@ test('/readyz is ok when every check passes, and ?verbose lists the checks', asy
   assert.match(String(short.headers['content-type']), /^text\/plain/)
   assert.equal(
     (await send('GET', '/readyz?verbose')).text,
-    '[+]leader ok\n[+]storage ok\n[+]caught-up ok\n[+]application ok\nok\n',
+    '[+]leader ok\n[+]storage ok\n[+]caught-up ok\n[+]application ok\n[+]shutdown ok\nok\n',
   )
   assert.equal((await send('HEAD', '/readyz')).status, 200)
 })
@@ -59,7 +59,7 @@ test('/readyz names the failed checks', async (t) => {
   assert.equal(reply.status, 503)
   assert.equal(
     reply.text,
-    '[+]leader ok\n[-]storage failed: The disk of n1 is full. Free some space.\n[+]caught-up ok\n[+]application ok\nnot ready\n',
+    '[+]leader ok\n[-]storage failed: The disk of n1 is full. Free some space.\n[+]caught-up ok\n[+]application ok\n[+]shutdown ok\nnot ready\n',
   )
   const one = await send('GET', '/readyz/storage')
   assert.equal(one.status, 503)
@@ -71,7 +71,10 @@ test('an unknown check is answered with 404 and the names of the existing checks
   const { send } = await startApi(t)
   const reply = await send('GET', '/readyz/moon')
   assert.equal(reply.status, 404)
-  assert.equal(reply.json.detail, 'There is no such check. The checks are: leader, storage, caught-up, application.')
+  assert.equal(
+    reply.json.detail,
+    'There is no such check. The checks are: leader, storage, caught-up, application, shutdown.',
+  )
 })
 
 test('/livez answers ok, and /metrics returns the metrics of telemetry', async (t) => {
