@@ -93,7 +93,10 @@ interface MetaPatch {
   readonly deleteMeta?: readonly string[]
 }
 
-/** Where the job waits next among the waiting jobs of its priority. A job with a group keeps its order. */
+/**
+ * For the BullMQ backend. Where the job waits next among the waiting jobs of its priority. A job with a group keeps its
+ * order.
+ */
 interface Place {
   readonly toFront?: true
   readonly toBack?: true
@@ -120,7 +123,7 @@ export type TransactionChange =
   | { readonly delete: string }
   /** The key lives for at least this long from now on, without a new version. */
   | { readonly extend: string; readonly ttl: Duration }
-  /** `addJob` is the queue. With `numbered`, the id is its next number: "1", "2", and so on. */
+  /** `addJob` is the queue. `numbered` is for the BullMQ backend: the id is the next number of the queue. */
   | ({ readonly addJob: string; readonly data: unknown; readonly numbered?: true } & JobOptions & Place)
   | ({
       readonly finishJob: string
@@ -132,24 +135,34 @@ export type TransactionChange =
       readonly release?: true
       /** The job waits for this time, and spends no attempt. */
       readonly snooze?: Duration
-      /** With `release`: the attempt counts, as if its worker had crashed. */
+      /** For the BullMQ backend. With `release`: the attempt counts, as if its worker had crashed. */
       readonly lost?: true
-      /** If the job is done or has failed for good, it is deleted at once. */
+      /** For the BullMQ backend. If the job is done or has failed for good, it is deleted at once. */
       readonly delete?: true
-      /** In that case, only so many jobs of that state stay, and only those that are younger. */
+      /**
+       * For the BullMQ backend. In that case, only so many jobs of that state stay, and only those that are younger.
+       */
       readonly trim?: { readonly count?: number; readonly age?: Duration }
     } & MetaPatch &
       Place)
-  /** Starts up to `count` jobs of the queue `takeJobs`, which arrive on the stream of the session. */
+  /**
+   * For the BullMQ backend. Starts up to `count` jobs of the queue `takeJobs`, which arrive on the stream of the
+   * session.
+   */
   | { readonly takeJobs: string; readonly session: string; readonly count: number; readonly wait?: true }
   | ({ readonly updateJob: string; readonly queue: string } & JobUpdate & Place)
-  /** Uses up the next number of this queue. The result has it as `id`, for a job that is added later. */
+  /**
+   * For the BullMQ backend. Uses up the next number of this queue. The result has it as `id`, for a job that is added
+   * later.
+   */
   | { readonly drawNumber: string }
   /** A job that has ended stays as it is. */
   | { readonly cancelJob: string; readonly queue: string }
   /** Deletes the job in any state, and frees its id at once. */
   | { readonly deleteJob: string; readonly queue: string }
-  /** The present listeners of the queue `publish` get the event `published`. Nothing is stored. */
+  /**
+   * For the BullMQ backend. The present listeners of the queue `publish` get the event `published`. Nothing is stored.
+   */
   | { readonly publish: string; readonly event: string; readonly data: unknown }
 
 /** For `refuseUnknown`. The compiler names here each row of the table that `JobOptions` lacks. */

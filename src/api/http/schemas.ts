@@ -77,6 +77,11 @@ export const ConfiguredMembers = Type.Array(
   Type.Object({ id: Type.String(), peerAddress: Type.String(), role: MemberRole }),
 )
 
+/** Describes a part of the API that exists for the BullMQ backend. Any client may use it, but no guide teaches it. */
+export function forBullMq(description: string): string {
+  return `For the BullMQ backend. ${description}`
+}
+
 export const Checks = Type.Array(Type.Object({ name: Type.String(), ok: Type.Boolean(), why: Sentence }), {
   description: 'Checks of /readyz',
 })

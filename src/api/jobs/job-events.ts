@@ -57,7 +57,7 @@ type ChangeEvent = keyof typeof changeEvents
 
 export const JobEvents = Type.Object({
   ...changeEvents,
-  /** What a transaction has sent with `publish`. Only in the stream of a queue. */
+  /** For the BullMQ backend. What a transaction has sent with `publish`. Only in the stream of a queue. */
   published: Type.Object({ event: Type.String(), data: Type.Unknown() }),
   /** A job is done or has failed, and no other waits or runs. Only in the stream of a queue. */
   drained: Type.Object({ queue: Type.String() }),

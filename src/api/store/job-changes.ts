@@ -14,7 +14,7 @@ import { limits } from '../../store/commands/limits.ts'
 import { checked, parseExact } from '../bodies/exact-body.ts'
 import { Duration, durationOf, nameOf, queueNameOf, timeOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
-import { closed } from '../http/schemas.ts'
+import { closed, forBullMq } from '../http/schemas.ts'
 import { jobFields, ownSettingsOf } from './job-options.ts'
 
 export const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
@@ -32,7 +32,7 @@ function yes(description: string) {
 const Meta = Type.Optional(
   Type.Unknown({
     description:
-      'Each field of this object sets an entry of the meta, such as `progress`. `awaits:NAME` blocks a job until it is deleted. It is for BullMQ flows, not for awaiting a webhook',
+      'Each field of this object sets an entry of the meta, such as `progress`. `awaits:NAME` blocks a job until it is deleted. That is for the BullMQ backend, not for awaiting a webhook',
     examples: [{ progress: 50 }],
   }),
 )
@@ -42,15 +42,19 @@ const patchFields = {
 }
 
 const placeFields = {
-  toFront: yes('When the job next waits, it goes before all waiting jobs of its priority. Not for a job with a group'),
-  toBack: yes('The same, but after all of them'),
+  toFront: yes(
+    forBullMq('When the job next waits, it goes before all waiting jobs of its priority. Not for a job with a group'),
+  ),
+  toBack: yes(forBullMq('The same, but after all of them')),
 }
 
 const Trim = Type.Object(
   { count: Type.Optional(Index), age: Type.Optional(Duration('Jobs that have ended this long ago are deleted')) },
   {
     ...closed,
-    description: `If the job is done or has failed for good: only the newest \`count\` jobs of that state stay. One finish deletes at most about ${limits.itemsPerEntry / 2}, and frees their ids`,
+    description: forBullMq(
+      `If the job is done or has failed for good: only the newest \`count\` jobs of that state stay. One finish deletes at most about ${limits.itemsPerEntry / 2}, and frees their ids`,
+    ),
   },
 )
 
@@ -67,7 +71,7 @@ export const finishFields = {
     'With `error`: the children of this step are the cause. No attempt follows, and a retry tries them again',
   ),
   release: yes('Gives the job back. This does not count as an attempt'),
-  lost: yes('With `release`: the attempt counts, as if its worker had crashed'),
+  lost: yes(forBullMq('With `release`: the attempt counts, as if its worker had crashed')),
   snooze: Type.Optional(Duration('The job waits for this time. This does not count as an attempt')),
   leaveGroup: yes('With `snooze`: its group does not wait for the job, which then returns at its end'),
   waitForChildren: yes(
@@ -75,7 +79,7 @@ export const finishFields = {
   ),
   ...patchFields,
   ...placeFields,
-  delete: yes('If the job is done or has failed for good, it is deleted at once, and its id is free'),
+  delete: yes(forBullMq('If the job is done or has failed for good, it is deleted at once, and its id is free')),
   trim: Type.Optional(Trim),
 }
 
@@ -89,7 +93,7 @@ export const JobCheck = Type.Object(
     lacksMeta: optionalText('Its meta has no entry with this name'),
     hasMeta: optionalText('Its meta has an entry with this name'),
     missing: yes('In place of all that: the queue has no job with this id'),
-    awaits: Type.Optional(Type.Boolean({ description: 'Whether its meta has an entry `awaits:NAME`' })),
+    awaits: Type.Optional(Type.Boolean({ description: forBullMq('Whether its meta has an entry `awaits:NAME`') })),
   },
   { ...closed, description: 'The job exists, runs with this token, and has this state and version, as far as given' },
 )
@@ -111,7 +115,7 @@ export const AddChange = Type.Object(
     data: Type.Unknown(),
     ...jobFields,
     ...placeFields,
-    numbered: yes('Its id is the next number of the queue: "1", "2", and so on'),
+    numbered: yes(forBullMq('Its id is the next number of the queue: "1", "2", and so on')),
     meta: Meta,
     parent: Type.Optional(Parent),
   },
@@ -129,7 +133,7 @@ export const TakeChange = Type.Object(
     }),
     wait: yes('Credit that starts no job now waits for later jobs, and adds to the credit that waits already'),
   },
-  { ...closed, description: 'Starts up to `count` jobs in the session, once, without slots' },
+  { ...closed, description: forBullMq('Starts up to `count` jobs in the session, once, without slots') },
 )
 export const UpdateChange = Type.Object(
   {
@@ -142,20 +146,23 @@ export const UpdateChange = Type.Object(
     at: jobFields.at,
     ...placeFields,
     retry: yes('For a failed job, or a done one whose data is kept or given: it gets all its attempts again'),
-    unblock: yes('Its signals do not block it, although their entries stay'),
-    keepState: yes('New signals do not block it. If it is blocked already, it also waits for them'),
+    unblock: yes(forBullMq('Its signals do not block it, although their entries stay')),
+    keepState: yes(forBullMq('New signals do not block it. If it is blocked already, it also waits for them')),
   },
   closed,
 )
 export const DrawChange = Type.Object(
   { drawNumber: Type.String({ description: 'The queue' }) },
-  { ...closed, description: 'Uses up the next number of the queue, as an id for a job that is added later' },
+  { ...closed, description: forBullMq('Uses up the next number of the queue, as an id for a job that is added later') },
 )
 export const CancelChange = Type.Object({ cancelJob: Id, queue: Type.String() }, closed)
 export const DeleteJobChange = Type.Object({ deleteJob: Id, queue: Type.String() }, closed)
 export const PublishChange = Type.Object(
   { publish: Type.String({ description: 'The queue' }), event: Type.String(), data: Type.Unknown() },
-  { ...closed, description: 'The present listeners of the queue get the event `published`. Nothing is stored' },
+  {
+    ...closed,
+    description: forBullMq('The present listeners of the queue get the event `published`. Nothing is stored'),
+  },
 )
 
 type Texts = readonly string[]

@@ -32,7 +32,7 @@ export const JobCondition = object({
   /** Its meta has no entry with this name. So a step and its changes are saved only once. */
   lacksMeta: optional(name),
   hasMeta: optional(name),
-  /** Whether its meta has a signal. See jobs/signals.ts. */
+  /** For the BullMQ backend. Whether its meta has a signal. See jobs/signals.ts. */
   awaits: optional(flag),
   /** In place of all that: the queue has no job with this id. */
   isMissing: optional(flag),
@@ -74,7 +74,7 @@ export const JobTarget = object(jobTarget)
 export type JobTarget = ValueOf<typeof JobTarget>
 
 const dueTime = { delayMs: optional(durationMs), atMs: optional(unixMs) }
-/** See jobs/places.ts. */
+/** For the BullMQ backend. See jobs/places.ts. */
 const placeRequest = { toFront: optional(flag), toBack: optional(flag) }
 
 export const AddJob = object({
@@ -84,7 +84,7 @@ export const AddJob = object({
   ...shapesOf(addOptionRows),
   settings: optional(JobSettings),
   ...placeRequest,
-  /** Without `id`: its id is the next number of the queue. */
+  /** For the BullMQ backend. Without `id`: its id is the next number of the queue. */
   numbered: optional(flag),
   meta: optional(MetaPatch),
   /** A child has no `id` and no `unique`. */
@@ -98,7 +98,10 @@ export const FinishJob = object({
   token: isIndex,
   /** Needed only when jobs of several queues have the same id and token. */
   queue: optional(isPlainName),
-  /** `blocked`: the job waits for its children and signals. `lost`: as if the session of its worker had broken off. */
+  /**
+   * `blocked`: the job waits for its children and signals. `lost` is for the BullMQ backend: as if the session of its
+   * worker had broken off.
+   */
   outcome: oneOf('done', 'failed', 'released', 'snoozed', 'blocked', 'lost'),
   json: optional(jsonText),
   error: optional(errorText),
@@ -111,13 +114,16 @@ export const FinishJob = object({
   failedStep: optional(name),
   meta: optional(MetaPatch),
   ...placeRequest,
-  /** See jobs/trimming.ts. `count` is the number of jobs that stay. */
+  /** For the BullMQ backend, like `trim`. See jobs/trimming.ts. `count` is the number of jobs that stay. */
   deletes: optional(flag),
   trim: optional(object({ count: optional(isIndex), ageMs: optional(durationMs) })),
 })
 export type FinishJob = ValueOf<typeof FinishJob>
 
-/** See jobs/takes.ts. A count of 0 withdraws the credit that waits. Without `waits`, the session then stops taking. */
+/**
+ * For the BullMQ backend. See jobs/takes.ts. A count of 0 withdraws the credit that waits. Without `waits`, the session
+ * then stops taking.
+ */
 export const TakeJobs = object({
   op: oneOf('take'),
   queue: isPlainName,
@@ -137,9 +143,9 @@ export const UpdateJob = object({
   priority: optional(priority),
   /** For a failed or done job: it gets all its attempts again. */
   retry: optional(flag),
-  /** Its signals do not block it, although they stay in its meta. */
+  /** For the BullMQ backend. Its signals do not block it, although they stay in its meta. */
   unblock: optional(flag),
-  /** New signals do not block it. If it is blocked already, it also waits for them. */
+  /** For the BullMQ backend. New signals do not block it. If it is blocked already, it also waits for them. */
   keepsState: optional(flag),
 })
 export type UpdateJob = ValueOf<typeof UpdateJob>

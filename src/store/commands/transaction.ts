@@ -24,11 +24,11 @@ const TransactionChange = either(
   object({ op: oneOf('delete'), key }),
   object({ op: oneOf('extend'), key, ttlMs: durationMs }),
   UpdateJob,
-  /** Uses up the next number of the queue without a job. */
+  /** For the BullMQ backend. Uses up the next number of the queue without a job. */
   object({ op: oneOf('draw-number'), queue: isPlainName }),
   /** A cancel leaves a job that has ended as it is. A delete frees the id at once. */
   object({ op: oneOf('cancel-job', 'delete-job'), ...jobName }),
-  /** Changes nothing. The listeners of the queue get it as an event. */
+  /** For the BullMQ backend. Changes nothing. The listeners of the queue get it as an event. */
   object({ op: oneOf('publish'), queue: isPlainName, event: name, json: jsonText }),
 )
 export type TransactionChange = ValueOf<typeof TransactionChange>
