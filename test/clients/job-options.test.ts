@@ -7,7 +7,7 @@ import { type OptionRow, optionRows, rowsFor } from '../../src/protocol/job-opti
 
 /** Asserts that the file has the text of each option, between the first match of `start` and the next one of `end`. */
 function assertLists(file: string, start: string, end: string, textOf: (row: OptionRow) => string, rows = optionRows) {
-  const source = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
+  const source = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8').replaceAll('int64(', '')
   const part = source.split(start)[1]?.split(end)[0] ?? assert.fail(`${file} no longer has "${start}"`)
   const missing = rows.map(textOf).filter((text) => !new RegExp(`(?<!\\w)${text}(?!\\w)`).test(part))
   assert.deepEqual(missing, [], `Add to "${start}" in ${file}: ${missing.join(', ')}`)
@@ -36,5 +36,5 @@ test('`add` of the Python client takes every option of a job, and sends it', () 
 })
 
 test('the Go client sends every option of a job', () => {
-  assertLists(goChanges, 'func (j JobOptions) write(', '\n}', (row) => `"${row.publicName}", (int64.)?j.${inGo(row)}`)
+  assertLists(goChanges, 'func (j JobOptions) write(', '\n}', (row) => `"${row.publicName}", j.${inGo(row)}`)
 })
