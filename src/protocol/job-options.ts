@@ -48,7 +48,7 @@ const addOptions = {
     kind: 'flag',
     since: since.v9,
     notFor: ['child', 'schedule'],
-    about: 'With `unique`: the job that has not started gets this data and this due time',
+    about: 'With `unique`: the job that has not started gets this data, this due time and these options',
   },
   maxDelayMs: {
     kind: 'duration',

@@ -7,9 +7,9 @@ import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
 import { type Added, asKnown, detailsOf, isPlain } from './added.ts'
 import { dueMsOf } from './editing.ts'
-import { addedMsOf, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
+import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
 import { blockedWith } from './life.ts'
-import { hasSignals, isTooLarge } from './meta.ts'
+import { hasSignals, isTooLarge, patched, signalsOf } from './meta.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 import { awaitingWith } from './signals.ts'
@@ -37,7 +37,8 @@ export function growthOfAdd(queues: Queues, given: Added, version: number): Grow
   if (!queues.hasRoomFor(added.queue)) return 'too-many-queues'
   if (parent !== undefined && !queues.isRunning(parent)) return 'job-passed-on'
   const match = matchOf(queues, added)
-  if (match !== null) return { jobs: 0, bytes: match.replaced ? memoryOf(json) - memoryOf(match.replaced.json) : 0 }
+  if (match?.replaced !== undefined) return growthOfReplace(match.replaced, added, version)
+  if (match !== null) return { jobs: 0, bytes: 0 }
   const bytes = jobOverheadBytes + (version >= since.v9 ? memoryOf(json) : Buffer.byteLength(json))
   if (isPlain(added)) return { jobs: 1, bytes }
   const details = detailsOf(added, 0)
@@ -56,7 +57,7 @@ export function addJob(
   const queue = queues.change(added.queue)
   const match = matchOf(queues, added)
   if (match !== null) {
-    if (match.replaced !== undefined) replace(queue, match.replaced, added, now)
+    if (match.replaced !== undefined) replace(queues, match.replaced, { added, version, now })
     return { id: match.id, existed: true }
   }
   if (added.numbered && added.id === undefined) added = { ...added, id: queue.nextNumber() }
@@ -104,15 +105,37 @@ function matchOf(queues: Queues, { queue: name, id, parent, unique, replace }: A
   return replace ? { id: job.id, replaced: job } : { id: job.id }
 }
 
-/** Debounce: the job gets the new data, and waits again. */
-function replace({ life }: Queue, job: Job, added: Added, now: Now): void {
+function growthOfReplace(job: Job, added: Added, version: number): Growth | RefusalCode {
+  const details = replacedDetails(job, added, version)
+  if (isTooLarge(details.meta)) return 'meta-too-large'
+  const bytes = memoryOf(added.json) - memoryOf(job.json) + detailsBytes(details) - detailsBytes(job.details)
+  return { jobs: 0, bytes }
+}
+
+/**
+ * Debounce: the job becomes what the add describes, and waits again. It keeps its id, the time of its adding and its
+ * signals. Before `since.v10`, it gets only the data and the due time.
+ */
+function replace(queues: Queues, job: Job, { added, version, now }: { added: Added; version: number; now: Now }): void {
+  const { life } = queues.change(added.queue)
   const { timestampMs } = now
   const latestMs = (addedMsOf(job) ?? timestampMs) + (added.maxDelayMs ?? Number.POSITIVE_INFINITY)
   const dueMs = Math.min(dueMsOf(added, now), latestMs)
-  const edit = { json: added.json, details: { ...job.details, edits: (job.details.edits ?? 0) + 1 } }
-  if (job.state === 'blocked') life.awaitSignals(job, { atMs: dueMs }, edit)
+  const { group = null, priority = 0 } = version >= since.v10 ? added : job
+  // In another group, a later job may be running.
+  const sequence = group === job.group ? job.sequence : ++queues.sequence
+  const edit = { json: added.json, group, priority, sequence, details: replacedDetails(job, added, version) }
+  const getsSignal = (edit.details.meta?.signals ?? 0) > (job.details.meta?.signals ?? 0)
+  if (job.state === 'blocked' || getsSignal) life.awaitSignals(job, { atMs: dueMs }, edit)
   // A job that is due already keeps the time since which it waits.
   else life.reschedule(job, dueMs > timestampMs ? dueMs : Math.min(job.atMs, timestampMs), edit)
+}
+
+function replacedDetails({ details }: Job, added: Added, version: number): Details {
+  const edits = (details.edits ?? 0) + 1
+  if (version < since.v10) return { ...details, edits }
+  const given = detailsOf(added, null, details.addedMs, details.isAway || undefined)
+  return { ...given, edits, meta: patched(given.meta, signalsOf(details.meta)) }
 }
 
 /** Jobs that count as gone may still have the id or the unique key. */

@@ -103,8 +103,8 @@ export class JobTable {
   }
 
   /**
-   * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id,
-   * group and unique key.
+   * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id
+   * and unique key.
    */
   replace(old: Job | null, next: Job | null): void {
     const { id, group, details } = (old ?? next) as Job
@@ -124,7 +124,9 @@ export class JobTable {
       this.bytesByState[next.state] += countJob(this.#total, next, 1)
       this.#size++
     }
-    if (group !== null) this.groups.replace(group, old, next)
+    const nextGroup = next === null ? group : next.group
+    if (group !== null) this.groups.replace(group, old, nextGroup === group ? next : null)
+    if (nextGroup !== group && nextGroup !== null) this.groups.replace(nextGroup, null, next)
     if (details.unique !== undefined) this.uniqueKeys.replace(details.unique, old, next)
   }
 

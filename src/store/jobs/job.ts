@@ -130,7 +130,7 @@ export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
     id: job.id,
     isNamed: job.isNamed,
     sequence: changes.sequence ?? job.sequence,
-    group: job.group,
+    group: changes.group === undefined ? job.group : changes.group,
     priority: changes.priority ?? job.priority,
     state: changes.state ?? job.state,
     atMs: changes.atMs ?? job.atMs,

@@ -91,7 +91,7 @@ export const transitions = {
   awaitSignals: {
     from: [...queued, ...blocked],
     to: ['awaiting-signals'],
-    about: 'An update leaves it with a signal.',
+    about: 'An update or an add with `replace` leaves it with a signal.',
   },
   unblock: {
     from: ['awaiting-signals'],
@@ -101,7 +101,7 @@ export const transitions = {
   reschedule: {
     from: [...queued, 'awaiting-children'],
     to: queued,
-    about: 'It gets another due time, or new data ends its wait.',
+    about: 'It gets another due time, an add replaces it, or new data ends its wait.',
   },
   retry: {
     from: ['failed', 'done'],
@@ -132,7 +132,7 @@ export const transitions = {
 export type Transition = keyof typeof transitions
 
 /** What changes together with a transition. A missing field stays as it is. */
-export type Edit = Partial<Pick<Job, 'runs' | 'json' | 'details' | 'priority'>>
+export type Edit = Partial<Pick<Job, 'runs' | 'json' | 'details' | 'priority' | 'group' | 'sequence'>>
 
 interface QueueOfJobs {
   readonly name: string

@@ -45,6 +45,11 @@ export function withoutSteps(meta: Meta | null): Meta | null {
   )
 }
 
+/** What other calls have told the job, which an add with `replace` must not undo. */
+export function signalsOf(meta: Meta | null): MetaPatch {
+  return [...(meta?.entries ?? [])].filter(([name]) => name.startsWith(signalPrefix))
+}
+
 export function hasSignals(meta: Meta | null): boolean {
   return meta !== null && meta.signals > 0
 }

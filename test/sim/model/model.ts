@@ -62,6 +62,10 @@ export class Model {
     return this.version >= since.v9
   }
 
+  get isV10(): boolean {
+    return this.version >= since.v10
+  }
+
   get isFull(): boolean {
     return this.sizeBytes > this.maxBytes
   }

@@ -118,3 +118,37 @@ test('a transaction is refused as a whole when its retry would lose the key to o
   kit.transact([{ ...add, queue: 'other' }, retry('b'), add])
   assert.deepEqual([kit.ids('running'), kit.ids('waiting').length], [['b'], 1])
 })
+
+test('an add with replace gives the job all its options, and leaves the id and the signals', () => {
+  const kit = newest('s')
+  const old = { name: 'upsert', group: 'a', priority: 3, settings: { attempts: 2 }, meta: [['old', '1']] } as const
+  kit.add('first', { unique, ...old })
+  kit.transact([{ op: 'update-job', queue: 'q', id: 'first', meta: [['awaits:go', 'true']] }])
+  kit.add('ahead', { group: 'b' })
+  kit.add('second', { unique, replace: true, json: '2', name: 'remove', group: 'b', meta: [['new', '1']] })
+  const { json, group, priority, state, details } = kit.job('first')
+  assert.deepEqual(
+    [json, details.name, group, priority, details.settings, state],
+    ['2', 'remove', 'b', 0, undefined, 'blocked'],
+  )
+  assert.deepEqual(Object.keys(Object.fromEntries(details.meta?.entries ?? [])), ['new', 'awaits:go'])
+})
+
+test('a replaced job leaves its old group, and joins the new one at its end', () => {
+  const kit = newest('s')
+  kit.add('moved', { unique, group: 'a' })
+  kit.add('left', { group: 'a' })
+  kit.add('ahead', { group: 'b' })
+  kit.add(undefined, { unique, replace: true, group: 'b' })
+  kit.work('s', 5)
+  assert.deepEqual([...kit.ids('running')].sort(), ['ahead', 'left'])
+  kit.finish('ahead')
+  assert.equal(kit.job('moved').state, 'running')
+})
+
+test('an add with replace that brings a signal blocks the job', () => {
+  const kit = newest('s')
+  kit.add('job', { unique })
+  kit.add(undefined, { unique, replace: true, meta: [['awaits:go', 'true']] })
+  assert.equal(kit.job('job').state, 'blocked')
+})

@@ -19,7 +19,10 @@ export function growthOfAdd(queue: ModelQueue, families: ModelFamilies, added: A
   if (takenId(queue, families, added) !== undefined) return { jobs: 0, bytes: 0 }
   const bytes = jsonBytes(added.json, queue.around)
   const twin = unstartedTwin(queue, added)
-  if (twin !== undefined) return { jobs: 0, bytes: added.replace ? bytes - jsonBytes(twin.json, queue.around) : 0 }
+  if (twin !== undefined) {
+    const more = queue.around.isV10 ? extraBytes(replacedExtras(twin, added)) - extraBytes(twin) : 0
+    return { jobs: 0, bytes: added.replace ? bytes - jsonBytes(twin.json, queue.around) + more : 0 }
+  }
   return { jobs: 1, bytes: 256 + bytes + extraBytes(extrasOf(added)) }
 }
 
@@ -55,6 +58,7 @@ export function add(
   if (twin !== undefined) {
     findings.reached(added.replace ? 'waiting job replaced' : 'add joined a waiting job')
     if (added.replace && dueMs < wantedMs) findings.reached('maxDelay ended a debounce')
+    if (added.replace && queue.around.isV10) replaceOptions(queue, twin, added)
     if (added.replace && twin.state === 'blocked') Object.assign(twin, { json, awaiting: awaitingOf({ atMs: dueMs }) })
     else if (added.replace) queue.wait(Object.assign(twin, { json }), dueMs)
     return { id: twin.id, existed: true }
@@ -83,6 +87,23 @@ export function nextNumber(queue: ModelQueue, families: ModelFamilies): string {
   while (takenId(queue, families, { queue: queue.name, json: '', id: String(++queue.lastNumber) }) !== undefined)
     queue.findings.reached('number in use skipped')
   return String(queue.lastNumber)
+}
+
+function replaceOptions(queue: ModelQueue, twin: Job, added: Added): void {
+  const { group = null, priority = 0 } = added
+  const extras = replacedExtras(twin, added)
+  if (signalsOf(extras.meta).length > signalsOf(twin.meta).length) twin.state = 'blocked'
+  if (group !== twin.group) {
+    twin.place = queue.nextPlace()
+    queue.findings.reached('replaced job changed its group')
+  }
+  Object.assign(twin, extras, { group, priority })
+}
+
+function replacedExtras({ meta }: Job, added: Added): Extras {
+  const extras = extrasOf(added)
+  const signals = Object.fromEntries(signalsOf(meta).map((name) => [name, meta[name] as string]))
+  return { wish: undefined, front: undefined, ...extras, meta: { ...extras.meta, ...signals } }
 }
 
 function extrasOf(added: Added): Extras {

@@ -42,9 +42,9 @@ export interface Awaiting {
 
 /** What only some jobs have. */
 export interface Extras {
-  readonly name?: string | undefined
+  name?: string | undefined
   readonly unique?: string | undefined
-  readonly settings?: JobSettings | undefined
+  settings?: JobSettings | undefined
   /** The step of its parent that has added it. */
   readonly step?: string | undefined
   /** Where it goes when it next waits. */
@@ -60,7 +60,7 @@ export interface Job extends Extras {
   readonly isNamed: boolean
   /** Its id does not tell the time of its adding, so that takes room. */
   readonly needsTime: boolean
-  readonly group: string | null
+  group: string | null
   readonly addedMs: number
   priority: number
   /** `gone`: it was deleted, and only its parent or its children still know it. */

@@ -16,6 +16,8 @@ import { ModelTakes } from './takes.ts'
 interface Surroundings extends Counting {
   readonly now: Now
   readonly sessions: ReadonlyMap<string, { readonly isSilent: boolean }>
+  readonly isV10: boolean
+  readonly hasReserve: boolean
   readonly isFull: boolean
   readonly isCrowded: boolean
   readonly runsCountFromMs: number
