@@ -2,7 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
-import { type Job, outcomes } from '../../store/jobs/job.ts'
+import { type Job, lastEndOf, outcomes } from '../../store/jobs/job.ts'
 import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
 import { timeText } from '../http/fields.ts'
@@ -87,9 +87,9 @@ function moveOf(old: Job, { state, runs }: Job): ChangeEvent | null {
   if (old.state === 'failed' || old.state === 'done') return 'retried'
   if (state === 'blocked') return 'blocked'
   if (old.state !== 'running') return state === 'waiting' ? 'due' : null
-  // A full store records neither a failed nor a released attempt, so the history cannot tell these two apart.
+  // Before cluster version 10, a full store keeps no trace of a failed or released attempt.
   if (runs.attempts === old.runs.attempts) return 'attempt-failed'
-  const last = runs.history.at(-1)
+  const last = lastEndOf(runs)
   return last?.token === old.runs.token && last.outcome === 'snoozed' ? 'snoozed' : 'released'
 }
 
@@ -109,7 +109,7 @@ export function jobEventJson(queue: string, job: Job, old: Job | null = null, is
   const { id, group, state, atMs, runs, json, details } = job
   const values = Object.entries({ progress: progressOf(job), result: state === 'done' ? json : undefined })
   const maxLength = isGone && old?.state === 'running' ? Number.POSITIVE_INFINITY : maxValueLength
-  const last = old?.state === 'running' ? runs.history.at(-1) : undefined
+  const last = old?.state === 'running' ? lastEndOf(runs) : undefined
   const head = JSON.stringify({
     queue,
     id,

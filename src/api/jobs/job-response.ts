@@ -86,6 +86,7 @@ const causes: Readonly<Record<string, string>> = {
 
 /** Why its last failed attempt has failed. Null when the job is done. */
 export function errorOf({ state, runs }: Job): string | null {
+  if (state === 'failed' && runs.unrecorded !== undefined) return 'The store was too full to keep the error'
   return state === 'done' ? null : (runs.history.map(causeOf).findLast((error) => error !== null) ?? null)
 }
 

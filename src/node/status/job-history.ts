@@ -2,7 +2,7 @@
 // that has started a job. Jobs count at the time of their entry, so a replayed log fills the past, and makes no peak.
 
 import { limits } from '../../store/commands/limits.ts'
-import type { Job } from '../../store/jobs/job.ts'
+import { type Job, lastEndOf } from '../../store/jobs/job.ts'
 
 const minuteMs = 60_000
 /** `offset`: position of its first step among all steps of a queue. */
@@ -147,6 +147,6 @@ function meanOf(sum: number, count: number): number | null {
 }
 
 function isFailure({ runs }: Job): boolean {
-  const outcome = runs.history.at(-1)?.outcome
+  const outcome = lastEndOf(runs)?.outcome
   return outcome === 'failed' || outcome === 'lost' || outcome === 'timed-out'
 }

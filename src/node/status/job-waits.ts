@@ -1,7 +1,7 @@
 // Why the jobs of a queue wait, and whether that needs a person. Only the first jobs are read, so the cost does not
 // grow with the jobs or the groups.
 
-import { isSuspect, type Job } from '../../store/jobs/job.ts'
+import { isSuspect, type Job, lastEndOf } from '../../store/jobs/job.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import type { WaitReason } from '../problem.ts'
@@ -53,7 +53,7 @@ export function firstJobs(jobs: Queue['jobs']['pausing']): readonly Job[] {
 
 /** 0 for a job whose last attempt has asked to wait, because it has got past its earlier failures. */
 export function failedAttempts(job: Job | undefined): number {
-  const outcome = job?.runs.history.at(-1)?.outcome
+  const outcome = job && lastEndOf(job.runs)?.outcome
   if (job === undefined || outcome === 'snoozed' || outcome === 'blocked') return 0
   return job.runs.attempts - Number(job.state === 'running')
 }

@@ -1,7 +1,7 @@
 // The judgements of the status, for one queue, one group or one job. Their answers name ids and groups, so only routes
 // that need a token may give them.
 
-import { hasEnded, isPausing, type Job } from '../../store/jobs/job.ts'
+import { hasEnded, isPausing, type Job, lastEndOf } from '../../store/jobs/job.ts'
 import { phaseOf } from '../../store/jobs/life.ts'
 import { type Meta, signalPrefix } from '../../store/jobs/meta.ts'
 import { namesOf } from '../../store/jobs/meta-entries.ts'
@@ -66,7 +66,7 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
     return { reason: 'children', isStuck: false, why: `It waits for ${plural(open, 'child', 'children')}.` }
   }
   if (job.state === 'delayed') {
-    const isSnoozed = job.runs.history.at(-1)?.outcome === 'snoozed'
+    const isSnoozed = lastEndOf(job.runs)?.outcome === 'snoozed'
     const reason = isPausing(job) ? 'backoff' : isSnoozed ? 'sleeping' : 'not-due'
     return { reason, isStuck: false, why: sentences[reason] }
   }

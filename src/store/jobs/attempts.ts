@@ -159,7 +159,8 @@ export class Attempts {
   #block(job: Job, details: Details): void {
     const awaiting = hasSignals(details.meta) ? { forChildren: details.family !== undefined || undefined } : undefined
     const family = awaiting === undefined || awaiting.forChildren ? this.#queue.familyOf(job) : undefined
-    this.#queue.life.block(job, awaiting, { runs: this.#stopUnspent(job, 'blocked'), details: { ...details, family } })
+    const runs = this.#withinRoom(job, this.#stopUnspent(job, 'blocked'))
+    this.#queue.life.block(job, awaiting, { runs, details: { ...details, family } })
   }
 
   /** `pauseMs` is null when no attempt may follow. */
@@ -167,7 +168,9 @@ export class Attempts {
     const { totals, settings } = this.#queue
     if (pauseMs === null || runs.attempts >= (details.settings?.attempts ?? settings.attempts)) {
       totals.failed++
-      this.#queue.life.fail(job, { runs, details })
+      // `maxFailed` bounds the other failed jobs, but a child stays as long as its parent.
+      const lacksRoom = details.parent?.isPinned && this.#store.version >= since.v10 && this.#store.isBeyondReserve
+      this.#queue.life.fail(job, { runs: lacksRoom ? unrecorded(job, runs) : runs, details })
     } else {
       totals.retried++
       this.#tryAgain(job, runs, pauseMs, details)
@@ -175,11 +178,22 @@ export class Attempts {
   }
 
   #tryAgain(job: Job, runs: Runs, pauseMs: number, details: Details): void {
-    // A failure is never refused, or an outage could block all slots. So on a full store it must not take more room.
+    this.#queue.life.tryAgain(job, pauseMs, { runs: this.#withinRoom(job, runs), details })
+  }
+
+  /**
+   * Leaves the attempt that has just ended out of the history if the store is full. The store never refuses a failure
+   * or a wait, because an outage could then block all slots. So these must not take more room: ten snoozes would make
+   * a small job six times as large.
+   *
+   * Lost attempts tell which job crashes its workers, so they may use the reserve.
+   */
+  #withinRoom(job: Job, runs: Runs): Runs {
+    const { isFull, isBeyondReserve, version } = this.#store
     const outcome = runs.history.at(-1)?.outcome
-    const isRecorded = (outcome !== 'failed' && outcome !== 'released') || !this.#isV9 || !this.#store.isFull
-    const kept = isRecorded ? runs : { ...runs, history: job.runs.history }
-    this.#queue.life.tryAgain(job, pauseMs, { runs: kept, details })
+    if (version >= since.v10) return (outcome === 'lost' ? isBeyondReserve : isFull) ? unrecorded(job, runs) : runs
+    const isLeftOut = this.#isV9 && isFull && (outcome === 'failed' || outcome === 'released')
+    return isLeftOut ? { ...runs, history: job.runs.history } : runs
   }
 
   /** Up to a quarter is added, so that jobs that have failed together do not return together. */
@@ -200,4 +214,10 @@ export class Attempts {
     this.#started = { before, runs }
     return runs
   }
+}
+
+/** `runs` are those after the end of the job's running attempt. */
+function unrecorded(job: Job, runs: Runs): Runs {
+  const { token, outcome } = runs.history.at(-1) as Attempt
+  return { ...runs, history: job.runs.history, unrecorded: { token, outcome } }
 }

@@ -4,7 +4,7 @@ import type { JobCondition, UpdateJob } from '../commands/job-changes.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
 import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
-import { hasEnded, isPausing, type Job, jobVersion } from './job.ts'
+import { hasEnded, isPausing, type Job, jobVersion, lastEndOf } from './job.ts'
 import { type Edit, phaseOf } from './life.ts'
 import { hasSignals, isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
 import { withRequestedPlace } from './places.ts'
@@ -92,7 +92,7 @@ function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit)
 /** A due time replaces the wait of a queued job. New data deletes the steps, so it ends a sleep or a wait for children. */
 function endsWait(job: Job, change: UpdateJob): boolean {
   if ((job.state === 'waiting' || job.state === 'delayed') && hasDueTime(change)) return true
-  const sleepsOrIsBlocked = job.details.isAway === true && job.runs.history.length > 0 && !hasEnded(job)
+  const sleepsOrIsBlocked = job.details.isAway === true && lastEndOf(job.runs) !== undefined && !hasEnded(job)
   return sleepsOrIsBlocked && change.json !== undefined
 }
 

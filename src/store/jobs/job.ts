@@ -37,6 +37,8 @@ export const Runs = object({
   clusterTimeMs: isIndex,
   /** The last attempts that have ended, oldest first. */
   history: listOf(Attempt, maxHistory),
+  /** The last attempt, if the store was too full to put it into the history. From cluster version 10 on. */
+  unrecorded: optional(object({ token: isIndex, outcome: oneOf(...outcomes) })),
 })
 export type Runs = ValueOf<typeof Runs>
 
@@ -169,9 +171,14 @@ export function isAwaitedResult({ state, details }: Job): boolean {
   return state === 'done' && details.parent?.isPinned === true
 }
 
+/** How the last attempt has ended. For a job that runs, it is the last one that the history has. */
+export function lastEndOf({ unrecorded, history }: Runs): Pick<Attempt, 'token' | 'outcome'> | undefined {
+  return unrecorded ?? history.at(-1)
+}
+
 /** Whether it waits for its next attempt after a failed one, and not because it has asked for the time. */
 export function isPausing({ state, runs }: Job): boolean {
-  return state === 'delayed' && runs.attempts > 0 && runs.history.at(-1)?.outcome !== 'snoozed'
+  return state === 'delayed' && runs.attempts > 0 && lastEndOf(runs)?.outcome !== 'snoozed'
 }
 
 /**

@@ -17,6 +17,7 @@ export interface StoreState {
   readonly sessions: Sessions
   readonly isFull: boolean
   readonly isCrowded: boolean
+  readonly isBeyondReserve: boolean
   readonly runsCountFromMs: number
 }
 

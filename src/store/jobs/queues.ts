@@ -173,7 +173,8 @@ function attemptIn(queue: Queue | undefined, { id, token, outcome }: FinishJob):
   const job = queue?.jobs.get(id)
   if (queue === undefined || job === undefined) return null
   if (job.state === 'running' && job.runs.token === token) return { queue, job }
-  for (const ended of job.runs.history) {
+  const { history, unrecorded } = job.runs
+  for (const ended of unrecorded === undefined ? history : [...history, unrecorded]) {
     if (ended.token === token) return ended.outcome === outcome ? 'job-finished' : 'job-passed-on'
   }
   return null

@@ -75,6 +75,56 @@ test('failed attempts do not grow a full store, and the last one keeps its error
   )
 })
 
+for (const [outcome, options] of [
+  ['snoozed', { retryInMs: 500 }],
+  ['snoozed', { retryInMs: 500, leavesGroup: true }],
+  ['blocked', {}],
+  ['timed-out', {}],
+] as const) {
+  test(`attempts that end as ${outcome} with ${JSON.stringify(options)} do not grow a full store`, () => {
+    const kit = full('a')
+    kit.configure({ minBackoffMs: 0, maxRunMs: 20_000 })
+    kit.run({ op: 'limit-bytes', maxBytes: kit.store.sizeBytes - 1 })
+    for (let round = 0; round < 5; round++) {
+      if (outcome === 'timed-out') kit.pass(20_000)
+      else kit.finish('a', outcome, options)
+      kit.pass(stopWithinMs)
+      assert.deepEqual([kit.job('a').state, kit.job('a').runs.history], ['running', []])
+    }
+  })
+}
+
+test('a snooze that a full store has not recorded is no backoff, and its repeat is recognized', async () => {
+  const kit = full('a')
+  kit.finish('a', 'failed', { error: 'first', retryInMs: 0 })
+  kit.pass(1000)
+  const { token } = kit.job('a').runs
+  kit.finish('a', 'snoozed', { retryInMs: 60_000 })
+  assert.deepEqual(
+    kit.job('a').runs.history.map(({ outcome }) => outcome),
+    ['failed'],
+  )
+  assert.deepEqual(kit.run({ op: 'retry-job', queue: 'q', id: 'a' }), refused('job-not-failed'))
+  assert.deepEqual(kit.finish('a', 'snoozed', { token }), { code: 'job-finished', at: 0 })
+  const loaded = await storeFrom(await textOf(kit.store), kit.index)
+  assert.equal(loaded.queues.get('q')?.jobs.pausing.size, 0)
+})
+
+test('children that fail do not take a store far beyond its reserve', () => {
+  const kit = newest('s')
+  kit.work('s', 200)
+  const { token } = kit.job(kit.add('parent')).runs
+  const children = Array.from({ length: 100 }, (_, position) =>
+    kit.add(undefined, { parent: { queue: 'q', id: 'parent', token, step: 'all', position } }),
+  )
+  const maxBytes = kit.store.sizeBytes
+  kit.run({ op: 'limit-bytes', maxBytes })
+  for (const id of children) kit.finish(id, 'failed', { error: 'x'.repeat(2000), retryInMs: null })
+  assert.equal(kit.ids('failed').length, 100)
+  assert.equal(kit.job(children[0] as string).runs.history.length, 1)
+  assert.ok(kit.store.sizeBytes <= 1.25 * maxBytes + 2200, `${kit.store.sizeBytes} of ${maxBytes}`)
+})
+
 test('a full disk takes a finish with its changes, but not together with other writes', () => {
   const finish = { changes: [{ op: 'finish', id: 'a', token: 1, outcome: 'done' }, set('k')] } as const
   assert.equal(addsData(commandOf({ op: 'transactions', list: [finish] })), false)

@@ -156,7 +156,8 @@ function compare(queue: ModelQueue, job: Job, { jobs }: StoredQueue, { isCrowded
   const { seen } = job
   if (seen === null) return
   const { state, atMs, json, priority, runs, details } = seen
-  const isPausing = state === 'delayed' && job.attempts > 0 && job.history.at(-1)?.outcome !== 'snoozed'
+  const isPausing =
+    state === 'delayed' && job.attempts > 0 && (job.unrecorded ?? job.history.at(-1))?.outcome !== 'snoozed'
   job.pauseEndMs = isPausing ? atMs : null
   const isBlocked = job.state === 'blocked'
   const hasSignals = job.awaiting !== null || details.awaiting !== undefined

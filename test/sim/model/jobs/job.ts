@@ -91,6 +91,8 @@ export interface Job extends Extras {
   pauseEndMs: number | null
   run: Run | null
   history: Trace[]
+  /** The last attempt, if a full store has left it out of the history. */
+  unrecorded?: Trace | undefined
   /** The job in the production store after the last entry. */
   seen: StoredJob | null
 }

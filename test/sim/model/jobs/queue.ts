@@ -260,7 +260,9 @@ export class ModelQueue {
   refusalOf({ id, token, outcome }: FinishJob): 'job-finished' | 'job-passed-on' | null {
     const job = this.jobs.get(id)
     if (job?.run?.token === token) return null
-    const isRepeat = job?.history.some((ended) => ended.token === token && ended.outcome === outcome)
+    const isRepeat = [...(job?.history ?? []), job?.run ? undefined : job?.unrecorded].some(
+      (ended) => ended?.token === token && ended.outcome === outcome,
+    )
     this.findings.reached(isRepeat ? 'finish repeated' : 'stale finish refused')
     return isRepeat ? 'job-finished' : 'job-passed-on'
   }
@@ -338,7 +340,15 @@ export class ModelQueue {
     const isLast = isSpent && (pause === null || job.attempts >= (job.settings?.attempts ?? this.settings.attempts))
     const isHandedBack = outcome === 'released' || (outcome === 'failed' && !isLast)
     const trace = { token, outcome, error, session: isFair ? session : null, stack: isFair ? stack : '' }
-    if (isFair && isHandedBack && this.around.isFull) this.findings.reached('failure left no record on a full store')
+    const { isV10, isFull, hasReserve } = this.around
+    const continues = !isLast && outcome !== 'done' && outcome !== 'cancelled'
+    const usesReserve = outcome === 'lost' || isLast
+    const lacksRoom = isV10
+      ? (continues || (isLast && job.isPinned && outcome !== 'done' && outcome !== 'cancelled')) &&
+        (usesReserve ? !hasReserve : isFull)
+      : isFair && isHandedBack && isFull
+    job.unrecorded = isV10 && lacksRoom ? trace : undefined
+    if (lacksRoom) this.findings.reached('failure left no record on a full store')
     else job.history = [...job.history, trace].slice(-10)
     job.run = null
     Object.assign(job, { sinceMs: clusterTimeMs, endedMs: timestampMs }, isLast || outcome === 'done' ? noPlace : wish)
