@@ -1,0 +1,61 @@
+// What a workflow keeps in the meta of its job. Clients and the store write these records, and the API draws the
+// timeline from them. Each entry is named by a prefix and the name of the step, the wait or the message.
+//
+// A handler runs again from the top after each wait, and must then see the same past. So every outcome has a number
+// `n`, and a client hands outcomes to the handler in the order of these numbers.
+
+export const prefixes = {
+  /** A step that has succeeded, or a sleep that has ended. Release 0.5 takes every such entry for a success. */
+  success: 'step:',
+  /** A step that has failed finally. */
+  failure: 'step!',
+  /** The failed tries of a step that has tries left. */
+  tries: 'step#',
+  /** A wait for a message that has ended. */
+  waitEnd: 'wait!',
+  /** The list of children that a step has announced. */
+  childList: 'kids#',
+  /** The children of a step have ended, and their outcomes are fixed. */
+  childrenEnd: 'kids!',
+  /** A message. Unlike the other records, it survives new data. */
+  message: 'sent!',
+} as const
+
+/** The name of an entry has at most 200 characters. */
+export const maxStepNameLength = 195
+/** The open waits of one job. */
+export const maxWaits = 2000
+
+/** `backoff` is the pause between two tries of a step. */
+export const waitKinds = ['sleep', 'message', 'backoff', 'children'] as const
+export type WaitKind = (typeof waitKinds)[number]
+
+/** Release 0.5 wrote neither numbers nor times. */
+interface Numbered {
+  readonly n?: number
+  /** Unix times of the start and the end. */
+  readonly ms?: readonly [startMs: number, endMs?: number]
+}
+
+export interface StepError {
+  readonly name: string
+  readonly message: string
+  readonly code?: string | number
+  readonly stack?: string
+}
+
+export interface Records {
+  /** Only a sleep has `until`. */
+  readonly success: Numbered & { readonly attempts?: number; readonly result?: unknown; readonly until?: string }
+  readonly failure: Numbered & { readonly attempts: number; readonly error: StepError }
+  readonly tries: Omit<Records['failure'], 'n'>
+  readonly waitEnd: Numbered & { readonly received: boolean }
+  /** `list` is a hash after the tag of the client's language. */
+  readonly childList: Omit<Numbered, 'n'> & { readonly count: number; readonly list: string }
+  readonly childrenEnd: Numbered
+  readonly message: { readonly sentMs: number; readonly value: unknown }
+}
+
+/** `duplicate`: an earlier message has the name. `late`: the wait has timed out, or the job has ended. */
+export const messageStatuses = ['accepted', 'duplicate', 'late'] as const
+export type MessageStatus = (typeof messageStatuses)[number]
