@@ -3,6 +3,7 @@
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import type { Link } from '../../store/jobs/families.ts'
+import { errorOf } from '../../store/jobs/job-error.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { answerJson } from '../http/answer.ts'
@@ -14,7 +15,7 @@ import { closed, Page } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { jobNameOf } from '../store/job-changes.ts'
 import { PageQuery, pageOf, readProblems, readStore } from '../store/store-calls.ts'
-import { errorOf, jobNotFound, queueParams } from './job-response.ts'
+import { jobNotFound, queueParams } from './job-response.ts'
 
 export const ChildResponse = Type.Object(
   {

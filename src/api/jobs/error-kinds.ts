@@ -2,7 +2,7 @@
 
 import { limits } from '../../store/commands/limits.ts'
 import type { Job } from '../../store/jobs/job.ts'
-import { errorOf } from './job-response.ts'
+import { errorOf } from '../../store/jobs/job-error.ts'
 
 const word = /[\w@]+(?:[-.+][\w@]+)*/g
 /** A status of HTTP or SMTP tells causes apart. */

@@ -2,6 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import type { Job } from '../../store/jobs/job.ts'
+import { errorOf } from '../../store/jobs/job-error.ts'
 import { endOf } from '../http/event-stream.ts'
 import { queueNameOf, timeText } from '../http/fields.ts'
 import { type AddRoute, json } from '../http/route.ts'
@@ -10,7 +11,7 @@ import type { ApiContext } from '../options.ts'
 import { ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
 import { errorKindOf } from './error-kinds.ts'
 import { FilterQuery, filterOf } from './job-filter.ts'
-import { errorOf, queueParams } from './job-response.ts'
+import { queueParams } from './job-response.ts'
 
 const maxCounted = 1000
 const maxShown = 50

@@ -3,10 +3,11 @@
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import { type Job, lastEndOf, outcomes } from '../../store/jobs/job.ts'
+import { errorOf } from '../../store/jobs/job-error.ts'
 import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
 import { timeText } from '../http/fields.ts'
-import { errorOf, JobResponse } from './job-response.ts'
+import { JobResponse } from './job-response.ts'
 
 /** A larger progress or result would push the events of other jobs out of the memory. */
 const maxValueLength = 64 * 1024

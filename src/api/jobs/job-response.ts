@@ -12,6 +12,7 @@ import {
   outcomes,
   resultOf,
 } from '../../store/jobs/job.ts'
+import { causeOf, errorOf } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -77,21 +78,6 @@ export function jobNotFound(store: StoreView, queue: string, id: string): Refusa
       ? `The queue ${queue} has no job ${quoted(id)}. Ended jobs are kept only for a while.`
       : `The job ${quoted(id)} of ${queue} has ended as ${state}, and only its id is still kept. To read jobs for longer, raise keepResults, maxResults or maxFailed.`,
   )
-}
-
-const causes: Readonly<Record<string, string>> = {
-  lost: 'The worker died, or lost its connection to the cluster',
-  'timed-out': 'The attempt took longer than maxRun',
-}
-
-/** Why its last failed attempt has failed. Null when the job is done. */
-export function errorOf({ state, runs }: Job): string | null {
-  if (state === 'failed' && runs.unrecorded !== undefined) return 'The store was too full to keep the error'
-  return state === 'done' ? null : (runs.history.map(causeOf).findLast((error) => error !== null) ?? null)
-}
-
-function causeOf({ outcome, error }: Attempt): string | null {
-  return error ?? causes[outcome] ?? null
 }
 
 /** The job that must end before this one can start. */

@@ -5,7 +5,7 @@
 import { since } from '../../base/cluster-version.ts'
 import { encodeStoreCommand } from '../../store/command.ts'
 import type { TableCommand } from '../../store/commands/table-command.ts'
-import { addedMsOf, type Job } from '../../store/jobs/job.ts'
+import { addedMsOf, type Job, outcomeOf } from '../../store/jobs/job.ts'
 import type { Claim } from '../../store/locks.ts'
 import type { Notice } from '../../store/sessions.ts'
 import type { HeldLock, JobAttempt, LostReason, SessionListener } from '../contract.ts'
@@ -263,7 +263,7 @@ export class LocalSession {
     if (told !== undefined) {
       tokens.delete(id)
       if (tokens.size === 0) jobs.delete(queue)
-      const outcome = job?.runs.history.find((attempt) => attempt.token === told)?.outcome ?? 'cancelled'
+      const outcome = (job && outcomeOf(job.runs, told)) ?? 'cancelled'
       if (outcome === 'cancelled' || outcome === 'timed-out')
         listener.event({ type: 'cancelled', queue, id, token: told, reason: outcome })
     }

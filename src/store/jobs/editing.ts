@@ -89,7 +89,7 @@ function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit)
   else life.awaitSignals(job, awaiting, edit)
 }
 
-/** A due time replaces the wait of a queued job. New data deletes the steps, so it ends a sleep or a wait for children. */
+/** A due time replaces the wait of a queued job. New data deletes the steps, so it ends a wait of the handler. */
 function endsWait(job: Job, change: UpdateJob): boolean {
   if ((job.state === 'waiting' || job.state === 'delayed') && hasDueTime(change)) return true
   const sleepsOrIsBlocked = job.details.isAway === true && lastEndOf(job.runs) !== undefined && !hasEnded(job)

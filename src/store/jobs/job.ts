@@ -176,6 +176,11 @@ export function lastEndOf({ unrecorded, history }: Runs): Pick<Attempt, 'token' 
   return unrecorded ?? history.at(-1)
 }
 
+/** How the attempt with this token has ended, if the job still knows it. */
+export function outcomeOf({ unrecorded, history }: Runs, token: number): Attempt['outcome'] | undefined {
+  return unrecorded?.token === token ? unrecorded.outcome : history.find((ended) => ended.token === token)?.outcome
+}
+
 /** Whether it waits for its next attempt after a failed one, and not because it has asked for the time. */
 export function isPausing({ state, runs }: Job): boolean {
   return state === 'delayed' && runs.attempts > 0 && lastEndOf(runs)?.outcome !== 'snoozed'

@@ -8,7 +8,7 @@ import { compareTexts } from '../ordered.ts'
 import type { Session } from '../sessions.ts'
 import { Size } from '../size.ts'
 import { Families, type Link } from './families.ts'
-import type { Details, Job } from './job.ts'
+import { type Details, type Job, outcomeOf } from './job.ts'
 import type { Transition } from './life.ts'
 import type { Shared, StoreState } from './open-queue.ts'
 import { Queue } from './queue.ts'
@@ -173,9 +173,6 @@ function attemptIn(queue: Queue | undefined, { id, token, outcome }: FinishJob):
   const job = queue?.jobs.get(id)
   if (queue === undefined || job === undefined) return null
   if (job.state === 'running' && job.runs.token === token) return { queue, job }
-  const { history, unrecorded } = job.runs
-  for (const ended of unrecorded === undefined ? history : [...history, unrecorded]) {
-    if (ended.token === token) return ended.outcome === outcome ? 'job-finished' : 'job-passed-on'
-  }
-  return null
+  const ended = outcomeOf(job.runs, token)
+  return ended === undefined ? null : ended === outcome ? 'job-finished' : 'job-passed-on'
 }

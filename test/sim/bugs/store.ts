@@ -167,7 +167,12 @@ export const storeBugs: readonly PlantedBug[] = [
     bug('job rate not taken from the snapshot', 'store/jobs/queue.ts', 'this.#startsMs = [...startsMs]', ''),
     // Blame
     bug('blame: finishes have no reserve', 'store/transactions.ts', 'return mayUseReserve || ', 'return '),
-    bug('blame: failures fill a full store', 'store/jobs/attempts.ts', '!this.#store.isFull', 'true'),
+    bug(
+      'blame: failures fill a full store',
+      'store/jobs/attempts.ts',
+      'isBeyondReserve : isFull)',
+      'isBeyondReserve : false)',
+    ),
     bug(
       'blame: maxRun counts beyond the reserve',
       'store/jobs/queue.ts',

@@ -65,6 +65,7 @@ export const sessionSituations = [
   'maxBytes refused an add',
   'attempt added to a full queue',
   'add joined a waiting job',
+  'replaced job changed its group',
   'waiting job replaced',
   'maxDelay ended a debounce',
   'successor added',
