@@ -11,8 +11,7 @@ import { cpuMs, memoryMiB } from '../harness/process-usage.ts'
 import { until } from '../harness/until.ts'
 import { accepts } from './connection.ts'
 import { onCores, pin } from './cores.ts'
-import { profilerEnv } from './profiles.ts'
-import { type Kind, type Node, perRequest, type Request, type System } from './systems.ts'
+import { type Kind, type Node, perRequest, profilerEnv, type Request, type System } from './systems.ts'
 
 export class Cluster {
   readonly system: System
@@ -59,7 +58,7 @@ export class Cluster {
     const log = openSync(logPath, 'a')
     this.#pinnedFor = null
     const child = spawn(...onCores(this.system.cores?.[this.nodes.indexOf(node)], [program, ...args]), {
-      env: { PATH: process.env.PATH, ...env, ...this.#env, ...settings, ...profilerEnv(this.system.profiles) },
+      env: { PATH: process.env.PATH, ...env, ...this.#env, ...settings, ...profilerEnv(this.system) },
       stdio: ['ignore', log, log],
     })
     closeSync(log)

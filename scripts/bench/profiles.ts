@@ -8,12 +8,6 @@ import type { Cluster } from './cluster.ts'
 
 const profileMs = 5_000
 
-export function profilerEnv(directory: string | undefined): Record<string, string> {
-  if (directory === undefined) return {}
-  const profiler = join(import.meta.dirname, 'programs/profiler.cjs')
-  return { NODE_OPTIONS: `--require ${JSON.stringify(profiler)}`, BENCH_PROFILES: directory }
-}
-
 /** Does nothing unless the system has a directory for profiles. `clients` holds process ids by name. */
 export async function profile(
   cluster: Cluster,

@@ -3,9 +3,8 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { compileText } from '../build/compile.ts'
-import { profilerEnv } from './profiles.ts'
 import type { Functions } from './programs/serve.ts'
-import type { System } from './systems.ts'
+import { profilerEnv, type System } from './systems.ts'
 
 const compiled = new Map<string, string>()
 
@@ -26,7 +25,7 @@ export class Program<Offered extends Functions> {
     const path =
       compiled.get(name) ?? (await compileText(`bench-${name}`, `import './scripts/bench/programs/${name}.ts'`))
     compiled.set(name, path)
-    return new Program(process.execPath, [path, ...args], profilerEnv(system?.profiles))
+    return new Program(process.execPath, [path, ...args], profilerEnv(system))
   }
 
   get pid(): number {

@@ -151,3 +151,10 @@ export function installedEtcd(): System | null {
 function base64(key: number): string {
   return Buffer.from(`k${key}`).toString('base64')
 }
+
+/** Loads the profiler into a process, if the system has a directory for profiles. */
+export function profilerEnv(system: System | undefined): Record<string, string> {
+  if (system?.profiles === undefined) return {}
+  const profiler = join(import.meta.dirname, 'programs/profiler.cjs')
+  return { NODE_OPTIONS: `--require ${JSON.stringify(profiler)}`, BENCH_PROFILES: system.profiles }
+}
