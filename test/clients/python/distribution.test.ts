@@ -1,4 +1,4 @@
-// The package for Python installs without a network, and passes ruff and mypy.
+// The package for Python installs without a network, passes ruff and mypy, and has no circle of imports.
 
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
@@ -21,6 +21,17 @@ assert sys.version_info >= (3, 10) and version >= (64, 0) and (version >= (70, 1
 const builder = ['python3', '/usr/bin/python3'].find((python) => spawnSync(python, ['-c', probe]).status === 0) ?? ''
 const whyNoBuilder = builder === '' && 'needs python3 with pip, setuptools and wheel'
 const offline = ['--no-index', '--no-build-isolation', '--no-cache-dir', '--disable-pip-version-check']
+
+/** In `from .a import b`, either name may be a file. Sorting fails with the files of a circle. */
+const refuseCircles = `
+import ast, graphlib, pathlib
+graph = graphlib.TopologicalSorter()
+for file in pathlib.Path("raft_sidecar").rglob("*.py"):
+    for node in ast.walk(ast.parse(file.read_bytes())):
+        if isinstance(node, ast.ImportFrom) and node.level:
+            module = file.parents[node.level - 1].joinpath(*(node.module or "").split("."))
+            graph.add(file.with_suffix(""), module, *(module / one.name for one in node.names))
+graph.prepare()`
 
 async function run(cwd: string, program: string, ...given: readonly string[]): Promise<string> {
   try {
@@ -75,6 +86,10 @@ describe('the package for Python', { skip: whyNoPython() }, () => {
     const options = ['--no-cache', '--config', 'pyproject.toml', '.', join(project, 'test/clients')]
     await run(source, 'ruff', 'check', ...options)
     await run(source, 'ruff', 'format', '--check', ...options)
+  })
+
+  it('has no circle of imports, not even for types', async () => {
+    await run(source, 'python3', '-c', refuseCircles)
   })
 
   it('passes mypy --strict', { skip: whyNo('mypy') }, async () => {

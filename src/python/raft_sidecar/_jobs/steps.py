@@ -15,10 +15,11 @@ from collections.abc import Coroutine, Iterable, Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import Any, NoReturn, Protocol, TypeVar
 
+from .._calls.caller import Caller
 from .._calls.connection import Request
-from .._calls.transactions import parts_of
+from .._calls.transactions import Transactions, parts_of
 from .._errors import ChildrenError, JobError, JobSuspended, SidecarError, changed
 from .._reports import text_of
 from .._tasks import future, settle, spawn, within
@@ -26,9 +27,6 @@ from .._values import Duration, Fields, api_fields, dumps, duration_text, loads,
 from . import children
 from .outcomes import FIRST_PAUSE, LONGEST_PAUSE, Outcome, causes_of, is_final, kept_because
 from .progress import Progress
-
-if TYPE_CHECKING:
-    from .attempt import Attempt
 
 T = TypeVar("T")
 
@@ -39,6 +37,20 @@ _PARTS_AT_ONCE = 7
 _LINGERING = 10
 _NEXT_STEP = 0.01
 """The time that a handler gets to begin the step that follows a finished one."""
+
+
+class _Attempt(Protocol):
+    """What the steps need of the attempt that owns them."""
+
+    job: dict[str, Any]
+    caller: Caller
+    transactions: Transactions
+    reason: SidecarError | None
+    has_returned: bool
+
+    def report(self, error: BaseException) -> None: ...
+
+    def abort(self, reason: SidecarError) -> None: ...
 
 
 @dataclass
@@ -66,7 +78,7 @@ _current_work: ContextVar[Work | None] = ContextVar("raft_sidecar_step", default
 
 
 class Steps:
-    def __init__(self, attempt: Attempt) -> None:
+    def __init__(self, attempt: _Attempt) -> None:
         self.suspension: Outcome | None = None
         self._attempt, self._job, self._transactions = attempt, attempt.job, attempt.transactions
         self._running = {"job": self._job["id"], "queue": self._job["queue"], "token": self._job["token"]}
