@@ -115,9 +115,7 @@ class AsyncSidecar:
 
     async def revoke_lock(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
         """Takes the lock from its holder. Returns whether it had one."""
-        return bool(
-            (await self._cores().caller.write(Request("DELETE", f"/v1/locks/{segment(name)}"), timeout))["existed"]
-        )
+        return await self._cores().caller.delete(f"/v1/locks/{segment(name)}", timeout)
 
     async def session(self, *, timeout: Duration = TIMEOUT) -> str:
         """The secret id of this client's session. Opens one if necessary."""
@@ -175,9 +173,7 @@ class AsyncSidecar:
 
     async def unschedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
         """Returns whether the schedule existed."""
-        return bool(
-            (await self._cores().caller.write(Request("DELETE", f"/v1/schedules/{segment(name)}"), timeout))["existed"]
-        )
+        return await self._cores().caller.delete(f"/v1/schedules/{segment(name)}", timeout)
 
     async def schedules(
         self, *, page_size: int | None = None, timeout: Duration = TIMEOUT

@@ -180,13 +180,8 @@ class AsyncQueue:
     async def count(
         self, /, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT, **filters: Any
     ) -> int:
-        caller, request = (
-            self._cores().caller,
-            read_of(self._jobs, consistency, count="true", limit=1, **_query_of("count", filters)),
-        )
-        return int(
-            (await caller.repeat(timeout, lambda limit: caller.attempt(request, limit), "search" in filters))["count"]
-        )
+        request = read_of(self._jobs, consistency, count="true", limit=1, **_query_of("count", filters))
+        return int((await self._cores().caller.call(request, timeout, "search" in filters))["count"])
 
     async def children(
         self, id: Name, *, step: str | None = None, page_size: int | None = None, timeout: Duration = TIMEOUT
@@ -235,7 +230,7 @@ class AsyncQueue:
 
     async def remove(self, id: Name, *, timeout: Duration = TIMEOUT) -> bool:
         """Cancels the job, or deletes it if it has ended. Returns whether it existed."""
-        return bool((await self._cores().caller.write(Request("DELETE", self._path_of(id)), timeout))["existed"])
+        return await self._cores().caller.delete(self._path_of(id), timeout)
 
     async def retry_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> Answer:
         """Like `retry`, for all jobs that match. The answer has their `count`."""
@@ -270,7 +265,7 @@ class AsyncQueue:
 
     async def delete(self, *, timeout: Duration = TIMEOUT) -> bool:
         """Deletes the queue with its jobs, ids and settings. Returns whether it existed."""
-        return bool((await self._cores().caller.write(Request("DELETE", self._settings), timeout))["existed"])
+        return await self._cores().caller.delete(self._settings, timeout)
 
     def _path_of(self, id: Name) -> str:
         return f"{self._jobs}/{segment(_id_of(id))}"

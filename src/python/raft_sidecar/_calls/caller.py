@@ -69,16 +69,20 @@ class Caller:
         rounds, rest = divmod(failures + 1, len(self.addresses.all))
         return 0 if rest and is_of_node(error) else backoff(max(rounds - 1, 0), error.retry_after)
 
-    async def call(self, request: Request, timeout: Duration) -> Any:
-        return await self.repeat(timeout, lambda limit: self.attempt(request, limit))
+    async def call(self, request: Request, timeout: Duration, is_slow: bool = False) -> Any:
+        return await self.repeat(timeout, lambda limit: self.attempt(request, limit), is_slow)
 
     async def write(self, request: Request, timeout: Duration, key: str | None = None) -> Any:
         with self.keys.use(1, key) as request.headers["idempotency-key"]:
             return await self.call(request, timeout)
 
+    async def delete(self, path: str, timeout: Duration) -> bool:
+        """Returns whether the thing existed."""
+        return bool((await self.write(Request("DELETE", path), timeout))["existed"])
+
     async def pages(self, request: Request, field: str, timeout: Duration, is_slow: bool = False) -> AsyncIterator[Any]:
         while True:
-            page = await self.repeat(timeout, lambda limit: self.attempt(request, limit), is_slow)
+            page = await self.call(request, timeout, is_slow)
             for item in page[field]:
                 yield item
             if not isinstance(page.get("next"), str):
