@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -185,6 +186,10 @@ func problemOf(status int, retryAfter string, text []byte, proposes bool) *Error
 		problem = newError(ErrMalformedAnswer, "The answer %d is not from a sidecar: %s", status, advice)
 		// The proxy may have passed the request on before it failed.
 		problem.Outcome = outcomeIf(proposes, Unknown)
+	}
+	// The client asks only for routes of its own release, and the node's words do not name that cause.
+	if problem.has("method-not-allowed") || strings.HasPrefix(problem.Message, "There is nothing at this path") {
+		problem.Message += " If the node runs an earlier release than this client, upgrade it."
 	}
 	problem.Status = status
 	if seconds, err := strconv.ParseUint(retryAfter, 10, 31); err == nil {

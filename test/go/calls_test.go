@@ -59,6 +59,16 @@ func TestACancelledWriteEndsItsRequest(t *testing.T) {
 	<-ended
 }
 
+func TestANodeThatLacksARouteGivesTheAdviceToUpgrade(t *testing.T) {
+	client := clientOf(t, rs.Options{}, func(_ *httptest.Server, w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(405)
+		fmt.Fprint(w, `{"code":"method-not-allowed","detail":"Not DELETE.","outcome":"not_applied"}`)
+	})
+	err := errorOf(rs.NewQueue[int, int](client, "queue").Delete(ctx))
+	is(t, err, rs.Code("method-not-allowed"))
+	equal(t, err.Error(), "Not DELETE. If the node runs an earlier release than this client, upgrade it.")
+}
+
 func TestAnAddressThatCannotWorkIsRefusedWithoutItsPassword(t *testing.T) {
 	for _, url := range []string{"127.0.0.1", "http://127.0.0.1:1,127.0.0.1", "http://ada:secret@127.0.0.1:1/v1", "unix:"} {
 		err := errorOf(rs.New(rs.Options{URL: url}))

@@ -47,6 +47,12 @@ class Threads(Case):
         ]:
             self.assertRaisesRegex((TypeError, ValueError), error, call)
 
+    def test_a_node_that_lacks_a_route_gives_the_advice_to_upgrade(self):
+        self.queue._inner._settings = "/v1/of-a-later-release"
+        with self.assertRaisesRegex(SidecarError, "earlier release than this client, upgrade it") as caught:
+            self.queue.info()
+        self.assertEqual((caught.exception.code, caught.exception.status), ("not-found", 404))
+
     def test_times_and_ids_arrive_in_the_form_of_the_api(self):
         id, at = uuid.uuid4(), datetime(2040, 1, 1, tzinfo=timezone(timedelta(hours=1)))
         self.queue.add("\ud800", id=id, group=7, at=at)

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from time import monotonic
 from typing import Any, TypeVar
 
-from .._errors import SidecarError, after_earlier, closed_error, error_of
+from .._errors import SidecarError, after_earlier, changed, closed_error, error_of
 from .._reports import OnError, report
 from .._tasks import spawn, within
 from .._values import Duration, loads, seconds
@@ -245,6 +245,9 @@ class Caller:
             problem = loads(body)
             if isinstance(problem["code"], str) and isinstance(problem["detail"], str):
                 error = error_of(problem, status)
+        # The client asks only for routes of its own release, and the node's words do not name that cause.
+        if error.code == "method-not-allowed" or str(error).startswith("There is nothing at this path"):
+            error = changed(error, f"{error} If the node runs an earlier release than this client, upgrade it.")
         if (retry_after := connection.headers.get("retry-after", "")).isdecimal():
             error.retry_after = int(retry_after)
         self.has_met_proxy |= is_from_proxy(error)
