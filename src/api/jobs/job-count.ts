@@ -7,7 +7,8 @@ export const JobCount = Type.Object(
     count: Type.Integer({ description: 'Number of jobs that were changed' }),
     skipped: Type.Optional(
       Type.Integer({
-        description: 'Jobs that matched and were left alone: they changed meanwhile, or their unique key is in use',
+        description:
+          'Jobs that matched and were left alone: they have stopped matching or kept changing, or another job has their unique key',
       }),
     ),
   },

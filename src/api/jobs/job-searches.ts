@@ -24,6 +24,8 @@ export interface Search {
   readonly order: JobOrder | StartOrder
   /** Null for an order of start. */
   readonly after: ScanPlace | null
+  /** Only these jobs are looked at, in this order. */
+  readonly ids?: readonly string[] | undefined
   /** Number of matching jobs to leave out. */
   readonly offset?: number
   /** Whether it may pass more than one page of jobs. A short one does not wait for the end of others. */
@@ -135,7 +137,11 @@ export class JobSearches {
 }
 
 /** Jumps over the offset when every job of the scan matches. Otherwise the search must skip matches one by one. */
-function beginningOf(jobs: JobTable, sorted: Ordered<Job> | null, { filter, order, after, offset = 0 }: Search) {
+function beginningOf(jobs: JobTable, sorted: Ordered<Job> | null, { filter, order, after, ids, offset = 0 }: Search) {
+  if (ids !== undefined) {
+    const named = ids.flatMap((id) => jobs.get(id) ?? [])
+    return { scan: named.filter(({ state }) => filter.states.includes(state)), toSkip: offset }
+  }
   const mayJump = offset > 0 && after === null && jobs.deletedThrough === 0
   if (isStartOrder(order)) {
     const lines = sorted === null ? (jobs.waitingLines ?? []) : [sorted]

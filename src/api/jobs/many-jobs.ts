@@ -1,16 +1,17 @@
 // Changes of many jobs of a queue. With a filter, this node searches them, and proposes each change on the condition
-// that the job still has the version that matched. Without one, the store takes the oldest jobs of a state. Either way,
-// only jobs that were there at the beginning count, so jobs that fail again at once cannot keep a request going.
+// that the job is still as it matched. Without one, the store takes the oldest jobs of a state. Either way, only jobs
+// that were there at the beginning count, so jobs that fail again at once cannot keep a request going.
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
 import { since } from '../../base/cluster-version.ts'
 import { ProposalError } from '../../base/errors.ts'
-import type { JobState } from '../../store/commands/job-changes.ts'
+import type { JobCondition, JobState } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { versionOf } from '../../store/commands/table-command.ts'
 import type { Transaction, TransactionChange } from '../../store/commands/transaction.ts'
 import { hasEnded, isAwaitedResult, isPausing, type Job, jobVersion } from '../../store/jobs/job.ts'
+import type { JobTable } from '../../store/jobs/job-table.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { endOf } from '../http/event-stream.ts'
 import { queueNameOf } from '../http/fields.ts'
@@ -43,6 +44,9 @@ const retry: ChangeOf = (queue, job) => {
 const openStates: readonly JobState[] = ['waiting', 'delayed', 'blocked', 'running']
 /** Proposing and applying this many takes a few milliseconds. */
 const jobsPerEntry = 100
+/** A job that changes again before each of this many proposals is reported as skipped. */
+const maxRounds = 20
+const retryStates: readonly JobState[] = ['delayed', 'failed']
 
 export function addManyJobs(route: AddRoute, context: ApiContext): void {
   const shared = {
@@ -70,12 +74,11 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       ...shared,
       id: 'retryJobs',
       summary: 'Try failed jobs again, and end the pauses after failed attempts',
-      description: 'Without a filter, it concerns all of them. A filter needs cluster version 9.',
+      description:
+        'Without a filter, it concerns all of them. Of the failed jobs with one unique key, only the newest is retried. A filter needs cluster version 9.',
     },
     handler('retry-jobs', (change, query) =>
-      givenFilters(query).length === 0
-        ? change.retryAll()
-        : change.matching(filterOf(query, ['delayed', 'failed']), retry),
+      givenFilters(query).length === 0 ? change.retryAll() : change.retryMatching(filterOf(query, retryStates)),
     ),
   )
 
@@ -126,6 +129,9 @@ function requiredFilterOf(query: FilterQuery, possible: readonly JobState[]): Jo
   )
 }
 
+type Jobs = Iterable<Job> | AsyncIterable<Job>
+type Proposal = Transaction & { readonly conditions: readonly [JobCondition] }
+
 type OldestCommand =
   | { readonly op: 'retry-jobs' | 'end-pauses' | 'free-ids' }
   | { readonly op: 'remove-jobs'; readonly state: JobState }
@@ -134,7 +140,8 @@ type OldestCommand =
 class ManyJobs {
   readonly #context: ApiContext
   readonly #request: Request
-  readonly #reply: FastifyReply
+  /** Aborts when the client leaves. */
+  readonly #ended: AbortSignal
   readonly #queue: string
   #count = 0
   #skipped = 0
@@ -144,7 +151,7 @@ class ManyJobs {
   constructor(context: ApiContext, request: Request, reply: FastifyReply) {
     this.#context = context
     this.#request = request
-    this.#reply = reply
+    this.#ended = endOf(context, reply.raw)
     this.#queue = queueNameOf(request.params.queue)
     refuseBody(request.headers)
   }
@@ -172,48 +179,113 @@ class ManyJobs {
 
   async retryAll(): Promise<void> {
     const jobs = (await readStore(this.#context, this.#request)).queues.get(this.#queue)?.jobs
-    const [newest] = jobs?.byState.failed.before({ atMs: Number.MAX_SAFE_INTEGER, sequence: 0 }) ?? []
     const [pausing, failed] = [jobs?.pausing.size ?? 0, jobs?.byState.failed.size ?? 0]
+    // The store takes the oldest jobs first, so it would run the oldest data of a key.
+    if (jobs !== undefined && (await this.#hasFailedWithKey(jobs)))
+      return await this.retryMatching(filterOf({}, retryStates))
     this.#total = pausing + failed
     await this.#oldest({ op: 'end-pauses' }, pausing)
-    const missed = await this.#oldest({ op: 'retry-jobs' }, failed)
-    // Jobs whose unique key is in use stay the oldest ones, so the store may never have reached those after them.
-    if (missed > 0 && newest !== undefined && this.#context.node.store.version >= since.v9)
-      await this.matching({ ...filterOf({ state: 'failed' }), toMs: newest.atMs + 1 }, retry)
+    await this.#oldest({ op: 'retry-jobs' }, failed)
+  }
+
+  async retryMatching(filter: JobFilter): Promise<void> {
+    const found: Job[] = []
+    for await (const job of this.#find(filter)) if (retry(this.#queue, job) !== null) found.push(job)
+    const newest = newestOfEachKey(found)
+    this.#skipped += found.length - newest.length
+    await this.#change(newest, filter, retry)
   }
 
   async matching(filter: JobFilter, changeOf: ChangeOf): Promise<void> {
-    const [context, queue] = [this.#context, this.#queue]
-    await readStore(context, this.#request)
-    await requireClusterVersion(context, this.#request, since.v9)
-    const signal = endOf(context, this.#reply.raw)
-    const search = { queue, filter, order: 'by-state', after: null, isLong: true, signal } as const
-    const transactions: Transaction[] = []
-    for await (const job of context.jobSearches.find(search)) {
-      const change = changeOf(queue, job)
+    await this.#change(this.#find(filter), filter, changeOf)
+  }
+
+  async #hasFailedWithKey({ byState: { failed } }: JobTable): Promise<boolean> {
+    let hasKey = false
+    await this.#context.jobSearches.visit(
+      () => failed.copy(),
+      this.#ended,
+      ({ details }) => {
+        hasKey ||= details.unique !== undefined
+      },
+    )
+    return hasKey
+  }
+
+  /** With `ids`, it looks only at those jobs. */
+  async *#find(filter: JobFilter, ids?: readonly string[]): AsyncGenerator<Job, void, undefined> {
+    if (ids === undefined) await readStore(this.#context, this.#request)
+    await requireClusterVersion(this.#context, this.#request, since.v9)
+    const search = { queue: this.#queue, filter, order: 'by-state', after: null, isLong: true } as const
+    yield* this.#context.jobSearches.find({ ...search, ids, signal: this.#ended })
+  }
+
+  /**
+   * A job may move between the search and the entry, for example from waiting to running. Its condition then fails,
+   * although the request may still mean it. So that job is read again, and is proposed again if it still matches.
+   */
+  async #change(found: Jobs, filter: JobFilter, changeOf: ChangeOf): Promise<void> {
+    const countBefore = this.#count
+    const first = await this.#changeOnce(found, changeOf)
+    let { movedIds } = first
+    for (let round = 1; round < maxRounds && movedIds.length > 0; round++)
+      movedIds = (await this.#changeOnce(this.#find(filter, movedIds), changeOf)).movedIds
+    this.#skipped += first.proposed - (this.#count - countBefore)
+  }
+
+  async #changeOnce(jobs: Jobs, changeOf: ChangeOf): Promise<{ proposed: number; movedIds: readonly string[] }> {
+    const part: Proposal[] = []
+    const movedIds: string[] = []
+    let proposed = 0
+    for await (const job of jobs) {
+      const change = changeOf(this.#queue, job)
       if (change === null) continue
-      transactions.push({ conditions: [{ op: 'job', queue, id: job.id, version: jobVersion(job) }], changes: [change] })
-      if (transactions.length === jobsPerEntry) await this.#propose(transactions.splice(0))
+      proposed++
+      part.push({ conditions: [conditionOn(this.#queue, job)], changes: [change] })
+      if (part.length === jobsPerEntry) movedIds.push(...(await this.#propose(part.splice(0))))
     }
-    if (transactions.length > 0) await this.#propose(transactions)
+    if (part.length > 0) movedIds.push(...(await this.#propose(part)))
+    return { proposed, movedIds }
   }
 
-  async #propose(transactions: readonly Transaction[]): Promise<void> {
-    for (const answer of await transactMany(this.#context, this.#request, transactions)) {
+  /** Returns the ids of the jobs whose condition has failed. */
+  async #propose(part: readonly Proposal[]): Promise<readonly string[]> {
+    const movedIds: string[] = []
+    for (const [at, answer] of (await transactMany(this.#context, this.#request, part)).entries()) {
       if (answer instanceof ProposalError) throw answer
-      if ('code' in answer.result) this.#skipped++
-      else this.#count++
+      if (!('code' in answer.result)) this.#count++
+      else if (answer.result.code === 'condition-failed') movedIds.push((part[at] as Proposal).conditions[0].id)
     }
+    return movedIds
   }
 
-  /** Changes this many jobs, a part with each entry. Returns how many of them the store has not changed. */
-  async #oldest(command: OldestCommand, all: number): Promise<number> {
-    if (this.#context.node.store.version < versionOf(command)) return 0
-    const before = this.#count
+  /** Changes this many jobs, a part with each entry. */
+  async #oldest(command: OldestCommand, all: number): Promise<void> {
+    if (this.#context.node.store.version < versionOf(command)) return
     for (let left = all; left > 0; left -= limits.itemsPerEntry) {
       const part = { ...command, queue: this.#queue, count: Math.min(left, limits.itemsPerEntry) }
       this.#count += (await changeStore(this.#context, this.#request, part)).count ?? 0
     }
-    return all - (this.#count - before)
   }
+}
+
+/** Each step and each progress gives a running job a new version. Its token stays the same for the whole attempt. */
+function conditionOn(queue: string, job: Job): JobCondition {
+  const { id, state, runs } = job
+  return state === 'running'
+    ? { op: 'job', queue, id, token: runs.token }
+    : { op: 'job', queue, id, version: jobVersion(job) }
+}
+
+/**
+ * Only one job of a unique key can wait, and older data must not run after newer data. So a key keeps its job that is
+ * in a backoff, or otherwise the one that has failed last. `jobs` has the failed ones oldest first.
+ */
+function newestOfEachKey(jobs: readonly Job[]): readonly Job[] {
+  const newest = new Map<string, Job>()
+  for (const job of jobs) {
+    const { unique } = job.details
+    if (unique !== undefined && newest.get(unique)?.state !== 'delayed') newest.set(unique, job)
+  }
+  return jobs.filter((job) => job.details.unique === undefined || newest.get(job.details.unique) === job)
 }

@@ -33,7 +33,7 @@ export interface ListJobsOptions extends JobFilter, PageOptions {
 
 export interface ChangeJobsOptions extends JobFilter, CallOptions {}
 
-/** A change of many jobs is not repeated when its outcome is unknown. A job that changes meanwhile is `skipped`. */
+/** A change of many jobs is not repeated when its outcome is unknown. A job that stops matching is `skipped`. */
 export interface ManyJobs<Data, Result> {
   list(options?: ListJobsOptions): AsyncIterable<JobInfo<Data, Result>>
   count(options?: JobFilter & ReadOptions): Promise<number>

@@ -40,6 +40,8 @@ async function start(t: TestContext, setup = {}) {
   return { ...api, jobs, change, add, finishAll, ids }
 }
 
+type Api = Awaited<ReturnType<typeof start>>
+
 function numbered(count: number, fields: (at: number) => object = () => ({})) {
   return Array.from({ length: count }, (_, at) => ({ id: `j${at}`, ...fields(at) }))
 }
@@ -151,18 +153,60 @@ test('each change reaches only the jobs that match and that it concerns', async 
   assert.deepEqual([await ok('DELETE /v1/jobs/q?name=x'), await ids('')], [{ count: 4 }, 'f 1'])
 })
 
-test('a job that changes between the search and the entry is left alone', async (t) => {
-  const { add, change, ok, kit, ids } = await start(t)
-  await add({ id: 'a', data: 'old' }, { id: 'b', data: 'old' })
+/** Runs `act` before each of the next proposals of a change of many jobs. */
+function beforeProposals(t: TestContext, { kit }: Api, count: number, act: () => Promise<unknown>): void {
   const proposeBatch = kit.node.proposeBatch.bind(kit.node)
-  const mocked = t.mock.method(kit.node, 'proposeBatch', async (...given: Parameters<typeof proposeBatch>) => {
-    mocked.mock.restore()
-    await change({ updateJob: 'a', queue: 'q', data: 'new' })
+  let isActing = false
+  t.mock.method(kit.node, 'proposeBatch', async (...given: Parameters<typeof proposeBatch>) => {
+    if (!isActing && count-- > 0) {
+      isActing = true
+      await act()
+      isActing = false
+    }
     return await proposeBatch(...given)
   })
-  assert.deepEqual(await ok('POST /v1/jobs/q/cancel?search=old'), { count: 1, skipped: 1 })
-  assert.equal(await ids('state=waiting'), 'a 1')
+}
+
+test('a job that changes between the search and the entry is left alone only if it no longer matches', async (t) => {
+  const api = await start(t)
+  const { add, change, ok, ids } = api
+  await add({ id: 'a', data: 'old' }, { id: 'b', data: 'old' }, { id: 'c', data: 'old' })
+  beforeProposals(t, api, 1, () =>
+    change({ updateJob: 'a', queue: 'q', data: 'new' }, { updateJob: 'b', queue: 'q', delay: '1h' }),
+  )
+  assert.deepEqual(await ok('POST /v1/jobs/q/cancel?search=old'), { count: 2, skipped: 1 })
+  assert.deepEqual([await ids('state=waiting'), await ids('state=cancelled')], ['a 1', 'bc 2'])
 })
+
+for (const request of ['POST /v1/jobs/q/cancel?name=x', 'DELETE /v1/jobs/q?name=x']) {
+  test(`${request} reaches a running job that saves progress before every proposal`, async (t) => {
+    const api = await start(t)
+    await api.add({ id: 'a', name: 'x' })
+    await api.ok(`POST /v1/jobs/q/work?slots=1&session=${(await api.open()).id}`)
+    await api.pass(100)
+    beforeProposals(t, api, 1000, () => api.change({ updateJob: 'a', queue: 'q', meta: { progress: 1 } }))
+    assert.deepEqual([await api.ok(request), await api.ids('state=cancelled')], [{ count: 1 }, 'a 1'])
+  })
+}
+
+test('a waiting job that changes before every proposal cannot keep a request going', async (t) => {
+  const api = await start(t)
+  await api.add({ id: 'a', name: 'x' })
+  beforeProposals(t, api, 1000, () => api.change({ updateJob: 'a', queue: 'q', meta: { seen: 1 } }))
+  assert.deepEqual(await api.ok('POST /v1/jobs/q/cancel?name=x'), { count: 0, skipped: 1 })
+})
+
+for (const query of ['', '?state=failed']) {
+  test(`a retry ${query ? 'with' : 'without'} a filter takes the newest failed job of a unique key`, async (t) => {
+    const { add, finishAll, ok, ids } = await start(t)
+    for (const job of [{ id: 'a', unique: 'u' }, { id: 'b', unique: 'u' }, { id: 'c', unique: 'u' }, { id: 'd' }]) {
+      await add(job)
+      await finishAll(() => ({ error: 'no', retryIn: 'never' }))
+    }
+    assert.deepEqual(await ok(`POST /v1/jobs/q/retry${query}`), { count: 2, skipped: 2 })
+    assert.deepEqual([await ids('state=waiting'), await ids('state=failed')], ['cd 2', 'ab 2'])
+  })
+}
 
 test('a retry of all reaches the jobs after a whole entry of jobs whose unique key is in use', async (t) => {
   const { add, finishAll, ok, jobs } = await start(t)
