@@ -5,7 +5,7 @@ import { pause } from '../client/calls/waiting.ts'
 import { planRemovalOfDeduplicated } from './deduplication.ts'
 import { unsupported } from './errors.ts'
 import { deleteChildren } from './flows/flow-removal.ts'
-import type { Fields } from './plan.ts'
+import type { Fields, Plan } from './plan.ts'
 import { metadataWritten } from './queue-metadata.ts'
 import { pagesOf, type Section, sectionsOf } from './reading/sections.ts'
 import { countsAfterRetry, type JobRecord, jobJsonOf } from './records.ts'
@@ -102,18 +102,9 @@ async function unscheduled(queue: SidecarQueue, records: readonly JobRecord[]): 
   return records.filter((_, at) => !areNext[at])
 }
 
-/** Resolves with the ids of the jobs that were changed. */
 async function changeAll(queue: SidecarQueue, records: readonly JobRecord[], changeOf: (record: JobRecord) => Fields) {
-  const answers = await Promise.all(
-    records.map((record) =>
-      queue.transact({ if: [isUnchanged(queue, record)], changes: [{ ...changeOf(record), queue: queue.storeName }] }),
-    ),
-  )
-  return records.filter((_, at) => answers[at]?.succeeded).map(({ id }) => id)
-}
-
-function isUnchanged({ storeName }: SidecarQueue, { id, version }: JobRecord): Fields {
-  return { job: id, queue: storeName, version }
+  const change = (record: JobRecord, plan: Plan) => plan.changes.push({ ...changeOf(record), queue: queue.storeName })
+  await Promise.all(records.map((record) => changeListed(queue, record, change)))
 }
 
 /** Resolves with the ids of the jobs that were removed. */
@@ -125,13 +116,24 @@ async function removeAll(queue: SidecarQueue, records: readonly JobRecord[]): Pr
   return records.map(({ id }) => id).filter((id) => removed.has(id))
 }
 
-async function remove(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
+function remove(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
+  return changeListed(queue, listed, async (record, plan) => {
+    plan.changes.push({ deleteJob: record.id, queue: queue.storeName })
+    await planRemovalOfDeduplicated(queue, record, plan)
+  })
+}
+
+/** A job that was edited since the list is read again. Resolves with its id, or with none if it has left its state. */
+async function changeListed(
+  queue: SidecarQueue,
+  listed: JobRecord,
+  decide: (record: JobRecord, plan: Plan) => unknown,
+): Promise<string[]> {
   const { value } = await queue.optimistically(async (plan, round) => {
     const record = round === 0 ? listed : await queue.job(listed.id)
     if (record?.state !== listed.state || record.addedAt !== listed.addedAt) return []
-    plan.if.push(isUnchanged(queue, record))
-    plan.changes.push({ deleteJob: record.id, queue: queue.storeName })
-    await planRemovalOfDeduplicated(queue, record, plan)
+    plan.if.push({ job: record.id, queue: queue.storeName, version: record.version })
+    await decide(record, plan)
     return [record.id]
   })
   return value

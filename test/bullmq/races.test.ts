@@ -10,6 +10,7 @@ import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { useSidecar } from '../../src/bullmq/bullmq.ts'
 import { type Client, createClient } from '../../src/client/client.ts'
+import { Transactions } from '../../src/client/transactions.ts'
 import type { Orders } from './programs/rival.ts'
 
 const hourMs = 3_600_000
@@ -260,6 +261,22 @@ test('of several processes that promote or retry a job, one succeeds', async (t)
   await (await take()).moveToFailed(new Error('broken'), 'lock', false)
   assert.deepEqual((await race((rival) => rival.order('act', name, '1', 'retry'))).sort(), [-3, -3, 'done'])
   assert.equal((await take()).attemptsMade, 1)
+})
+
+test('promoteJobs reaches a job that is edited between the list and the change', async (t) => {
+  const { queue } = open(t)
+  const job = await queue.add('n', 'old', { delay: hourMs })
+  const mocked = t.mock.method(Transactions.prototype, 'send', async function (this: Transactions, line: string) {
+    mocked.mock.restore()
+    await job.updateData('new')
+    return await this.send(line)
+  })
+  await queue.promoteJobs()
+  const waiting = await queue.getWaiting()
+  assert.deepEqual(
+    waiting.map(({ data }) => data),
+    ['new'],
+  )
 })
 
 test('upserts of several processes leave one scheduler with one next run', async (t) => {
