@@ -1,5 +1,5 @@
-// The client needs cluster version 9, and does not check it. So an earlier cluster must refuse all that it does not know.
-// The cluster has one node of the earlier release, and one of this one.
+// The client needs cluster version 9, and does not check it. So an earlier cluster must refuse all that it does not
+// know. The cluster has one node of the earlier release, and one of this one.
 
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
