@@ -1,7 +1,8 @@
 // An immutable map from names to JSON texts, in the order in which the names were first set. A small map is copied for
-// each patch. A large one shares its base with its earlier forms, and copies only what has changed since.
+// each patch. A large one is a base with layers of changes on it, which it shares with its earlier forms.
 //
-// For example, 50,000 patches of a map with 50,000 entries copy the whole map about 200 times, and not 50,000 times.
+// A patch adds a layer, and a layer joins the one below when it has reached a quarter of its size. So there are few
+// layers, and the large ones are rarely copied. For example, 50,000 patches copy about 30 entries each.
 
 import type { MetaPatch } from '../commands/job-changes.ts'
 
@@ -11,31 +12,30 @@ export interface MetaEntries extends Iterable<readonly [string, string]> {
   has(name: string): boolean
 }
 
-/** Up to this size, a copy is as quick as the alternative. */
-const maxCopiedSize = 256
-/** More changes make each patch slower, and fewer make the copies of the base more frequent. */
-const maxChanges = 256
-/** Replaced and deleted texts stay in the base, where the store does not count them. This limits their characters. */
-const maxStaleLength = 16 * 1024
+type Changes = Iterable<MetaPatch[number]>
 
-export function withPatch(entries: MetaEntries | undefined, patch: MetaPatch): MetaEntries {
-  if (entries instanceof Changed) return entries.with(patch)
-  const base = entries as ReadonlyMap<string, string> | undefined
-  if (base !== undefined && base.size > maxCopiedSize) return new Changed(base).with(patch)
-  const copy = new Map(base)
-  for (const [name, json] of patch) {
-    if (json === null) copy.delete(name)
-    else copy.set(name, json)
-  }
-  return copy
+/** Up to this size, layers would take too much memory for the time that they save. */
+const maxCopiedSize = 256
+/** With a higher ratio, each patch copies more. With a lower one, each read passes more layers. */
+const layerRatio = 4
+/** Approximate memory of an entry without its texts. */
+export const entryOverheadBytes = 96
+
+/** Replaced and deleted entries stay in lower layers, where the store does not count them. `maxStaleBytes` limits them. */
+export function withPatch(entries: MetaEntries | undefined, patch: MetaPatch, maxStaleBytes: number): MetaEntries {
+  if (entries === undefined || entries.size <= maxCopiedSize) return copyWith(entries, patch)
+  let top: MetaEntries = new Layer(entries, patch)
+  while (top instanceof Layer && layerRatio * weightOf(top) > weightOf(top.below)) top = joined(top)
+  return top instanceof Layer && top.staleBytes > maxStaleBytes ? new Map(top) : top
 }
 
 /** Whether an entry other than `ignored` differs. It is quick for two forms of a large map that share their base. */
 export function differ(a: MetaEntries | undefined, b: MetaEntries | undefined, ignored: string): boolean {
   if (a === b) return false
-  const sharesBase = baseOf(a) === baseOf(b)
-  for (const entries of [a, b]) {
-    for (const name of sharesBase ? changedNames(entries) : namesOf(entries))
+  const [ofA, ofB] = [partsOf(a), partsOf(b)]
+  for (const part of [...ofA, ...ofB]) {
+    if (ofA.includes(part) && ofB.includes(part)) continue
+    for (const [name] of part instanceof Layer ? part.changes() : part)
       if (name !== ignored && a?.get(name) !== b?.get(name)) return true
   }
   return false
@@ -45,59 +45,86 @@ export function* namesOf(entries: MetaEntries | undefined): Generator<string, vo
   for (const [name] of entries ?? []) yield name
 }
 
-function baseOf(entries: MetaEntries | undefined): MetaEntries | undefined {
-  return entries instanceof Changed ? entries.base : entries
+/** The layers and the base. */
+function partsOf(entries: MetaEntries | undefined): readonly MetaEntries[] {
+  if (entries === undefined) return []
+  return entries instanceof Layer ? [entries, ...partsOf(entries.below)] : [entries]
 }
 
-function changedNames(entries: MetaEntries | undefined): readonly string[] {
-  return entries instanceof Changed ? [...entries.set.keys(), ...entries.deleted] : []
+/** The number of entries that this part holds itself. */
+function weightOf(part: MetaEntries): number {
+  return part instanceof Layer ? part.set.size + part.deleted.size : part.size
 }
 
-class Changed implements MetaEntries {
-  readonly base: ReadonlyMap<string, string>
+/** The same entries with one layer fewer. */
+function joined(top: Layer): MetaEntries {
+  const { below } = top
+  return below instanceof Layer ? new Layer(below.below, top.changes(), below) : copyWith(below, top.changes())
+}
+
+function copyWith(entries: MetaEntries | undefined, changes: Changes): MetaEntries {
+  const copy = new Map(entries)
+  for (const [name, json] of changes) {
+    if (json === null) copy.delete(name)
+    else copy.set(name, json)
+  }
+  return copy
+}
+
+class Layer implements MetaEntries {
+  readonly below: MetaEntries
   readonly set: Map<string, string>
-  /** Names of the base that have lost their place. One that was set again is also in `set`. */
+  /** Names from below that have lost their place. One that was set again is also in `set`. */
   readonly deleted: Set<string>
   size: number
-  #staleLength: number
+  /** Approximate memory of all that this layer and the lower ones hide. */
+  staleBytes: number
 
-  constructor(base: ReadonlyMap<string, string>, earlier?: Changed) {
-    this.base = base
+  /** With `earlier`, a layer on the same entries, it begins as a copy of that one. */
+  constructor(below: MetaEntries, changes: Changes, earlier?: Layer) {
+    const start = earlier ?? below
+    this.below = below
     this.set = new Map(earlier?.set)
     this.deleted = new Set(earlier?.deleted)
-    this.size = earlier?.size ?? base.size
-    this.#staleLength = earlier === undefined ? 0 : earlier.#staleLength
+    this.size = start.size
+    this.staleBytes = start instanceof Layer ? start.staleBytes : 0
+    for (const [name, json] of changes) this.#change(name, json)
   }
 
   get(name: string): string | undefined {
-    return this.set.get(name) ?? (this.deleted.has(name) ? undefined : this.base.get(name))
+    return this.set.get(name) ?? (this.deleted.has(name) ? undefined : this.below.get(name))
   }
 
   has(name: string): boolean {
     return this.get(name) !== undefined
   }
 
-  with(patch: MetaPatch): MetaEntries {
-    const next = new Changed(this.base, this)
-    for (const [name, json] of patch) next.#change(name, json)
-    const changes = next.set.size + next.deleted.size
-    const isWorthSharing = changes <= Math.min(maxChanges, next.size >> 3) && next.#staleLength <= maxStaleLength
-    return isWorthSharing ? next : new Map(next)
+  /** A patch that has the effect of this layer. */
+  *changes(): Generator<MetaPatch[number], void, undefined> {
+    for (const name of this.deleted) yield [name, null]
+    yield* this.set
   }
 
-  *[Symbol.iterator](): Generator<readonly [string, string], void, undefined> {
-    const { base, set, deleted } = this
-    for (const [name, json] of base) if (!deleted.has(name)) yield [name, set.get(name) ?? json]
-    for (const entry of set) if (!base.has(entry[0]) || deleted.has(entry[0])) yield entry
+  [Symbol.iterator](): Iterator<readonly [string, string]> {
+    // Otherwise each entry of the base would pass through all layers.
+    return this.below instanceof Layer ? joined(this)[Symbol.iterator]() : this.#entries()
+  }
+
+  *#entries(): Generator<readonly [string, string], void, undefined> {
+    const { below, set, deleted } = this
+    for (const [name, json] of below) if (!deleted.has(name)) yield [name, set.get(name) ?? json]
+    for (const entry of set) if (!below.has(entry[0]) || deleted.has(entry[0])) yield entry
   }
 
   #change(name: string, json: string | null): void {
-    this.size += Number(json !== null) - Number(this.has(name))
-    if (!this.set.has(name) && !this.deleted.has(name)) this.#staleLength += this.base.get(name)?.length ?? 0
+    const hidden = this.below.get(name)
+    const isInherited = hidden !== undefined && !this.set.has(name) && !this.deleted.has(name)
+    this.size += Number(json !== null) - Number(isInherited || this.set.has(name))
+    if (isInherited) this.staleBytes += entryOverheadBytes + name.length + hidden.length
     if (json !== null) this.set.set(name, json)
     else {
       this.set.delete(name)
-      if (this.base.has(name)) this.deleted.add(name)
+      if (hidden !== undefined) this.deleted.add(name)
     }
   }
 }

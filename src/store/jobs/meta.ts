@@ -4,7 +4,7 @@
 import type { MetaPatch } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import { memoryOf } from '../size.ts'
-import { type MetaEntries, namesOf, withPatch } from './meta-entries.ts'
+import { entryOverheadBytes, type MetaEntries, namesOf, withPatch } from './meta-entries.ts'
 
 export interface Meta {
   readonly entries: MetaEntries
@@ -19,13 +19,12 @@ export const stepPrefix = 'step:'
 /** See signals.ts. */
 export const signalPrefix = 'awaits:'
 const overheadBytes = 256
-const entryOverheadBytes = 96
+/** Entries that are gone may stay in memory, up to this share of the counted bytes. */
+const staleShare = 1 / 8
 
 /** Null is a job without entries. */
 export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta | null {
   if (patch === undefined || patch.length === 0) return meta
-  const entries = withPatch(meta?.entries, patch)
-  if (entries.size === 0) return null
   let bytes = meta?.bytes ?? overheadBytes
   let signals = meta?.signals ?? 0
   // A patch may name an entry twice, and the last one counts.
@@ -34,7 +33,8 @@ export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta |
     bytes += bytesOf(name, json) - bytesOf(name, before)
     if (name.startsWith(signalPrefix)) signals += Number(json !== null) - Number(before !== null)
   }
-  return { entries, signals, bytes }
+  const entries = withPatch(meta?.entries, patch, staleShare * bytes)
+  return entries.size === 0 ? null : { entries, signals, bytes }
 }
 
 export function withoutSteps(meta: Meta | null): Meta | null {
