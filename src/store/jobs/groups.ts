@@ -10,6 +10,7 @@ import { limits } from '../commands/limits.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
 import { listOf, object, type ValueOf } from '../shape.ts'
 import { hasEnded, isSuspect, type Job } from './job.ts'
+import { noStarts, RecentStarts } from './recent-starts.ts'
 import type { QueueSettings } from './settings.ts'
 import type { Stopping } from './stopping.ts'
 
@@ -22,9 +23,14 @@ export const GroupRecord = object({
 })
 export type GroupRecord = ValueOf<typeof GroupRecord>
 
+/** A `GroupRecord` as it is kept in memory. */
+interface KeptRecord extends Omit<GroupRecord, 'startsMs'> {
+  readonly starts: RecentStarts
+}
+
 interface Group {
   readonly name: string
-  record: GroupRecord | null
+  record: KeptRecord | null
   /** Its jobs that are not away, and the running ones among them. */
   open: number
   running: number
@@ -45,7 +51,7 @@ type GroupPlace = Pick<Job, 'group' | 'sequence'>
 export class Groups {
   readonly #all = new Ordered<Group, Pick<Group, 'name'>>((a, b) => compareTexts(a.name, b.name))
   /** The records again, because a copy must not visit a million groups. */
-  readonly #records = new Ordered<GroupRecord>((a, b) => compareTexts(a.name, b.name))
+  readonly #records = new Ordered<KeptRecord>((a, b) => compareTexts(a.name, b.name))
   /** The open jobs of all groups that are not away: those that wait, and the others. */
   readonly #waiting = new Ordered<Job, GroupPlace>(byGroup)
   readonly #others = new Ordered<Job, GroupPlace>(byGroup)
@@ -120,7 +126,7 @@ export class Groups {
   noteStart(name: string, turn: number, clusterTimeMs: number): void {
     const group = this.#take(name)
     const hasRate = this.#owner.settings.groupRate !== null
-    this.#setRecord(group, turn, hasRate ? [...this.#recentStarts(group, clusterTimeMs), clusterTimeMs] : noStarts)
+    this.#setRecord(group, turn, hasRate ? this.#recentStarts(group, clusterTimeMs).with(clusterTimeMs) : noStarts)
     this.#put(group)
   }
 
@@ -137,13 +143,18 @@ export class Groups {
   }
 
   copy(): Iterable<GroupRecord> {
-    return this.#records.copy()
+    const records = this.#records.copy()
+    return {
+      *[Symbol.iterator]() {
+        for (const { name, turn, starts } of records) yield { name, turn, startsMs: starts.all() }
+      },
+    }
   }
 
   /** Call it after the jobs are loaded. */
   load({ name, turn, startsMs }: GroupRecord): void {
     const group = this.#take(name)
-    this.#setRecord(group, turn, startsMs)
+    this.#setRecord(group, turn, startsMs.length === 0 ? noStarts : new RecentStarts(startsMs.slice()))
     this.#put(group)
   }
 
@@ -154,14 +165,14 @@ export class Groups {
     this.#put(group)
   }
 
-  #recentStarts({ record }: Group, clusterTimeMs: number): readonly number[] {
+  #recentStarts({ record }: Group, clusterTimeMs: number): RecentStarts {
     const rate = this.#owner.settings.groupRate
-    return rate === null || record === null ? noStarts : record.startsMs.filter((ms) => ms + rate.perMs > clusterTimeMs)
+    return rate === null || record === null ? noStarts : record.starts.after(clusterTimeMs - rate.perMs)
   }
 
-  #setRecord(group: Group, turn: number, startsMs: readonly number[]): void {
+  #setRecord(group: Group, turn: number, starts: RecentStarts): void {
     const old = group.record
-    group.record = turn === 0 && startsMs.length === 0 ? null : { name: group.name, turn, startsMs }
+    group.record = turn === 0 && starts.length === 0 ? null : { name: group.name, turn, starts }
     if (group.record !== null) this.#records.put(group.record)
     else if (old !== null) this.#records.remove(old)
   }
@@ -191,9 +202,9 @@ export class Groups {
 
   #put(group: Group): void {
     const { groupConcurrency, groupRate } = this.#owner.settings
-    const startsMs = group.record?.startsMs ?? noStarts
+    const starts = group.record?.starts ?? noStarts
     // At its limit, the group wakes when a start is possible again. Otherwise it wakes only to forget its starts.
-    const oldestMs = startsMs.at(startsMs.length < (groupRate?.jobs ?? 1) ? -1 : -(groupRate?.jobs ?? 1))
+    const oldestMs = starts.newest(groupRate?.jobs ?? 1) ?? starts.newest(1)
     group.wakeMs = oldestMs === undefined ? 0 : oldestMs + (groupRate?.perMs ?? 1)
     if (group.wakeMs > 0) this.#byWake.add(group)
     group.next = null
@@ -212,15 +223,13 @@ export class Groups {
   #limitOf({ name, running, record }: Group): 'concurrency' | 'rate' | null {
     const { groupConcurrency, groupRate } = this.#owner.settings
     if (running + this.#stopping.countIn(name) >= groupConcurrency) return 'concurrency'
-    return groupRate !== null && (record?.startsMs.length ?? 0) >= groupRate.jobs ? 'rate' : null
+    return groupRate !== null && (record?.starts.length ?? 0) >= groupRate.jobs ? 'rate' : null
   }
 
   #waitingLineOf(job: Job): Ordered<Group> {
     return isSuspect(job) ? this.#suspectsLine : this.#line
   }
 }
-
-const noStarts: readonly number[] = []
 
 function* merged(waiting: Iterable<Job>, others: Iterable<Job>): Generator<Job, void, undefined> {
   const rest = others[Symbol.iterator]()
