@@ -210,7 +210,8 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
       return { id: change.id }
     }
     case 'draw-number':
-      return { id: queues.change(change.queue).nextNumber() }
+      // No job gets the number 0.
+      return { id: queues.change(change.queue).nextNumber() ?? '0' }
     case 'cancel-job': {
       const job = queues.get(change.queue)?.jobs.get(change.id)
       const existed = job !== undefined && !hasEnded(job)

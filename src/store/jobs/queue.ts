@@ -52,6 +52,8 @@ export interface QueueCopy {
 const never = Number.POSITIVE_INFINITY
 /** Results are deleted this much later than they could be, so that one entry deletes many. */
 const lazyMs = 1000
+/** See `nextNumber`. These tries pass a run of 80 million ids. */
+const numberSearch = { singleSteps: 100, tries: 200, longestLeap: 2 ** 20 }
 
 export class Queue implements OpenQueue {
   readonly name: string
@@ -147,11 +149,18 @@ export class Queue implements OpenQueue {
     this.#pausedUntilMs = this.#store.now.clusterTimeMs + durationMs
   }
 
-  /** Skips the numbers that clients have chosen as ids. */
-  nextNumber(): string {
-    do this.#lastNumber++
-    while (this.usesId(String(this.#lastNumber)))
-    return String(this.#lastNumber)
+  /**
+   * Skips the numbers that clients have chosen as ids. Trying a million of them would block every node, so from
+   * `since.v10` on, it leaps over a long run of them. Undefined when even that finds no free number.
+   */
+  nextNumber(): string | undefined {
+    const isBounded = this.#store.version >= since.v10
+    for (let tries = 0; !isBounded || tries < numberSearch.tries; tries++) {
+      const doublings = isBounded ? Math.max(tries - numberSearch.singleSteps, 0) : 0
+      this.#lastNumber += Math.min(2 ** doublings, numberSearch.longestLeap)
+      if (!this.usesId(String(this.#lastNumber))) return String(this.#lastNumber)
+    }
+    return undefined
   }
 
   /** Its jobs count as gone at once, and `advance` removes them. Its workers stay. */

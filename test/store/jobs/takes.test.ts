@@ -208,6 +208,25 @@ test('numbers skip ids in use, outlast their jobs, and begin again with a delete
   assert.equal(add(), '1')
 })
 
+for (const [version, id] of [
+  [since.v9, '1001'],
+  [since.v10, '1123'],
+] as const) {
+  test(`at cluster version ${version}, the number after 1,000 chosen ones is ${id}`, () => {
+    const kit = new DrivenStore()
+    kit.run({ op: 'version', version })
+    for (let number = 1; number <= 1000; number++) kit.add(`${number}`)
+    assert.equal(kit.add(undefined, { numbered: true }), id)
+  })
+}
+
+test('a numbered job gets an id of the store when 200 tries find no free number', (t) => {
+  const kit = withJobs('a')
+  const tries = t.mock.method(queueOf(kit), 'usesId', () => true)
+  assert.match(kit.add(undefined, { numbered: true }), /^\d+-\d+$/)
+  assert.equal(tries.mock.callCount(), 200)
+})
+
 test('a drawn number goes to no other job', () => {
   const kit = withJobs('1')
   assert.deepEqual(kit.transact([{ op: 'draw-number', queue: 'q' }]), [{ id: '2' }])
