@@ -59,6 +59,7 @@ export const noBytes = {
   cancelled: 0,
   blocked: 0,
   keptData: 0,
+  groupStarts: 0,
   keptIds: 0,
 }
 

@@ -98,6 +98,7 @@ async function scrapeSample(): Promise<string> {
     cancelled: 0,
     keptData: 0,
     keptIds: 0,
+    groupStarts: 0,
   }
   const status: unknown = {
     role: 'leader',

@@ -386,8 +386,8 @@ export interface SchedulesStatus {
   readonly ambiguous: { readonly count: number; readonly name: string; readonly reason: string } | null
 }
 
-/** Approximate memory of the jobs in each state, and of the kept ids. */
-export type QueueBytes = Readonly<Record<JobState | 'keptData' | 'keptIds', number>>
+/** Approximate memory of the jobs in each state, and of what the queue keeps beside them. */
+export type QueueBytes = Readonly<Record<JobState | 'keptData' | 'keptIds' | 'groupStarts', number>>
 
 export interface QueueStatus {
   readonly name: string

@@ -164,7 +164,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
     case 'schedule': {
       const old = schedules.get(command.name)
       if (old === undefined && schedules.size >= limits.schedules) return 'too-many-schedules'
-      if (!tables.hasRoom(schedules.growthOf(command, tables.countsWide))) return 'store-full'
+      if (!tables.hasRoom(schedules.growthOf(command, tables.version))) return 'store-full'
       schedules.define(command, now, tables.version)
       return { ok: true, existed: old !== undefined }
     }

@@ -63,12 +63,12 @@ export class KeyValues {
   }
 
   /** How much the memory would grow if the key got this value. Null: if it was deleted. */
-  growthOf(key: string, valueJson: string | null, countsWide: boolean): number {
+  growthOf(key: string, valueJson: string | null, version: number): number {
     const growth = new Size()
     const old = this.get(key)
     if (valueJson !== null) count(growth, key, valueJson, 1)
     if (old !== undefined) count(growth, key, old.valueJson, -1)
-    return growth.total(countsWide)
+    return growth.total(version)
   }
 
   firstExpired(clusterTimeMs: number): KeyValue | undefined {

@@ -48,11 +48,11 @@ export class Schedules {
   }
 
   /** How much the memory would grow if this schedule was set. */
-  growthOf(schedule: Pick<Schedule, 'name' | 'json'>, countsWide: boolean): number {
+  growthOf(schedule: Pick<Schedule, 'name' | 'json'>, version: number): number {
     const growth = new Size()
     count(growth, schedule, 1)
     count(growth, this.get(schedule.name), -1)
-    return growth.total(countsWide)
+    return growth.total(version)
   }
 
   /** Rises with every change. It is not part of the replicated state. */

@@ -1,5 +1,10 @@
-// Counts approximate memory. The engine stores a text with two bytes per character as soon as one character needs that.
-// Earlier cluster versions did not count this, so the difference is kept apart: an upgrade then needs no new count.
+// Counts approximate memory. The count decides what `apply` refuses, so each cluster version keeps its own. What a
+// later version has added is kept apart, and an upgrade needs no new count.
+//
+// Version 9 has added wide characters: the engine stores a text with two bytes per character as soon as one character
+// needs that. Version 10 has added what outlasts its job.
+
+import { since } from '../base/cluster-version.ts'
 
 /** The heap that the store takes is at most this multiple of its count. test/store/heap.test.ts measures it. */
 export const heapPerCountedByte = 1.5
@@ -8,6 +13,8 @@ export class Size {
   bytes = 0
   /** The part of `bytes` that counts only from `since.v9` on. */
   wideBytes = 0
+  /** The part of `bytes` that counts only from `since.v10` on. */
+  remainsBytes = 0
 
   /** `sign` is 1 to add, and -1 to take away. Returns the bytes of the text. */
   countJson(json: string, sign: number): number {
@@ -24,14 +31,21 @@ export class Size {
     return this.#count(bytes, bytes, sign)
   }
 
-  /** For memory that earlier versions did not count. */
+  /** For memory that counts from `since.v9` on. */
   countNew(bytes: number, sign: number): number {
     return this.#count(bytes, 0, sign)
   }
 
-  /** The count of a cluster version with or without wide characters. */
-  total(countsWide: boolean): number {
-    return countsWide ? this.bytes : this.bytes - this.wideBytes
+  /** For what may stay when its job is gone, such as the starts of a group. It counts from `since.v10` on. */
+  countRemains(bytes: number, sign: number): number {
+    this.remainsBytes += sign * bytes
+    return this.countFixed(bytes, sign)
+  }
+
+  /** The count of this cluster version. */
+  total(version: number): number {
+    if (version >= since.v10) return this.bytes
+    return this.bytes - this.remainsBytes - (version >= since.v9 ? 0 : this.wideBytes)
   }
 
   #count(bytes: number, earlierBytes: number, sign: number): number {

@@ -320,7 +320,7 @@ export class Store implements StoreView {
         const { key, valueJson, ifModifiedIndex } = command
         const failure = this.#checkCondition(key, ifModifiedIndex)
         if (failure !== null) return failure
-        if (!tables.hasRoom(tables.values.growthOf(key, valueJson, tables.countsWide))) return full
+        if (!tables.hasRoom(tables.values.growthOf(key, valueJson, tables.version))) return full
         const { createdIndex, modifiedIndex } = tables.set(key, valueJson)
         return { ok: true, createdIndex, modifiedIndex }
       }

@@ -57,13 +57,8 @@ export class Tables {
 
   /** Approximate memory of keys, jobs and schedules. The other tables have limits in numbers. */
   get sizeBytes(): number {
-    const { values, queues, schedules, countsWide } = this
-    return values.memory.total(countsWide) + queues.memory.total(countsWide) + schedules.memory.total(countsWide)
-  }
-
-  /** See size.ts. */
-  get countsWide(): boolean {
-    return this.version >= since.v9
+    const { values, queues, schedules, version } = this
+    return values.memory.total(version) + queues.memory.total(version) + schedules.memory.total(version)
   }
 
   get isCrowded(): boolean {

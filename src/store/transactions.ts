@@ -122,13 +122,13 @@ function growthOf(
   change: Exclude<TransactionChange, AddJob>,
   { conditions = [] }: Transaction,
 ): number | RefusalCode {
-  const { values, sessions, queues, countsWide } = tables
+  const { values, sessions, queues, version } = tables
   switch (change.op) {
     case 'set':
       if (change.session !== undefined && !sessions.isOpen(change.session)) return 'session-ended'
-      return values.growthOf(change.key, change.json, countsWide)
+      return values.growthOf(change.key, change.json, version)
     case 'delete':
-      return values.growthOf(change.key, null, countsWide)
+      return values.growthOf(change.key, null, version)
     case 'extend':
       return tables.get(change.key) === null ? 'key-not-found' : 0
     case 'finish': {

@@ -49,7 +49,11 @@ const queueGauges: Readings<QueueStatus> = [
 ]
 
 const states = ['waiting', 'delayed', 'running', 'blocked', 'failed'] as const
-const keptLabels: Readonly<Record<string, string>> = { keptData: 'kept-data', keptIds: 'kept-id' }
+const keptLabels: Readonly<Record<string, string>> = {
+  keptData: 'kept-data',
+  keptIds: 'kept-id',
+  groupStarts: 'group-starts',
+}
 const events = ['added', 'done', 'failed', 'retried'] as const
 
 export function storeMetrics(store: StoreStatus): string {
@@ -74,7 +78,11 @@ export function storeMetrics(store: StoreStatus): string {
     ),
     ...backupFamilies(store),
     family('queue_jobs', 'Jobs of the queue by state.', jobs),
-    family('queue_bytes', 'Approximate memory of the jobs by state, and of retained data and ids.', bytes),
+    family(
+      'queue_bytes',
+      'Approximate memory of the jobs by state, and of retained data, ids and starts of groups.',
+      bytes,
+    ),
     family('queue_stuck', '1 for each queue that the status shows as stuck.', stuck),
     family('queue_full', '1 for each queue that refuses jobs because of its maxWaiting or maxBytes.', full),
     family('queue_events_total', 'Jobs that were added, were done, have failed, or were retried.', totals, 'counter'),

@@ -18,8 +18,9 @@ export const QueueBytes = Type.Object(
     blocked: Type.Optional(Type.Integer()),
     keptData: Type.Optional(Type.Integer({ description: 'The data that done jobs keep beside their results' })),
     keptIds: Type.Integer(),
+    groupStarts: Type.Optional(Type.Integer({ description: 'The recent starts that `groupRate` remembers' })),
   },
-  { description: 'Approximate memory of the jobs in each state, of the kept data, and of the kept ids' },
+  { description: 'Approximate memory of the jobs in each state, and of what the queue keeps beside them' },
 )
 
 export const QueueStatus = Type.Object({

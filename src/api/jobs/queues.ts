@@ -202,6 +202,7 @@ function queueResponse(store: StoreView, name: string): QueueResponse {
       ...(queue?.jobs.bytesByState ?? noBytes),
       keptData: queue?.jobs.keptData.sizeBytes ?? 0,
       keptIds: queue?.keptIds.sizeBytes ?? 0,
+      groupStarts: queue?.jobs.groups.startsBytes ?? 0,
     },
     oldestWaitingSince: oldestMs === undefined ? null : timeText(oldestMs),
     oldestWaitingMs: oldestMs === undefined ? null : Math.max(Date.now() - oldestMs, 0),

@@ -296,7 +296,11 @@ function backupFacts({ store }: Status): Facts {
 function roomFacts({ store }: Status): Facts {
   const ofQueues = (store?.queues ?? []).flatMap(({ name, keptIds, bytes }) =>
     Object.entries(bytes ?? {}).map(([kind, taken]) => {
-      const kept = { keptIds: counted(keptIds ?? 0, 'kept id'), keptData: 'kept data' }[kind]
+      const kept = {
+        keptIds: counted(keptIds ?? 0, 'kept id'),
+        keptData: 'kept data',
+        groupStarts: 'starts of groups',
+      }[kind]
       return [`${kept ?? `${kind} jobs`} of ${name}`, taken] as const
     }),
   )

@@ -54,7 +54,12 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
     blocked: blocked.size,
     failed: failed.size,
     keptIds: keptIds.size,
-    bytes: { ...jobs.bytesByState, keptData: jobs.keptData.sizeBytes, keptIds: keptIds.sizeBytes },
+    bytes: {
+      ...jobs.bytesByState,
+      keptData: jobs.keptData.sizeBytes,
+      keptIds: keptIds.sizeBytes,
+      groupStarts: jobs.groups.startsBytes,
+    },
     oldestWaitingMs: oldest === undefined ? null : Math.max(Math.round(unixMs - oldest.atMs), 0),
     workers: workers.size,
     slots: workers.slots,

@@ -6,6 +6,7 @@ import { isIndex } from '../../json/json.ts'
 import { isPlainName, name } from '../commands/fields.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
 import { either, object, oneOf, type ValueOf } from '../shape.ts'
+import { memoryOf, type Size } from '../size.ts'
 import { hasEnded, type Job } from './job.ts'
 
 export const Family = object({
@@ -34,6 +35,8 @@ interface Entry {
   isBlocked: boolean
 }
 
+const linkOverheadBytes = 192
+
 export class Families {
   readonly #all = new Ordered<Entry, Pick<Entry, 'number'>>(byNumber)
   /** The families again, because a copy must not visit each entry. */
@@ -41,6 +44,11 @@ export class Families {
   /** Families with a task, or whose blocked parent can continue. */
   readonly #due = new Ordered<Entry>(byNumber)
   readonly #links = new Ordered<Link, LinkPlace>(byPlace)
+  readonly #total: Size
+
+  constructor(total: Size) {
+    this.#total = total
+  }
 
   get nextDue(): Family | undefined {
     return this.#due.first?.family
@@ -90,15 +98,19 @@ export class Families {
 
   link(link: Link): void {
     this.#links.add(link)
+    this.#countLink(link.step, 1)
   }
 
   unlink(link: Link): void {
     this.#links.remove(link)
+    this.#countLink(link.step, -1)
   }
 
   /** Call it for each change of a job. See JobTable.replace. */
   follow(old: Job | null, next: Job | null): void {
     if (this.#all.size === 0) return
+    if (old?.details.parent?.isPinned) this.#countLink(old.details.parent.step, 1)
+    if (next?.details.parent?.isPinned) this.#countLink(next.details.parent.step, -1)
     const opened = Number(isOpenChild(next)) - Number(isOpenChild(old))
     const above = opened === 0 ? undefined : this.#find((old ?? next)?.details.parent?.family)
     if (above !== undefined) {
@@ -115,6 +127,11 @@ export class Families {
 
   copy(): { readonly families: Iterable<Family>; readonly links: Iterable<Link> } {
     return { families: this.#families.copy(), links: this.#links.copy() }
+  }
+
+  /** The count of a child covers its link. So each linked child takes this back, and only links without one count. */
+  #countLink(step: string, sign: number): void {
+    this.#total.countRemains(linkOverheadBytes + memoryOf(step), sign)
   }
 
   #find(number: number | undefined): Entry | undefined {

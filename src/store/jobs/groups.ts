@@ -9,6 +9,7 @@ import { name } from '../commands/fields.ts'
 import { limits } from '../commands/limits.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
 import { listOf, object, type ValueOf } from '../shape.ts'
+import { memoryOf, type Size } from '../size.ts'
 import { hasEnded, isSuspect, type Job } from './job.ts'
 import { noStarts, RecentStarts } from './recent-starts.ts'
 import type { QueueSettings } from './settings.ts'
@@ -48,6 +49,9 @@ export interface Turn {
 
 type GroupPlace = Pick<Job, 'group' | 'sequence'>
 
+/** Approximate memory of a group with recent starts, without its name, and of each start. */
+const overheadBytes = { group: 352, start: 16 }
+
 export class Groups {
   readonly #all = new Ordered<Group, Pick<Group, 'name'>>((a, b) => compareTexts(a.name, b.name))
   /** The records again, because a copy must not visit a million groups. */
@@ -60,10 +64,18 @@ export class Groups {
   readonly #byWake = new Ordered<Group>((a, b) => a.wakeMs - b.wakeMs || compareTexts(a.name, b.name))
   readonly #owner: { readonly settings: QueueSettings }
   readonly #stopping: Stopping
+  readonly #total: Size
+  #startsBytes = 0
 
-  constructor(owner: { readonly settings: QueueSettings }, stopping: Stopping) {
+  constructor(owner: { readonly settings: QueueSettings }, stopping: Stopping, total: Size) {
     this.#owner = owner
     this.#stopping = stopping
+    this.#total = total
+  }
+
+  /** Approximate memory of what `groupRate` remembers. */
+  get startsBytes(): number {
+    return this.#startsBytes
   }
 
   /** The groups that have open jobs, or recent starts. */
@@ -175,6 +187,7 @@ export class Groups {
     group.record = turn === 0 && starts.length === 0 ? null : { name: group.name, turn, starts }
     if (group.record !== null) this.#records.put(group.record)
     else if (old !== null) this.#records.remove(old)
+    this.#startsBytes += this.#total.countRemains(bytesOf(group.record) - bytesOf(old), 1)
   }
 
   #setOf(job: Job | null): Ordered<Job, GroupPlace> | null {
@@ -229,6 +242,12 @@ export class Groups {
   #waitingLineOf(job: Job): Ordered<Group> {
     return isSuspect(job) ? this.#suspectsLine : this.#line
   }
+}
+
+/** A group without recent starts exists only while it has a job, and the count of that job covers it. */
+function bytesOf(record: KeptRecord | null): number {
+  if (record === null || record.starts.length === 0) return 0
+  return overheadBytes.group + memoryOf(record.name) + overheadBytes.start * record.starts.length
 }
 
 function* merged(waiting: Iterable<Job>, others: Iterable<Job>): Generator<Job, void, undefined> {

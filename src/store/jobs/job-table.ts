@@ -10,7 +10,7 @@ import { countJob, isPausing, isSuspect, type Job } from './job.ts'
 import { KeptData } from './kept-data.ts'
 import { placeInLine } from './places.ts'
 import type { QueueSettings } from './settings.ts'
-import { Stopping, type StoppingAttempt } from './stopping.ts'
+import { Stopping, type StoppingAttempt, stoppingBytes } from './stopping.ts'
 import { UniqueKeys } from './unique-keys.ts'
 
 /** The position of a job among those of its state. */
@@ -53,7 +53,7 @@ export class JobTable {
   /** `total` counts the bytes of all queues. */
   constructor(owner: { readonly settings: QueueSettings }, total: Size) {
     this.keptData = new KeptData(total)
-    this.groups = new Groups(owner, this.#stopping)
+    this.groups = new Groups(owner, this.#stopping, total)
     this.uniqueKeys = new UniqueKeys(this.#stopping)
     this.#total = total
   }
@@ -137,6 +137,7 @@ export class JobTable {
     if (job !== undefined) this.#waitingLineOf(job)?.remove(job)
     if (isStopping) this.#stopping.add(attempt)
     else this.#stopping.remove(attempt)
+    this.#total.countRemains(stoppingBytes(attempt), isStopping ? 1 : -1)
     if (job !== undefined) this.#waitingLineOf(job)?.add(job)
     for (const group of [attempt.group, job?.group ?? null]) if (group !== null) this.groups.refresh(group)
     if (attempt.unique !== undefined) this.uniqueKeys.refresh(attempt.unique)

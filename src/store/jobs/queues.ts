@@ -42,7 +42,7 @@ export class Queues implements Shared {
   /** The last number that a job, a turn of a group or a family has got. */
   sequence = 0
   readonly memory = new Size()
-  readonly families = new Families()
+  readonly families = new Families(this.memory)
   /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
   jobChanges: (JobChange | Publication)[] | null = null
   /** It hears the start and the end of each attempt. It is not part of the replicated state. */

@@ -6,6 +6,7 @@ import { isIndex } from '../../json/json.ts'
 import { name } from '../commands/fields.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
 import { object, optional, orNull, type ValueOf } from '../shape.ts'
+import { memoryOf } from '../size.ts'
 
 /** The same time that the holder of a revoked lock has. */
 export const stopWithinMs = 10_000
@@ -19,6 +20,13 @@ export const StoppingAttempt = object({
   untilMs: isIndex,
 })
 export type StoppingAttempt = ValueOf<typeof StoppingAttempt>
+
+const overheadBytes = 256
+
+/** Approximate memory. The job may be deleted while its attempt is stopping. */
+export function stoppingBytes({ id, group, unique }: StoppingAttempt): number {
+  return overheadBytes + memoryOf(id) + memoryOf(group ?? '') + memoryOf(unique ?? '')
+}
 
 export class Stopping {
   /** An id has at most one, because no job with this id starts meanwhile. */

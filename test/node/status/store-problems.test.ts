@@ -161,6 +161,7 @@ test('a full store names its largest parts, and advice that deletes something sa
     done: /cancel mails --state done.*added and run again/,
     cancelled: /cancel mails --state cancelled.*added and run again/,
     blocked: /jobs mails --state blocked/,
+    groupStarts: /queue mails --group-rate none` forgets all now, but also ends the rate limit/,
     keptData: /queue mails --keep-data 0` deletes it/,
     keptIds: /24 hours.*cancel mails --state done` frees all now and deletes the results.*added and run again/,
   }

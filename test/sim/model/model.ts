@@ -80,7 +80,10 @@ export class Model {
   }
 
   get sizeBytes(): number {
-    return [this.values, this.schedules, ...this.queues.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    const queues = [...this.queues.values()]
+    const bytes = [this.values, this.schedules, ...queues].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    if (this.version < since.v10) return bytes
+    return [this.families, ...queues].reduce((sum, { remainsBytes }) => sum + remainsBytes, bytes)
   }
 
   hasRoom(growthBytes: number): boolean {

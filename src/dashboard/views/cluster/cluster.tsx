@@ -68,7 +68,11 @@ function nodeFacts(status: Status): readonly Fact[] {
 
 function storeFacts(store: Store): readonly Fact[] {
   const { sizeBytes, maxBytes, locks, schedules, backups, comparison } = store
-  const names: Readonly<Record<string, string>> = { keptIds: 'kept ids', keptData: 'kept data' }
+  const names: Readonly<Record<string, string>> = {
+    keptIds: 'kept ids',
+    keptData: 'kept data',
+    groupStarts: 'starts of groups',
+  }
   const ofQueues = store.queues.flatMap(({ name, bytes }) =>
     Object.entries(bytes ?? {}).map(([kind, taken]) => [`${names[kind] ?? `${kind} jobs`} of ${name}`, taken] as const),
   )

@@ -206,7 +206,11 @@ function Workers({ queue, workers }: Omit<SummaryProps, 'range'>) {
   )
 }
 
-const partNames: Readonly<Record<string, string>> = { keptData: 'Data of done jobs', keptIds: 'Kept ids' }
+const partNames: Readonly<Record<string, string>> = {
+  keptData: 'Data of done jobs',
+  keptIds: 'Kept ids',
+  groupStarts: 'Starts of groups',
+}
 
 function Memory({ bytes }: { readonly bytes: Readonly<Record<string, number>> }) {
   const parts = Object.entries(bytes).filter(([, taken]) => taken > 0)

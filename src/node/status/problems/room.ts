@@ -13,6 +13,7 @@ const maxParts = 3
 const keptParts: Partial<Record<keyof QueueBytes, string>> = {
   keptData: 'the data of done jobs',
   keptIds: 'the ids of ended jobs',
+  groupStarts: 'the recent starts of groups',
 }
 
 interface Part {
@@ -56,7 +57,7 @@ export function roomProblems({ store, clusterVersion }: NodeStatus): readonly Fo
 function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[] {
   const counts = (partBytes: number) => partBytes > 0 && 20 * partBytes >= sizeBytes
   const parents = queues.filter((queue) => queue.bytes.blocked > 0).map(({ name }) => name)
-  const ofQueues = ([...jobStates, 'keptData', 'keptIds'] as const).flatMap((kind): readonly Part[] => {
+  const ofQueues = ([...jobStates, 'keptData', 'keptIds', 'groupStarts'] as const).flatMap((kind): readonly Part[] => {
     const holders = queues.filter((queue) => queue.bytes[kind] > 0).sort((a, b) => b.bytes[kind] - a.bytes[kind])
     const [first, ...others] = holders
     if (first === undefined) return []
@@ -106,6 +107,8 @@ function remedyFor(kind: keyof QueueBytes, queue: string, parents: readonly stri
       return `This data gives way first when the store is crowded. \`raft-sidecar queue ${queue} --keep-data 0\` deletes it, and keeps the results.`
     case 'keptIds':
       return `Each id is free 24 hours after its job has ended. ${deleteAll('done')} frees all now and deletes the results, but ${reuse}.${children}`
+    case 'groupStarts':
+      return `Each start is forgotten after the period of groupRate. \`raft-sidecar queue ${queue} --group-rate none\` forgets all now, but also ends the rate limit.`
     default:
       return kind satisfies never
   }

@@ -3,6 +3,7 @@
 
 import type { Job as StoredJob } from '../../../../src/store/jobs/job.ts'
 import type { Queue as StoredQueue } from '../../../../src/store/jobs/queue.ts'
+import { nameBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
 import { isOpen, isSuspect, type Job, type Run } from './job.ts'
 import { hourMs, type ModelQueue } from './queue.ts'
@@ -92,6 +93,9 @@ export function followStarts(
     (job) => job.state === 'queued' && job.seen?.state === 'cancelled' && occasion.families.isDoomed(job),
   )
   for (const job of doomed) queue.cancel(job)
+  queue.groupStartsBytes = 0
+  for (const { name, startsMs } of stored?.jobs.groups.copy() ?? [])
+    if (startsMs.length > 0) queue.groupStartsBytes += 352 + nameBytes(name, queue.around) + 16 * startsMs.length
   followWishes(queue)
   followReturns(queue, occasion)
   const starting = queue.where(({ state, seen }) => state === 'queued' && seen?.state === 'running')

@@ -3,6 +3,7 @@
 
 import type { AddJob } from '../../../../src/store/commands/job-changes.ts'
 import type { Findings } from '../findings.ts'
+import { nameBytes } from '../texts.ts'
 import { isOpen, type Job } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 
@@ -29,6 +30,15 @@ export class ModelFamilies {
   constructor(findings: Findings, queue: (name: string) => ModelQueue) {
     this.#findings = findings
     this.#queue = queue
+  }
+
+  /** The places of deleted children. They count from cluster version 10 on. */
+  get remainsBytes(): number {
+    let bytes = 0
+    for (const { children } of this.#all)
+      for (const { state, step = '' } of children.values())
+        if (state === 'gone') bytes += 192 + nameBytes(step, { isFair: true })
+    return bytes
   }
 
   has(parent: Job): boolean {

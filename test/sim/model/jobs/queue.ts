@@ -6,7 +6,7 @@ import type { Now } from '../../../../src/store/entry-context.ts'
 import type { Attempt } from '../../../../src/store/jobs/job.ts'
 import type { QueueSettings } from '../../../../src/store/jobs/settings.ts'
 import type { Findings } from '../findings.ts'
-import { type Counting, jsonBytes } from '../texts.ts'
+import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
 import { bytesOf, isOpen, isSuspect, type Job, metaBytes, patched, type Run, wishOf } from './job.ts'
 import { ModelKeptIds } from './kept-ids.ts'
 import { signalsOf } from './signals.ts'
@@ -80,6 +80,8 @@ export class ModelQueue {
   /** All starts of each group. Those from the entry `groupRateIndex` on count for the present rate. */
   readonly groupStarts = new Map<string, Start[]>()
   groupRateIndex = 0
+  /** The production store chooses when it forgets the starts of a group, so this follows its records. */
+  groupStartsBytes = 0
   /** Cluster times of the starts under the current rate. */
   startsMs: number[] = []
   /** Attempts that were taken from a worker whose handler may still run. */
@@ -116,6 +118,14 @@ export class ModelQueue {
     let bytes = this.keptIds.sizeBytes
     for (const job of this.jobs.values()) bytes += bytesOf(job, this.around)
     return bytes
+  }
+
+  /** What may outlast its job. It counts from cluster version 10 on. */
+  get remainsBytes(): number {
+    let bytes = this.groupStartsBytes
+    for (const { run } of this.places)
+      for (const name of [run.id, run.group, run.unique]) bytes += nameBytes(name ?? '', this.around)
+    return bytes + 256 * this.places.length
   }
 
   where(test: (job: Job) => boolean): Job[] {
