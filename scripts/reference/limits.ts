@@ -22,6 +22,7 @@ import { maxDeletedKeys, maxKeyBytes } from '../../src/store/command.ts'
 import { maxPlainNameLength } from '../../src/store/commands/fields.ts'
 import { limits } from '../../src/store/commands/limits.ts'
 import { maxHistory } from '../../src/store/jobs/job.ts'
+import { maxSkips } from '../../src/store/skips.ts'
 import { number, page, table } from './markdown.ts'
 
 const yearMs = 366 * 24 * 60 * 60 * 1000
@@ -85,6 +86,7 @@ export function limitsPage(): string {
       ['Schedules', number(limits.schedules)],
       ['[Sessions](../concepts.md#session)', number(limits.sessions)],
       ['Holders of locks and their waiters, together', number(limits.claims)],
+      ['Skipped commands that are remembered', `the last ${number(maxSkips)}`],
       ['Remembered idempotency keys', setting('MAX_IDEMPOTENCY_KEYS')],
     ]),
     ...section('A node', [

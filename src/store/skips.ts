@@ -20,7 +20,7 @@ export interface Hold {
  * Limit for remembered skips: the oldest are forgotten first. Applications should be fixed long before they reject this
  * many commands.
  */
-const maxSkips = 10_000
+export const maxSkips = 10_000
 
 export class Skips {
   readonly #skipped = new Map<number, Skip>()
