@@ -137,6 +137,7 @@ export class RowReader {
   #details: ValueOf<typeof SavedDetails> | null = null
   readonly #meta: [string, string][] = []
   readonly #sequences = new Set<number>()
+  readonly #texts = new Map<string, string>()
 
   constructor(tables: Tables) {
     this.#tables = tables
@@ -157,7 +158,7 @@ export class RowReader {
         return Claim(head) && this.#claim(head)
       case 'c ':
         if (!ScheduleHead(head) || !jsonText(json)) return false
-        this.#tables.schedules.put({ ...head, json })
+        this.#tables.schedules.put(Object.assign(head, { json }))
         return true
       case 'q ':
         return QueueHead(head) && this.#queueHead(head)
@@ -217,6 +218,8 @@ export class RowReader {
     const [id, isNamed, sequence, group, priority] = head
     const { 5: state, 6: atMs } = this.#lastJob
     const runs = this.#lastJob[7] ?? noRuns
+    for (const attempt of runs.history)
+      if (attempt.label !== undefined) Object.assign(attempt, { label: this.#shared(attempt.label) })
     const job = jobWith({
       id,
       isNamed,
@@ -246,7 +249,14 @@ export class RowReader {
       this.#details
     const meta = patched(null, this.#meta.splice(0))
     this.#details = null
+    if (parent !== undefined) Object.assign(parent, { id: this.#shared(parent.id) })
     return { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, meta }
+  }
+
+  /** Many jobs have the same worker's label or parent's id, and do not count it. So they must share one string. */
+  #shared(text: string): string {
+    if (!this.#texts.has(text)) this.#texts.set(text, text)
+    return this.#texts.get(text) as string
   }
 
   /** Whether its state and its details agree with the jobs and attempts so far. */
