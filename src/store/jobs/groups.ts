@@ -25,12 +25,14 @@ export const GroupRecord = object({
 export type GroupRecord = ValueOf<typeof GroupRecord>
 
 /** A `GroupRecord` as it is kept in memory. */
-interface KeptRecord extends Omit<GroupRecord, 'startsMs'> {
+interface KeptRecord {
+  name: string
+  readonly turn: number
   readonly starts: RecentStarts
 }
 
 interface Group {
-  readonly name: string
+  name: string
   record: KeptRecord | null
   /** Its jobs that are not away, and the running ones among them. */
   open: number
@@ -223,7 +225,8 @@ export class Groups {
     group.next = null
     if (group.running > 0 && this.#limitOf(group) !== null) return
     const first = group.open === 0 ? undefined : this.firstOf(group.name)
-    if (first === undefined && group.wakeMs === 0) {
+    if (first !== undefined) shareName(group, first)
+    else if (group.wakeMs === 0) {
       this.#setRecord(group, 0, noStarts)
       this.#all.remove(group)
     }
@@ -248,6 +251,12 @@ export class Groups {
 function bytesOf(record: KeptRecord | null): number {
   if (record === null || record.starts.length === 0) return 0
   return overheadBytes.group + memoryOf(record.name) + overheadBytes.start * record.starts.length
+}
+
+/** The text is the same. But the string of a job that is gone would stay in memory without being counted. */
+function shareName(group: Group, job: Job): void {
+  group.name = job.group as string
+  if (group.record !== null) group.record.name = group.name
 }
 
 function* merged(waiting: Iterable<Job>, others: Iterable<Job>): Generator<Job, void, undefined> {
