@@ -350,7 +350,12 @@ export class ModelQueue {
     const isLast = isSpent && (pause === null || job.attempts >= (job.settings?.attempts ?? this.settings.attempts))
     const isHandedBack = outcome === 'released' || (outcome === 'failed' && !isLast)
     const trace = { token, outcome, error, session: isFair ? session : null, stack: isFair ? stack : '' }
-    const { isV10, isFull, hasReserve } = this.around
+    const { isV10, isCrowded } = this.around
+    // The store chooses the order of the time-outs, deletions and starts in one entry, and each changes its size. So
+    // near the limit, only the store knows whether there was room.
+    const isUnknown = isV10 && isCrowded && outcome === 'timed-out'
+    const isRecorded = job.seen?.runs.history.some((attempt) => attempt.token === token) ?? false
+    const { isFull, hasReserve } = isUnknown ? { isFull: !isRecorded, hasReserve: isRecorded } : this.around
     const continues = !isLast && outcome !== 'done' && outcome !== 'cancelled'
     const usesReserve = outcome === 'lost' || isLast
     const lacksRoom = isV10
