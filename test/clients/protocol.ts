@@ -24,7 +24,8 @@
 //   result        queue id [timeout]             → the result
 //   list          queue filter [pageSize]        → [JOB]
 //   count, retryAll, cancelAll  queue filter     → the number of jobs
-//   update        queue id [data priority delay]
+//   update        queue id [data keepSteps priority delay]
+//   send          queue id name [value]          → {status}
 //   retry, remove  queue id
 //   configure     queue settings                 settings: [attempts minBackoff maxBackoff maxRun concurrency paused]
 //   info          queue                          → {waiting delayed}
@@ -53,7 +54,8 @@
 //   filter     [state name group search]
 //   JOB        {id name state data result error attempts progress}
 //   condition  {key modifiedIndex}, {lock fencingToken} or {job queue state}
-//   change     {set value [ttl]}, {delete}, {addJob data [id delay]} or {cancelJob queue}
+//   change     {set value [ttl]}, {delete}, {addJob data [id delay]}, {cancelJob queue}
+//              or {sendMessage queue name [value]}
 //
 // Scopes. A handler, the work of a step, and the work under a lock all do the same. They announce a new number, and
 // then make the calls that arrive with this number, one after the other. They continue after a call has failed, and
@@ -68,8 +70,11 @@
 //   onFinish  changes             In a handler or a step. The calls below are for handlers only.
 //   progress  value
 //   snooze    duration
-//   step      name                → its result. Scope: {}
+//   step      name [attempts minBackoff maxBackoff]  → its result. Scope: {}
 //   sleep     name duration
+//   waitFor   name timeout        → {received value}
+//   together  calls               Makes these calls at the same time, if the language can. → the list of their values,
+//                                 or the first error; calls: [{call args}] of `sleep` and `waitFor`
 //   children  name jobs           → their results; jobs: [{queue data}]. The error for failed children has
 //                                 `failed`, the list of their positions.
 //   fork                          Python only. Forks a child with multiprocessing, waits until it runs, and
