@@ -75,7 +75,7 @@ for (const [status, page] of [
     }
     const results = [1, 2].map(async (data) => queue.result((await queue.add(data)).id))
     const ends = Promise.all([...results, raft.lock(queue.name, () => 'held'), watch(), raft.kv.get('none')])
-    const paths = ['/v1/sessions', '/v1/status', '/v1/kv?', '/v1/kv/none']
+    const paths = ['/v1/sessions', '/v1/transactions/batch', '/v1/kv?', '/v1/kv/none']
     await until(() => paths.every((path) => state.targets.filter((target) => target.startsWith(path)).length > 1))
     state.isDown = false
     assert.deepEqual(await ends, [1, 2, 'held', 'synced', null])
