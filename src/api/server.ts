@@ -61,6 +61,7 @@ import { addJobStream } from './jobs/job-stream.ts'
 import { addJobWaits } from './jobs/job-waits.ts'
 import { addJobs } from './jobs/jobs.ts'
 import { addManyJobs } from './jobs/many-jobs.ts'
+import { addMessages } from './jobs/messages.ts'
 import { addOneJob } from './jobs/one-job.ts'
 import { addQueues } from './jobs/queues.ts'
 import { addScheduleRuns } from './jobs/schedule-runs.ts'
@@ -207,6 +208,7 @@ const routes = [
   addOneJob,
   addManyJobs,
   addChildren,
+  addMessages,
   addJobWaits,
   addQueues,
   addAllQueues,

@@ -25,7 +25,12 @@ export const since = {
    * cron steps such as 0/15, the comparison of stores, reports of backups, and the audit record.
    */
   v9: 9,
-  /** Release 0.6.0. Versions of the application, the comparison of its instances, and their repair. */
+  /**
+   * Release 0.6.0. Versions of the application, the comparison of its instances, and their repair.
+   *
+   * Workflows: waits that the store ends, messages, fixed outcomes of children, and updates that keep the steps.
+   * An add with `replace` gives the job all its options. Waits and failures do not grow the history on a full store.
+   */
   v10: 10,
 } as const
 

@@ -519,6 +519,8 @@ export type SessionEvent =
       readonly details: Details
       /** Null for some jobs that an earlier release has added. */
       readonly addedMs: number | null
+      /** Its open waits. A client also learns from this field that the store can end waits. */
+      readonly waits?: readonly Wait[] | undefined
       /** Only for a session that asks for its jobs. `lost` counts among the attempts in the job's history. */
       readonly taken?: { readonly priority: number; readonly startedMs: number; readonly lost: number }
     } & JobAttempt)

@@ -170,6 +170,7 @@ export function addsData(payload: Uint8Array): boolean {
     change.op === 'set' ||
     change.op === 'add' ||
     change.op === 'publish' ||
+    change.op === 'send' ||
     (change.op === 'update-job' && (change.json ?? change.meta) !== undefined)
   return command.list.some((transaction) => transaction.changes.some(grows) && !isInAttempt(transaction))
 }

@@ -11,7 +11,7 @@
 // has added these:
 //
 //   f {Family}                                both before the first queue
-//   r {Link}
+//   r {SavedLink}                                from version 10 on, a fixed result follows after a tab
 //   x {SavedDetails}                          both before the job that they belong to
 //   m "name"<tab>an entry of its meta
 //   p {StoppingAttempt}                       these four after the jobs of their queue
@@ -32,7 +32,7 @@ import { AuditLine } from './audit/audit.ts'
 import { Backups, loadBackups, noBackups } from './backups.ts'
 import { jsonText, name, priority } from './commands/fields.ts'
 import { jobStates } from './commands/job-changes.ts'
-import { Family, Link } from './jobs/families.ts'
+import { Family, type Link, SavedLink } from './jobs/families.ts'
 import { GroupRecord } from './jobs/groups.ts'
 import {
   type Details,
@@ -93,7 +93,8 @@ export function* encodeRows(
   for (const claim of claims) yield `l ${JSON.stringify(claim)}\n`
   for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
   for (const family of families) yield `f ${JSON.stringify(family)}\n`
-  for (const link of links) yield `r ${JSON.stringify(link)}\n`
+  for (const { result, ...link } of links)
+    yield `r ${JSON.stringify(link)}${result === undefined ? '' : `\t${result}`}\n`
   for (const { head, jobs, stopping, keptIds, keptData, groups } of queues) {
     yield `q ${JSON.stringify(head)}\n`
     for (const ofState of jobs) yield* jobLines(ofState, version >= since.v8)
@@ -245,12 +246,12 @@ export class RowReader {
 
   #takeDetails(): Details {
     if (this.#details === null) return noDetails
-    const { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place } =
+    const { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, waits } =
       this.#details
     const meta = patched(null, this.#meta.splice(0))
     this.#details = null
     if (parent !== undefined) Object.assign(parent, { id: this.#shared(parent.id) })
-    return { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, meta }
+    return { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, waits, meta }
   }
 
   /** Many jobs have the same worker's label or parent's id, and do not count it. So they must share one string. */
@@ -279,8 +280,9 @@ export class RowReader {
       if (!Family(head) || queue !== null || head.number > sequence || families.get(head.number)) return false
       families.set(head)
     } else if (kind === 'r ') {
-      if (!Link(head) || families.get(head.family) === undefined || families.linkAt(head)) return false
-      families.link(head)
+      if (!SavedLink(head) || families.get(head.family) === undefined || families.linkAt(head)) return false
+      if (head.ended === 'done' && !jsonText(json)) return false
+      families.link({ ...head, result: head.ended === 'done' ? (json as string) : undefined })
     } else if (queue === null) return false
     else if (kind === 'x ' && SavedDetails(head) && this.#details === null) this.#details = head
     else if (kind === 'm ' && name(head) && jsonText(json) && this.#details !== null) this.#meta.push([head, json])

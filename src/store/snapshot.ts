@@ -18,7 +18,7 @@
 
 import { since } from '../base/cluster-version.ts'
 import { InvalidSnapshotError } from '../base/errors.ts'
-import { fieldsOf, isIndex, jsonProblem, parseJson } from '../json/json.ts'
+import { fieldsOf, isIndex, jsonProblem, maxJsonDepth, parseJson } from '../json/json.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import { name, unixMs } from './commands/fields.ts'
@@ -249,7 +249,8 @@ class StoreReader {
 
   #row(kind: string, content: Buffer): void {
     const [head, json] = split(content)
-    const problem = json === null ? null : jsonProblem(json)
+    // The store wraps some values of users in a record, such as that of a message.
+    const problem = json === null ? null : jsonProblem(json, maxJsonDepth + 1)
     if (problem !== null) throw this.invalid(`has a value that ${problem}`)
     if (!this.#rows.read(kind, parse(head), json?.toString() ?? null))
       throw this.invalid('is not a valid row of its table')

@@ -13,7 +13,7 @@ import type { Backups } from './backups.ts'
 import type { Change } from './changes.ts'
 import { maxDeletedKeys, parseStoreCommand, type StoreCommand } from './command.ts'
 import { limits } from './commands/limits.ts'
-import { needsVersion9, versionOf } from './commands/table-command.ts'
+import { needsVersion9, needsVersion10, versionOf } from './commands/table-command.ts'
 import type { Now } from './entry-context.ts'
 import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
 import type { Queues } from './jobs/queues.ts'
@@ -365,6 +365,7 @@ export class Store implements StoreView {
       }
       default:
         if (tables.version < since.v9 && needsVersion9(command)) return invalid
+        if (tables.version < since.v10 && needsVersion10(command)) return invalid
         return tables.version < versionOf(command) ? invalid : applyToTables(tables, command)
     }
   }

@@ -11,15 +11,18 @@ import {
   replacesJob,
   type Transaction,
   type TransactionChange,
+  withoutWorkflowFields,
 } from './commands/transaction.ts'
-import type { Budget } from './entry-context.ts'
+import type { Budget, Now } from './entry-context.ts'
 import { addJob, type Growth, growthOfAdd } from './jobs/adding.ts'
 import { growthOfMeta, growthOfUpdate, holds, update, withKeptData } from './jobs/editing.ts'
 import { hasEnded, type Job, jobOverheadBytes } from './jobs/job.ts'
+import { growthOfSend, type SendResult, send } from './jobs/messages.ts'
 import { patched } from './jobs/meta.ts'
 import type { Queue } from './jobs/queue.ts'
 import type { TakeResult } from './jobs/takes.ts'
 import { deleteAfter, deletesJobs } from './jobs/trimming.ts'
+import { growthOfSuspension, suspends } from './jobs/waits.ts'
 import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
@@ -33,6 +36,7 @@ export type ChangeResult =
   /** finish, draw-number */
   | { readonly id: string }
   | TakeResult
+  | SendResult
   /** publish */
   | { readonly event: string }
 
@@ -50,7 +54,8 @@ export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 const earlierReserveBytes = 128 * 1024 * 1024
 
 export function transact(tables: Tables, given: Transaction, budget: Budget): TransactionResult {
-  const transaction = given.changes.some(isRetry) ? withDataOfRetries(tables, given) : given
+  const known = tables.version >= since.v10 ? given : { ...given, changes: given.changes.map(withoutWorkflowFields) }
+  const transaction = known.changes.some(isRetry) ? withDataOfRetries(tables, known) : known
   const { conditions = [], changes } = transaction
   const refusal = failedCondition(tables, conditions) ?? refusedChange(tables, transaction)
   if (refusal === null) return carryOutAll(tables, changes, budget)
@@ -101,7 +106,9 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
     if (!queue.hasRoomFor(sum.jobs, sum.bytes)) return { code: 'queue-full', at }
     added.set(queue, sum)
   }
-  const mayUseReserve = isOfAttempt && !tables.isBeyondReserve
+  // A message lets a begun job go on, so it has the reserve too.
+  const isOfBegunJob = isOfAttempt || transaction.changes.every(({ op }) => op === 'send')
+  const mayUseReserve = isOfBegunJob && !tables.isBeyondReserve
   return mayUseReserve || tables.hasRoom(growthBytes) ? null : { code: 'store-full', at: 0 }
 }
 
@@ -120,7 +127,7 @@ function losesKey({ queues }: Tables, { changes }: Transaction, at: number): boo
 function growthOf(
   tables: Tables,
   change: Exclude<TransactionChange, AddJob>,
-  { conditions = [] }: Transaction,
+  { conditions = [], changes }: Transaction,
 ): number | RefusalCode {
   const { values, sessions, queues, version } = tables
   switch (change.op) {
@@ -134,7 +141,7 @@ function growthOf(
     case 'finish': {
       const found = queues.findRunning(change)
       if (typeof found === 'string') return found
-      if (tables.version >= since.v9) return growthOfFinish(found.job, change)
+      if (tables.version >= since.v9) return growthOfFinish(found.job, change, tables.now)
       const grows = (change.json?.length ?? 0) > found.job.json.length + jobOverheadBytes
       return grows && tables.sizeBytes > tables.maxBytes + earlierReserveBytes ? 'store-full' : 0
     }
@@ -144,6 +151,11 @@ function growthOf(
       if (queue === undefined || job === undefined) return 'job-not-found'
       const isOwn = conditions.some((one) => hasToken(one) && one.queue === change.queue && one.id === change.id)
       return growthOfUpdate(queue, job, change, isOwn)
+    }
+    case 'send': {
+      const before = changes.slice(0, changes.indexOf(change))
+      const isNew = before.some((one) => one.op === 'add' && one.queue === change.queue && one.id === change.id)
+      return isNew ? jobOverheadBytes + memoryOf(change.json) : growthOfSend(queues, change, tables.now)
     }
     case 'take':
       if (!sessions.isOpen(change.session)) return 'session-ended'
@@ -160,8 +172,13 @@ function growthOf(
 }
 
 /** A job that is done is deleted soon on a full store. So all its room counts as free, apart from its result. */
-function growthOfFinish(job: Job, { outcome, json = '', meta, deletes }: FinishJob): number | RefusalCode {
+function growthOfFinish(job: Job, finish: FinishJob, now: Now): number | RefusalCode {
+  const { outcome, json = '', meta, deletes } = finish
   const growth = meta === undefined ? 0 : growthOfMeta(job, patched(job.details.meta, meta))
+  if (typeof growth === 'number' && suspends(finish)) {
+    const bytes = growthOfSuspension(job, finish, now.timestampMs)
+    return typeof bytes === 'string' ? bytes : growth + bytes
+  }
   if (typeof growth === 'string' || outcome !== 'done') return growth
   const addedBytes = deletes && !job.details.parent?.isPinned ? 0 : growth + memoryOf(json)
   return addedBytes - memoryOf(job.json) - jobOverheadBytes
@@ -206,9 +223,11 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
       return queues.change(change.queue).takes.add(change, tables.sessions.isSilent(change.session))
     case 'update-job': {
       const job = queues.get(change.queue)?.jobs.get(change.id)
-      if (job !== undefined) update(queues.change(change.queue), job, change, now)
+      if (job !== undefined) update(queues.change(change.queue), job, change)
       return { id: change.id }
     }
+    case 'send':
+      return send(queues, change, now)
     case 'draw-number':
       // No job gets the number 0.
       return { id: queues.change(change.queue).nextNumber() ?? '0' }

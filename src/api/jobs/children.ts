@@ -3,7 +3,8 @@
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import type { Link } from '../../store/jobs/families.ts'
-import { errorOf } from '../../store/jobs/job-error.ts'
+import { isFixed, outcomeOfChild } from '../../store/jobs/fixed-outcomes.ts'
+import type { Job } from '../../store/jobs/job.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { answerJson } from '../http/answer.ts'
@@ -17,13 +18,15 @@ import { jobNameOf } from '../store/job-changes.ts'
 import { PageQuery, pageOf, readProblems, readStore } from '../store/store-calls.ts'
 import { jobNotFound, queueParams } from './job-response.ts'
 
+const ChildState = Type.Enum([...jobStates, 'deleted'])
+
 export const ChildResponse = Type.Object(
   {
     step: Type.String(),
     position: Type.Integer(),
     queue: Type.String(),
     id: Type.String(),
-    state: Type.Enum([...jobStates, 'deleted']),
+    state: ChildState,
     result: Type.Optional(Type.Unknown({ description: 'When the child is done' })),
     error: Type.Optional(Type.String({ description: 'When the child has failed' })),
   },
@@ -39,9 +42,14 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
       role: 'read',
       tag: 'jobs',
       summary: 'List the children of a job, by step and position',
-      description: 'A job has its children until it is done, cancelled or deleted, or gets new data.',
+      description:
+        'A job has its children until it is done, cancelled or deleted, or gets new data. Once it has started after all children of a step have ended, their states and results here no longer change.',
       query: Type.Object(
-        { ...PageQuery.properties, step: Type.Optional(Type.String({ description: 'Only those of this step' })) },
+        {
+          ...PageQuery.properties,
+          step: Type.Optional(Type.String({ description: 'Only those of this step' })),
+          state: Type.Optional(ChildState),
+        },
         closed,
       ),
       params: { ...queueParams, id: 'Id of the parent' },
@@ -51,19 +59,21 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       const { queue, id } = jobNameOf(request.params.queue, request.params.id)
-      const { step, after, limit } = request.query
+      const { step, state, after, limit } = request.query
       const only = step === undefined ? undefined : nameOf('step', step)
       const from = after === undefined ? { step: only ?? '', position: 0 } : placeAfter(after)
       const store = await readStore(context, request)
       const parent = store.queues.get(queue)?.jobs.get(id)
       if (parent === undefined) throw jobNotFound(store, queue, id)
       const links = linksOf(store, { family: parent.details.family ?? 0, ...from }, only)
-      const placeOf = (link: Link) => `${link.position}.${link.step}`
-      return answerJson(
-        reply,
-        200,
-        pageOf('children', links, limitOf(limit), (link) => childJson(store, link), placeOf),
-      )
+      function* children(of: Job) {
+        for (const link of links) {
+          const child = childOf(store, of, link)
+          if (child.state === (state ?? child.state)) yield child
+        }
+      }
+      const placeOf = ({ link }: { readonly link: Link }) => `${link.position}.${link.step}`
+      return answerJson(reply, 200, pageOf('children', children(parent), limitOf(limit), childJson, placeOf))
     },
   )
 }
@@ -81,10 +91,12 @@ function* linksOf(store: StoreView, from: Pick<Link, 'family' | 'step' | 'positi
   }
 }
 
-function childJson(store: StoreView, link: Link): string {
-  const { step, position, queue, id } = link
-  const child = store.queues.childOf(link)
-  const error = child?.state === 'failed' ? (errorOf(child) ?? '') : undefined
-  const head = JSON.stringify({ step, position, queue, id, state: child?.state ?? 'deleted', error })
-  return child?.state === 'done' ? `${head.slice(0, -1)},"result":${child.json}}` : head
+function childOf({ queues }: StoreView, parent: Job, link: Link) {
+  // The deletion of its queue may not have reached a child yet, and so not have kept its fixed outcome.
+  return { link, ...outcomeOfChild(link, queues.childOf(link, isFixed(parent, link.step))) }
+}
+
+function childJson({ link: { step, position, queue, id }, state, error, result }: ReturnType<typeof childOf>): string {
+  const head = JSON.stringify({ step, position, queue, id, state, error })
+  return result === undefined ? head : `${head.slice(0, -1)},"result":${result}}`
 }

@@ -2,17 +2,8 @@
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
-import {
-  type Attempt,
-  addedMsOf,
-  dataOf,
-  hasEnded,
-  type Job,
-  jobVersion,
-  outcomes,
-  resultOf,
-} from '../../store/jobs/job.ts'
-import { causeOf, errorOf } from '../../store/jobs/job-error.ts'
+import { addedMsOf, dataOf, hasEnded, type Job, jobVersion, outcomes, resultOf } from '../../store/jobs/job.ts'
+import { causeOf, errorOf, failedAttemptOf } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -22,6 +13,15 @@ import { orNull } from '../http/schemas.ts'
 import { SessionResponse, sessionResponse } from '../sessions/session-response.ts'
 import { ownSettingFields, showOwnSettings } from '../store/job-options.ts'
 import { MetaResponse, metaJson, ParentResponse, parentResponse } from './job-parts.ts'
+import {
+  MessageResponse,
+  messagesOf,
+  openChildrenOf,
+  TimelineItem,
+  timelineOf,
+  WaitResponse,
+  waitsOf,
+} from './timeline.ts'
 
 export const State = Type.Enum([...jobStates], {
   description:
@@ -45,15 +45,28 @@ export const JobResponse = Type.Object(
     ),
     parent: Type.Optional(ParentResponse),
     openChildren: Type.Optional(Type.Integer({ description: 'For a parent: its children that have not ended' })),
+    waits: Type.Optional(Type.Array(WaitResponse, { description: 'What its handler waits for, the earliest first' })),
+    messages: Type.Optional(Type.Array(MessageResponse, { description: 'The messages that it has got' })),
+    timeline: Type.Optional(
+      Type.Array(TimelineItem, {
+        description:
+          'Its steps and waits, in the order of their starts. A step appears when it has ended. Not in lists',
+      }),
+    ),
     attempts: Type.Integer({ description: 'Started attempts, without those that were released, snoozed or blocked' }),
     waitsFor: orNull(Type.String(), 'Id of the job that must end first: of its group, or with its unique key'),
     worker: orNull(SessionResponse, 'While it runs'),
-    error: orNull(Type.String(), 'Why the last failed attempt has failed; null when the job is done'),
+    error: orNull(
+      Type.String(),
+      'Why the last failed attempt has failed. Null when the job is done, or has since got as far as a wait',
+    ),
+    failedStep: Type.Optional(Type.String({ description: 'The step in which that error has happened' })),
     history: Type.Array(
       Type.Object({
         outcome: Type.Enum([...outcomes]),
         error: orNull(Type.String()),
         stack: Type.Optional(Type.String()),
+        step: Type.Optional(Type.String()),
         worker: Type.Optional(Type.String({ description: 'The label of its session' })),
         startedAt: Type.Optional(Type.String({ format: 'date-time' })),
         endedAt: Type.String({ format: 'date-time' }),
@@ -88,17 +101,23 @@ function predecessorOf({ jobs, settings }: Queue, job: Job): Job | undefined {
   return job.group === null || settings.groupConcurrency > 1 ? undefined : jobs.groups.firstOf(job.group)
 }
 
-export function jobJson(store: StoreView, queueName: string, job: Job): string {
+/** The timeline parses every saved step, so only a request for one job gets it. */
+export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeline = false): string {
   const { id, state, atMs, group, priority, runs, details } = job
   const { name = null, unique = null, settings, parent, meta } = details
   const queue = store.queues.get(queueName)
   const first = queue && predecessorOf(queue, job)
   const session = runs.session === null ? undefined : store.sessions.get(runs.session)
   const addedMs = addedMsOf(job)
+  const { families } = store.queues
+  const messages = messagesOf(job)
+  const timeline = hasTimeline ? timelineOf(families, job) : []
+  const failedStep = failedAttemptOf(job)?.step ?? details.failedStep
   const history = runs.history.map((attempt) => ({
     outcome: attempt.outcome,
     error: causeOf(attempt),
     ...(attempt.stack !== undefined && { stack: attempt.stack }),
+    ...(attempt.step !== undefined && { step: attempt.step }),
     ...(attempt.label !== undefined && { worker: attempt.label }),
     ...(attempt.startedMs !== undefined && { startedAt: timeText(attempt.startedMs) }),
     endedAt: timeText(attempt.endedMs),
@@ -116,11 +135,15 @@ export function jobJson(store: StoreView, queueName: string, job: Job): string {
     unique,
     ...(settings && { settings: showOwnSettings(settings) }),
     ...(parent && { parent: parentResponse(parent) }),
-    ...(details.family !== undefined && { openChildren: store.queues.families.openIn(details.family) }),
+    ...(details.family !== undefined && { openChildren: openChildrenOf(families, job) }),
+    ...(details.waits !== undefined && !hasEnded(job) && { waits: waitsOf(job) }),
+    ...(messages.length > 0 && { messages }),
+    ...(timeline.length > 0 && { timeline }),
     attempts: runs.attempts,
     waitsFor: first === undefined || first.id === id ? null : first.id,
     worker: session === undefined ? null : sessionResponse(session),
     error: errorOf(job),
+    ...(failedStep !== undefined && { failedStep }),
     history,
   } satisfies JobResponse)
   const texts = {

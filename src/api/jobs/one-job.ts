@@ -46,7 +46,7 @@ export function addOneJob(route: AddRoute, context: ApiContext): void {
       await readStore(context, request)
       const job = await context.jobEnds.wait(queue, id, waitMs, endOf(context, reply.raw))
       if (job === undefined) throw jobNotFound(context.node.store, queue, id)
-      return answerJson(reply, 200, jobJson(context.node.store, queue, job))
+      return answerJson(reply, 200, jobJson(context.node.store, queue, job, true))
     },
   )
 

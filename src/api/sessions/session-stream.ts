@@ -9,6 +9,7 @@ import { type Static, Type } from 'typebox'
 import { isLoopback } from '../../config/address.ts'
 import { stringJson } from '../../json/json.ts'
 import type { SessionEvent, SessionListener } from '../../node/contract.ts'
+import { waitKinds } from '../../protocol/workflow.ts'
 import { maxHistory } from '../../store/jobs/job.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { addRaftHeaders } from '../http/answer.ts'
@@ -71,6 +72,12 @@ export const SessionEvents = Type.Object({
     lost: Type.Optional(Type.Integer({ description: `After a take: lost attempts among its last ${maxHistory}` })),
     parent: Type.Optional(ParentResponse),
     meta: Type.Optional(MetaResponse),
+    waits: Type.Optional(
+      Type.Array(Type.Object({ kind: Type.Enum([...waitKinds]), name: Type.String() }), {
+        description:
+          'Its waits that are still open. From cluster version 10 on, for a job with meta, children or waits',
+      }),
+    ),
     data: Type.Unknown(),
   }),
   cancelled: Type.Object({ ...attempt, reason: Type.Enum(['cancelled', 'timed-out']) }),
@@ -266,12 +273,13 @@ function dataOf(event: SessionEvent): string {
   return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)}${detailsText(event)},"data":${dataJson}}`
 }
 
-function detailsText({ details, addedMs, taken }: Extract<SessionEvent, { readonly type: 'job' }>): string {
+function detailsText({ details, addedMs, taken, waits }: Extract<SessionEvent, { readonly type: 'job' }>): string {
   const { name, parent, meta } = details
   let text = name === undefined ? '' : `,"name":${stringJson(name)}`
   if (addedMs !== null) text += `,"addedAt":"${timeText(addedMs)}"`
   if (taken !== undefined)
     text += `,"priority":${taken.priority},"startedAt":"${timeText(taken.startedMs)}","lost":${taken.lost}`
   if (parent !== undefined) text += `,"parent":${JSON.stringify(parentResponse(parent))}`
+  if (waits !== undefined) text += `,"waits":${JSON.stringify(waits, ['kind', 'name'])}`
   return meta === null ? text : `${text},"meta":${metaJson(meta)}`
 }

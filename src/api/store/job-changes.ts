@@ -16,6 +16,7 @@ import { Duration, durationOf, nameOf, queueNameOf, timeOf } from '../http/field
 import { Refusal } from '../http/problem.ts'
 import { closed, forBullMq } from '../http/schemas.ts'
 import { jobFields, ownSettingsOf } from './job-options.ts'
+import { waitFields, waitOf } from './workflow-changes.ts'
 
 export const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const Id = Type.String({ description: 'The id' })
@@ -32,7 +33,7 @@ function yes(description: string) {
 const Meta = Type.Optional(
   Type.Unknown({
     description:
-      'Each field of this object sets an entry of the meta, such as `progress`. `awaits:NAME` blocks a job until it is deleted. That is for the BullMQ backend, not for awaiting a webhook',
+      'Each field of this object sets an entry of the meta, such as `progress`. `awaits:NAME` blocks a job until it is deleted. That is for the BullMQ backend. To await a webhook, send a message',
     examples: [{ progress: 50 }],
   }),
 )
@@ -68,8 +69,9 @@ export const finishFields = {
   stack: optionalText(`With \`error\`: its stack. The first ${limits.stackLength} characters are kept`),
   retryIn: Type.Optional(Duration('With `error`: the pause before the next attempt, or `never`')),
   failedStep: optionalText(
-    'With `error`: the children of this step are the cause. No attempt follows, and a retry tries them again',
+    'With `error`: this step or its children are the cause. No attempt follows, and a retry runs them again',
   ),
+  step: optionalText('With `error`: the step in which it has happened, which the record then names'),
   release: yes('Gives the job back. This does not count as an attempt'),
   lost: yes(forBullMq('With `release`: the attempt counts, as if its worker had crashed')),
   snooze: Type.Optional(Duration('The job waits for this time. This does not count as an attempt')),
@@ -77,6 +79,7 @@ export const finishFields = {
   waitForChildren: yes(
     'The job is blocked until its children have ended and its signals have come. This does not count as an attempt',
   ),
+  ...waitFields,
   ...patchFields,
   ...placeFields,
   delete: yes(forBullMq('If the job is done or has failed for good, it is deleted at once, and its id is free')),
@@ -140,6 +143,7 @@ export const UpdateChange = Type.Object(
     updateJob: Id,
     queue: Type.String(),
     data: Type.Optional(Type.Unknown({ description: 'New data clears the saved steps, and cancels the children' })),
+    keepSteps: yes('With `data`: the saved steps, the waits and the children stay. Not for a done job'),
     ...patchFields,
     priority: jobFields.priority,
     delay: jobFields.delay,
@@ -242,20 +246,23 @@ export function finishOf(
 ): FinishJob {
   const { token, queue, result, error, stack, retryIn, failedStep, release, snooze, leaveGroup, waitForChildren } =
     fields
-  if ([result, error, release, snooze, waitForChildren].filter((one) => one !== undefined).length > 1) {
-    const outcomes = 'result, error, release, snooze and waitForChildren'
+  if ([result, error, release, snooze, waitForChildren, fields.waits].filter((one) => one !== undefined).length > 1) {
+    const outcomes = 'result, error, release, snooze, waits and waitForChildren'
     throw new Refusal('invalid-command', `${what} has more than one of ${outcomes}: give one of them.`)
   }
-  if ((retryIn ?? stack ?? failedStep) !== undefined && error === undefined) {
-    const field = retryIn !== undefined ? 'retryIn' : stack !== undefined ? 'stack' : 'failedStep'
+  if ((retryIn ?? stack ?? failedStep ?? fields.step) !== undefined && error === undefined) {
+    const field = (['retryIn', 'stack', 'failedStep', 'step'] as const).find((name) => fields[name] !== undefined)
     throw new Refusal('invalid-command', `${what} has \`${field}\` without \`error\`: say what went wrong.`)
   }
   if (leaveGroup && snooze === undefined)
     throw new Refusal('invalid-command', `${what} has \`leaveGroup\` without \`snooze\`: say for how long.`)
   if (fields.lost && !release)
     throw new Refusal('invalid-command', `${what} has \`lost\` without \`release\`: give both.`)
+  if (fields.nextOutcome !== undefined && fields.waits === undefined)
+    throw new Refusal('invalid-command', `${what} has \`nextOutcome\` without \`waits\`: say what the job waits for.`)
+  const waits = fields.waits?.map(waitOf)
   const returned = fields.lost ? 'lost' : 'released'
-  const other = release ? returned : waitForChildren ? 'blocked' : snooze === undefined ? null : 'snoozed'
+  const other = release ? returned : waitForChildren ? 'blocked' : (snooze ?? waits) === undefined ? null : 'snoozed'
   return {
     op: 'finish',
     id: nameOf('id', id),
@@ -273,6 +280,9 @@ export function finishOf(
     ...placeOf(fields),
     deletes: fields.delete,
     trim: fields.trim && { count: fields.trim.count, ageMs: given('age', fields.trim.age, durationOf) },
+    step: given('step', fields.step, nameOf),
+    waits,
+    nextOutcome: fields.nextOutcome,
   }
 }
 
@@ -286,6 +296,8 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
   const { updateJob, queue, data, priority, retry, unblock, keepState, delay, at } = change
   if (retry && (delay ?? at) !== undefined)
     throw wrong('`retry` takes no `delay` and no `at`: set the time afterwards.')
+  if (change.keepSteps && data === undefined)
+    throw wrong('`keepSteps` needs `data`: without new data, the steps stay anyway.')
   const json = data === undefined ? undefined : texts[data as number]
   const meta = patchOf(change, texts)
   return {
@@ -299,6 +311,7 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
     retry,
     unblock,
     keepsState: keepState,
+    keepsSteps: change.keepSteps,
   }
 }
 

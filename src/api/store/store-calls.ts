@@ -6,6 +6,7 @@ import { newestVersion, since } from '../../base/cluster-version.ts'
 import { ProposalError } from '../../base/errors.ts'
 import { jsonProblem } from '../../json/json.ts'
 import type { AppliedCommand, CommittedCommand } from '../../node/contract.ts'
+import { maxWaits } from '../../protocol/workflow.ts'
 import { encodeStoreCommand } from '../../store/command.ts'
 import { limits } from '../../store/commands/limits.ts'
 import type { RefusalCode } from '../../store/commands/refusals.ts'
@@ -226,7 +227,9 @@ function lengthOf(change: TransactionChange): number {
   const patch = 'meta' in change ? change.meta : undefined
   const metaLength = patch?.reduce((sum, [name, json]) => sum + name.length + (json?.length ?? 0), 0) ?? 0
   const stackLength = change.op === 'finish' ? (change.stack?.length ?? 0) : 0
-  return ('json' in change ? (change.json?.length ?? 0) : 0) + metaLength + stackLength
+  const waits = change.op === 'finish' ? change.waits : undefined
+  const waitsLength = waits?.reduce((sum, { name }) => sum + name.length + 50, 0) ?? 0
+  return ('json' in change ? (change.json?.length ?? 0) : 0) + metaLength + stackLength + waitsLength
 }
 
 /** A repeated request must give the same entries on every node and in every release. So this is not a setting. */
@@ -311,9 +314,9 @@ const reasons: Readonly<Record<RefusalCode, string>> = {
     'the job has not failed, and only failed jobs can be tried again. An update also retries a done job whose data is kept or given',
   'job-not-waiting': 'the job is neither waiting nor delayed, so it has no due time',
   'job-running': 'the job is running with its present data: cancel it, or wait for the end of the attempt',
-  'job-ended': 'the job is done or cancelled: add a new one',
+  'job-ended': 'the job is done or cancelled: add a new one, or retry a done job without `keepSteps`',
   'queue-full': 'the queue would exceed its maxWaiting or maxBytes: add the job later, or raise the limit',
-  'meta-too-large': `the meta of the job would exceed ${limits.metaEntries} entries or ${limits.metaBytes >> 20} MiB: keep large results elsewhere`,
+  'meta-too-large': `the meta of the job would exceed ${limits.metaEntries} entries or ${limits.metaBytes >> 20} MiB, or the job would have more than ${maxWaits} open waits: keep large results elsewhere, or divide the work`,
   'unique-in-use': 'another job has the unique key of this one: let that job end first, or cancel it',
   'job-passed-on': 'no running job has this id and token. It was passed on, cancelled or finished: drop the result',
   'job-finished': 'this attempt of the job is finished already',

@@ -33,6 +33,7 @@ import {
   updateOf,
 } from './job-changes.ts'
 import { subjectsOf } from './store-calls.ts'
+import { messageOf, SendChange } from './workflow-changes.ts'
 
 const KeyCondition = Type.Object(
   { key: Type.String(), modifiedIndex: Index },
@@ -74,6 +75,7 @@ export const TransactionRequest = Type.Object(
         TakeChange,
         DrawChange,
         UpdateChange,
+        SendChange,
         CancelChange,
         DeleteJobChange,
         PublishChange,
@@ -93,13 +95,20 @@ export function transactionOf(body: Buffer, what: string): Transaction {
   const outline = checked(Outline, parsed, what)
   const conditions = outline.if?.map((one, at) => conditionOf(one, `${what}: condition ${at + 1}`))
   const changes = outline.then.map((one, at) => changeOf(one, texts, `${what}: change ${at + 1}`))
-  const twice = changes.length > 1 && changedTwice(changes)
+  const twice = changes.length > 1 && changedTwice(changes.filter((change) => !onlyAnnotates(change)))
   if (twice)
     throw new Refusal(
       'invalid-command',
       `${what} changes the ${twice.slice(0, 3)} ${quoted(twice.slice(4))} twice: change it once.`,
     )
   return { conditions, changes }
+}
+
+/** A message, or an update of the meta alone, has the same effect whatever else the transaction does to its job. */
+function onlyAnnotates(change: TransactionChange): boolean {
+  if (change.op !== 'update-job') return change.op === 'send'
+  const { op, queue, id, meta, ...rest } = change
+  return meta !== undefined && Object.values(rest).every((value) => value === undefined)
 }
 
 /** An add is not a second change of a finished job, where it adds nothing, or of a deleted one, which it replaces. */
@@ -147,6 +156,10 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
   if ('drawNumber' in fields)
     return { op: 'draw-number', queue: queueNameOf(checked(DrawChange, value, what).drawNumber) }
   if ('updateJob' in fields) return updateOf(value, texts, what)
+  if ('sendMessage' in fields) {
+    const { sendMessage: id, queue, name, value: at } = checked(SendChange, value, what)
+    return messageOf({ queue, id }, name, texts[at as number] ?? 'null')
+  }
   if ('cancelJob' in fields) {
     const { queue, cancelJob } = checked(CancelChange, value, what)
     return { op: 'cancel-job', ...jobNameOf(queue, cancelJob) }
@@ -170,7 +183,7 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
     const found = first === undefined ? '' : `: it begins with ${quoted(first)}`
     throw new Refusal(
       'invalid-command',
-      `${what} has none of the fields set, delete, extend, addJob, finishJob, takeJobs, drawNumber, updateJob, cancelJob, deleteJob and publish${found}.`,
+      `${what} has none of the fields set, delete, extend, addJob, finishJob, takeJobs, drawNumber, updateJob, sendMessage, cancelJob, deleteJob and publish${found}.`,
     )
   }
   const { extend, ttl } = checked(ExtendChange, value, what)

@@ -3,6 +3,7 @@
 
 import { type Static, Type } from 'typebox'
 import { stringJson } from '../../json/json.ts'
+import { messageStatuses } from '../../protocol/workflow.ts'
 import type { ChangeResult } from '../../store/transactions.ts'
 import { linesAdvice, readOne } from '../bodies/several-values.ts'
 import { answerWrite } from '../http/answer.ts'
@@ -24,11 +25,17 @@ import {
 } from './store-calls.ts'
 import { TransactionRequest, transactionOf } from './transaction-body.ts'
 
+export const MessageStatus = Type.Enum([...messageStatuses], {
+  description:
+    'Only an accepted message is kept. `duplicate`: an earlier message has the name. `late`: the wait has timed out, or the job is done or cancelled',
+})
+
 const ChangeResponse = Type.Object({
   createdIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
   modifiedIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
   id: Type.Optional(Type.String({ description: 'For the changes of jobs' })),
   existed: Type.Optional(Type.Boolean({ description: 'For delete, addJob, cancelJob and deleteJob' })),
+  status: Type.Optional(MessageStatus),
   ids: Type.Optional(Type.Array(Type.String(), { description: 'For takeJobs: the jobs that it has started' })),
   token: Type.Optional(Type.Integer({ description: 'The token of these jobs' })),
   nextInMs: Type.Optional(
@@ -67,7 +74,7 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
       tag: 'kv',
       summary: 'Change several keys and jobs together, if conditions hold',
       description:
-        'All changes take effect, or none. Each key and each job may be changed once, but `addJob` may follow `deleteJob`.',
+        'All changes take effect, or none. Each key and each job may be changed once. Beyond that, `addJob` may follow `deleteJob`, and a job may get messages and updates of its meta.',
       query: WaitQuery,
       headers: proposalHeaders,
       body: { 'application/json': TransactionRequest },
@@ -148,6 +155,7 @@ function changeText(result: ChangeResult, index: number): string {
   if ('modifiedIndex' in result)
     return `{"createdIndex":${result.createdIndex},"modifiedIndex":${result.modifiedIndex}}`
   if ('event' in result) return '{}'
+  if ('status' in result) return JSON.stringify(result)
   if (!('id' in result)) return `{"existed":${result.existed}}`
   return `{"id":${stringJson(result.id)}${'existed' in result ? `,"existed":${result.existed}` : ''}}`
 }

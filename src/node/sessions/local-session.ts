@@ -272,7 +272,20 @@ export class LocalSession {
     const { runs, group, json: dataJson, details } = job
     const isTaken = !found?.workers.usesOnlySlots(this.#id)
     const addedMs = addedMsOf(job)
-    const event = { type: 'job', queue, id, token, attempt: runs.attempts, group, dataJson, details, addedMs } as const
+    const mayBeWorkflow = (details.meta ?? details.family ?? details.waits) !== undefined
+    const waits = mayBeWorkflow && this.#core.store.version >= since.v10 ? (details.waits?.open ?? []) : undefined
+    const event = {
+      type: 'job',
+      queue,
+      id,
+      token,
+      attempt: runs.attempts,
+      group,
+      dataJson,
+      details,
+      addedMs,
+      waits,
+    } as const
     listener.event(isTaken ? { ...event, taken: takenOf(job) } : event)
   }
 

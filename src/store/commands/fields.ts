@@ -1,10 +1,13 @@
 // The shapes of the fields that several commands have.
 
 import { isWellFormed } from '../../json/json.ts'
+import { maxStepNameLength } from '../../protocol/workflow.ts'
 import { integer, text } from '../shape.ts'
 import { limits } from './limits.ts'
 
 export const name = text(1, limits.nameLength)
+/** The name of a wait or a message. */
+export const stepName = text(1, maxStepNameLength)
 export const priority = integer(-limits.count, limits.count)
 export const errorText = text(0, limits.errorLength)
 export const stackText = text(0, limits.stackLength)

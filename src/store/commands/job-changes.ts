@@ -13,8 +13,9 @@ import {
   type OptionRow,
   rowsFor,
 } from '../../protocol/job-options.ts'
+import { maxWaits, waitKinds } from '../../protocol/workflow.ts'
 import { flag, integer, listOf, object, oneOf, optional, orNull, type Shape, tuple, type ValueOf } from '../shape.ts'
-import { durationMs, errorText, isPlainName, jsonText, name, priority, stackText, unixMs } from './fields.ts'
+import { durationMs, errorText, isPlainName, jsonText, name, priority, stackText, stepName, unixMs } from './fields.ts'
 import { limits } from './limits.ts'
 
 export const jobStates = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled', 'blocked'] as const
@@ -92,6 +93,10 @@ export const AddJob = object({
 })
 export type AddJob = ValueOf<typeof AddJob>
 
+/** Children have no duration. */
+const AskedWait = object({ kind: oneOf(...waitKinds), name: stepName, durationMs: optional(durationMs) })
+export type AskedWait = ValueOf<typeof AskedWait>
+
 export const FinishJob = object({
   op: oneOf('finish'),
   id: name,
@@ -110,8 +115,13 @@ export const FinishJob = object({
   retryInMs: optional(orNull(durationMs)),
   /** With a snooze: the other jobs of the group do not wait for this one. */
   leavesGroup: optional(flag),
-  /** With a failure: the children of this step are its cause. */
+  /** With a failure: this step or its children are the cause. No attempt follows, and a retry runs them again. */
   failedStep: optional(name),
+  /** With a failure: the step in which it has happened. It is only shown. */
+  step: optional(name),
+  /** With `snoozed` or `blocked`: what the handler waits for. See jobs/waits.ts. */
+  waits: optional(listOf(AskedWait, maxWaits)),
+  nextOutcome: optional(integer(0, limits.outcomeNumber)),
   meta: optional(MetaPatch),
   ...placeRequest,
   /** For the BullMQ backend, like `trim`. See jobs/trimming.ts. `count` is the number of jobs that stay. */
@@ -139,6 +149,8 @@ export const UpdateJob = object({
   ...dueTime,
   ...placeRequest,
   json: optional(jsonText),
+  /** The new data leaves its steps, waits and children as they are. */
+  keepsSteps: optional(flag),
   meta: optional(MetaPatch),
   priority: optional(priority),
   /** For a failed or done job: it gets all its attempts again. */
@@ -149,3 +161,7 @@ export const UpdateJob = object({
   keepsState: optional(flag),
 })
 export type UpdateJob = ValueOf<typeof UpdateJob>
+
+/** See jobs/messages.ts. */
+export const SendMessage = object({ op: oneOf('send'), ...jobName, name: stepName, json: jsonText })
+export type SendMessage = ValueOf<typeof SendMessage>

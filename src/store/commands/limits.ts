@@ -28,6 +28,8 @@ export const limits = {
   patchEntries: 2000,
   /** Children of one step. */
   children: 100_000,
+  /** The number of an outcome of a workflow. */
+  outcomeNumber: 1_000_000_000,
   durationMs: 10 * 366 * 24 * 60 * 60 * 1000,
   /** The end of the year 9999. */
   unixMs: 253_402_300_799_999,

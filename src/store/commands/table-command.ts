@@ -64,3 +64,8 @@ export function needsVersion9(command: TableCommand): boolean {
     command.list.some(({ conditions, changes }) => conditions?.some(({ op }) => op === 'job') || changes.some(isLater))
   )
 }
+
+/** The same for `since.v10`. */
+export function needsVersion10(command: TableCommand): boolean {
+  return command.op === 'transactions' && command.list.some(({ changes }) => changes.some(({ op }) => op === 'send'))
+}

@@ -5,7 +5,7 @@ import { isIndex } from '../../json/json.ts'
 import { either, listOf, object, oneOf, optional, type ValueOf } from '../shape.ts'
 import { versionOfAdd } from './add-fields.ts'
 import { durationMs, isPlainName, jsonText, key, name } from './fields.ts'
-import { AddJob, FinishJob, JobCondition, jobName, TakeJobs, UpdateJob } from './job-changes.ts'
+import { AddJob, FinishJob, JobCondition, jobName, SendMessage, TakeJobs, UpdateJob } from './job-changes.ts'
 import { limits } from './limits.ts'
 
 const Condition = either(
@@ -24,6 +24,7 @@ const TransactionChange = either(
   object({ op: oneOf('delete'), key }),
   object({ op: oneOf('extend'), key, ttlMs: durationMs }),
   UpdateJob,
+  SendMessage,
   /** For the BullMQ backend. Uses up the next number of the queue without a job. */
   object({ op: oneOf('draw-number'), queue: isPlainName }),
   /** A cancel leaves a job that has ended as it is. A delete frees the id at once. */
@@ -59,7 +60,20 @@ export function isInAttempt({ conditions, changes }: Transaction): boolean {
 /** The first cluster version that ignores none of the fields of the change. */
 export function versionOfFields(change: TransactionChange): number {
   if (change.op === 'add') return versionOfAdd(change)
+  if (change.op === 'send' || withoutWorkflowFields(change) !== change) return since.v10
   return change.op === 'finish' && hasLaterFields(change) ? since.v9 : since.v6
+}
+
+/** The change as releases before `since.v10` read it. */
+export function withoutWorkflowFields(change: TransactionChange): TransactionChange {
+  if (change.op === 'update-job' && change.keepsSteps !== undefined) return { ...change, keepsSteps: undefined }
+  if (change.op !== 'finish' || (change.step ?? change.waits) === undefined) return change
+  return { ...change, step: undefined, waits: undefined }
+}
+
+/** Whether the update deletes the steps, waits and children of its job, because they belong to the old data. */
+export function restarts({ json, keepsSteps }: UpdateJob): boolean {
+  return json !== undefined && !keepsSteps
 }
 
 /** Whether the finish has fields that are ignored before `since.v9`. */

@@ -9,7 +9,7 @@ import { type Added, asKnown, detailsOf, isPlain } from './added.ts'
 import { dueMsOf } from './editing.ts'
 import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
 import { blockedWith } from './life.ts'
-import { hasSignals, isTooLarge, patched, signalsOf } from './meta.ts'
+import { hasSignals, isTooLarge, patched, receivedOf } from './meta.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 import { awaitingWith } from './signals.ts'
@@ -113,8 +113,8 @@ function growthOfReplace(job: Job, added: Added, version: number): Growth | Refu
 }
 
 /**
- * Debounce: the job becomes what the add describes, and waits again. It keeps its id, the time of its adding and its
- * signals. Before `since.v10`, it gets only the data and the due time.
+ * Debounce: the job becomes what the add describes, and waits again. It keeps its id, the time of its adding, its
+ * signals and its messages. Before `since.v10`, it gets only the data and the due time.
  */
 function replace(queues: Queues, job: Job, { added, version, now }: { added: Added; version: number; now: Now }): void {
   const { life } = queues.change(added.queue)
@@ -135,7 +135,7 @@ function replacedDetails({ details }: Job, added: Added, version: number): Detai
   const edits = (details.edits ?? 0) + 1
   if (version < since.v10) return { ...details, edits }
   const given = detailsOf(added, null, details.addedMs, details.isAway || undefined)
-  return { ...given, edits, meta: patched(given.meta, signalsOf(details.meta)) }
+  return { ...given, edits, meta: patched(given.meta, receivedOf(details.meta)) }
 }
 
 /** Jobs that count as gone may still have the id or the unique key. */

@@ -8,11 +8,13 @@ import { hasSignals, patched } from './meta.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import { withRequestedPlace } from './places.ts'
 import { stopWithinMs } from './stopping.ts'
+import { suspends, wakeMsOf, withWaits } from './waits.ts'
 import { doubled, maxPauseMs } from './workers.ts'
 
 interface Failure {
   readonly error: string | null
   readonly stack: string | undefined
+  readonly step?: string | undefined
   /** Whether the worker may be the cause. */
   readonly pausesSlot: boolean
 }
@@ -60,16 +62,12 @@ export class Attempts {
     const details = this.#isV9 ? withRequestedPlace(edited, job.group, finish) : edited
     if (outcome === 'done') this.#succeed(job, finish.json ?? 'null', details)
     else if (outcome === 'failed') this.#reportFailure(job, finish, details)
+    else if (suspends(finish)) this.#suspend(job, withWaits(details, finish, this.#store.now.timestampMs))
     else if (outcome === 'blocked') this.#block(job, details)
     else if (outcome === 'lost') this.#lose(job, details)
     else if (outcome === 'released') this.#tryAgain(job, this.#stopUnspent(job, outcome), 0, details)
-    else {
-      const { retryInMs, leavesGroup } = finish
-      this.#tryAgain(job, this.#stopUnspent(job, outcome), retryInMs ?? 0, {
-        ...details,
-        isAway: leavesGroup || undefined,
-      })
-    }
+    else if (finish.leavesGroup) this.#sleep(job, finish.retryInMs ?? 0, details)
+    else this.#tryAgain(job, this.#stopUnspent(job, outcome), finish.retryInMs ?? 0, details)
   }
 
   timeOut(job: Job): void {
@@ -96,7 +94,7 @@ export class Attempts {
   }
 
   /** Takes a running job from its worker. The caller gives the job its next state, with these runs. */
-  stop(job: Job, outcome: Attempt['outcome'], { error, stack, pausesSlot }: Failure = noFailure): Runs {
+  stop(job: Job, outcome: Attempt['outcome'], { error, stack, step, pausesSlot }: Failure = noFailure): Runs {
     const { id, group, runs, atMs, details } = job
     const { attempts, token } = runs
     const { sessions, now } = this.#store
@@ -113,7 +111,8 @@ export class Attempts {
       )
     const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
     const same = last?.history.at(-1)
-    if (same?.outcome === outcome && same.error === error && same.stack === stack) return last as Runs
+    if (same?.outcome === outcome && same.error === error && same.stack === stack && same.step === step)
+      return last as Runs
     const worker = this.#isV9 ? sessions.get(session) : undefined
     const attempt = {
       token,
@@ -125,7 +124,9 @@ export class Attempts {
       startedMs: worker && atMs,
       stack,
     }
-    const history = runs.history.length === 0 ? [attempt] : runs.history.slice(1 - maxHistory).concat(attempt)
+    // Few attempts have a step, and a field would cost memory in every kept result.
+    const ended = step === undefined ? attempt : { ...attempt, step }
+    const history = runs.history.length === 0 ? [ended] : runs.history.slice(1 - maxHistory).concat(ended)
     const stopped = { attempts, session: null, token: 0, clusterTimeMs, history }
     this.#stopped = { before: runs, index: now.index, runs: stopped }
     return stopped
@@ -145,20 +146,47 @@ export class Attempts {
     if (jobs.keptData.size > settings.keepData) jobs.keptData.deleteOldest()
   }
 
-  #reportFailure(job: Job, { error = '', stack, retryInMs, failedStep }: FinishJob, details: Details): void {
+  #reportFailure(job: Job, { error = '', stack, retryInMs, failedStep, step }: FinishJob, details: Details): void {
     const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
     // A handler that puts its job away has judged the job. That says nothing against the worker.
     const isVerdict = this.#isV9 && retryInMs !== undefined && (retryInMs === null || retryInMs >= maxPauseMs)
-    const runs = this.stop(job, 'failed', { error, stack: this.#isV9 ? stack : undefined, pausesSlot: !isVerdict })
-    // Another attempt would only find the same failed children.
-    if (failedStep !== undefined && details.family !== undefined)
+    const runs = this.stop(job, 'failed', {
+      error,
+      stack: this.#isV9 ? stack : undefined,
+      step,
+      pausesSlot: !isVerdict,
+    })
+    // Another attempt would only find the same failed step, or the same failed children.
+    if (failedStep !== undefined && (details.family !== undefined || this.#store.version >= since.v10))
       this.#fail(job, runs, null, { ...details, failedStep })
     else this.#fail(job, runs, pauseMs, details)
   }
 
+  #suspend(job: Job, waiting: Details): void {
+    const hasChildren = waiting.waits?.open.at(-1)?.kind === 'children'
+    const details = hasChildren ? { ...waiting, family: this.#queue.familyOf(job) } : waiting
+    const wakeMs = wakeMsOf(details)
+    if (wakeMs === undefined) this.#block(job, details)
+    else this.#sleep(job, Math.max(wakeMs - this.#store.now.timestampMs, 0), details)
+  }
+
+  /** The job leaves its group. Signals that were set while it ran block it now. */
+  #sleep(job: Job, durationMs: number, details: Details): void {
+    const { version, now } = this.#store
+    const runs = this.#stopUnspent(job, 'snoozed')
+    if (version >= since.v10 && hasSignals(details.meta))
+      this.#queue.life.block(
+        job,
+        { atMs: now.timestampMs + durationMs },
+        { runs: this.#withinRoom(job, runs), details },
+      )
+    else this.#tryAgain(job, runs, durationMs, { ...details, isAway: true })
+  }
+
   #block(job: Job, details: Details): void {
     const awaiting = hasSignals(details.meta) ? { forChildren: details.family !== undefined || undefined } : undefined
-    const family = awaiting === undefined || awaiting.forChildren ? this.#queue.familyOf(job) : undefined
+    const family =
+      awaiting === undefined || awaiting.forChildren ? this.#queue.familyOf({ id: job.id, details }) : undefined
     const runs = this.#withinRoom(job, this.#stopUnspent(job, 'blocked'))
     this.#queue.life.block(job, awaiting, { runs, details: { ...details, family } })
   }

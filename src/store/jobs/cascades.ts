@@ -3,6 +3,7 @@
 
 import type { Budget } from '../entry-context.ts'
 import type { Family, Link } from './families.ts'
+import { forgetFailure } from './fixed-outcomes.ts'
 import { hasEnded, type Parent } from './job.ts'
 import type { Queues } from './queues.ts'
 
@@ -18,7 +19,7 @@ function advanceFamily(queues: Queues, family: Family): void {
   if (task.kind === 'none') {
     const parent = queues.get(family.queue)?.jobs.get(family.id)
     // Without its parent, the queue of the parent is being deleted.
-    if (parent?.details.family !== number || parent.state !== 'blocked')
+    if (parent?.details.family !== number || (parent.state !== 'blocked' && parent.state !== 'delayed'))
       families.set({ ...family, task: { kind: 'cancel' } })
     else queues.change(family.queue).life.resume(parent)
     return
@@ -32,10 +33,12 @@ function advanceFamily(queues: Queues, family: Family): void {
   } else if (link?.step !== task.step) families.set({ ...family, task: { kind: 'none' } })
   else {
     families.set({ ...family, task: { ...task, position: link.position + 1 } })
+    const open = forgetFailure(families, link)
+    if (open.ended === 'done') return
     const child = queues.childOf(link)
     if (child?.state === 'failed') queues.change(link.queue).life.retry(child)
     // Its data is gone. Without the link, the parent adds it again.
-    else if (child === undefined || child.state === 'cancelled') release(queues, link, false)
+    else if (child === undefined || child.state === 'cancelled') release(queues, open, false)
   }
 }
 

@@ -2,15 +2,17 @@
 
 import type { JobCondition, UpdateJob } from '../commands/job-changes.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
+import { restarts } from '../commands/transaction.ts'
 import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
-import { hasEnded, isPausing, type Job, jobVersion, lastEndOf } from './job.ts'
+import { hasEnded, isPausing, type Job, jobVersion, lastEndOf, type Wait } from './job.ts'
 import { type Edit, phaseOf } from './life.ts'
 import { hasSignals, isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
 import { withRequestedPlace } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 import { addsSignal, awaitingAfter } from './signals.ts'
+import { wakeMsOf, withEnd } from './waits.ts'
 
 export function holds(queues: Queues, condition: JobCondition): boolean {
   const { queue, id, token, state, version, lacksMeta, hasMeta, awaits } = condition
@@ -41,6 +43,8 @@ export function growthOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn:
   if (retry && state !== 'failed' && (state !== 'done' || json === undefined)) return 'job-not-failed'
   if (retry && !queue.mayRetry(job)) return 'unique-in-use'
   if ((json ?? priority) !== undefined && !retry && (state === 'done' || state === 'cancelled')) return 'job-ended'
+  // Its children are released, so their results are gone.
+  if (update.keepsSteps && state === 'done') return 'job-ended'
   // Its handler would save steps that belong to the old data.
   if (json !== undefined && state === 'running' && !isOwn) return 'job-running'
   const getsDueTime =
@@ -48,7 +52,7 @@ export function growthOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn:
     state === 'delayed' ||
     (phaseOf(job) === 'awaiting-signals' && !job.details.awaiting?.forChildren)
   if (hasDueTime(update) && !getsDueTime) return 'job-not-waiting'
-  const growth = growthOfMeta(job, metaAfter(job, update))
+  const growth = growthOfMeta(job, metaAfter(queue, job, update))
   return typeof growth === 'string' || json === undefined ? growth : growth + memoryOf(json) - memoryOf(job.json)
 }
 
@@ -56,9 +60,24 @@ export function growthOfMeta({ details }: Job, meta: Meta | null): number | Refu
   return isTooLarge(meta) ? 'meta-too-large' : (meta?.bytes ?? 0) - (details.meta?.bytes ?? 0)
 }
 
-/** An update edits the job. It may also end or begin a wait for signals, set a due time, or retry the job. */
-export function update(queue: Queue, job: Job, change: UpdateJob, now: Now): void {
-  const edit = editOf(job, change)
+export function update(queue: Queue, job: Job, change: UpdateJob): void {
+  const { json = job.json, priority = job.priority } = change
+  // Children and waits belong to the old data, like saved steps.
+  const restarted = restarts(change) ? { family: undefined, failedStep: undefined, waits: undefined } : {}
+  const meta = metaAfter(queue, job, change)
+  const edited = { ...job.details, ...restarted, meta, edits: (job.details.edits ?? 0) + 1 }
+  const details = withRequestedPlace(edited, job.group, change)
+  if (!hasDueTime(change) || wakeMsOf(details) === undefined) applyEdit(queue, job, change, { json, priority, details })
+  else {
+    // The due time of a suspended job belongs to its earliest wait. The other waits keep their times.
+    const moved = withEnd(details, details.waits?.open[0] as Wait, dueMsOf(change, queue.store.now))
+    applyEdit(queue, job, { ...change, delayMs: undefined, atMs: wakeMsOf(moved) }, { json, priority, details: moved })
+  }
+}
+
+/** Edits the job. The change may also end or begin a wait for signals, set a due time, or retry the job. */
+export function applyEdit(queue: Queue, job: Job, change: UpdateJob, edit: Edit & Pick<Job, 'details'>): void {
+  const { now } = queue.store
   const blocks =
     !change.unblock && (!change.keepsState || job.state === 'blocked') && addsSignal(job, change, edit.details)
   if (phaseOf(job) === 'awaiting-signals' || (blocks && job.state !== 'running' && !hasEnded(job)))
@@ -75,14 +94,6 @@ export function update(queue: Queue, job: Job, change: UpdateJob, now: Now): voi
   } else queue.life.edit(job, job.state === 'done' ? { ...edit, json: job.json } : edit)
 }
 
-function editOf(job: Job, change: UpdateJob): Edit & Pick<Job, 'details'> {
-  const { json = job.json, priority = job.priority } = change
-  // Children belong to the old data, like saved steps.
-  const restarted = change.json === undefined ? {} : { family: undefined, failedStep: undefined }
-  const edited = { ...job.details, ...restarted, meta: metaAfter(job, change), edits: (job.details.edits ?? 0) + 1 }
-  return { json, priority, details: withRequestedPlace(edited, job.group, change) }
-}
-
 function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit): void {
   const awaiting = awaitingAfter(job, change)
   if (change.unblock || !hasSignals(edit.details?.meta ?? null)) life.unblock(job, awaiting, edit)
@@ -93,7 +104,7 @@ function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit)
 function endsWait(job: Job, change: UpdateJob): boolean {
   if ((job.state === 'waiting' || job.state === 'delayed') && hasDueTime(change)) return true
   const sleepsOrIsBlocked = job.details.isAway === true && lastEndOf(job.runs) !== undefined && !hasEnded(job)
-  return sleepsOrIsBlocked && change.json !== undefined
+  return sleepsOrIsBlocked && restarts(change)
 }
 
 function retry({ life, jobs }: Queue, job: Job, edit: Edit): Job {
@@ -111,6 +122,6 @@ function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {
   return (delayMs ?? atMs) !== undefined
 }
 
-function metaAfter({ details }: Job, { json, meta }: UpdateJob): Meta | null {
-  return patched(json === undefined ? details.meta : withoutSteps(details.meta), meta)
+function metaAfter({ store }: Queue, { details }: Job, change: UpdateJob): Meta | null {
+  return patched(restarts(change) ? withoutSteps(details.meta, store.version) : details.meta, change.meta)
 }

@@ -3,9 +3,9 @@
 // cascades.ts then does that, a part with each entry.
 
 import { isIndex } from '../../json/json.ts'
-import { isPlainName, name } from '../commands/fields.ts'
+import { errorText, isPlainName, name } from '../commands/fields.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
-import { either, object, oneOf, type ValueOf } from '../shape.ts'
+import { either, object, oneOf, optional, type ValueOf } from '../shape.ts'
 import { memoryOf, type Size } from '../size.ts'
 import { hasEnded, type Job } from './job.ts'
 
@@ -24,17 +24,35 @@ export const Family = object({
 export type Family = ValueOf<typeof Family>
 
 /** It stays when its child is deleted, which then counts as failed. */
-export const Link = object({ family: isIndex, step: name, position: isIndex, queue: isPlainName, id: name })
-export type Link = ValueOf<typeof Link>
+export const SavedLink = object({
+  family: isIndex,
+  step: name,
+  position: isIndex,
+  queue: isPlainName,
+  id: name,
+  /** How the child had ended when the parent read it, if the child has changed since. See fixed-outcomes.ts. */
+  ended: optional(oneOf('done', 'failed', 'cancelled')),
+  error: optional(errorText),
+})
+export type Link = ValueOf<typeof SavedLink> & { readonly result?: string | undefined }
 type LinkPlace = Pick<Link, 'family' | 'step' | 'position'>
 
 interface Entry {
   readonly number: number
   family: Family
   open: number
-  isBlocked: boolean
+  /** The steps whose children wake the parent, each on its own. `all`: it waits for all its children. */
+  awaited: readonly string[] | 'all'
 }
 
+interface OpenChildren {
+  readonly family: number
+  readonly step: string
+  count: number
+}
+
+const noSteps: readonly string[] = []
+const fixedOutcomeBytes = 64
 const linkOverheadBytes = 192
 
 export class Families {
@@ -44,6 +62,7 @@ export class Families {
   /** Families with a task, or whose blocked parent can continue. */
   readonly #due = new Ordered<Entry>(byNumber)
   readonly #links = new Ordered<Link, LinkPlace>(byPlace)
+  readonly #openByStep = new Ordered<OpenChildren, Omit<OpenChildren, 'count'>>(byStep)
   readonly #total: Size
 
   constructor(total: Size) {
@@ -63,11 +82,23 @@ export class Families {
     return this.#find(number)?.open ?? 0
   }
 
+  /** The same for one step. */
+  openAt(family: number | undefined, step: string): number {
+    return family === undefined ? 0 : (this.#findOpen(family, step)?.count ?? 0)
+  }
+
+  /** Number of children that the step has added. */
+  countAt(family: number | undefined, step: string): number {
+    if (family === undefined) return 0
+    const before = this.#links.countBefore({ family, step, position: 0 })
+    return this.#links.countBefore({ family, step, position: Number.MAX_SAFE_INTEGER }) - before
+  }
+
   /** Adds a family, or gives it another task. */
   set(family: Family): void {
     let entry = this.#find(family.number)
     if (entry === undefined) {
-      entry = { number: family.number, family, open: 0, isBlocked: false }
+      entry = { number: family.number, family, open: 0, awaited: noSteps }
       this.#all.add(entry)
     }
     entry.family = family
@@ -99,11 +130,13 @@ export class Families {
   link(link: Link): void {
     this.#links.add(link)
     this.#countLink(link.step, 1)
+    this.#total.countFixed(bytesOf(link), 1)
   }
 
   unlink(link: Link): void {
     this.#links.remove(link)
     this.#countLink(link.step, -1)
+    this.#total.countFixed(bytesOf(link), -1)
   }
 
   /** Call it for each change of a job. See JobTable.replace. */
@@ -115,13 +148,14 @@ export class Families {
     const above = opened === 0 ? undefined : this.#find((old ?? next)?.details.parent?.family)
     if (above !== undefined) {
       above.open += opened
+      this.#countOpen(above.number, (old ?? next)?.details.parent?.step as string, opened)
       this.#refresh(above)
     }
     const own = this.#find(old?.details.family ?? next?.details.family)
     if (own === undefined || own.family.task.kind === 'release' || own.family.task.kind === 'cancel') return
     const isOver = next === null || next.state === 'cancelled' || next.details.family !== own.number
     if (isOver || next.state === 'done') this.set({ ...own.family, task: { kind: isOver ? 'cancel' : 'release' } })
-    own.isBlocked = next?.state === 'blocked' && next.details.awaiting === undefined
+    own.awaited = next === null ? noSteps : awaitedBy(next)
     this.#refresh(own)
   }
 
@@ -140,9 +174,37 @@ export class Families {
   }
 
   #refresh(entry: Entry): void {
+    const { number, awaited } = entry
+    const mayResume = awaited === 'all' ? entry.open === 0 : awaited.some((step) => this.openAt(number, step) === 0)
     this.#due.remove(entry)
-    if (entry.family.task.kind !== 'none' || (entry.isBlocked && entry.open === 0)) this.#due.add(entry)
+    if (entry.family.task.kind !== 'none' || mayResume) this.#due.add(entry)
   }
+
+  #findOpen(family: number, step: string): OpenChildren | undefined {
+    const open = this.#openByStep.firstFrom({ family, step })
+    return open?.family === family && open.step === step ? open : undefined
+  }
+
+  #countOpen(family: number, step: string, opened: number): void {
+    const open = this.#findOpen(family, step)
+    if (open === undefined) this.#openByStep.add({ family, step, count: opened })
+    else if (open.count + opened === 0) this.#openByStep.remove(open)
+    else open.count += opened
+  }
+}
+
+function awaitedBy({ state, details: { awaiting, waits } }: Job): Entry['awaited'] {
+  if ((state !== 'blocked' && state !== 'delayed') || awaiting !== undefined) return noSteps
+  if (waits?.nextOutcome === undefined) return state === 'blocked' ? 'all' : noSteps
+  return waits.open.flatMap(({ kind, name }) => (kind === 'children' ? [name] : []))
+}
+
+function bytesOf({ ended, error, result }: Link): number {
+  return ended === undefined ? 0 : fixedOutcomeBytes + memoryOf(result ?? error ?? '')
+}
+
+function byStep(a: Omit<OpenChildren, 'count'>, b: Omit<OpenChildren, 'count'>): number {
+  return a.family - b.family || compareTexts(a.step, b.step)
 }
 
 function isOpenChild(job: Job | null): boolean {
@@ -154,5 +216,5 @@ function byNumber(a: Pick<Entry, 'number'>, b: Pick<Entry, 'number'>): number {
 }
 
 function byPlace(a: LinkPlace, b: LinkPlace): number {
-  return a.family - b.family || compareTexts(a.step, b.step) || a.position - b.position
+  return byStep(a, b) || a.position - b.position
 }

@@ -7,10 +7,20 @@ const causes: Readonly<Record<string, string>> = {
   'timed-out': 'The attempt took longer than maxRun',
 }
 
-/** Why its last failed attempt has failed. Null when the job is done. */
-export function errorOf({ state, runs }: Job): string | null {
-  if (state === 'failed' && runs.unrecorded !== undefined) return 'The store was too full to keep the error'
-  return state === 'done' ? null : (runs.history.map(causeOf).findLast((error) => error !== null) ?? null)
+/** The attempt whose error the job shows. A job that has since got as far as a wait is past that error. */
+export function failedAttemptOf({ state, runs }: Job): Attempt | undefined {
+  const isPast = ({ outcome }: Pick<Attempt, 'outcome'>) => outcome === 'snoozed' || outcome === 'blocked'
+  if (state === 'done' || (runs.unrecorded !== undefined && (state === 'failed' || isPast(runs.unrecorded))))
+    return undefined
+  const last = runs.history.findLast((attempt) => causeOf(attempt) !== null || isPast(attempt))
+  return last === undefined || isPast(last) ? undefined : last
+}
+
+/** Why its last failed attempt has failed. */
+export function errorOf(job: Job): string | null {
+  const failed = failedAttemptOf(job)
+  if (failed !== undefined) return causeOf(failed)
+  return job.state === 'failed' && job.runs.unrecorded !== undefined ? 'The store was too full to keep the error' : null
 }
 
 export function causeOf({ outcome, error }: Attempt): string | null {

@@ -1,9 +1,11 @@
 // A job and its record. Jobs are immutable, so a snapshot can be written while the queue changes.
 
 import { isIndex } from '../../json/json.ts'
-import { errorText, isPlainName, name, stackText, unixMs } from '../commands/fields.ts'
+import { maxWaits, waitKinds } from '../../protocol/workflow.ts'
+import { errorText, isPlainName, name, stackText, stepName, unixMs } from '../commands/fields.ts'
 import { JobSettings, type JobState, jobStates } from '../commands/job-changes.ts'
-import { either, flag, listOf, object, oneOf, optional, orNull, type ValueOf } from '../shape.ts'
+import { limits } from '../commands/limits.ts'
+import { either, flag, integer, listOf, object, oneOf, optional, orNull, type ValueOf } from '../shape.ts'
 import { memoryOf, type Size } from '../size.ts'
 import type { Meta } from './meta.ts'
 
@@ -22,6 +24,8 @@ const Attempt = object({
   label: optional(name),
   startedMs: optional(unixMs),
   stack: optional(stackText),
+  /** The step in which it has failed. From cluster version 10 on. */
+  step: optional(name),
 })
 export type Attempt = ValueOf<typeof Attempt>
 
@@ -66,6 +70,19 @@ const Awaiting = object({
 })
 export type Awaiting = ValueOf<typeof Awaiting>
 
+/** `untilMs` is the Unix time at which the wait ends: its deadline, or when its message came. Null for children. */
+const Wait = object({ kind: oneOf(...waitKinds), name: stepName, startedMs: unixMs, untilMs: orNull(isIndex) })
+export type Wait = ValueOf<typeof Wait>
+
+/** See waits.ts. */
+const Waits = object({
+  /** The earliest first, and children last. */
+  open: listOf(Wait, maxWaits),
+  /** Set from the end of the attempt that has asked for the waits until the next start. */
+  nextOutcome: optional(integer(0, limits.outcomeNumber)),
+})
+export type Waits = ValueOf<typeof Waits>
+
 /** The details of a job in a snapshot, without its meta. A missing field has the value of `noDetails`. */
 export const SavedDetails = object({
   name: optional(name),
@@ -76,7 +93,7 @@ export const SavedDetails = object({
   parent: optional(Parent),
   /** The family of its own children. */
   family: optional(isIndex),
-  /** The step whose children have failed it. A retry of the job tries these children again. */
+  /** The step that has failed it, or whose children have. A retry of the job runs them again. */
   failedStep: optional(name),
   /** It is in no line of jobs that may start, and holds up no job of its group. `phaseOf` in life.ts tells why. */
   isAway: optional(flag),
@@ -86,6 +103,7 @@ export const SavedDetails = object({
   edits: optional(isIndex),
   /** Where it wishes to wait, or the sequence number with which it went to the front. See places.ts. */
   place: optional(either(oneOf('front', 'back'), isIndex)),
+  waits: optional(Waits),
 })
 type Saved = ValueOf<typeof SavedDetails>
 
@@ -105,6 +123,7 @@ export const noDetails: Details = {
   awaiting: undefined,
   edits: undefined,
   place: undefined,
+  waits: undefined,
   meta: null,
 }
 
@@ -208,7 +227,7 @@ export const jobOverheadBytes = 256
 const attemptOverheadBytes = 192
 const runningOverheadBytes = 128
 const detailsOverheadBytes = 128
-const partOverheadBytes = { settings: 96, unique: 64, parent: 256 }
+const partOverheadBytes = { settings: 96, unique: 64, parent: 256, waits: 256, wait: 224 }
 
 /** Counts the job in `size`, and returns its bytes. `sign` is 1 to add it, and -1 to take it away. */
 export function countJob(size: Size, { id, isNamed, group, state, runs, json, details }: Job, sign: number): number {
@@ -221,21 +240,28 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
   if (needsTime && (runs !== noRuns || group !== null)) bytes += size.countNew(detailsOverheadBytes, sign)
   if (group !== null) bytes += size.countName(group, sign)
   if (state === 'running') bytes += size.countNew(runningOverheadBytes, sign)
-  for (const { error, stack } of runs.history) {
+  for (const { error, stack, step } of runs.history) {
     bytes += size.countFixed(attemptOverheadBytes, sign)
     if (error !== null) bytes += size.countName(error, sign)
     if (stack !== undefined) bytes += size.countName(stack, sign)
+    if (step !== undefined) bytes += size.countName(step, sign)
   }
   return bytes
 }
 
 /** Only what a user has given counts. */
-export function detailsBytes({ name, settings, unique, parent, place, meta }: Details): number {
-  if ((name ?? settings ?? unique ?? parent ?? place ?? meta) === null) return 0
+export function detailsBytes({ name, settings, unique, parent, place, waits, meta }: Details): number {
+  if ((name ?? settings ?? unique ?? parent ?? place ?? waits ?? meta) === null) return 0
   let bytes = detailsOverheadBytes + (meta?.bytes ?? 0)
   if (name !== undefined) bytes += memoryOf(name)
   if (settings !== undefined) bytes += partOverheadBytes.settings
   if (unique !== undefined) bytes += partOverheadBytes.unique + memoryOf(unique)
   if (parent !== undefined) bytes += partOverheadBytes.parent + memoryOf(parent.step)
+  if (waits !== undefined) bytes += waitsBytes(waits)
   return bytes
+}
+
+/** A wait counts for more than the record that it leaves in the meta, so the start of its job needs no room for it. */
+function waitsBytes({ open }: Waits): number {
+  return open.reduce((sum, { name }) => sum + partOverheadBytes.wait + memoryOf(name), partOverheadBytes.waits)
 }

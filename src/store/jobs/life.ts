@@ -8,14 +8,19 @@ import type { Now } from '../entry-context.ts'
 import type { Families } from './families.ts'
 import { type Awaiting, type Details, hasStarted, isPausing, type Job, jobWith, type Runs } from './job.ts'
 import type { JobTable } from './job-table.ts'
+import { withoutFailures } from './meta.ts'
 import { placed } from './places.ts'
+import { withEndedWaits } from './waits.ts'
 
 /** A phase says more than the state that users see. It is derived from the job, and never stored. */
 export const phases = {
   waiting: { states: ['waiting'], about: 'It is due, and waits for its turn.' },
   scheduled: { states: ['delayed'], about: 'It waits for its due time, or for the end of a snooze.' },
   pausing: { states: ['delayed'], about: 'It waits for the end of the backoff after a failed attempt.' },
-  sleeping: { states: ['delayed'], about: 'Its handler sleeps. The later jobs of its group run meanwhile.' },
+  sleeping: {
+    states: ['delayed'],
+    about: 'Its handler sleeps, waits for a message, or pauses a step. The later jobs of its group run meanwhile.',
+  },
   successor: { states: ['waiting', 'delayed'], about: 'It waits until the job that holds its unique key has ended.' },
   'awaiting-children': { states: ['blocked'], about: 'It waits until its children have ended.' },
   'awaiting-signals': { states: ['blocked'], about: 'It waits until its meta has no entry `awaits:NAME`.' },
@@ -67,13 +72,18 @@ export const transitions = {
     to: ['waiting', 'scheduled'],
     about: 'It has stopped sleeping, being blocked or being a successor, and goes to the end of its group.',
   },
-  start: { from: ['waiting'], to: ['running'], about: 'A worker gets it.', label: 'start' },
+  start: {
+    from: ['waiting'],
+    to: ['running'],
+    about: 'A worker gets it. Its waits that are over end.',
+    label: 'start',
+  },
   succeed: { from: ['running'], to: ['done'], about: 'Its handler returns.', label: 'returns' },
   fail: { from: ['running'], to: ['failed'], about: 'Its last attempt fails.', label: 'last attempt fails' },
   tryAgain: {
     from: ['running'],
     to: ['waiting', 'scheduled', 'pausing', 'sleeping'],
-    about: 'Its attempt fails, is lost or released, snoozes or sleeps. Another attempt follows.',
+    about: 'Its attempt fails, is lost or released, snoozes or waits. Another attempt follows.',
     label: 'fails or sleeps',
   },
   block: {
@@ -83,9 +93,9 @@ export const transitions = {
     label: 'waits for children',
   },
   resume: {
-    from: ['awaiting-children'],
+    from: ['awaiting-children', 'sleeping'],
     to: ['waiting'],
-    about: 'Its last open child ends.',
+    about: 'The last of the children that it waits for ends.',
     label: 'children end',
   },
   awaitSignals: {
@@ -101,12 +111,12 @@ export const transitions = {
   reschedule: {
     from: [...queued, 'awaiting-children'],
     to: queued,
-    about: 'It gets another due time, an add replaces it, or new data ends its wait.',
+    about: 'It gets another due time, an add replaces it, or a message or new data ends its wait.',
   },
   retry: {
     from: ['failed', 'done'],
     to: ['waiting', 'awaiting-children'],
-    about: 'It gets all its attempts again. Children that have failed it run first.',
+    about: 'It gets all its attempts again. The step or the children that have failed it run again.',
   },
   edit: {
     from: [...queued, ...blocked, 'running', ...ended],
@@ -174,7 +184,8 @@ export class Life {
   }
 
   start(job: Job, runs: Runs): Job {
-    return this.#move('start', job, { state: 'running', atMs: this.#nowMs, runs })
+    const details = withEndedWaits(job, this.#queues.families, this.#nowMs)
+    return this.#move('start', job, { state: 'running', atMs: this.#nowMs, runs, details })
   }
 
   /** The result takes the place of the data. */
@@ -222,9 +233,12 @@ export class Life {
   /** It goes to the end of its group. */
   retry(job: Job, edit: Edit = noEdit): Job {
     const { families } = this.#queues
-    const given = edit.details ?? job.details
-    const { failedStep: step } = given
-    const family = step === undefined ? undefined : families.get(given.family)
+    const edited = edit.details ?? job.details
+    const { failedStep: step } = edited
+    const isV10 = this.#store.version >= since.v10
+    const given = isV10 && edited.meta !== null ? { ...edited, meta: withoutFailures(edited.meta, step) } : edited
+    const hasChildren = step !== undefined && (!isV10 || families.countAt(given.family, step) > 0)
+    const family = hasChildren ? families.get(given.family) : undefined
     const next = this.#move('retry', job, {
       ...edit,
       state: family === undefined ? 'waiting' : 'blocked',

@@ -1,6 +1,8 @@
 // What a job carries that the store need not understand: progress, saved steps, trace context, log lines. It maps
 // names to JSON texts. It is immutable, like its job.
 
+import { since } from '../../base/cluster-version.ts'
+import { prefixes } from '../../protocol/workflow.ts'
 import type { MetaPatch } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import { memoryOf } from '../size.ts'
@@ -14,8 +16,8 @@ export interface Meta {
   readonly bytes: number
 }
 
-/** Entries whose names begin like this are saved steps. They belong to the job's data, so new data deletes them. */
-export const stepPrefix = 'step:'
+/** These records belong to the data of the job, so new data deletes them. */
+const stepPrefixes = Object.values(prefixes).filter((prefix) => prefix !== prefixes.message)
 /** See signals.ts. */
 export const signalPrefix = 'awaits:'
 const overheadBytes = 256
@@ -37,17 +39,31 @@ export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta |
   return entries.size === 0 ? null : { entries, signals, bytes }
 }
 
-export function withoutSteps(meta: Meta | null): Meta | null {
-  const steps = [...namesOf(meta?.entries)].filter((name) => name.startsWith(stepPrefix))
-  return patched(
-    meta,
-    steps.map((name) => [name, null]),
-  )
+export function withoutSteps(meta: Meta | null, version: number): Meta | null {
+  const names = namesWith(meta, version >= since.v10 ? stepPrefixes : [prefixes.success])
+  return without(meta, names)
 }
 
-/** What other calls have told the job, which an add with `replace` must not undo. */
-export function signalsOf(meta: Meta | null): MetaPatch {
-  return [...(meta?.entries ?? [])].filter(([name]) => name.startsWith(signalPrefix))
+/** What a retry keeps: each step gets all its tries again, and the step that has failed the job has no outcome. */
+export function withoutFailures(meta: Meta | null, failedStep: string | undefined): Meta | null {
+  const outcomes = failedStep === undefined ? [] : [prefixes.failure + failedStep, prefixes.childrenEnd + failedStep]
+  return without(meta, [...namesWith(meta, [prefixes.tries]), ...outcomes])
+}
+
+/** The signals and messages, which other calls have given to the job. An add with `replace` must not undo them. */
+export function receivedOf(meta: Meta | null): MetaPatch {
+  return namesWith(meta, [signalPrefix, prefixes.message]).map((name) => [name, meta?.entries.get(name) ?? null])
+}
+
+function namesWith(meta: Meta | null, starts: readonly string[]): readonly string[] {
+  return [...namesOf(meta?.entries)].filter((name) => starts.some((start) => name.startsWith(start)))
+}
+
+function without(meta: Meta | null, names: readonly string[]): Meta | null {
+  return patched(
+    meta,
+    names.map((name) => [name, null]),
+  )
 }
 
 export function hasSignals(meta: Meta | null): boolean {

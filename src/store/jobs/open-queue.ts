@@ -36,5 +36,5 @@ export interface OpenQueue {
   readonly keptIds: KeptIds
   readonly workers: Workers
   readonly life: Life
-  familyOf(job: Job): number
+  familyOf(job: Pick<Job, 'id' | 'details'>): number
 }

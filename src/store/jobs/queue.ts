@@ -94,6 +94,10 @@ export class Queue implements OpenQueue {
     this.#shared = shared
   }
 
+  get store(): StoreState {
+    return this.#store
+  }
+
   get settings(): QueueSettings {
     return this.#settings
   }
@@ -191,7 +195,7 @@ export class Queue implements OpenQueue {
   }
 
   /** The number of the family of the job's children. For a new family, the caller must put it into the job. */
-  familyOf({ id, details }: Job): number {
+  familyOf({ id, details }: Pick<Job, 'id' | 'details'>): number {
     if (this.#shared.families.get(details.family) !== undefined) return details.family as number
     const number = ++this.#shared.sequence
     this.#shared.families.set({ number, queue: this.name, id, task: { kind: 'none' } })
@@ -309,6 +313,9 @@ export class Queue implements OpenQueue {
       else if (this.#shared.isDoomed(job)) this.life.cancel(job)
       else {
         this.attempts.start(job, session)
+        // The start may have ended thousands of waits.
+        if (job.details.waits !== undefined)
+          budget.left = Math.max(budget.left - (job.details.waits.open.length >> 3), 1)
         this.takes.noteStart(session, job.id)
         this.#noteStart(job, now.clusterTimeMs)
       }

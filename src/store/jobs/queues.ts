@@ -1,5 +1,6 @@
 // All queues. A queue exists while it has jobs, workers or settings of its own.
 
+import { since } from '../../base/cluster-version.ts'
 import type { FinishJob } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
@@ -8,7 +9,8 @@ import { compareTexts } from '../ordered.ts'
 import type { Session } from '../sessions.ts'
 import { Size } from '../size.ts'
 import { Families, type Link } from './families.ts'
-import { type Details, type Job, outcomeOf } from './job.ts'
+import { keepOutcome } from './fixed-outcomes.ts'
+import { type Details, hasEnded, type Job, outcomeOf } from './job.ts'
 import type { Transition } from './life.ts'
 import type { Shared, StoreState } from './open-queue.ts'
 import { Queue } from './queue.ts'
@@ -99,6 +101,15 @@ export class Queues implements Shared {
 
   noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
+    const parent = old?.details.parent
+    if (
+      old !== null &&
+      parent?.isPinned &&
+      hasEnded(old) &&
+      next?.state !== old.state &&
+      this.#store.version >= since.v10
+    )
+      keepOutcome(this.families, this.get(parent.queue)?.jobs.get(parent.id), old)
     this.jobChanges?.push({
       queue,
       index: this.#store.now.index,

@@ -2,6 +2,7 @@
 // entry. Such a job is blocked and in no group, and `details.awaiting` says how it continues.
 
 import type { UpdateJob } from '../commands/job-changes.ts'
+import { restarts } from '../commands/transaction.ts'
 import type { Awaiting, Details, Job } from './job.ts'
 import { signalPrefix } from './meta.ts'
 
@@ -24,5 +25,5 @@ export function awaitingAfter({ state, atMs, details }: Job, update: UpdateJob):
   if (state !== 'blocked') return state === 'delayed' ? { atMs } : atOnce
   const awaiting = details.awaiting ?? { forChildren: true }
   // New data cancels the children.
-  return awaiting.forChildren && update.json !== undefined ? atOnce : awaiting
+  return awaiting.forChildren && restarts(update) ? atOnce : awaiting
 }

@@ -6,13 +6,18 @@ export const jobBugs: readonly PlantedBug[] = withSessions([
   bug(
     'steps: worker gets no saved steps',
     'node/sessions/local-session.ts',
-    'dataJson, details, addedMs } as const',
-    'dataJson, details: { ...details, meta: null }, addedMs } as const',
+    'json: dataJson, details } = job',
+    'json: dataJson } = job\nconst details = { ...job.details, meta: null }',
   ),
   bug('steps: not taken from the snapshot', 'store/snapshot-rows.ts', 'this.#meta.push([head, json])', 'void 0'),
   bug('steps: copy of a saved step accepted', 'store/jobs/editing.ts', 'lacksMeta !== undefined &&', 'false &&'),
-  bug('steps: kept with new data', 'store/jobs/editing.ts', 'withoutSteps(details.meta)', 'details.meta'),
-  bug('steps: sleeper stays in its group', 'store/jobs/attempts.ts', 'leavesGroup || undefined', 'undefined'),
+  bug(
+    'steps: kept with new data',
+    'store/jobs/editing.ts',
+    'withoutSteps(details.meta, store.version)',
+    'details.meta',
+  ),
+  bug('steps: sleeper stays in its group', 'store/jobs/attempts.ts', '{ ...details, isAway: true }', 'details'),
 
   bug('children: parent resumes before the last one', 'store/jobs/families.ts', 'entry.open === 0', 'entry.open <= 1'),
   bug(

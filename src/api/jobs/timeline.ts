@@ -1,0 +1,193 @@
+// The steps, waits and messages of a job as people see them, from the records in its meta. Any client can write the
+// meta, so nothing here relies on the form of a record.
+
+import { type Static, Type } from 'typebox'
+import { fieldsOf, parseJson } from '../../json/json.ts'
+import { prefixes, type Records, type StepError, waitKinds } from '../../protocol/workflow.ts'
+import { unixMs } from '../../store/commands/fields.ts'
+import type { Families } from '../../store/jobs/families.ts'
+import { hasEnded, type Job, type Wait } from '../../store/jobs/job.ts'
+import { sentMsOf, wasSleptByWorker } from '../../store/jobs/waits.ts'
+import { timeText } from '../http/fields.ts'
+import { orNull } from '../http/schemas.ts'
+
+const Time = Type.String({ format: 'date-time' })
+
+export const WaitResponse = Type.Object({
+  kind: Type.Enum([...waitKinds], { description: '`backoff` is the pause between two tries of a step' }),
+  name: Type.String(),
+  startedAt: Time,
+  until: orNull(Time, 'When it ends at the latest. Null for children'),
+})
+
+export const MessageResponse = Type.Object({ name: Type.String(), sentAt: Time })
+
+export const TimelineItem = Type.Object(
+  {
+    kind: Type.Enum(['step', 'sleep', 'message', 'children']),
+    name: Type.String(),
+    state: Type.Enum(['done', 'failed', 'retrying', 'waiting', 'timed-out', 'abandoned'], {
+      description: '`abandoned`: the job has ended without it',
+    }),
+    startedAt: orNull(Time, 'Null if the worker has not saved the time'),
+    endedAt: orNull(Time),
+    until: Type.Optional(Type.String({ format: 'date-time', description: 'The end of its wait, or of its backoff' })),
+    attempts: Type.Optional(Type.Integer({ description: 'For a step: how often its work has run' })),
+    error: Type.Optional(Type.String()),
+    stack: Type.Optional(Type.String()),
+    children: Type.Optional(Type.Object({ total: Type.Integer(), open: Type.Integer() })),
+  },
+  { $id: 'TimelineItem' },
+)
+export type TimelineItem = Static<typeof TimelineItem>
+
+/** What the job waits for now, the earliest first. */
+export function waitsOf(job: Job): Static<typeof WaitResponse>[] {
+  return (hasEnded(job) ? [] : openWaitsOf(job)).map(({ kind, name, startedMs, untilMs }) => ({
+    kind,
+    name,
+    startedAt: timeText(startedMs),
+    until: timeOf(untilMs),
+  }))
+}
+
+export function messagesOf(job: Job): Static<typeof MessageResponse>[] {
+  return entriesOf(job, 'message').map(([name]) => ({
+    name,
+    sentAt: timeOf(sentMsOf(job.details.meta, name)) ?? timeText(0),
+  }))
+}
+
+/** A child that its step has announced and not yet added counts as open, so that the number never goes up meanwhile. */
+export function openChildrenOf(families: Families, job: Job): number {
+  const { family } = job.details
+  let open = families.openIn(family)
+  for (const [step, { count }] of hasEnded(job) ? [] : recordsOf(job, 'childList'))
+    open += Math.max(countOf(count) - families.countAt(family, step), 0)
+  return open
+}
+
+export function timelineOf(families: Families, job: Job): TimelineItem[] {
+  const items = new Map<string, TimelineItem>()
+  // A later source knows more than an earlier one.
+  for (const source of [failedAttempts, announcedChildren, failedSteps, openWaits, outcomes]) {
+    for (const item of source(job)) {
+      const key = `${item.kind} ${item.name}`
+      const earlier = item.state === 'done' && item.kind === 'step' ? undefined : items.get(key)
+      items.set(key, { ...earlier, ...item, startedAt: earlier?.startedAt ?? item.startedAt })
+    }
+  }
+  const all = [...items.values()].map((item) => completed(families, job, item))
+  const timeFor = ({ startedAt, endedAt }: TimelineItem) => Date.parse(startedAt ?? endedAt ?? '') || 0
+  return all.sort((a, b) => timeFor(a) - timeFor(b))
+}
+
+function completed(families: Families, job: Job, item: TimelineItem): TimelineItem {
+  const { kind, name } = item
+  const { family, failedStep } = job.details
+  let { state, children, until } = item
+  if (kind === 'children' && family !== undefined && families.get(family) !== undefined) {
+    const added = families.countAt(family, name)
+    const total = Math.max(children?.total ?? 0, added)
+    children = { total, open: state === 'done' ? 0 : families.openAt(family, name) + total - added }
+  }
+  if (job.state === 'failed' && (failedStep === name || job.runs.history.at(-1)?.step === name)) state = 'failed'
+  else if ((job.state === 'done' || job.state === 'cancelled') && (state === 'waiting' || state === 'retrying'))
+    state = 'abandoned'
+  if (state !== 'waiting' && state !== 'retrying') until = undefined
+  return { ...item, state, children, until } as TimelineItem
+}
+
+/** A step without tries of its own saves no failure. The history of the job names it. */
+function* failedAttempts(job: Job): Generator<TimelineItem, void, undefined> {
+  const counts = new Map<string, number>()
+  const hasChildren = (step: string) => job.details.meta?.entries.has(prefixes.childList + step)
+  for (const { step: name, error, stack, endedMs } of job.runs.history) {
+    if (name === undefined) continue
+    const attempts = (counts.get(name) ?? 0) + 1
+    counts.set(name, attempts)
+    const failure = {
+      name,
+      state: 'retrying',
+      startedAt: null,
+      endedAt: timeText(endedMs),
+      ...textsOf(error, stack),
+    } as const
+    yield hasChildren(name) ? { ...failure, kind: 'children' } : { ...failure, kind: 'step', attempts }
+  }
+}
+
+function* announcedChildren(job: Job): Generator<TimelineItem, void, undefined> {
+  for (const [name, { ms, count }] of recordsOf(job, 'childList'))
+    yield { kind: 'children', name, state: 'waiting', ...timesOf(ms), children: { total: countOf(count), open: 0 } }
+}
+
+function* failedSteps(job: Job): Generator<TimelineItem, void, undefined> {
+  for (const kind of ['tries', 'failure'] as const) {
+    for (const [name, { ms, attempts, error }] of recordsOf(job, kind)) {
+      const { message, stack } = fieldsOf<StepError>(error)
+      const state = kind === 'tries' ? 'retrying' : 'failed'
+      yield { kind: 'step', name, state, ...timesOf(ms), attempts: countOf(attempts), ...textsOf(message, stack) }
+    }
+  }
+}
+
+function* openWaits(job: Job): Generator<TimelineItem, void, undefined> {
+  for (const { kind, name, startedMs, untilMs } of openWaitsOf(job)) {
+    const until = timeOf(untilMs)
+    const open = { name, startedAt: timeText(startedMs), endedAt: null, ...(until !== null && { until }) }
+    if (kind !== 'backoff') yield { ...open, kind, state: 'waiting' }
+    else if (job.details.meta?.entries.has(prefixes.tries + name)) yield { ...open, kind: 'step', state: 'retrying' }
+  }
+}
+
+function* outcomes(job: Job): Generator<TimelineItem, void, undefined> {
+  for (const [name, { n, ms, until, attempts }] of recordsOf(job, 'success')) {
+    if (until === undefined) {
+      yield { kind: 'step', name, state: 'done', ...timesOf(ms), attempts: countOf(attempts) || 1 }
+      continue
+    }
+    // Release 0.5 has saved a sleep when it began.
+    const end = n === undefined && typeof until === 'string' ? timeOf(Date.parse(until)) : null
+    const isOpen = end !== null && job.state === 'delayed' && Math.abs(Date.parse(end) - job.atMs) < 60_000
+    if (isOpen) yield { kind: 'sleep', name, state: 'waiting', ...timesOf(ms), until: timeText(job.atMs) }
+    else yield { kind: 'sleep', name, state: 'done', ...timesOf(ms) }
+  }
+  for (const [name, { ms, received }] of recordsOf(job, 'waitEnd'))
+    yield { kind: 'message', name, state: received ? 'done' : 'timed-out', ...timesOf(ms) }
+  for (const [name, { ms }] of recordsOf(job, 'childrenEnd'))
+    yield { kind: 'children', name, state: 'done', ...timesOf(ms) }
+}
+
+function openWaitsOf({ details: { waits, meta } }: Job): readonly Wait[] {
+  return waits?.open.filter((wait) => !wasSleptByWorker(wait, meta) || waits.nextOutcome !== undefined) ?? []
+}
+
+function entriesOf({ details }: Job, kind: keyof Records): readonly (readonly [name: string, json: string])[] {
+  const prefix = prefixes[kind]
+  const found: (readonly [string, string])[] = []
+  for (const [name, json] of details.meta?.entries ?? [])
+    if (name.startsWith(prefix)) found.push([name.slice(prefix.length), json])
+  return found
+}
+
+function recordsOf<Kind extends keyof Records>(job: Job, kind: Kind) {
+  return entriesOf(job, kind).map(([name, json]) => [name, fieldsOf<Records[Kind]>(parseJson(json))] as const)
+}
+
+function timesOf(ms: unknown): Pick<TimelineItem, 'startedAt' | 'endedAt'> {
+  const [startMs, endMs] = Array.isArray(ms) ? ms : []
+  return { startedAt: timeOf(startMs), endedAt: timeOf(endMs) }
+}
+
+function timeOf(ms: unknown): string | null {
+  return unixMs(ms) ? timeText(ms) : null
+}
+
+function countOf(count: unknown): number {
+  return Number.isSafeInteger(count) ? Math.max(count as number, 0) : 0
+}
+
+function textsOf(error: unknown, stack: unknown): Pick<TimelineItem, 'error' | 'stack'> {
+  return { ...(typeof error === 'string' && { error }), ...(typeof stack === 'string' && { stack }) }
+}
