@@ -29,7 +29,7 @@ export const since = {
    * Release 0.6.0. Versions of the application, the comparison of its instances, and their repair.
    *
    * Workflows: waits that the store ends, messages, fixed outcomes of children, and updates that keep the steps.
-   * An add with `replace` gives the job all its options. Waits and failures do not grow the history on a full store.
+   * An add with `replace` gives the job its options too. Waits and failures do not grow the history on a full store.
    */
   v10: 10,
 } as const

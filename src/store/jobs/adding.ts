@@ -113,15 +113,15 @@ function growthOfReplace(job: Job, added: Added, version: number): Growth | Refu
 }
 
 /**
- * Debounce: the job becomes what the add describes, and waits again. It keeps its id, the time of its adding, its
- * signals and its messages. Before `since.v10`, it gets only the data and the due time.
+ * Debounce: the job gets the data, the due time and every option that the add gives, and waits again. It keeps its id,
+ * its signals and its messages. Before `since.v10`, it gets only the data and the due time.
  */
 function replace(queues: Queues, job: Job, { added, version, now }: { added: Added; version: number; now: Now }): void {
   const { life } = queues.change(added.queue)
   const { timestampMs } = now
   const latestMs = (addedMsOf(job) ?? timestampMs) + (added.maxDelayMs ?? Number.POSITIVE_INFINITY)
   const dueMs = Math.min(dueMsOf(added, now), latestMs)
-  const { group = null, priority = 0 } = version >= since.v10 ? added : job
+  const { group = job.group, priority = job.priority } = version >= since.v10 ? added : job
   // In another group, a later job may be running.
   const sequence = group === job.group ? job.sequence : ++queues.sequence
   const edit = { json: added.json, group, priority, sequence, details: replacedDetails(job, added, version) }
@@ -131,11 +131,21 @@ function replace(queues: Queues, job: Job, { added, version, now }: { added: Add
   else life.reschedule(job, dueMs > timestampMs ? dueMs : Math.min(job.atMs, timestampMs), edit)
 }
 
-function replacedDetails({ details }: Job, added: Added, version: number): Details {
+function replacedDetails({ group, details }: Job, added: Added, version: number): Details {
   const edits = (details.edits ?? 0) + 1
   if (version < since.v10) return { ...details, edits }
-  const given = detailsOf(added, null, details.addedMs, details.isAway || undefined)
-  return { ...given, edits, meta: patched(given.meta, receivedOf(details.meta)) }
+  const given = detailsOf(added, null)
+  const settings = Object.entries(given.settings ?? {}).filter(([, value]) => value !== undefined)
+  return {
+    ...details,
+    edits,
+    name: given.name ?? details.name,
+    settings:
+      details.settings === undefined ? given.settings : { ...details.settings, ...Object.fromEntries(settings) },
+    // The jobs of a group keep their order.
+    place: (added.group ?? group) === null ? (given.place ?? details.place) : undefined,
+    meta: added.meta === undefined ? details.meta : patched(given.meta, receivedOf(details.meta)),
+  }
 }
 
 /** Jobs that count as gone may still have the id or the unique key. */

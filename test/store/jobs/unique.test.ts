@@ -119,17 +119,31 @@ test('a transaction is refused as a whole when its retry would lose the key to o
   assert.deepEqual([kit.ids('running'), kit.ids('waiting').length], [['b'], 1])
 })
 
-test('an add with replace gives the job all its options, and leaves the id and the signals', () => {
+test('an add with replace gives the job its options, and leaves the other options, the id and the signals', () => {
   const kit = newest('s')
-  const old = { name: 'upsert', group: 'a', priority: 3, settings: { attempts: 2 }, meta: [['old', '1']] } as const
+  const old = {
+    name: 'upsert',
+    group: 'a',
+    priority: 3,
+    settings: { attempts: 2, keepMs: 5 },
+    meta: [['old', '1']],
+  } as const
   kit.add('first', { unique, ...old })
   kit.transact([{ op: 'update-job', queue: 'q', id: 'first', meta: [['awaits:go', 'true']] }])
   kit.add('ahead', { group: 'b' })
-  kit.add('second', { unique, replace: true, json: '2', name: 'remove', group: 'b', meta: [['new', '1']] })
+  kit.add('second', {
+    unique,
+    replace: true,
+    json: '2',
+    name: 'remove',
+    group: 'b',
+    settings: { attempts: 4 },
+    meta: [['new', '1']],
+  })
   const { json, group, priority, state, details } = kit.job('first')
   assert.deepEqual(
-    [json, details.name, group, priority, details.settings, state],
-    ['2', 'remove', 'b', 0, undefined, 'blocked'],
+    [json, details.name, group, priority, details.settings?.attempts, details.settings?.keepMs, state],
+    ['2', 'remove', 'b', 3, 4, 5, 'blocked'],
   )
   assert.deepEqual(Object.keys(Object.fromEntries(details.meta?.entries ?? [])), ['new', 'awaits:go'])
 })

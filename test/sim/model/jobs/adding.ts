@@ -90,7 +90,7 @@ export function nextNumber(queue: ModelQueue, families: ModelFamilies): string {
 }
 
 function replaceOptions(queue: ModelQueue, twin: Job, added: Added): void {
-  const { group = null, priority = 0 } = added
+  const { group = twin.group, priority = twin.priority } = added
   const extras = replacedExtras(twin, added)
   if (signalsOf(extras.meta).length > signalsOf(twin.meta).length) twin.state = 'blocked'
   if (group !== twin.group) {
@@ -100,10 +100,13 @@ function replaceOptions(queue: ModelQueue, twin: Job, added: Added): void {
   Object.assign(twin, extras, { group, priority })
 }
 
-function replacedExtras({ meta }: Job, added: Added): Extras {
-  const extras = extrasOf(added)
-  const signals = Object.fromEntries(signalsOf(meta).map((name) => [name, meta[name] as string]))
-  return { wish: undefined, front: undefined, ...extras, meta: { ...extras.meta, ...signals } }
+function replacedExtras(twin: Job, added: Added): Extras {
+  const { name = twin.name, group = twin.group } = added
+  const settings = (twin.settings ?? added.settings) && { ...twin.settings, ...added.settings }
+  const signals = Object.fromEntries(signalsOf(twin.meta).map((signal) => [signal, twin.meta[signal] as string]))
+  const meta = added.meta === undefined ? twin.meta : { ...patched({}, added.meta), ...signals }
+  const place = group === null ? { wish: twin.wish, front: twin.front } : { wish: undefined, front: undefined }
+  return { name, unique: twin.unique, settings, meta, ...place, ...wishOf(added, group) }
 }
 
 function extrasOf(added: Added): Extras {
