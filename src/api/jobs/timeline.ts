@@ -5,11 +5,13 @@ import { type Static, Type } from 'typebox'
 import { fieldsOf, parseJson } from '../../json/json.ts'
 import { prefixes, type Records, type StepError, waitKinds } from '../../protocol/workflow.ts'
 import { unixMs } from '../../store/commands/fields.ts'
-import type { Families } from '../../store/jobs/families.ts'
 import { hasEnded, type Job, type Wait } from '../../store/jobs/job.ts'
 import { sentMsOf, wasSleptByWorker } from '../../store/jobs/waits.ts'
+import type { StoreView } from '../../store/store.ts'
 import { timeText } from '../http/fields.ts'
 import { orNull } from '../http/schemas.ts'
+
+type Families = StoreView['queues']['families']
 
 const Time = Type.String({ format: 'date-time' })
 
