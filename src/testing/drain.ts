@@ -11,6 +11,8 @@ import { SkippedTime } from './skipped-time.ts'
 export interface DrainOptions {
   /** Only these queues. By default, all. */
   readonly queues?: readonly string[]
+  /** With `idle`, it resolves when every job has ended or waits, and skips no time. Default: `ended`. */
+  readonly until?: 'ended' | 'idle'
   /** Default: 30,000. */
   readonly timeoutMs?: number
 }
@@ -25,6 +27,10 @@ export class DrainError extends Error {
   }
 }
 
+interface Plan extends Required<Omit<DrainOptions, 'queues'>> {
+  readonly queues: readonly string[] | undefined
+}
+
 const pollMs = 3
 /** A worker that has just been started needs a moment. Test runners give up after 5 s, without naming a cause. */
 const workerGraceMs = 2000
@@ -35,7 +41,10 @@ const workerGraceMs = 2000
 const handlerGraceMs = 1000
 
 export async function drain(url: string, options?: DrainOptions): Promise<void> {
-  const { queues, timeoutMs = 30_000 } = refuseUnknown('drain', options, { queues: true, timeoutMs: true })
+  const given = refuseUnknown('drain', options, { queues: true, until: true, timeoutMs: true })
+  const { queues, until = 'ended', timeoutMs = 30_000 } = given
+  if (until !== 'ended' && until !== 'idle')
+    throw new TypeError("Cannot call drain with this `until`: give 'ended' or 'idle'")
   if (queues !== undefined && !Array.isArray(queues))
     throw new TypeError('Cannot call drain with these `queues`: give an array of names')
   if (!(timeoutMs > 0)) throw new TypeError('Cannot call drain with this `timeoutMs`: give a number above 0')
@@ -43,7 +52,7 @@ export async function drain(url: string, options?: DrainOptions): Promise<void> 
   const client = createClient({ url, retryUnreachable: false })
   const lifted = new Map<string, QueueSettings>()
   try {
-    await runAll(client, queues, timeoutMs, lifted)
+    await runAll(client, { queues, until, timeoutMs }, lifted)
   } finally {
     const restored = [...lifted].map(([name, rates]) => client.queue(name).configure(rates))
     await Promise.all(restored).finally(() => client.close())
@@ -52,8 +61,7 @@ export async function drain(url: string, options?: DrainOptions): Promise<void> 
 
 async function runAll(
   client: Client,
-  names: readonly string[] | undefined,
-  timeoutMs: number,
+  { queues: names, until, timeoutMs }: Plan,
   lifted: Map<string, QueueSettings>,
 ): Promise<void> {
   const time = new SkippedTime(client)
@@ -67,7 +75,7 @@ async function runAll(
     const open = all.filter((queue) => (names?.includes(queue.name) ?? true) && countsOf(queue) !== '')
     if (open.length === 0) return
     if (askedMs > endMs) throw timeoutError(open, timeoutMs)
-    if (await liftRates(client, open, lifted)) continue
+    if (until === 'ended' && (await liftRates(client, open, lifted))) continue
 
     const counts = JSON.stringify(open.map((queue) => [queue.name, countsOf(queue), queue.done, queue.failed]))
     if (counts !== seen.counts) seen = { counts, sinceMs: nowMs() }
@@ -84,10 +92,16 @@ async function runAll(
     const mayBeTaken = open.some((queue) => queue.waiting > 0 && queue.takers && isServed(queue))
     if ((isRunning || mayBeTaken) && quietMs < handlerGraceMs) continue
 
+    const isStarting = !isRunning && quietMs < workerGraceMs && (await hasFreeJob(client, open))
+    if (until === 'idle') {
+      if (isRunning || isStarting) continue
+      if (unserved !== undefined) throw unservedError(unserved)
+      return
+    }
     const delayed = open.filter((queue) => queue.delayed > 0).map(({ name }) => name)
     if (delayed.length > 0) {
       const addedFrom = isRunning && quietMs < timeoutMs / 3 ? await earliestStart(client, open) : ''
-      const endless = addedFrom === null ? null : await time.skip(delayed, addedFrom)
+      const endless = addedFrom === null ? null : await time.skip(delayed, addedFrom, !isStarting)
       if (endless === null) continue
       // It may be waiting for what another job does.
       if (isRunning) continue
@@ -102,6 +116,20 @@ async function runAll(
 
 function isServed({ slots, takers = 0, settings }: QueueInfo): boolean {
   return slots + takers > 0 && !settings.paused
+}
+
+/** Whether a job waits for nothing but a slot. After a failed attempt, a slot pauses for up to a second. */
+async function hasFreeJob(client: Client, open: readonly QueueInfo[]): Promise<boolean> {
+  for (const { name, waiting } of open.filter((queue) => queue.waiting > 0 && isServed(queue) && !queue.limitedForMs)) {
+    let held = 0
+    for await (const { waitsFor } of client.queue(name).list({ state: 'waiting' })) {
+      if (waitsFor === null) return true
+      held++
+    }
+    // A job has started since the queues were read.
+    if (held !== waiting) return true
+  }
+  return false
 }
 
 /** The time at which the oldest running attempt began. Null when all have ended meanwhile. */

@@ -24,9 +24,9 @@ export interface TestSidecar {
   readonly url: string
   readonly client: Client
   /**
-   * Runs delayed jobs, retries and sleeps without their waits, in the order of their times, and lifts rate limits
+   * Skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times, and lifts rate limits
    * meanwhile. Resolves when all jobs have ended, also as failed. Rejects with DrainError when they cannot.
-   * Schedules keep real time.
+   * Schedules keep real time. With `until: 'idle'`, it skips nothing, and resolves when every job has ended or waits.
    */
   drain(options?: DrainOptions): Promise<void>
   /** Closes `client` with its workers, ends the node, and deletes its data. Close other clients first. */

@@ -71,6 +71,38 @@ describe('drain', { concurrency: true }, () => {
     assert.deepEqual(seen, ['day 1', 'day 2', 'after 60 hours', 'day 3', 'after a month'])
   })
 
+  const dayMs = 86_400_000
+  const startMs = Date.now()
+  const midnightMs = Math.ceil(startMs / dayMs) * dayMs
+  for (const [kind, timeOf] of Object.entries({
+    'a date of the calendar': () => ({ at: new Date(midnightMs + 12 * dayMs) }),
+    'a date that was computed before the skip': () => ({ at: new Date(startMs + 13 * dayMs) }),
+    'a date that is computed after the skip': () => ({ at: new Date(Date.now() + 6 * dayMs) }),
+    'a delay': () => ({ delay: '6d' }),
+  }))
+    test(`puts ${kind} in its place after it has skipped a week`, async () => {
+      const name = kind.replaceAll(' ', '-')
+      const seen: number[] = []
+      const queue = await working<number>(name, ({ data }, { onFinish }) => {
+        seen.push(data)
+        if (data === 7) onFinish({ addJob: name, data: 13, ...timeOf() })
+      })
+      for (const day of [7, 10, 14]) await queue.add(day, { delay: day * dayMs })
+      await drain(name)
+      assert.deepEqual(seen, [7, 10, 13, 14])
+    })
+
+  test('keeps the time of a job that is edited after a skip', async () => {
+    const seen: number[] = []
+    const queue = await working<number>('edited', ({ data }, { onFinish }) => {
+      seen.push(data)
+      if (data === 7) onFinish({ updateJob: '8', queue: 'edited', meta: { note: 1 } })
+    })
+    for (const day of [7, 8, 9]) await queue.add(day, { id: String(day), delay: day * dayMs })
+    await drain('edited')
+    assert.deepEqual(seen, [7, 8, 9])
+  })
+
   test('runs the sleeps of children in another queue, and then their parent', async () => {
     await working<number>('children', async ({ data }, { sleep }) => {
       await sleep('rest', '7d')
@@ -109,6 +141,31 @@ describe('drain', { concurrency: true }, () => {
     await queue.add('slow', { delay: '1h' })
     await drain('slow')
     assert.deepEqual(seen, ['slow', 'later'])
+  })
+
+  test('is idle only when the job after a failed one has run, and skips no time', async () => {
+    const queue = await working<string>('idle', async ({ data }, { sleep }) => {
+      if (data === 'failing') throw new JobError('not yet', { retryIn: '900ms' })
+      if (data === 'sleeping') await sleep('rest', '1h')
+    })
+    await queue.add('delayed', { delay: '1h' })
+    await queue.add('sleeping')
+    await queue.add('failing', { attempts: 1 })
+    await queue.add('plain')
+    await sidecar.drain({ queues: ['idle'], until: 'idle' })
+    const { delayed, failed, done } = await queue.info()
+    assert.deepEqual({ delayed, failed, done }, { delayed: 2, failed: 1, done: 1 })
+  })
+
+  test('is idle while a rate or a group holds jobs back', async () => {
+    const limited = await working('idle-rate', () => {})
+    await limited.configure({ rate: '1/1h' })
+    await limited.addMany([1, 2])
+    const grouped = await working('idle-group', (_, { snooze }) => snooze('1h'))
+    await grouped.addMany([1, 2], { group: 'tenant' })
+    await sidecar.drain({ queues: ['idle-rate', 'idle-group'], until: 'idle' })
+    const [rate, group] = [await limited.info(), await grouped.info()]
+    assert.deepEqual([rate.done, rate.waiting, group.delayed, group.waiting], [1, 1, 1, 1])
   })
 
   test('runs a debounced job once, with its last data', async () => {
@@ -184,6 +241,7 @@ describe('drain', { concurrency: true }, () => {
     await queue.pause()
     await queue.add(null)
     await assert.rejects(drain('paused'), { code: 'paused', message: /paused \(1 waiting\) is paused/ })
+    await assert.rejects(sidecar.drain({ queues: ['paused'], until: 'idle' }), { code: 'paused' })
   })
 
   test('names what is left at its time-out', async () => {
@@ -197,7 +255,7 @@ describe('drain', { concurrency: true }, () => {
   })
 
   test('refuses wrong options', async () => {
-    for (const options of [{ queue: 'mails' }, { queues: 'mails' }, { timeoutMs: '5s' }])
+    for (const options of [{ queue: 'mails' }, { queues: 'mails' }, { timeoutMs: '5s' }, { until: 'done' }])
       await assert.rejects(sidecar.drain(options as never), TypeError)
   })
 })
