@@ -130,7 +130,7 @@ function feedsOf(t: TestContext) {
   const node = { store: newStore(), watchJobs }
   function record(queue: string, json = '1'): void {
     const identity = { id: 'a', isNamed: true, sequence: 1, group: null, priority: 0 }
-    const next = jobWith(identity, 'done', 1, noRuns, json, noDetails)
+    const next = jobWith({ ...identity, state: 'done', atMs: 1, runs: noRuns, json, details: noDetails })
     watchers.get(queue)?.(next, { queue, index: 1, old: null, next, isIdle: false })
   }
   return { node, watchers, record, feeds: new JobFeeds(node) }
