@@ -51,7 +51,7 @@ const folders: Readonly<Record<string, Folder>> = {
   protocol: { values: [], types: [] },
   raft: { values: [], types: [] },
   store: { values: ['raft/assert.ts', 'protocol', 'base/errors.ts', 'json'], types: ['raft'] },
-  node: { values: ['raft', 'store', 'base/errors.ts', 'json', 'base/sleeper.ts'], types: [] },
+  node: { values: ['protocol/workflow.ts', 'raft', 'store', 'base/errors.ts', 'json', 'base/sleeper.ts'], types: [] },
   storage: { values: ['base/errors.ts', 'json', 'base/sleeper.ts'], types: ['raft', 'node/ports.ts'] },
   peers: { values: ['base/errors.ts', 'json', 'base/schema.ts', 'config/address.ts'], types: ['raft', ...nodeTypes] },
   founding: {

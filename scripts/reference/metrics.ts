@@ -120,6 +120,7 @@ async function scrapeSample(): Promise<string> {
     problems: () => [{ name: 'no-leader', severity: 'critical' } as Problem],
     version: '0',
   })
+  metrics.observe({ type: 'workflow', queue: 'mails', event: 'step-retried', timestampMs: Date.now() })
   return (await metrics.render()).body
 }
 

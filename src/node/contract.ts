@@ -411,7 +411,7 @@ export interface QueueStatus {
   readonly isStuck: boolean
   /** A job waits for an earlier job of its group that has failed an attempt. */
   readonly hasBlockedGroup: boolean
-  /** The next job that is tried again, or the oldest running one, has failed several times. */
+  /** The next job that is tried again, or the oldest running one, has failed several times, or a step has. */
   readonly isFailing: boolean
   /** The setting that leaves no room for another job of the average size. */
   readonly fullAt: 'maxWaiting' | 'maxBytes' | null

@@ -9,6 +9,7 @@ import type { AuditLine } from '../store/audit/audit.ts'
 import type { DeliveredInstance } from './application/views.ts'
 import type { DiskRoom } from './contract.ts'
 import type { KeptResult, PeerMessage, SnapshotFile } from './peer-messages.ts'
+import type { WorkflowEvent } from './status/workflow-events.ts'
 
 export type { DiskRoom, KeptResult, SnapshotFile }
 
@@ -483,6 +484,8 @@ export type NodeEvent =
     }
   /** Actions that have ended. After a start, earlier ones come again. */
   | { readonly type: 'audit'; readonly lines: readonly AuditLine[] }
+  /** `timestampMs` is that of the entry. After a start, earlier ones come again. */
+  | { readonly type: 'workflow'; readonly queue: string; readonly event: WorkflowEvent; readonly timestampMs: number }
   | { readonly type: 'compacted'; readonly firstIndex: number }
   | { readonly type: 'storage'; readonly isStalled: boolean; readonly isFull: boolean }
 

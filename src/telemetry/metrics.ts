@@ -9,6 +9,7 @@ import type { LostLeader } from '../raft/work.ts'
 import { applicationMetrics } from './application-metrics.ts'
 import { processMetrics } from './process-metrics.ts'
 import { storeMetrics } from './store-metrics.ts'
+import { workflowMetrics } from './workflow-metrics.ts'
 
 export interface Metrics {
   /** The result of one scrape. */
@@ -253,12 +254,19 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
     return made
   }
 
+  const workflows = workflowMetrics()
+
   return {
     async render() {
       measureProcess()
       status = node().status()
       counters = node().counters()
-      const parts = await Promise.all([registry.metrics(), storeMetrics(status.store), application.render(status)])
+      const parts = await Promise.all([
+        registry.metrics(),
+        storeMetrics(status.store),
+        workflows.render(status.store.queues),
+        application.render(status),
+      ])
       return { contentType: registry.contentType, body: parts.join('') }
     },
 
@@ -295,6 +303,9 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
           return
         case 'instancesCompared':
           application.observe(event)
+          return
+        case 'workflow':
+          workflows.observe(event)
           return
         case 'role':
         case 'configuration':

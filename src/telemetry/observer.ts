@@ -116,6 +116,7 @@ export function createObserver({ logger, metrics, activity, audit }: ObserverOpt
         case 'applied':
         case 'answered':
         case 'read':
+        case 'workflow':
           return
         default:
           return event satisfies never

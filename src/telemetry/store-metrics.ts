@@ -101,7 +101,7 @@ function backupFamilies({ backups: { newest, lastFailure, maxAgeMs } }: StoreSta
 }
 
 /** Each sample is what follows the name on its line. */
-function family(shortName: string, help: string, samples: readonly string[], type = 'gauge'): string {
+export function family(shortName: string, help: string, samples: readonly string[], type = 'gauge'): string {
   const name = `raft_sidecar_${shortName}`
   return `\n# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${samples.map((sample) => `${name}${sample}\n`).join('')}`
 }

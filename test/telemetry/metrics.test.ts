@@ -226,6 +226,21 @@ describe('metrics', () => {
   })
 })
 
+it('the events of workflows count for queues that exist, without those of a replayed log', async () => {
+  const metrics = metricsOf()
+  const timestampMs = Date.now()
+  const late = { type: 'workflow', queue: 'mails', event: 'message-late', timestampMs } as const
+  for (const event of [late, late, { ...late, timestampMs: 1 }, { ...late, queue: 'gone' }]) metrics.observe(event)
+  const name = 'raft_sidecar_queue_workflow_events_total'
+  const found = await values(metrics)
+  assert.deepEqual(
+    ['mails message-late', 'mails wait-timed-out', 'bills message-late', 'gone message-late'].map((labels) =>
+      found.get(`${name} ${labels}`),
+    ),
+    [2, 0, undefined, undefined],
+  )
+})
+
 describe('lint of the metrics', () => {
   const bad: readonly (readonly [string, string])[] = [
     [

@@ -26,7 +26,9 @@ export const QueueBytes = Type.Object(
 export const QueueStatus = Type.Object({
   name: Type.String(),
   waiting: Type.Integer(),
-  delayed: Type.Integer({ description: 'Not due yet, sleeping, or pausing after a failed attempt' }),
+  delayed: Type.Integer({
+    description: 'Not due yet, sleeping, waiting for a message, or pausing after a failed attempt',
+  }),
   running: Type.Integer(),
   blocked: Type.Optional(Type.Integer({ description: 'Waiting for their children or for signals' })),
   failed: Type.Integer({ description: 'Without any attempt left' }),
@@ -48,7 +50,8 @@ export const QueueStatus = Type.Object({
     Type.Boolean({ description: 'A job waits for an earlier job of its group that has failed an attempt' }),
   ),
   isFailing: Type.Boolean({
-    description: 'The next job that is tried again, or the oldest running one, has failed three times',
+    description:
+      'The next job that is tried again, or the oldest running one, has failed three times, or one of its steps has',
   }),
   fullAt: Type.Optional(
     orNull(

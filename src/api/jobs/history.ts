@@ -23,7 +23,7 @@ const HistoryResponse = Type.Object({
       queue: Type.String(),
       done: Values('Jobs, for each step'),
       failed: Values('Jobs that had no attempt left'),
-      retried: Values('Failed attempts after which another one follows'),
+      retried: Values('Failed attempts of jobs or of their steps, after which another one follows'),
       waitMs: Values('Mean time from being due to the start of an attempt. Null when none has started'),
       runMs: Values('Mean time of the attempts that have ended. Null when none has'),
     }),

@@ -5,11 +5,13 @@ import { exitCodes, FatalError, InvalidSnapshotError } from '../../base/errors.t
 import { assert } from '../../raft/assert.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import type { JobObserver } from '../../store/jobs/queues.ts'
 import { decodeStore } from '../../store/snapshot.ts'
 import { Store } from '../../store/store.ts'
 import type { OwnResults } from '../application/own-results.ts'
 import type { Core } from '../core.ts'
 import type { ScheduleWatch } from '../status/schedule-watch.ts'
+import { workflowObserver } from '../status/workflow-events.ts'
 import type { Readers } from './readers.ts'
 import type { StoreDigests } from './store-digests.ts'
 
@@ -23,6 +25,7 @@ export class StoreApplier {
   readonly #scheduleWatch: ScheduleWatch
   readonly #digests: StoreDigests
   readonly #ownResults: OwnResults
+  readonly #jobObserver: JobObserver
   #commitIndex = 0
   /** Counts the snapshots that replaced the log. Work from before the latest one is discarded. */
   #generation = 0
@@ -50,6 +53,9 @@ export class StoreApplier {
     this.#scheduleWatch = scheduleWatch
     this.#digests = digests
     this.#ownResults = ownResults
+    this.#jobObserver = workflowObserver(core.jobHistory, (queue, event, timestampMs) =>
+      core.options.observer.event({ type: 'workflow', queue, event, timestampMs }),
+    )
   }
 
   /** Resolves when no snapshot is being installed or loaded. */
@@ -182,7 +188,7 @@ export class StoreApplier {
   #apply(entries: readonly Entry[]): void {
     const { store, jobWatchers, jobHistory } = this.#core
     jobHistory.applying(entries[0]?.timestampMs ?? 0)
-    store.queues.observer = jobHistory
+    store.queues.observer = this.#jobObserver
     const before = store.appliedIndex
     const applyOne = (entry: Entry) => {
       const result = store.apply(entry)

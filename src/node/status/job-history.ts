@@ -3,6 +3,7 @@
 
 import { limits } from '../../store/commands/limits.ts'
 import { type Job, lastEndOf } from '../../store/jobs/job.ts'
+import { begunBackoffs } from './workflow-events.ts'
 
 const minuteMs = 60_000
 /** `offset`: position of its first step among all steps of a queue. */
@@ -59,7 +60,7 @@ export class JobHistory {
     sums.add(next.state === 'running' ? at.waitMs : at.runMs, tookMs)
     if (next.state === 'done') sums.add(at.done, 1)
     else if (next.state === 'failed') sums.add(at.failed, 1)
-    else if (next.state !== 'running' && isFailure(next)) sums.add(at.retried, 1)
+    else if (next.state !== 'running' && (isFailure(next) || begunBackoffs(old, next) > 0)) sums.add(at.retried, 1)
   }
 
   read(queues: readonly string[], name: HistoryRange): History {

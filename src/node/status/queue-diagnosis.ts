@@ -1,19 +1,31 @@
 // The judgements of the status, for one queue, one group or one job. Their answers name ids and groups, so only routes
 // that need a token may give them.
 
-import { hasEnded, isPausing, type Job, lastEndOf } from '../../store/jobs/job.ts'
+import type { Families } from '../../store/jobs/families.ts'
+import { hasEnded, isPausing, type Job, lastEndOf, type Wait } from '../../store/jobs/job.ts'
 import { phaseOf } from '../../store/jobs/life.ts'
 import { type Meta, signalPrefix } from '../../store/jobs/meta.ts'
 import { namesOf } from '../../store/jobs/meta-entries.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
+import { wakeMsOf } from '../../store/jobs/waits.ts'
 import type { StoreView } from '../../store/store.ts'
 import type { QueueStatus } from '../contract.ts'
 import { type Problem, plural, type WaitReason, waitReasons } from '../problem.ts'
 import { waitForWorkers, waitOf } from './job-waits.ts'
 import { queueProblems } from './problems/queues.ts'
 import { describeQueues } from './queue-status.ts'
+import { triesOf } from './step-tries.ts'
 
-export const jobWaitReasons = [...waitReasons, 'not-due', 'backoff', 'sleeping', 'children', 'signals', 'turn'] as const
+export const jobWaitReasons = [
+  ...waitReasons,
+  'not-due',
+  'backoff',
+  'sleeping',
+  'message',
+  'children',
+  'signals',
+  'turn',
+] as const
 type JobWaitReason = (typeof jobWaitReasons)[number]
 
 export interface JobWait {
@@ -23,7 +35,7 @@ export interface JobWait {
   readonly why: string | null
 }
 
-const sentences: Readonly<Record<Exclude<JobWaitReason, 'children' | 'signals'>, string>> = {
+const sentences: Readonly<Record<Exclude<JobWaitReason, 'message' | 'children' | 'signals'>, string>> = {
   paused: 'Its queue is paused.',
   'no-workers': 'No worker takes the jobs of its queue.',
   'workers-silent': 'None of the workers of its queue answers.',
@@ -47,6 +59,10 @@ const sentences: Readonly<Record<Exclude<JobWaitReason, 'children' | 'signals'>,
   turn: 'Nothing holds it back: it starts when its turn comes.',
 }
 
+const reasonsOfWaits = { sleep: 'sleeping', message: 'message', backoff: 'backoff', children: 'children' } as const
+const maxWaitsNamed = 3
+const maxErrorLength = 200
+
 export function diagnoseQueue(
   { sessions }: StoreView,
   queue: Queue,
@@ -61,6 +77,9 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
   if (job.state === 'running' || hasEnded(job)) return { reason: null, isStuck: false, why: null }
   if (phaseOf(job) === 'awaiting-signals')
     return { reason: 'signals', isStuck: false, why: signalsSentence(job.details.meta) }
+  const { waits } = job.details
+  const isSuspended = job.state === 'blocked' ? waits?.nextOutcome !== undefined : wakeMsOf(job.details) !== undefined
+  if (job.state !== 'waiting' && isSuspended) return diagnoseWaits(queues.families, job, waits?.open ?? [])
   if (job.state === 'blocked') {
     const open = queues.families.openIn(job.details.family ?? 0)
     return { reason: 'children', isStuck: false, why: `It waits for ${plural(open, 'child', 'children')}.` }
@@ -72,6 +91,26 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
   }
   const { reason, isStuck } = waitForWorkers(queue) ?? waitOf(queue, sessions, job, unixMs)
   return { reason: reason ?? 'turn', isStuck, why: sentences[reason ?? 'turn'] }
+}
+
+/** The earliest wait gives the reason. */
+function diagnoseWaits(families: Pick<Families, 'openAt'>, job: Job, waits: readonly Wait[]): JobWait {
+  const named = waits.slice(0, maxWaitsNamed).map((wait) => waitSentence(families, job, wait))
+  const more = waits.length - named.length
+  if (more > 0) named.push(`It has ${plural(more, 'more wait', 'more waits')}.`)
+  return { reason: reasonsOfWaits[(waits[0] as Wait).kind], isStuck: false, why: named.join(' ') }
+}
+
+function waitSentence(families: Pick<Families, 'openAt'>, job: Job, { kind, name, untilMs }: Wait): string {
+  const quoted = JSON.stringify(name)
+  if (untilMs === null)
+    return `It waits for ${plural(families.openAt(job.details.family, name), 'child', 'children')} of the step ${quoted}.`
+  const until = new Date(untilMs).toISOString()
+  if (kind === 'message') return `It waits for the message ${quoted} until ${until}.`
+  if (kind === 'sleep') return `Its sleep ${quoted} lasts until ${until}.`
+  const { count, error } = triesOf(job, name)
+  const failed = `Its step ${quoted} has failed${count > 1 ? ` ${count} times` : ''}, and is tried again at ${until}.`
+  return error === null ? failed : `${failed} The error is ${JSON.stringify(error.slice(0, maxErrorLength))}.`
 }
 
 function signalsSentence(meta: Meta | null): string {

@@ -6,6 +6,7 @@ import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import type { QueueStatus } from '../contract.ts'
 import { failedAttempts, firstJobs, waitIn } from './job-waits.ts'
+import { mostTries } from './step-tries.ts'
 
 /** Fewer failed attempts are the ordinary work of retries. */
 export const failingAfterAttempts = 3
@@ -44,7 +45,11 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
   const { waiting, delayed, running, blocked, failed } = jobs.byState
   const oldest = waiting.first
   const { reason, isStuck } = waitIn(queue, sessions, unixMs)
-  const failures = Math.max(failedAttempts(jobs.pausing.first), failedAttempts(running.first))
+  const failures = Math.max(
+    failedAttempts(jobs.pausing.first),
+    failedAttempts(running.first),
+    ...[...firstJobs(jobs.backingOff), running.first].map(mostTries),
+  )
   const parent = firstJobs(failed).find(({ details }) => details.parent?.isPinned)?.details.parent
   return {
     name,

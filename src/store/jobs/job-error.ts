@@ -23,6 +23,10 @@ export function errorOf(job: Job): string | null {
   return job.state === 'failed' && job.runs.unrecorded !== undefined ? 'The store was too full to keep the error' : null
 }
 
+export function failedStepOf(job: Job): string | undefined {
+  return failedAttemptOf(job)?.step ?? job.details.failedStep
+}
+
 export function causeOf({ outcome, error }: Attempt): string | null {
   return error ?? causes[outcome] ?? null
 }

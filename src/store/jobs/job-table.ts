@@ -22,6 +22,8 @@ export class JobTable {
   readonly bytesByState = perState(() => 0)
   /** Delayed jobs that pause after a failed attempt. */
   readonly pausing = new Ordered<Job, JobPlace>(byTime)
+  /** Other delayed jobs with a step that pauses between its tries. Only the status reads them. */
+  readonly backingOff = new Ordered<Job, JobPlace>(byTime)
   /** Running jobs, in the order in which their time is over: by the queue's `maxRun`, or by their own. */
   readonly timed = new Ordered<Job>(byClusterTime)
   readonly ownTimed = new Ordered<Job>(
@@ -163,7 +165,8 @@ export class JobTable {
     const { state, details } = job
     if (state === 'waiting' || state === 'blocked') return null
     if (state === 'running') return details.settings?.maxRunMs === undefined ? this.timed : this.ownTimed
-    if (state === 'delayed') return isPausing(job) ? this.pausing : null
+    if (state === 'delayed' && isPausing(job)) return this.pausing
+    if (state === 'delayed') return details.waits?.open.some(({ kind }) => kind === 'backoff') ? this.backingOff : null
     if (details.parent?.isPinned) return null
     if (state === 'failed') return this.failures
     if (details.settings?.keepMs !== undefined) return this.ownKept

@@ -29,6 +29,7 @@ export function send(queues: Queues, message: SendMessage, now: Now): SendResult
   const { id, name } = message
   const job = queues.get(message.queue)?.jobs.get(id)
   const status = job === undefined ? 'late' : statusOf(job, name, now)
+  queues.observer?.sent(message.queue, status, now.timestampMs)
   if (job === undefined || status !== 'accepted') return { id, status }
   const wait = waitFor(job, name)
   const told = { ...job.details, meta: metaWith(job, message, now), edits: (job.details.edits ?? 0) + 1 }

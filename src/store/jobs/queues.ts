@@ -1,6 +1,7 @@
 // All queues. A queue exists while it has jobs, workers or settings of its own.
 
 import { since } from '../../base/cluster-version.ts'
+import type { MessageStatus } from '../../protocol/workflow.ts'
 import type { FinishJob } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
@@ -36,8 +37,9 @@ export interface Publication {
   readonly json: string
 }
 
-export interface AttemptObserver {
+export interface JobObserver {
   attempted(queue: string, old: Job, next: Job, timestampMs: number): void
+  sent(queue: string, status: MessageStatus, timestampMs: number): void
 }
 
 export class Queues implements Shared {
@@ -47,8 +49,8 @@ export class Queues implements Shared {
   readonly families = new Families(this.memory)
   /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
   jobChanges: (JobChange | Publication)[] | null = null
-  /** It hears the start and the end of each attempt. It is not part of the replicated state. */
-  observer: AttemptObserver | null = null
+  /** It hears the start and the end of each attempt, and each message. It is not part of the replicated state. */
+  observer: JobObserver | null = null
   readonly #store: StoreState
   readonly #byName = new Map<string, Queue>()
   #sorted: readonly Queue[] = []

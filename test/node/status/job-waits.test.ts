@@ -170,3 +170,41 @@ test('the bytes of a queue add up to the size of the store, with the kept data',
     kit.store.sizeBytes,
   )
 })
+
+test('jobs that wait for days are no problem, also for their group, their unique key and a queue without workers', () => {
+  const kit = working(9)
+  for (const kind of ['message', 'sleep'] as const) {
+    kit.add(kind, { group: 'secret', unique: `secret-${kind}` })
+    for (let attempt = 0; attempt < 3; attempt++) kit.finish(kind, 'failed', { retryInMs: 0 })
+    kit.finish(kind, 'snoozed', { waits: [{ kind, name: 'secret', durationMs: 90 * hourMs }] })
+  }
+  kit.work('s', 0)
+  kit.pass(72 * hourMs)
+  assert.equal(said(kit), 'null')
+  kit.work('s', 1)
+  kit.add('successor', { unique: 'secret-message' })
+  kit.pass(hourMs)
+  assert.equal(said(kit), 'unique-key')
+})
+
+test('a step that has failed three times is a problem among many waiting jobs, until it has passed', () => {
+  const kit = working(1)
+  for (let n = 0; n < 30; n++)
+    kit.finish(kit.add(`waits${n}`), 'snoozed', { waits: [{ kind: 'message', name: 'paid', durationMs: 9 * hourMs }] })
+  kit.add('a')
+  const fail = (attempts: number, durationMs: number) =>
+    kit.finish('a', 'snoozed', {
+      meta: [['step#secret', JSON.stringify({ attempts, error: { message: 'secret' } })]],
+      waits: [{ kind: 'backoff', name: 'secret', durationMs }],
+    })
+  fail(2, minuteMs)
+  assert.equal(said(kit), 'null')
+  kit.pass(minuteMs)
+  fail(3, 10 * hourMs)
+  assert.match(said(kit), /^null jobs-failing: .*one of its steps.*run-now q ID/)
+  kit.transact([{ op: 'update-job', queue: 'q', id: 'a', delayMs: 0 }])
+  assert.equal(kit.job('a').state, 'running')
+  assert.match(said(kit), /^null jobs-failing/)
+  kit.finish('a', 'snoozed', { meta: [['step#secret', null]], waits: [{ kind: 'sleep', name: 's', durationMs: 1 }] })
+  assert.equal(said(kit), 'null')
+})

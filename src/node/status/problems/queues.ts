@@ -187,11 +187,11 @@ function failedJobs({ name, failed, failedChildrenOf: parents }: QueueStatus): F
 function failingJobs({ name }: QueueStatus): FoundProblem {
   return warning(
     'jobs-failing',
-    `A job of the queue ${name} has failed at least ${failingAfterAttempts} times, and is tried again.`,
+    `A job of the queue ${name}, or one of its steps, has failed at least ${failingAfterAttempts} times, and is tried again.`,
     failingAdvice(name),
   )
 }
 
 function failingAdvice(queue: string): string {
-  return `To see its error, run \`raft-sidecar jobs ${queue} --state delayed\`. To try it now, run \`raft-sidecar retry ${queue} ID\`.`
+  return `To see its error, run \`raft-sidecar jobs ${queue} --state delayed\`. To try it now, run \`raft-sidecar run-now ${queue} ID\`.`
 }
