@@ -18,7 +18,7 @@ import { jobNameOf } from '../store/job-changes.ts'
 import { PageQuery, pageOf, readProblems, readStore } from '../store/store-calls.ts'
 import { jobNotFound, queueParams } from './job-response.ts'
 
-const ChildState = Type.Enum([...jobStates, 'deleted'])
+const childStates = [...jobStates, 'deleted'] as const
 
 export const ChildResponse = Type.Object(
   {
@@ -26,7 +26,7 @@ export const ChildResponse = Type.Object(
     position: Type.Integer(),
     queue: Type.String(),
     id: Type.String(),
-    state: ChildState,
+    state: Type.Enum([...childStates]),
     result: Type.Optional(Type.Unknown({ description: 'When the child is done' })),
     error: Type.Optional(Type.String({ description: 'When the child has failed' })),
   },
@@ -48,7 +48,7 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
         {
           ...PageQuery.properties,
           step: Type.Optional(Type.String({ description: 'Only those of this step' })),
-          state: Type.Optional(ChildState),
+          state: Type.Optional(Type.Enum([...childStates], { description: 'Only those in this state' })),
         },
         closed,
       ),

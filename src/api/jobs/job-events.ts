@@ -3,18 +3,25 @@
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import { type Job, lastEndOf, outcomes } from '../../store/jobs/job.ts'
-import { errorOf } from '../../store/jobs/job-error.ts'
+import { errorOf, failedStepOf } from '../../store/jobs/job-error.ts'
 import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
 import { timeText } from '../http/fields.ts'
 import { JobResponse } from './job-response.ts'
+import { WaitResponse, waitsOf } from './timeline.ts'
 
 /** A larger progress or result would push the events of other jobs out of the memory. */
 const maxValueLength = 64 * 1024
 
 const JobEvent = Type.Object(
   {
-    ...Type.Pick(JobResponse, ['queue', 'id', 'name', 'group', 'state', 'at', 'attempts', 'error']).properties,
+    ...Type.Pick(JobResponse, ['queue', 'id', 'name', 'group', 'state', 'at', 'attempts', 'error', 'failedStep'])
+      .properties,
+    wait: Type.Optional(
+      Type.Object(WaitResponse.properties, {
+        description: 'The earliest wait of its handler, while it is delayed or blocked',
+      }),
+    ),
     previous: Type.Optional(Type.Enum([...jobStates], { description: 'Its state before the change' })),
     previousAt: Type.Optional(
       Type.String({ format: 'date-time', description: 'Its earlier due time, if that has moved' }),
@@ -35,11 +42,11 @@ const JobEvent = Type.Object(
 
 const changeEvents = {
   added: JobEvent,
-  /** Its delay, pause or sleep is over, its children have ended, or its signals have come. */
+  /** Its delay, pause or wait is over, its children have ended, or its message or signals have come. */
   due: JobEvent,
   started: JobEvent,
   progress: JobEvent,
-  /** Its data, priority, due time or other meta has changed. */
+  /** Its data, priority, due time or other meta has changed, or it has got a message. */
   updated: JobEvent,
   /** Another attempt follows. */
   'attempt-failed': JobEvent,
@@ -111,6 +118,8 @@ export function jobEventJson(queue: string, job: Job, old: Job | null = null, is
   const values = Object.entries({ progress: progressOf(job), result: state === 'done' ? json : undefined })
   const maxLength = isGone && old?.state === 'running' ? Number.POSITIVE_INFINITY : maxValueLength
   const last = old?.state === 'running' ? lastEndOf(runs) : undefined
+  const [wait] = details.waits !== undefined && (state === 'delayed' || state === 'blocked') ? waitsOf(job) : []
+  const failedStep = failedStepOf(job)
   const head = JSON.stringify({
     queue,
     id,
@@ -120,6 +129,8 @@ export function jobEventJson(queue: string, job: Job, old: Job | null = null, is
     at: timeText(atMs),
     attempts: runs.attempts,
     error: errorOf(job),
+    ...(failedStep !== undefined && { failedStep }),
+    ...(wait !== undefined && { wait }),
     ...(old !== null && { previous: old.state }),
     ...(state === 'delayed' && old?.state === state && old.atMs !== atMs && { previousAt: timeText(old.atMs) }),
     ...(last !== undefined && last.token === old?.runs.token && { outcome: last.outcome }),

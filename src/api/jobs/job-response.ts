@@ -3,7 +3,7 @@
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import { addedMsOf, dataOf, hasEnded, type Job, jobVersion, outcomes, resultOf } from '../../store/jobs/job.ts'
-import { causeOf, errorOf, failedAttemptOf } from '../../store/jobs/job-error.ts'
+import { causeOf, errorOf, failedStepOf } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -112,7 +112,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
   const { families } = store.queues
   const messages = messagesOf(job)
   const timeline = hasTimeline ? timelineOf(families, job) : []
-  const failedStep = failedAttemptOf(job)?.step ?? details.failedStep
+  const failedStep = failedStepOf(job)
   const history = runs.history.map((attempt) => ({
     outcome: attempt.outcome,
     error: causeOf(attempt),

@@ -7,6 +7,7 @@ import { onOneLine } from '../bodies/exact-body.ts'
 import { looksLikeJson, valueJsonOf } from '../bodies/json-body.ts'
 import { answerWrite } from '../http/answer.ts'
 import { refuseConditions } from '../http/parameters.ts'
+import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse, WaitQuery } from '../http/schemas.ts'
@@ -43,6 +44,12 @@ export function addMessages(route: AddRoute, context: ApiContext): void {
       refuseConditions(request.headers)
       const body = await readProposal(request, context)
       const type = bodyTypeOf(request.headers)
+      // The first message counts, so a mistyped object must not become a string.
+      if (type === 'form' && /^'[[{]/.test(body.toString('utf8', 0, 2)))
+        throw new Refusal(
+          'invalid-command',
+          'The value is in single quotes, which cmd.exe keeps: use double quotes, or send text as text/plain.',
+        )
       const value = body.length === 0 ? 'null' : valueJsonOf(request, body, looksLikeJson(body, type) ? 'json' : type)
       const message = messageOf(request.params, request.params.name, onOneLine(value.toString()))
       const { applied, result } = await transactOne(context, request, { changes: [message] })
