@@ -5,6 +5,7 @@ import { jsonBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
 import { type Job, type Meta, metaBytes, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
+import { isStep } from './records.ts'
 import { block, followUpdate, signalsOf } from './signals.ts'
 
 /** The retry of a done job is one with new data: the data that the job had, if that is still kept. */
@@ -67,8 +68,4 @@ export function update(queue: ModelQueue, families: ModelFamilies, change: Updat
 function metaAfter({ meta }: Job, change: UpdateJob): Meta {
   const kept = Object.entries(meta).filter(([name]) => change.json === undefined || !isStep(name))
   return patched(Object.fromEntries(kept), change.meta)
-}
-
-function isStep(name: string): boolean {
-  return name.startsWith('step:')
 }

@@ -49,6 +49,11 @@ export class ModelFamilies {
     return this.#byParent.get(this.#queue(queue).jobs.get(id) as Job)?.children.get(`${position} ${step}`)
   }
 
+  /** Also the deleted ones. */
+  childrenOf(parent: Job, step: string): readonly Job[] {
+    return [...(this.#byParent.get(parent)?.children.values() ?? [])].filter((child) => child.step === step)
+  }
+
   /** Whether the cancel of a job above this one has yet to reach it. */
   isDoomed(job: Job): boolean {
     const family = [...this.#all].find(({ children }) => [...children.values()].includes(job))

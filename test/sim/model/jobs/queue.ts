@@ -9,7 +9,8 @@ import type { Findings } from '../findings.ts'
 import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
 import { bytesOf, isOpen, isSuspect, type Job, metaBytes, patched, type Run, wishOf } from './job.ts'
 import { ModelKeptIds } from './kept-ids.ts'
-import { signalsOf } from './signals.ts'
+import { withoutFailures } from './records.ts'
+import { awaitingOf, signalsOf } from './signals.ts'
 import { ModelTakes } from './takes.ts'
 
 /** What a queue needs to know of the rest of the model. */
@@ -23,6 +24,7 @@ interface Surroundings extends Counting {
   readonly runsCountFromMs: number
   readonly families: {
     has(parent: Job): boolean
+    childrenOf(parent: Job, step: string): readonly Job[]
     found(parent: Job): void
     retry(parent: Job, step: string): void
   }
@@ -238,10 +240,13 @@ export class ModelQueue {
     const { failedStep } = job
     Object.assign(job, { place, attempts: 0, failedStep: undefined })
     this.findings.reached('job retried by hand')
-    if (failedStep === undefined) this.wait(job, this.around.now.timestampMs)
+    const { isV10, families, now } = this.around
+    if (isV10) job.meta = withoutFailures(job.meta, failedStep)
+    if (failedStep === undefined || (isV10 && families.childrenOf(job, failedStep).length === 0))
+      this.wait(job, now.timestampMs)
     else {
       job.state = 'blocked'
-      this.around.families.retry(job, failedStep)
+      families.retry(job, failedStep)
     }
   }
 
@@ -298,9 +303,13 @@ export class ModelQueue {
     const job = this.jobs.get(id) as Job
     const { around } = this
     const keepsData = outcome === 'done' && around.isFair && !around.isCrowded
-    if (outcome === 'failed' && around.families.has(job)) job.failedStep = failedStep
-    if (outcome === 'snoozed' && leavesGroup) job.away = 'sleeps'
-    if (outcome === 'blocked' && signalsOf(patched(job.meta, meta)).length > 0) {
+    const hasSignals = signalsOf(patched(job.meta, meta)).length > 0
+    if (outcome === 'failed' && (around.isV10 || around.families.has(job))) job.failedStep = failedStep
+    if (outcome === 'snoozed' && leavesGroup) {
+      if (around.isV10 && hasSignals) job.awaiting = awaitingOf({ atMs: around.now.timestampMs + (retryInMs ?? 0) })
+      else job.away = 'sleeps'
+    }
+    if (outcome === 'blocked' && hasSignals) {
       job.awaiting = { delayMs: 0, atMs: 0, forChildren: around.families.has(job) }
       this.findings.reached('attempt ended to wait for a signal')
     } else if (outcome === 'blocked') around.families.found(job)
@@ -371,6 +380,7 @@ export class ModelQueue {
     const [leastMs, mostMs] = pause ?? noPause
     if (outcome === 'done' || outcome === 'blocked') job.state = outcome
     else if (isLast) job.state = 'failed'
+    else if (job.awaiting !== null && outcome === 'snoozed') job.state = 'blocked'
     else this.wait(job, timestampMs + leastMs, timestampMs + mostMs)
   }
 

@@ -1,0 +1,15 @@
+// The records that a workflow keeps in the meta of its job.
+
+import type { Meta } from './job.ts'
+
+/** Whether the entry belongs to the data of its job. Workers write only `step:` before cluster version 10. */
+export function isStep(name: string): boolean {
+  return /^(step[:!#]|wait!|kids[#!])/.test(name)
+}
+
+/** A retry gives each step all its tries again, and forgets the outcome of the step that has failed the job. */
+export function withoutFailures(meta: Meta, failedStep: string | undefined): Meta {
+  const outcomes = failedStep === undefined ? [] : [`step!${failedStep}`, `kids!${failedStep}`]
+  const isKept = (name: string) => !name.startsWith('step#') && !outcomes.includes(name)
+  return Object.fromEntries(Object.entries(meta).filter(([name]) => isKept(name)))
+}
