@@ -103,10 +103,15 @@ interface Place {
 }
 
 export interface JobUpdate<Data = unknown> extends MetaPatch {
-  /** New data clears the saved steps, and cancels the children. A running job refuses it. */
+  /**
+   * New data clears the saved steps and waits, and cancels the children, unless you give `keepSteps`. Messages stay. A
+   * running job refuses it.
+   */
   readonly data?: Data
+  /** With `data`: the job keeps its saved steps, waits and children, so no finished step runs again. */
+  readonly keepSteps?: true
   readonly priority?: number
-  /** For a waiting or delayed job. 0 runs it now. */
+  /** For a waiting or delayed job. 0 runs it now. Of several waits, only the earliest moves. */
   readonly delay?: Duration
   readonly at?: Date | string
   /** For a failed job, or a done one whose data is kept or given: it gets all its attempts again. */
@@ -156,6 +161,8 @@ export type TransactionChange =
    * later.
    */
   | { readonly drawNumber: string }
+  /** Like `send` of a queue. `sendMessage` is the id of the job, and the result has the `status`. */
+  | { readonly sendMessage: string; readonly queue: string; readonly name: string; readonly value?: unknown }
   /** A job that has ended stays as it is. */
   | { readonly cancelJob: string; readonly queue: string }
   /** Deletes the job in any state, and frees its id at once. */

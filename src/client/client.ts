@@ -51,7 +51,17 @@ export type { FailedChild } from './error.ts'
 export type { Json } from './exact-json.ts'
 export type { Schedule } from './job-and-lock-calls.ts'
 export type { ChildInfo, ChildrenOptions } from './jobs/children.ts'
-export type { Around, ChildJob, JobContext, JobHandler, JobHandlers, Saved, StepContext } from './jobs/context.ts'
+export type {
+  Around,
+  ChildJob,
+  JobContext,
+  JobHandler,
+  JobHandlers,
+  Saved,
+  StepContext,
+  StepOptions,
+  WaitOptions,
+} from './jobs/context.ts'
 export type { JobEvent, JobEventsOptions } from './jobs/job-events.ts'
 export type { ChangeJobsOptions, JobCount, JobFilter, ListJobsOptions } from './jobs/many-jobs.ts'
 export type {
@@ -63,6 +73,7 @@ export type {
   NamedQueue,
   Queue,
   QueueSettings,
+  SentMessage,
 } from './jobs/queue.ts'
 export type { Worker, WorkOptions } from './jobs/workers.ts'
 export type { KeyValue, ListOptions, ReadOptions, SetOptions, WriteOptions } from './key-value.ts'

@@ -77,7 +77,7 @@ export interface OwnCodes {
    */
   'job-passed-on': true
   /**
-   * The attempt has ended because the job sleeps, snoozes or waits for its children.
+   * The attempt has ended because the job sleeps, snoozes, or waits for a message, its children or a step's backoff.
    *
    * Let this error propagate. The job continues later.
    */
@@ -94,6 +94,19 @@ export interface OwnCodes {
    * Return when the signal aborts, and rethrow `job-suspended` if you catch it.
    */
   'handler-lingers': true
+  /**
+   * A handler has caught an error of a step that is not saved, and has begun another step or wait. A later run repeats
+   * the failed step, and may take another path.
+   *
+   * Give the step the option `attempts`, so that its failure is saved. 1 will do.
+   */
+  'step-error-unsaved': true
+  /**
+   * The result of a step holds a Map or a Set. The step is saved, but JSON has dropped their contents.
+   *
+   * Return an array or a plain object.
+   */
+  'step-result-emptied': true
   /**
    * A follow-up job was not added, because it has the id of the running job.
    *
@@ -187,15 +200,28 @@ export class ConditionFailedError extends SidecarError {
   }
 }
 
-/** A handler of jobs throws it to choose the pause before the next attempt. */
+/**
+ * A handler or a step throws it to choose the pause before the next attempt. A step that has failed finally rejects with
+ * it, too. It then has the `name`, `message` and `code` of the error that the work threw.
+ */
 export class JobError extends Error {
   /** Milliseconds, a text such as `10m`, or `never`. Default: the back-off of the queue. */
   readonly retryIn: number | string | undefined
+  /** Your own code for the kind of error. It is saved with the failure of a step. */
+  declare readonly code?: string | number
 
-  constructor(message: string, options: { readonly retryIn?: number | string; readonly cause?: unknown } = {}) {
+  constructor(
+    message: string,
+    options: {
+      readonly retryIn?: number | string
+      readonly code?: string | number | undefined
+      readonly cause?: unknown
+    } = {},
+  ) {
     super(message, options)
     this.name = 'JobError'
     this.retryIn = options.retryIn
+    if (options.code !== undefined) this.code = options.code
   }
 }
 
@@ -220,7 +246,8 @@ export class ChildrenError extends Error {
 
   constructor(step: string, failed: readonly FailedChild[], results: readonly unknown[]) {
     const named = failed.slice(0, 3).map(({ position, error }) => `position ${position}: ${error.slice(0, 300)}`)
-    super(`${failed.length} of the ${results.length} children of ${JSON.stringify(step)} failed (${named.join('; ')})`)
+    const count = `${failed.length} of the ${results.length} children of ${JSON.stringify(step)} failed`
+    super(`${count} (positions count from 0; ${named.join('; ')})`)
     this.name = 'ChildrenError'
     this.step = step
     this.failed = failed

@@ -10,7 +10,7 @@ import { exactJson } from '../../src/client/exact-json.ts'
 import type { Language } from './languages.ts'
 import { type Call, Driver, type Fields, type Scope } from './protocol.ts'
 
-/** By title. A title that begins with "python: " is for that language only. */
+/** By title. A title that begins with names, such as "python: " or "typescript, go: ", is for these languages only. */
 export type Scenarios = Readonly<Record<string, (scene: Scene) => Promise<void>>>
 
 type Launch = (env?: Readonly<Record<string, string>>) => Driver
@@ -147,9 +147,12 @@ export function runScenarios(language: Language, rounds: readonly Scenarios[]): 
       await cluster.close()
     })
 
-    const isChosen = (title: string) =>
-      title.includes(process.env.SCENARIO ?? '') &&
-      (!title.startsWith('python: ') || language.name.startsWith('python'))
+    function isChosen(title: string): boolean {
+      const [, only = ''] = /^((?:typescript|python|go)\b[a-z, ]*): /.exec(title) ?? []
+      return (
+        title.includes(process.env.SCENARIO ?? '') && only.split(', ').some((name) => language.name.startsWith(name))
+      )
+    }
     let count = 0
     for (const [at, round] of rounds.entries()) {
       describe(`round ${at + 1}`, { concurrency: 12 }, () => {

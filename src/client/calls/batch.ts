@@ -100,17 +100,13 @@ export function writeTogether(caller: Caller, target: string, query: ApiRequest[
       const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
       const request = { method, path, query, headers, body }
       const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
-      // The sidecar may take fewer commands at a time than the request has.
-      const { errors } = await sendBatch(
-        caller,
-        request,
-        calls.length,
-        { timeoutMs },
-        answered,
-        ({ status }) => status === 429,
-      )
+      // The sidecar may take fewer commands at a time than the request has. A finish may have an earlier form.
+      const mayPassAlone = ({ status, code }: SidecarError) =>
+        status === 429 || (code === 'upgrade-pending' && calls.some(({ isOfAttempt }) => isOfAttempt))
+      const { errors } = await sendBatch(caller, request, calls.length, { timeoutMs }, answered, mayPassAlone)
       return [...errors].flatMap(([at, error]) => {
-        if (error.outcome === 'not_applied' && mayBeAboutAnotherLine(error)) return calls[at] ?? []
+        if (error.outcome === 'not_applied' && (mayPassAlone(error) || mayBeAboutAnotherLine(error)))
+          return calls[at] ?? []
         answered(at, isInvalid(error) || error.status === 413 ? refusedRepeat(error) : error)
         return []
       })
@@ -118,7 +114,7 @@ export function writeTogether(caller: Caller, target: string, query: ApiRequest[
 }
 
 function mayBeAboutAnotherLine(refusal: SidecarError): boolean {
-  return refusal.status === 429 || (!isTransient(refusal) && refusal.code !== 'set-aside')
+  return !isTransient(refusal) && refusal.code !== 'set-aside'
 }
 
 /** The refusal may be about another call, so it must not tell this call that it is invalid. */

@@ -11,6 +11,7 @@ import type { Transactions } from '../transactions.ts'
 import type { JobContext, JobHandler } from './context.ts'
 import { errorTextOf } from './error-text.ts'
 import {
+  beforeVersion10,
   Changes,
   type Failure,
   failureOf,
@@ -22,8 +23,9 @@ import {
   unstorable,
 } from './outcomes.ts'
 import { Resends } from './resends.ts'
-import { Steps, type WorkerParts } from './steps.ts'
 import { inTrace } from './trace.ts'
+import type { WorkerParts } from './workflow/owner.ts'
+import { Workflow } from './workflow/workflow.ts'
 
 /** The handler of a worker that is stopping throws it to release its job, which costs no attempt. */
 export class GiveBack extends Error {}
@@ -40,7 +42,7 @@ export class Attempt implements JobContext {
   #parts: WorkerParts | undefined
   #hasReturned = false
   #changes: Changes | undefined
-  #steps: Steps | undefined
+  #workflow: Workflow | undefined
   #abort: AbortController | undefined
 
   constructor(job: SessionEvents['job'], text: string) {
@@ -59,28 +61,37 @@ export class Attempt implements JobContext {
   }
 
   get progress(): JobContext['progress'] {
-    return (value) => handled(this.#ownSteps().progress(value))
+    return (value) => handled(this.#ownWorkflow().progress(value))
   }
 
   get snooze(): JobContext['snooze'] {
-    return (duration) => handled(this.#ownSteps().snooze(duration))
+    return (duration) => handled(this.#ownWorkflow().snooze(duration))
   }
 
   get step(): JobContext['step'] {
-    return (name, work) => handled(this.#ownSteps().step(name, work)) as Promise<never>
+    return (name, work, options) => handled(this.#ownWorkflow().step(name, work, options)) as Promise<never>
   }
 
   get sleep(): JobContext['sleep'] {
-    return (name, duration) => handled(this.#ownSteps().sleep(name, duration))
+    return (name, duration) => handled(this.#ownWorkflow().sleep(name, duration))
+  }
+
+  get waitFor(): JobContext['waitFor'] {
+    return (name, options) => handled(this.#ownWorkflow().waitFor(name, options)) as Promise<never>
   }
 
   get children(): JobContext['children'] {
-    return (name, jobs) => handled(this.#ownSteps().children(name, jobs)) as Promise<never>
+    return (name, jobs) => handled(this.#ownWorkflow().children(name, jobs)) as Promise<never>
   }
 
   abort(reason: SidecarError): void {
     this.#abort ??= new AbortController()
     this.#abort.abort(reason)
+  }
+
+  /** For `around`, which may continue after the application's handler has returned. */
+  handlerReturned(): void {
+    this.#workflow?.handlerReturned()
   }
 
   /** Resolves with null when the handler gives the job back. Never rejects. */
@@ -104,13 +115,13 @@ export class Attempt implements JobContext {
       thrown = { error }
     }
     this.#hasReturned = true
-    if (this.#steps !== undefined) await this.#steps.close()
+    if (this.#workflow !== undefined) await this.#workflow.close()
     if (this.state !== 'open') return null
-    if (this.#steps?.suspension) return this.#steps.suspension
+    if (this.#workflow?.suspension) return this.#workflow.suspension
     if (thrown !== undefined) {
       if (thrown.error instanceof GiveBack) return null
       report(thrown.error, this.job)
-      return failureOf(thrown.error, this.#steps?.failedStepOf(thrown.error))
+      return this.#workflow?.failureOf(thrown.error) ?? failureOf(thrown.error)
     }
     try {
       const fields = result === undefined ? '' : `,"result":${jsonOf(json, result)}`
@@ -122,11 +133,11 @@ export class Attempt implements JobContext {
     }
   }
 
-  #ownSteps(): Steps {
-    if (this.#steps !== undefined) return this.#steps
-    this.#steps = new Steps(this, this.#parts as WorkerParts)
-    if (this.#hasReturned) void this.#steps.close()
-    return this.#steps
+  #ownWorkflow(): Workflow {
+    if (this.#workflow !== undefined) return this.#workflow
+    this.#workflow = new Workflow(this, this.#parts as WorkerParts)
+    if (this.#hasReturned) void this.#workflow.close()
+    return this.#workflow
   }
 
   /** Sends the outcome until the cluster has it, or no longer wants it. Never rejects. */
@@ -135,7 +146,7 @@ export class Attempt implements JobContext {
     const resends = new Resends('the outcome', (error) => report(error, this.job))
     while (this.state === 'finishing') {
       try {
-        await transactions.sendForAttempt(this.#transactionOf(outcome))
+        await transactions.sendFinish(this.#transactionOf(outcome))
         return this.#accepted(outcome, report)
       } catch (error) {
         if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
@@ -149,6 +160,12 @@ export class Attempt implements JobContext {
           if (hasCode(error, 'job-passed-on') && outcome.kind !== 'released') report(error, this.job)
           this.state = 'over'
           return
+        }
+        const earlierForm = beforeVersion10(outcome, error)
+        if (earlierForm !== null) {
+          if (earlierForm.kind !== outcome.kind) report(error, this.job)
+          outcome = earlierForm
+          continue
         }
         const replacement = isFinal(error) ? replacementOf(outcome, error) : null
         if (replacement !== null) {
@@ -176,7 +193,7 @@ export class Attempt implements JobContext {
   }
 
   #addChanges(...changes: readonly TransactionChange[]): void {
-    const ofStep = this.#steps?.changesOfStep
+    const ofStep = this.#workflow?.changesOfStep
     if (ofStep === undefined && this.#hasReturned && !this.signal.aborted)
       throw new TypeError('Cannot add changes to a job that is finished: call onFinish before the handler returns')
     this.#changes ??= new Changes()
@@ -188,8 +205,9 @@ export class Attempt implements JobContext {
     if (outcome.kind === 'done') return outcome.line
     if (outcome.kind === 'released') return finishJson(this.job, releaseField)
     if (outcome.kind === 'suspended') return finishJson(this.job, `,${JSON.stringify(outcome.fields).slice(1, -1)}`)
-    const { error, stack, retryIn, failedStep } = outcome
-    return finishJson(this.job, `,${JSON.stringify({ error, stack, retryIn, failedStep }).slice(1, -1)}`)
+    const { error, stack, retryIn, step, failedStep, undone = [] } = outcome
+    const fields = { error, stack, retryIn, step, failedStep, deleteMeta: undone.length > 0 ? undone : undefined }
+    return finishJson(this.job, `,${JSON.stringify(fields).slice(1, -1)}`)
   }
 }
 

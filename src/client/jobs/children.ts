@@ -17,6 +17,8 @@ export type ChildInfo = ChildResponse
 export interface ChildrenOptions extends PageOptions {
   /** Only the children of this step. */
   readonly step?: string
+  /** Only the children in this state, such as `failed`. */
+  readonly state?: ChildInfo['state']
 }
 
 const maxChildren = 100_000
@@ -24,7 +26,8 @@ const childFields = { queue: '', data: '', ...childOptions } as const
 
 /** `path` is that of the parent. */
 export function listChildren(caller: Caller, path: string, options?: ChildrenOptions): AsyncIterable<ChildInfo> {
-  return itemsOf(caller, 'children', 'children', `GET ${path}/children`, options, { ...paged, step: '?step' })
+  const places = { ...paged, step: '?step', state: '?state' }
+  return itemsOf(caller, 'children', 'children', `GET ${path}/children`, options, places)
 }
 
 export function refuseWrongChildren(step: string, jobs: readonly ChildJob[]): void {
@@ -58,7 +61,7 @@ export function missingAdds(
   })
 }
 
-export function isOpen({ state }: ChildInfo): boolean {
+export function isOpenChild({ state }: ChildInfo): boolean {
   return state !== 'done' && state !== 'failed' && state !== 'cancelled' && state !== 'deleted'
 }
 

@@ -24,6 +24,24 @@ export interface StepContext {
   readonly onFinish: (...changes: readonly TransactionChange[]) => void
 }
 
+/** With `attempts`, a step repeats its work without spending attempts of the job, and its failure is saved. */
+export interface StepOptions {
+  /**
+   * How often the work runs before the step fails finally, including the first time. Between two attempts, the job
+   * waits as in a sleep. Give at least 1 whenever you catch the step's error, so that every run takes the same path.
+   */
+  readonly attempts?: number
+  /** The pause after the first failed attempt. It doubles each time. `retryIn` of a JobError overrides it. Default: 1s. */
+  readonly minBackoff?: Duration
+  /** The longest pause between two attempts. Default: 1h. */
+  readonly maxBackoff?: Duration
+}
+
+export interface WaitOptions {
+  /** How long to wait for the message. The time is fixed when the wait begins. */
+  readonly timeout: Duration
+}
+
 export interface JobContext {
   /**
    * Aborts when the job is cancelled, has timed out, goes to another worker, or begins to wait. The outcome of the
@@ -39,13 +57,28 @@ export interface JobContext {
   readonly progress: (value: unknown) => Promise<void>
   /** Ends the attempt without spending it, and rejects. The job keeps its place in its group, and runs again later. */
   readonly snooze: (duration: Duration) => Promise<never>
-  /** Runs the work and saves its result. Later attempts get the saved result instead. */
-  readonly step: <Value>(name: string, work: (context: StepContext) => Value) => Promise<Saved<Awaited<Value>>>
+  /**
+   * Runs the work and saves its result. Later runs of the handler get the saved result instead.
+   *
+   * A step fails finally when its own `attempts` are used up, or when its work throws a JobError with
+   * `retryIn: 'never'`. That failure is saved, and every run gets a JobError with its `name`, `message` and `code`. If
+   * this error ends the handler, the job fails at once. Any other error is not saved, and the next run repeats the work.
+   */
+  readonly step: <Value>(
+    name: string,
+    work: (context: StepContext) => Value,
+    options?: StepOptions,
+  ) => Promise<Saved<Awaited<Value>>>
   /** Ends the attempt without spending it, and rejects. After the time, the handler runs again, and this resolves. */
   readonly sleep: (name: string, duration: Duration) => Promise<void>
   /**
+   * Waits like `sleep` for the message with this name, which `send` of the queue delivers. A message that was sent
+   * earlier counts too. Resolves with its value, with null if it has none, or with undefined after the timeout.
+   */
+  readonly waitFor: <Value = unknown>(name: string, options: WaitOptions) => Promise<Value | undefined>
+  /**
    * Adds the jobs, and waits for them like `sleep`. Resolves with their results in this order, or rejects with
-   * ChildrenError.
+   * ChildrenError. Every run must give the same list, and gets the same outcome.
    */
   readonly children: <Result = unknown>(name: string, jobs: readonly ChildJob[]) => Promise<Result[]>
 }

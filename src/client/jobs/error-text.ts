@@ -2,6 +2,7 @@
 // libraries hold credentials.
 
 import { inspect, types } from 'node:util'
+import type { StepError } from '../../protocol/workflow.ts'
 
 export interface ErrorText {
   /** The message, followed by those of the causes. */
@@ -29,6 +30,23 @@ export function errorTextOf(thrown: unknown): ErrorText {
     return { error: messageOf(thrown, 0).slice(0, maxErrorLength), stack: stack === '' ? undefined : stack }
   } catch {
     return { error: 'The handler threw a value that cannot be read', stack: undefined }
+  }
+}
+
+/** What the record of a step keeps. Never throws. */
+export function stepErrorOf(thrown: unknown): StepError {
+  const { error: message, stack } = errorTextOf(thrown)
+  const texts = { message, ...(stack !== undefined && { stack }) }
+  try {
+    const { name, code } = Object(thrown)
+    const hasCode = typeof code === 'string' ? code.length <= maxTitleLength : Number.isFinite(code)
+    return {
+      name: isError(thrown) ? String(name).slice(0, maxTitleLength) : 'Error',
+      ...(hasCode && { code }),
+      ...texts,
+    }
+  } catch {
+    return { name: 'Error', ...texts }
   }
 }
 

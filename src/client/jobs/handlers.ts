@@ -3,6 +3,7 @@
 import type { Job } from '../answers.ts'
 import type { OnError } from '../calls/reports.ts'
 import { hasCode, JobError } from '../error.ts'
+import { Attempt } from './attempt.ts'
 import type { Around, JobHandler, JobHandlers } from './context.ts'
 
 export type Handlers = JobHandler | JobHandlers<Record<string, unknown>>
@@ -60,6 +61,8 @@ function wrapped(handler: JobHandler, around: Around): JobHandler {
         // Logs and metrics must not count a sleep as a failure.
         if (!hasCode(context.signal.reason, 'job-suspended')) throw error
         return undefined
+      } finally {
+        if (context instanceof Attempt) context.handlerReturned()
       }
     }
     try {

@@ -1,9 +1,10 @@
 // What an attempt sends to the cluster, and what it does when the sidecar refuses that.
 
+import { prefixes } from '../../protocol/workflow.ts'
 import type { Job } from '../answers.ts'
 import { jsonOf } from '../calls/request.ts'
 import { changeOf, durationText, type TransactionChange } from '../changes.ts'
-import { JobError, SidecarError } from '../error.ts'
+import { hasCode, JobError, SidecarError } from '../error.ts'
 import type { Json } from '../exact-json.ts'
 import { type ErrorText, errorTextOf, maxErrorLength } from './error-text.ts'
 import { currentTrace, type Trace } from './trace.ts'
@@ -13,8 +14,12 @@ export type JobToken = Pick<Job, 'id' | 'queue' | 'token'>
 export type Failure = ErrorText & {
   readonly kind: 'failed'
   readonly retryIn: string | undefined
-  /** The children of this step are the cause. */
+  /** The step whose error is the cause. */
+  readonly step?: string | undefined
+  /** No attempt follows, and a retry runs this step or these children again. */
   readonly failedStep?: string | undefined
+  /** The entries of other saved failures, whose steps the retry should run again too. */
+  readonly undone?: readonly string[]
 }
 
 /** The attempt ends without being spent. `fields` belong to the finish, and `what` names the call in messages. */
@@ -22,6 +27,8 @@ export interface Suspension {
   readonly kind: 'suspended'
   readonly what: string
   readonly fields: object
+  /** What to send to a cluster that does not know these fields. */
+  readonly beforeVersion10?: () => Suspension | Failure
 }
 
 /** `line` is the transaction. */
@@ -32,7 +39,7 @@ export type Outcome =
   | { readonly kind: 'released' }
 
 /** For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error. */
-const shortErrorLength = 100
+export const shortErrorLength = 100
 
 /** Refusals that no repeat of the same transaction can change. */
 const finalCodes: ReadonlySet<string> = new Set([
@@ -82,14 +89,14 @@ export function runningText({ id, queue, token }: JobToken): string {
   return JSON.stringify({ job: id, queue, token })
 }
 
-/** A transaction that sets one entry of the meta. Further conditions and changes each follow a comma. */
-export function metaLineOf(job: JobToken, name: string, value: string, conditions = '', changes = ''): string {
+/** A transaction that sets one entry of the meta. */
+export function metaLineOf(job: JobToken, name: string, value: string): string {
   const update = `{"updateJob":${JSON.stringify(job.id)},"queue":"${job.queue}","meta":{${JSON.stringify(name)}:${value}}}`
-  return `{"if":[${runningText(job)}${conditions}],"then":[${update}${changes}]}`
+  return `{"if":[${runningText(job)}],"then":[${update}]}`
 }
 
-export function failureOf(error: unknown, failedStep?: string): Failure {
-  return { kind: 'failed', ...errorTextOf(error), retryIn: retryInOf(error), failedStep }
+export function failureOf(error: unknown): Failure {
+  return { kind: 'failed', ...errorTextOf(error), retryIn: retryInOf(error) }
 }
 
 /** The sidecar checks the text. */
@@ -104,6 +111,18 @@ export function isFinal(error: unknown): error is SidecarError {
   return error instanceof SidecarError && (finalCodes.has(error.code) || error.status === 413)
 }
 
+/** The outcome in the form of release 0.5, if the refusal shows that the cluster needs it. Otherwise null. */
+export function beforeVersion10(outcome: Outcome, refusal: unknown): Outcome | null {
+  const isUnknown = hasCode(refusal, 'invalid-command') && (refusal as SidecarError).message.includes('unknown field')
+  if (!isUnknown && !hasCode(refusal, 'upgrade-pending')) return null
+  if (outcome.kind === 'suspended') return outcome.beforeVersion10?.() ?? null
+  if (outcome.kind !== 'failed' || outcome.step === undefined) return null
+  const { failedStep, undone = [] } = outcome
+  // The retry of such a cluster does not delete the saved failure.
+  const all = failedStep === undefined ? undone : [...undone, prefixes.failure + failedStep]
+  return { ...outcome, step: undefined, undone: all }
+}
+
 /** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */
 export function replacementOf(outcome: Outcome, refusal: unknown): Failure | null {
   const { message } = refusal as SidecarError
@@ -115,6 +134,7 @@ export function replacementOf(outcome: Outcome, refusal: unknown): Failure | nul
     return { ...outcome, error: outcome.error.slice(0, maxErrorLength - note.length) + note, retryIn: undefined }
   }
   if (outcome.stack !== undefined) return { ...outcome, stack: undefined }
+  if (outcome.undone?.length) return { ...outcome, undone: [] }
   return outcome.error.length > shortErrorLength
     ? { ...outcome, error: outcome.error.slice(0, shortErrorLength) }
     : null

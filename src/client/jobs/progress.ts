@@ -26,8 +26,12 @@ export class Progress {
   }
 
   /** Waits only for a write that it starts. So that value leaves even if the handler then blocks the event loop. */
-  async set(text: string): Promise<void> {
-    this.#wanted = text
+  async set(toJson: () => string): Promise<void> {
+    try {
+      this.#wanted = toJson()
+    } catch (error) {
+      return this.#reportOnce(error)
+    }
     const writing = this.#continue()
     if (writing !== null) await within(writing, patienceMs)
   }
@@ -65,10 +69,14 @@ export class Progress {
       await this.#write(text)
       this.#written = text
     } catch (error) {
-      if (!this.#hasReported) this.#report(error)
-      this.#hasReported = true
+      this.#reportOnce(error)
       // A refusal is an entry in the log, too. So only a new value is tried again.
       if (this.#wanted === text) this.#wanted = this.#written
     }
+  }
+
+  #reportOnce(error: unknown): void {
+    if (!this.#hasReported) this.#report(error)
+    this.#hasReported = true
   }
 }

@@ -3,6 +3,7 @@
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { QueueSettingsRequest } from '../../api/jobs/queue-settings.ts'
 import type { QueueResponse } from '../../api/jobs/queues.ts'
+import type { MessageStatus } from '../../protocol/workflow.ts'
 import type { Caller, CallOptions, OnceOptions } from '../calls/caller.ts'
 import { read } from '../calls/pages.ts'
 import { refuseNonNumbers } from '../calls/refuse-non-numbers.ts'
@@ -44,6 +45,14 @@ export interface AddedJob {
   readonly existed: boolean
 }
 
+export interface SentMessage {
+  /**
+   * `accepted`: the job has the message. `duplicate`: an earlier message with this name counts instead. `late`: the wait
+   * has timed out, or the job is done or cancelled.
+   */
+  readonly status: MessageStatus
+}
+
 export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, Result> {
   readonly name: string
   /** Adds the job exactly once, however often the request is sent. */
@@ -71,6 +80,11 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
   events(options?: JobEventsOptions): AsyncGenerator<JobEvent<Result>, void, undefined>
   /** The children of a job, by step and position, until that job is done. */
   children(id: string, options?: ChildrenOptions): AsyncIterable<ChildInfo>
+  /**
+   * Sends a message to `waitFor(name)` of the job. The job keeps the message, even if it has not begun to wait or has
+   * failed. Only the first message with a name counts. Rejects with `job-not-found`.
+   */
+  send(id: string, name: string, value?: unknown, options?: CallOptions): Promise<SentMessage>
   /** Changes what is given. Rejects with `job-not-found`, or with a code that names the state that forbids it. */
   update(id: string, update: JobUpdate<Data>, options?: CallOptions): Promise<void>
   /** Cancels the job, or deletes it if it has ended. */
@@ -111,6 +125,7 @@ const forOne = { ...call, ...jobOptions } as const
 const { id: _id, ...forMany } = { ...forOne, each: '' } as const
 const updateFields = {
   data: '',
+  keepSteps: '',
   meta: '',
   deleteMeta: '',
   priority: '',
@@ -208,6 +223,12 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
       work: (handlers, options) => workers.start(name, handlers as Handlers, options),
       async *children(id, options) {
         yield* listChildren(caller, pathOf(id), options)
+      },
+      async send(id, message, value, options) {
+        const head = JSON.stringify({ sendMessage: id, queue: name, name: message }).slice(0, -1)
+        const line = `{"then":[${head},"value":${jsonOf(caller.json, value ?? null)}}]}`
+        const { results } = await transactions.send(line, refuseUnknown('send', options, call))
+        return { status: (results[0] as SentMessage).status }
       },
       async update(id, update, options) {
         const change = { updateJob: id, queue: name, ...refuseUnknown('update', update, updateFields) }

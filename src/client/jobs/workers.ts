@@ -17,7 +17,7 @@ import { Attempt, freePlace } from './attempt.ts'
 import type { Around, JobHandler } from './context.ts'
 import { stopBeforeExit } from './exit-signals.ts'
 import { type Handlers, handlerOf } from './handlers.ts'
-import type { WorkerParts } from './steps.ts'
+import type { WorkerParts } from './workflow/owner.ts'
 
 export interface WorkOptions<Data = unknown> {
   /** The concurrency of this worker: how many jobs it runs at the same time. Default: 1. */

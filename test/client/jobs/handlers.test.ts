@@ -207,5 +207,5 @@ test('a trace continues from the add to each attempt, to children and to follow-
     'undefined > request: ok',
   ])
   assert.equal(new Set(ended.map(({ traceId }) => traceId)).size, 1)
-  assert.deepEqual(Object.keys((await orders.get('a'))?.meta ?? {}), ['own', 'traceparent'])
+  assert.deepEqual(Object.keys((await orders.get('a'))?.meta ?? {}), ['own', 'traceparent', 'kids#parts', 'kids!parts'])
 })

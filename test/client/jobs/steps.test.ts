@@ -147,7 +147,7 @@ for (const [what, end] of Object.entries(ends)) {
   })
 }
 
-test('steps and children beside sleeps are saved first, and the sleeps last as long as the longest', async (t) => {
+test('steps and children beside sleeps are saved first, and each sleep has its own time', async (t) => {
   const { queue, parts, add, reaches, childrenOf } = start(t)
   const runs: string[] = []
   queue.work(async (_, { step, sleep, children }) => {
@@ -159,7 +159,12 @@ test('steps and children beside sleeps are saved first, and the sleeps last as l
   const id = await add()
   await reaches(id, 'delayed')
   const { at, history, openChildren } = (await queue.get(id)) ?? assert.fail()
-  assert.deepEqual([Date.parse(at) - Date.parse(history[0]?.endedAt ?? ''), openChildren], [5_400_000, 3])
+  assert.deepEqual([Date.parse(at) - Date.parse(history[0]?.endedAt ?? ''), openChildren], [3_600_000, 3])
+  await queue.update(id, { delay: 0 })
+  await until('the second sleep', async () => {
+    const job = (await queue.get(id)) ?? assert.fail()
+    return job.state === 'delayed' && Date.parse(job.at) - Date.parse(at) === 1_800_000
+  })
   await queue.update(id, { delay: 0 })
   await reaches(id, 'blocked')
   parts.work(({ data }) => data)
@@ -197,36 +202,44 @@ test('a step of a cancelled job changes nothing', async (t) => {
 })
 
 const large = 'x'.repeat(900_000)
-const mistakes: readonly [RegExp, isFinal: boolean, (context: JobContext) => Promise<unknown>][] = [
-  [/sleep with the name 'a' twice/, false, ({ step, sleep }) => step('a', () => 1).then(() => sleep('a', 1))],
-  [/step with the name '': give a string/, false, ({ step }) => step('', () => assert.fail())],
-  [/within the step "a"/, false, ({ step, sleep }) => step('a', () => step('b', () => 1).then(() => sleep('c', 1)))],
-  [/Cannot sleep for 'soon'/, false, ({ sleep }) => sleep('a', 'soon')],
-  [/Cannot snooze for NaN/, false, ({ snooze }) => snooze(Number.NaN)],
-  [/refused the sleep "a".*`snooze`/, true, ({ sleep }) => sleep('a', '9999999d')],
-  [/refused the sleep "b".*`snooze`/, true, ({ sleep }) => sleep('b', 1e20)],
-  [/children with the option `id`/, false, ({ children }) => children('a', [{ queue: 'q', id: 'x' } as never])],
-  [/position 0 has no `queue`/, false, ({ children }) => children('a', [1 as never])],
-  [/the children "a" \(positions 0 to 0\)/, true, ({ children }) => children('a', [{ queue: 'no name' }])],
-  [/the step "a": its result or a change .* not JSON/, true, ({ step }) => step('a', () => () => {})],
-  [/the step "a".*key to extend/, true, ({ step }) => step('a', ({ onFinish }) => onFinish({ extend: 'x', ttl: 1 }))],
+const mistakes: readonly [RegExp, (context: JobContext) => Promise<unknown>][] = [
+  [/sleep with the name 'a' twice/, ({ step, sleep }) => step('a', () => 1).then(() => sleep('a', 1))],
+  [/step with the name '': give a string/, ({ step }) => step('', () => assert.fail())],
+  [/within the step "a"/, ({ step, sleep }) => step('a', () => step('b', () => 1).then(() => sleep('c', 1)))],
+  [/Cannot sleep for 'soon'/, ({ sleep }) => sleep('a', 'soon')],
+  [/Cannot snooze for NaN/, ({ snooze }) => snooze(Number.NaN)],
+  [/refused the sleep "a".*`for`/, ({ sleep }) => sleep('a', '9999999d')],
+  [/refused the sleep "b".*`for`/, ({ sleep }) => sleep('b', 1e20)],
+  [/without a timeout/, ({ waitFor }) => waitFor('a', '3d' as never)],
+  [/waitFor with the option `time`/, ({ waitFor }) => waitFor('a', { time: 1 } as never)],
+  [/refused the wait for the message "a".*`for`/, ({ waitFor }) => waitFor('a', { timeout: '9999999d' })],
+  [/`attempts: 0`/, ({ step }) => step('a', () => assert.fail(), { attempts: 0 })],
+  [/`attempts: undefined`/, ({ step }) => step('a', () => assert.fail(), { minBackoff: 1 })],
+  [/step with the option `retries`/, ({ step }) => step('a', () => assert.fail(), { retries: 3 } as never)],
+  [/back off for 'long'/, ({ step }) => step('a', () => assert.fail(), { attempts: 2, maxBackoff: 'long' })],
+  [/give them to the outer step/, ({ step }) => step('a', () => step('b', () => 1, { attempts: 2 }), { attempts: 2 })],
+  [/they are 100001/, ({ children }) => children('a', Array(100_001).fill({ queue: 'q' }))],
+  [/children with the option `id`/, ({ children }) => children('a', [{ queue: 'q', id: 'x' } as never])],
+  [/position 0 has no `queue`/, ({ children }) => children('a', [1 as never])],
+  [/the children "a" \(positions 0 to 0\)/, ({ children }) => children('a', [{ queue: 'no name' }])],
+  [/the step "a": its result or a change .* not JSON/, ({ step }) => step('a', () => () => {})],
+  [/the step "a".*key to extend/, ({ step }) => step('a', ({ onFinish }) => onFinish({ extend: 'x', ttl: 1 }))],
   [
     /Cannot save the step "part 18".* 16 MiB/,
-    true,
     async ({ step }) => {
       for (let part = 0; ; part++) await step(`part ${part}`, () => large)
     },
   ],
 ]
-for (const [message, isFinal, handler] of mistakes) {
-  test(`a mistake fails the ${isFinal ? 'job' : 'attempt'} with ${message}`, async (t) => {
+for (const [message, handler] of mistakes) {
+  test(`a mistake fails the job at once with ${message}`, async (t) => {
     const { queue } = start(t)
     queue.work((_, context) => handler(context))
     const { id } = await queue.add(null, { attempts: 2, minBackoff: 0 })
     assert.equal((await failure(queue.result(id))).code, 'job-failed')
     const { history } = (await queue.get(id)) ?? assert.fail()
     assert.match(history[0]?.error ?? '', message)
-    assert.equal(history.length, isFinal ? 1 : 2)
+    assert.equal(history.length, 1)
   })
 }
 
@@ -293,7 +306,10 @@ test('failed children fail their parent at once, and its retry runs only them ag
     if (runs.push(data) === 2) throw new JobError('bad part', { retryIn: 'never' })
     return data
   })
-  assert.match((await failure(queue.result(id))).message, /no video.*2 of the 3 children of "parts" failed/)
+  assert.match(
+    (await failure(queue.result(id))).message,
+    /no video.*2 of the 3 children of "parts" failed \(positions count from 0; position 1: bad part;/,
+  )
   assert(caught instanceof ChildrenError)
   assert.deepEqual(caught.results, [0, undefined, undefined])
   assert.deepEqual(caught.failed, [
@@ -358,4 +374,17 @@ test('progress that cannot be saved is reported once, and the job succeeds', asy
     return 'done'
   })
   assert.deepEqual([await queue.result(await add()), errors], ['done', ['command-too-large']])
+})
+
+test('progress that is not JSON is reported once, and the job succeeds', async (t) => {
+  const { queue, add, errors } = start(t)
+  queue.work(async (_, { progress }) => {
+    await progress('first')
+    await progress(() => {})
+    await progress(Symbol())
+  })
+  const id = await add()
+  await queue.result(id)
+  assert.deepEqual([(await queue.get(id))?.progress, errors.length], ['first', 1])
+  assert.match(errors[0] ?? '', /^Cannot save the progress: .*no JSON form/)
 })

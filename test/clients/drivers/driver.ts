@@ -61,8 +61,8 @@ function cycle(): unknown {
 }
 
 function callsWithin(context: Pick<JobContext, 'signal'>): Calls {
-  const { signal, onFinish, progress, snooze, step, sleep, children } = context as JobContext
-  return {
+  const { signal, onFinish, progress, snooze, step, sleep, waitFor, children } = context as JobContext
+  const known: Calls = {
     async aborted() {
       if (!signal.aborted) await once(signal, 'abort')
       return signal.reason.code
@@ -70,10 +70,17 @@ function callsWithin(context: Pick<JobContext, 'signal'>): Calls {
     onFinish: ({ changes = [] }) => onFinish(...changes),
     progress: ({ value }) => progress(value),
     snooze: ({ duration = 0 }) => snooze(duration),
-    step: ({ name }, id) => step(name, (inner) => runScope(id, {}, callsWithin(inner))),
+    step: ({ name, ...options }, id) => step(name, (inner) => runScope(id, {}, callsWithin(inner)), defined(options)),
     sleep: ({ name, duration = 0 }) => sleep(name, duration),
+    async waitFor({ name, timeout = 0 }) {
+      const value = await waitFor(name, { timeout })
+      return { received: value !== undefined, value }
+    },
     children: ({ name, jobs = [] }) => children(name, jobs),
+    together: ({ calls = [] }, id) =>
+      Promise.all((calls as Request[]).map(({ call, args }) => known[call]?.(args as Args, id))),
   }
+  return known
 }
 
 async function all(items: AsyncIterable<unknown>): Promise<unknown[]> {
@@ -102,6 +109,7 @@ const calls: Calls = {
   retryAll: async ({ queue, filter }) => (await raft.queue(queue).retryAll(filter)).count,
   cancelAll: async ({ queue, filter = {} }) => (await raft.queue(queue).cancelAll(filter)).count,
   update: ({ queue, id, ...update }) => raft.queue(queue).update(id, defined(update)),
+  send: ({ queue, id, name, value }) => raft.queue(queue).send(id, name, value),
   retry: ({ queue, id }) => raft.queue(queue).retry(id),
   remove: ({ queue, id }) => raft.queue(queue).remove(id),
   configure: ({ queue, settings = {} }) => raft.queue(queue).configure(settings),

@@ -4,8 +4,13 @@ import { commands } from './commands.ts'
 import { connections, restarts } from './connections.ts'
 import { jobs } from './jobs.ts'
 import { locks } from './locks.ts'
+import { messages } from './messages.ts'
+import { replays } from './replays.ts'
 import { steps } from './steps.ts'
 import { store } from './store.ts'
 import { workers } from './workers.ts'
 
-export const quick = [{ ...connections, ...commands, ...store, ...workers, ...steps, ...locks, ...jobs }, restarts]
+export const quick = [
+  { ...connections, ...commands, ...store, ...workers, ...steps, ...replays, ...messages, ...locks, ...jobs },
+  restarts,
+]

@@ -1,23 +1,29 @@
 // Steps, sleeps and children: a handler runs again from the top, and gets what earlier attempts have saved.
 
 import assert from 'node:assert/strict'
-import type { Scope } from '../protocol.ts'
+import type { Fields, Scope } from '../protocol.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
 
-const hour = 3_600_000
-const suspended = { code: 'job-suspended' }
+export const hour = 3_600_000
+export const suspended = { code: 'job-suspended' }
 
-async function runStep(attempt: Scope, name: string, value: unknown): Promise<void> {
+export async function runStep(attempt: Scope, name: string, value: unknown): Promise<void> {
   const step = attempt.begin('step', { name })
   ;(await step.next()).end('return', { value })
   assert.deepEqual(await step.value(), value)
 }
 
 /** A step whose work runs again never answers, so the work is noticed first. */
-async function savedStep(attempt: Scope, name: string): Promise<unknown> {
+export async function savedStep(attempt: Scope, name: string): Promise<unknown> {
   const step = attempt.begin('step', { name })
   await assert.rejects(step.next(), /has ended/)
   return await step.value()
+}
+
+/** Makes a call that must end the attempt, and lets its error pass. */
+export async function suspend(attempt: Scope, call: string, args: Fields): Promise<void> {
+  await assert.rejects(attempt.call(call, args), suspended)
+  attempt.end('rethrow')
 }
 
 export const steps: Scenarios = {
@@ -44,7 +50,7 @@ export const steps: Scenarios = {
     assert.deepEqual(await savedStep(attempt, 'old'), [1])
     await attempt.call('sleep', { name: 'nap', duration: hour })
     await runStep(attempt, 'new', 2)
-    assertHas((await s.job('a')).meta, { 'step:new': { result: 2 } })
+    assertHas(Object((await s.job('a')).meta)['step:new'], { n: 1, result: 2 })
   },
 
   async 'the changes of a step take effect when the step is saved, even if the job fails'(s) {
@@ -129,6 +135,8 @@ export const steps: Scenarios = {
     const again = await children.next()
     assertHas(again.given, { data: 1 })
     again.end('return', { value: 'second' })
+    // The retry has undone the outcome of the children, and only a wait fixes the new one.
+    await suspend(await worker.next(), 'children', args)
     assert.deepEqual(await (await worker.next()).call('children', args), ['first', 'second'])
   },
 }

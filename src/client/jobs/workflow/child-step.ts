@@ -1,0 +1,111 @@
+// One call of `children`. It announces the list, adds the children that are missing, and waits. When all have ended,
+// the store fixes their outcomes, so every later run reads the same ones.
+
+import { createHash } from 'node:crypto'
+import { jsonOf } from '../../calls/request.ts'
+import { partsOf } from '../../changes.ts'
+import type { Json } from '../../exact-json.ts'
+import { type ChildInfo, isOpenChild, listChildren, missingAdds, resultsOf } from '../children.ts'
+import type { ChildJob } from '../context.ts'
+import { currentTrace } from '../trace.ts'
+import { numberOf } from './records.ts'
+import type { Run } from './run.ts'
+import { isOpen, type Next } from './waits.ts'
+
+export interface ChildrenCall {
+  readonly name: string
+  readonly jobs: readonly ChildJob[]
+  /** From `hashOf`. */
+  readonly list: string
+}
+
+/** Each language writes JSON in its own way, so a client compares only hashes with its own tag. */
+const tag = 'ts:'
+const pageSize = 1000
+/** About as many children as one entry of the log takes. */
+const partsAtOnce = 7
+
+/** Options such as a delay may differ between runs, because they do not decide which result belongs to which child. */
+export function hashOf(json: Json, jobs: readonly ChildJob[]): string {
+  const hash = createHash('sha256')
+  for (const { queue, name, data } of jobs)
+    hash.update(`${JSON.stringify([queue, name])}${jsonOf(json, data ?? null)}\n`)
+  return tag + hash.digest('base64url').slice(0, 22)
+}
+
+export async function children(run: Run, call: ChildrenCall): Promise<Next<unknown[]>> {
+  const { records, order, owner } = run
+  const { name, jobs, list } = call
+  const wait = { kind: 'children', name } as const
+  const announced = records.get('childList', name)
+  if (announced !== undefined) {
+    if (Number(announced.count) !== jobs.length) throw otherList(run, name, otherCount(announced.count, jobs))
+    if (announced.list !== list && String(announced.list).startsWith(tag))
+      throw otherList(run, name, 'an earlier attempt has added other children, or the same in another order')
+  }
+  if (jobs.length === 0) return { value: [] }
+  const end = records.get('childrenEnd', name)
+  if (end !== undefined) return outcomeOf(run, name, await order.add(numberOf(end), read(run, name)))
+  if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
+
+  const trace = currentTrace()
+  const found = await read(run, name)
+  if (announced === undefined) await announce(run, call, found)
+  if (found.length < jobs.length)
+    await add(run, call, missingAdds(run.parts.caller.json, owner.job, name, jobs, found, trace))
+  // A cluster before version 10 sends no `waits`, and never writes the end.
+  else if (owner.job.waits === undefined && !found.some(isOpenChild))
+    return outcomeOf(run, name, await order.addNew(async () => found))
+  return { wait }
+}
+
+async function read({ owner: { job, signal }, parts }: Run, step: string): Promise<readonly ChildInfo[]> {
+  const found: ChildInfo[] = []
+  const path = `/v1/jobs/${encodeURIComponent(job.queue)}/${encodeURIComponent(job.id)}`
+  const options = { step, pageSize, signal, timeoutMs: Number.POSITIVE_INFINITY }
+  for await (const child of listChildren(parts.caller, path, options)) found.push(child)
+  return found
+}
+
+/** Release 0.5 adds children without announcing them, so some may exist already. */
+async function announce(run: Run, { name, jobs, list }: ChildrenCall, found: readonly ChildInfo[]): Promise<void> {
+  const count = (found.at(-1)?.position ?? -1) + 1
+  if (count > jobs.length) throw otherList(run, name, otherCount(count, jobs))
+  const text = JSON.stringify({ ms: [Date.now()], count: jobs.length, list })
+  await run.records.write({ what: titleOf(name), kind: 'childList', name, text })
+}
+
+async function add({ records }: Run, { name, jobs }: ChildrenCall, adds: ReturnType<typeof missingAdds>) {
+  const parts = [...partsOf(adds)]
+  // Parts that travel together may overtake each other, but the children of a group must keep their order.
+  const atOnce = jobs.some(({ group }) => group !== undefined) ? 1 : partsAtOnce
+  while (parts.length > 0) {
+    const writes = parts.splice(0, atOnce).map((part) => {
+      const positions = `positions ${part[0]?.position} to ${part.at(-1)?.position}`
+      return records.change(`${titleOf(name)} (${positions})`, part.map(({ text }) => text).join(','))
+    })
+    for (const write of await Promise.allSettled(writes)) if (write.status === 'rejected') throw write.reason
+  }
+}
+
+function outcomeOf({ errors }: Run, step: string, ended: readonly ChildInfo[]): Next<unknown[]> {
+  try {
+    return { value: resultsOf(step, ended) }
+  } catch (error) {
+    throw errors.note(error, { kind: 'children', step })
+  }
+}
+
+/** It fails only the attempt, because a worker of another deployment may still make the right list. */
+function otherList({ errors }: Run, step: string, difference: string): TypeError {
+  const message = `Cannot wait for ${titleOf(step)}: ${difference}. Make the list from the job's data or from a step`
+  return errors.note(new TypeError(message), { kind: 'unsaved', step })
+}
+
+function otherCount(count: number, jobs: readonly ChildJob[]): string {
+  return `an earlier attempt has added ${count}, and this one has ${jobs.length}`
+}
+
+function titleOf(step: string): string {
+  return `the children ${JSON.stringify(step)}`
+}

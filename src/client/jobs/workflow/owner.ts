@@ -1,0 +1,21 @@
+// What a workflow needs of its attempt and its worker.
+
+import type { SessionEvents } from '../../../api/sessions/session-stream.ts'
+import type { Caller } from '../../calls/caller.ts'
+import type { OnError } from '../../calls/reports.ts'
+import type { SidecarError } from '../../error.ts'
+import type { Transactions } from '../../transactions.ts'
+
+/** What the attempts of one worker share. */
+export interface WorkerParts {
+  readonly caller: Caller
+  readonly transactions: Transactions
+  readonly report: OnError
+}
+
+/** The attempt. */
+export interface Owner {
+  readonly job: SessionEvents['job']
+  readonly signal: AbortSignal
+  abort(reason: SidecarError): void
+}

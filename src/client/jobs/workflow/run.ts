@@ -1,0 +1,14 @@
+// What the calls of one run of a handler share.
+
+import type { Errors } from './errors.ts'
+import type { Order } from './order.ts'
+import type { Owner, WorkerParts } from './owner.ts'
+import type { Records } from './records.ts'
+
+export interface Run {
+  readonly owner: Owner
+  readonly parts: WorkerParts
+  readonly records: Records
+  readonly order: Order
+  readonly errors: Errors
+}

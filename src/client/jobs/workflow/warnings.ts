@@ -1,0 +1,41 @@
+// Warnings about a handler's code. Every job would repeat them, so a worker gives each only once.
+
+import { ownError } from '../../error.ts'
+import type { LostCollection } from '../../hooks/lost-collection.ts'
+import type { WorkerParts } from './owner.ts'
+import type { Run } from './run.ts'
+
+type Reporter = Pick<Run, 'owner' | 'parts'>
+
+const maxWarnings = 100
+const given = new WeakMap<WorkerParts, Set<string>>()
+
+export function warnOfUnsavedError(run: Reporter, step: string): void {
+  const problem = `The handler continues after an error of the step ${JSON.stringify(step)} that is not saved`
+  const remedy = 'give the step the option `attempts` (1 will do), so that its failure is saved'
+  warn(
+    run,
+    'step-error-unsaved',
+    step,
+    `${problem}. A later run repeats the step, and may take another path: ${remedy}`,
+  )
+}
+
+export function warnOfLostCollection(run: Reporter, step: string, { kind, path }: LostCollection): void {
+  const problem = `The step ${JSON.stringify(step)} is saved without the contents of the ${kind} in \`result${path}\``
+  warn(run, 'step-result-emptied', step, `${problem}, because JSON drops them: return an array or a plain object`)
+}
+
+function warn(
+  { owner, parts }: Reporter,
+  code: 'step-error-unsaved' | 'step-result-emptied',
+  step: string,
+  message: string,
+): void {
+  // The steps of a loop differ only in their numbers.
+  const key = `${code} ${step.replace(/\d+/g, '')}`
+  const keys = given.get(parts) ?? new Set()
+  if (keys.has(key) || keys.size === maxWarnings) return
+  given.set(parts, keys.add(key))
+  parts.report(ownError(code, message), owner.job)
+}

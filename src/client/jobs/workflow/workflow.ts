@@ -1,0 +1,263 @@
+// The steps, waits, children and progress of one attempt. Only an attempt that uses one of them has this object.
+// It checks each call, and decides when the attempt ends. order.ts explains why every run sees the same past.
+//
+// A wait ends the attempt as soon as no other call is in progress. So in
+// `Promise.all([step(…), children(…), sleep(…)])`, the step is saved and the children are added first. The cluster
+// learns of the end only when the handler has returned. So the job never runs twice at once, and its slot is free.
+
+import { setMaxListeners } from 'node:events'
+import { inspect } from 'node:util'
+import { maxStepNameLength } from '../../../protocol/workflow.ts'
+import { jsonOf } from '../../calls/request.ts'
+import { type Deferred, deferred } from '../../calls/waiting.ts'
+import { type Duration, durationText, millisecondsOf } from '../../changes.ts'
+import { afterTurn, type Cancel, inBackgroundAfter, nextTurn } from '../../clock.ts'
+import { ownError, SidecarError } from '../../error.ts'
+import { refuseWrongChildren } from '../children.ts'
+import type { ChildJob, StepContext, StepOptions, WaitOptions } from '../context.ts'
+import { errorTextOf } from '../error-text.ts'
+import { type Changes, type Failure, metaLineOf, type Suspension } from '../outcomes.ts'
+import { Progress } from '../progress.ts'
+import { children, hashOf } from './child-step.ts'
+import { Errors, Scope } from './errors.ts'
+import { Order } from './order.ts'
+import type { Owner, WorkerParts } from './owner.ts'
+import { Records, SaveError } from './records.ts'
+import type { Run } from './run.ts'
+import { Step } from './step.ts'
+import { triesOf } from './tries.ts'
+import { type Next, sleep, suspensionOf, timeoutMsOf, type Wait, waitFor } from './waits.ts'
+import { warnOfUnsavedError } from './warnings.ts'
+import { Work } from './work.ts'
+
+type Call = 'step' | 'sleep' | 'waitFor' | 'children'
+
+const progressTimeoutMs = 5000
+const lingeringMs = 10_000
+
+export class Workflow {
+  /** Set when a wait or a snooze has ended the attempt. */
+  suspension: Suspension | null = null
+  readonly #run: Run
+  readonly #handler = new Scope()
+  readonly #names = new Set<string>()
+  /** In the order of their calls. */
+  readonly #waits: { readonly wait: Wait; readonly position: number; readonly ended: Deferred<never> }[] = []
+  /** Calls that work, write, or wait for their turn. */
+  #inProgress = 0
+  #hasReturned = false
+  /** Resolves when no call is in progress. */
+  #closing: Deferred<void> | undefined
+  /** The work of a step has happened, but is not saved. A `catch` must not take that for a failure, and undo it. */
+  #saveError: SaveError | undefined
+  #progress: Progress | undefined
+  #cancelWarning: Cancel | undefined
+
+  constructor(owner: Owner, parts: WorkerParts) {
+    const records = new Records(owner, parts)
+    this.#run = { owner, parts, records, order: new Order(records.highestNumber), errors: new Errors() }
+    const { signal } = owner
+    // Each call in progress adds a listener.
+    setMaxListeners(0, signal)
+    signal.addEventListener('abort', () => this.#rejectWaits(() => signal.reason), { once: true })
+  }
+
+  /** The changes of the step whose work calls this. A later attempt skips that work, so the finish would lack them. */
+  get changesOfStep(): Changes | undefined {
+    return this.#work?.changes
+  }
+
+  step(name: string, act: (context: StepContext) => unknown, options?: StepOptions): Promise<unknown> {
+    return this.#call('step', name, (scope) => {
+      const cannot = () => `Cannot run the step ${JSON.stringify(name)}`
+      if (typeof act !== 'function') throw new TypeError(`${cannot()}: give its work as a function`)
+      const tries = triesOf(name, options)
+      // The backoff and the outer step would wait for each other.
+      if (scope instanceof Work && tries !== null && tries.count > 1) {
+        const outer = JSON.stringify(scope.name)
+        throw new TypeError(`${cannot()} with several attempts within the step ${outer}: give them to the outer step`)
+      }
+      return new Step(this.#run, { name: this.#run.records.nameFor('step', name), act, tries, scope }).next()
+    })
+  }
+
+  sleep(name: string, duration: Duration): Promise<void> {
+    return this.#call('sleep', name, () =>
+      sleep(this.#run, this.#run.records.nameFor('sleep', name), millisecondsOf('sleep', duration)),
+    )
+  }
+
+  waitFor(name: string, options: WaitOptions): Promise<unknown> {
+    return this.#call('waitFor', name, () => waitFor(this.#run, name, timeoutMsOf(name, options)))
+  }
+
+  children(name: string, jobs: readonly ChildJob[]): Promise<unknown[]> {
+    return this.#call('children', name, () => {
+      refuseWrongChildren(name, jobs)
+      return children(this.#run, { name, jobs: [...jobs], list: hashOf(this.#run.parts.caller.json, jobs) })
+    })
+  }
+
+  async snooze(duration: Duration): Promise<never> {
+    if (this.#isOver) return await this.#refuse()
+    const snooze = this.#checked(() => durationText(millisecondsOf('snooze', duration)))
+    this.#suspend({ kind: 'suspended', what: 'the snooze', fields: { snooze } })
+    return await this.#refuse()
+  }
+
+  /** A late call does nothing, because it often comes from a timer or a stream. */
+  async progress(value: unknown): Promise<void> {
+    if (this.#isOver) return
+    const { caller, transactions, report } = this.#run.parts
+    const { job } = this.#run.owner
+    this.#progress ??= new Progress(
+      (text) => transactions.sendForAttempt(metaLineOf(job, 'progress', text), { timeoutMs: progressTimeoutMs }),
+      (error) => report(explained('Cannot save the progress', error), job),
+    )
+    await this.#progress.set(() => jsonOf(caller.json, value ?? null))
+  }
+
+  failureOf(error: unknown): Failure {
+    return this.#run.errors.failureOf(error, this.#handler)
+  }
+
+  /** From now on, a wait that has lost a race cannot suspend the job. */
+  handlerReturned(): void {
+    this.#hasReturned = true
+    this.#rejectWaits(returnedError)
+  }
+
+  /**
+   * Call it when the handler has returned. It waits for the steps that still run, such as the neighbours of a failed
+   * one in `Promise.all`, or the loser of a race. So they are saved, and do not run beside the next attempt.
+   */
+  async close(): Promise<void> {
+    this.handlerReturned()
+    if (this.#inProgress > 0) {
+      this.#closing = deferred()
+      await this.#closing.promise
+    }
+    this.#cancelWarning?.()
+    await this.#progress?.close()
+  }
+
+  // Calls
+
+  /** `begin` throws a mistake in the arguments at once. All other errors come through its promise. */
+  async #call<Value>(call: Call, name: string, begin: (scope: Scope) => Promise<Next<Value>>): Promise<Value> {
+    if (this.#isOver || this.#saveError !== undefined) return await this.#refuse()
+    const position = this.#names.size
+    let next: Next<Value>
+    this.#inProgress++
+    try {
+      next = await this.#checked(() => begin(this.#claim(call, name)))
+    } catch (error) {
+      if (!(error instanceof SaveError)) throw error
+      this.#saveError ??= error
+      throw this.#run.errors.note(error, { kind: 'mistake', step: name })
+    } finally {
+      if (--this.#inProgress === 0) this.#closing?.resolve()
+      this.#suspendSoon()
+    }
+    if ('wait' in next) return await this.#wait(next.wait, position)
+    // The abort may have taken an earlier outcome out of the order.
+    this.#run.owner.signal.throwIfAborted()
+    return next.value
+  }
+
+  #checked<Value>(check: () => Value): Value {
+    try {
+      return check()
+    } catch (error) {
+      throw this.#run.errors.note(error, { kind: 'mistake', step: this.#work?.name })
+    }
+  }
+
+  /** Returns the code that makes the call. */
+  #claim(call: Call, name: string): Scope {
+    const cannot = () => `Cannot call ${call} with the name ${inspect(name, { maxStringLength: maxStepNameLength })}`
+    if (!isName(name)) {
+      const wanted = `a string of 1 to ${maxStepNameLength} characters, without control characters`
+      throw new TypeError(`${cannot()}: give ${wanted}`)
+    }
+    if (this.#names.has(name))
+      throw new TypeError(`${cannot()} twice: give each step and each wait its own name, in a loop with a number`)
+    const work = this.#work
+    // The wait and the step would wait for each other.
+    if (work !== undefined && call !== 'step')
+      throw new TypeError(`${cannot()} within the step ${JSON.stringify(work.name)}: call it before or after the step`)
+    this.#names.add(name)
+    const scope = work ?? this.#handler
+    if (scope.unsaved !== undefined) warnOfUnsavedError(this.#run, scope.unsaved)
+    scope.unsaved = undefined
+    if (scope.undoable.size > 0) scope.undoable.clear()
+    return scope
+  }
+
+  get #isOver(): boolean {
+    return this.#run.owner.signal.aborted || (this.#hasReturned && this.#work === undefined)
+  }
+
+  get #work(): Work | undefined {
+    return Work.current(this.#run.owner)
+  }
+
+  /** It takes a turn, so that a handler that catches and repeats in a loop does not block the process. */
+  async #refuse(): Promise<never> {
+    await nextTurn()
+    throw this.#run.owner.signal.reason ?? this.#saveError ?? returnedError()
+  }
+
+  // The end of the attempt
+
+  #wait(wait: Wait, position: number): Promise<never> {
+    if (this.#isOver) return this.#refuse()
+    const ended = deferred<never>()
+    const before = this.#waits.findLastIndex((other) => other.position < position)
+    this.#waits.splice(before + 1, 0, { wait, position, ended })
+    this.#suspendSoon()
+    return ended.promise
+  }
+
+  #rejectWaits(reason: () => unknown): void {
+    if (this.#waits.length === 0) return
+    const error = reason()
+    for (const { ended } of this.#waits.splice(0)) ended.reject(error)
+  }
+
+  /** The handler gets a turn to begin the step that follows a finished one. */
+  #suspendSoon(): void {
+    if (this.#waits.length === 0 || this.#inProgress > 0) return
+    afterTurn(() => {
+      if (this.#waits.length === 0 || this.#inProgress > 0) return
+      const waits = this.#waits.map(({ wait }) => wait)
+      this.#suspend(suspensionOf(waits, this.#run.order.nextNumber))
+    })
+  }
+
+  #suspend(suspension: Suspension): void {
+    const { owner, parts } = this.#run
+    const { what } = suspension
+    this.suspension = suspension
+    this.#cancelWarning = inBackgroundAfter(lingeringMs, () => {
+      const message = `The handler still runs, so ${what} cannot begin: stop when the signal aborts, and rethrow its reason`
+      parts.report(ownError('handler-lingers', message), owner.job)
+    })
+    owner.abort(ownError('job-suspended', `The attempt has ended for ${what}: let this error pass`))
+  }
+}
+
+function isName(name: unknown): boolean {
+  if (typeof name !== 'string') return false
+  return name !== '' && name.length <= maxStepNameLength && !/[\p{Cc}\p{Surrogate}]/u.test(name)
+}
+
+function returnedError(): TypeError {
+  return new TypeError('Cannot continue a job whose handler has returned: await each step and each wait')
+}
+
+function explained(what: string, error: unknown): unknown {
+  if (error instanceof SidecarError)
+    return new SidecarError(`${what}: ${error.message}`, { ...error, cause: error.cause })
+  return new TypeError(`${what}: ${errorTextOf(error).error}`, { cause: error })
+}

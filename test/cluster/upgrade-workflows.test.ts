@@ -1,0 +1,103 @@
+// Workflows through an upgrade from release 0.5, on one node. Workers of both releases share one queue.
+
+import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { sidecarProgram } from '../../scripts/build/compile.ts'
+import { ClusterProcesses } from '../../scripts/harness/processes.ts'
+import { until } from '../../scripts/harness/until.ts'
+import { newestVersion, since } from '../../src/base/cluster-version.ts'
+import { type Client, createClient, type Job, type JobContext, type JobState } from '../../src/client/client.ts'
+import { failure } from '../client/client-kit.ts'
+import { buildPreviousRelease, releaseOf } from './kit/previous-release.ts'
+
+const ages = ['old', 'new'] as const
+/** The first run of an order ends in a sleep, and the second one waits for children. */
+const orders = ages.flatMap((first) =>
+  ages.flatMap((second) =>
+    ['before', 'after'].map((when) => ({ id: `${first}, then ${second} ${when} the upgrade`, first, second, when })),
+  ),
+)
+
+test('workflows that began under release 0.5 finish on this one, with old and new workers', {
+  skip: releaseOf(since.v9) === '' && 'needs release 0.5.0 in the history',
+}, async (t) => {
+  const release = await buildPreviousRelease(releaseOf(since.v9))
+  t.after(() => rm(release.directory, { recursive: true }))
+  const cluster = await ClusterProcesses.start({ size: 1, program: release.program })
+  const options = { url: cluster.get('n1').apiUrl, onError() {} }
+  const released = await import(pathToFileURL(join(release.directory, 'dist/client.mjs')).href)
+  const clients = { old: released.createClient(options) as Client, new: createClient(options) }
+  t.after(() => Promise.all([clients.old.close(), clients.new.close()]).finally(() => cluster.close()))
+  await cluster.serve()
+  const queue = clients.new.queue('orders')
+  const works: string[] = []
+
+  async function handle({ id }: Job, { step, sleep, children }: JobContext): Promise<unknown> {
+    const cents = await step('charge', () => works.push(`charge ${id}`) && 990)
+    await sleep('cool-off', '1h')
+    const parts = await children('parts', [
+      { queue: 'parts', data: 1 },
+      { queue: 'parts', data: 2 },
+    ])
+    await sleep('review', 1)
+    return await step('ship', () => works.push(`ship ${id}`) && [cents, parts])
+  }
+
+  /** Lets a worker of this age run these orders until they are in the state. */
+  async function runUntil(state: JobState, age: (typeof ages)[number], chosen: typeof orders): Promise<void> {
+    const worker = clients[age].queue('orders').work(handle, { slots: 4 })
+    for (const { id } of chosen) await until(`${id} to be ${state}`, async () => (await queue.get(id))?.state === state)
+    await worker.stop()
+  }
+
+  async function secondRuns(now: string): Promise<void> {
+    for (const age of ages) {
+      const chosen = orders.filter(({ second, when }) => second === age && when === now)
+      for (const { id } of chosen) await queue.update(id, { delay: 0 })
+      await runUntil('blocked', age, chosen)
+    }
+  }
+
+  await t.test('this client runs workflows on a node of release 0.5', () => runOnOldNode(clients.new))
+  for (const age of ages) {
+    const chosen = orders.filter(({ first }) => first === age)
+    for (const { id } of chosen) await queue.add(null, { id, attempts: 1 })
+    await runUntil('delayed', age, chosen)
+  }
+  await secondRuns('before')
+  await cluster.kill('n1', 'SIGTERM')
+  cluster.start('n1', sidecarProgram)
+  await until('the newest version', async () => (await cluster.status('n1'))?.clusterVersion === newestVersion)
+  await secondRuns('after')
+
+  // Both workers make the remaining runs, in any mix.
+  await Promise.all(ages.map((age) => clients[age].queue('orders').work(handle).ready))
+  clients.old.queue<number>('parts').work(({ data }) => 2 * data)
+  for (const { id } of orders) assert.deepEqual(await queue.result(id), [990, [2, 4]], id)
+  assert.deepEqual(works.sort(), orders.flatMap(({ id }) => [`charge ${id}`, `ship ${id}`]).sort())
+})
+
+/** All but messages works, with the finishes of that release. */
+async function runOnOldNode(raft: Client): Promise<void> {
+  const queue = raft.queue('early')
+  let tries = 0
+  const workers = [
+    raft.queue('early-parts').work(() => 'part'),
+    queue.work(async ({ id }, { step, children, waitFor }) => {
+      if (id === 'message') await waitFor('paid', { timeout: '1h' })
+      await step('ship', () => assert(++tries > 2, 'no truck'), { attempts: 2, minBackoff: 1 })
+      return await children('parts', [{ queue: 'early-parts' }])
+    }),
+  ]
+  await queue.add(null, { id: 'message', attempts: 2, minBackoff: 0 })
+  assert.match((await failure(queue.result('message'))).message, /cluster version 10/)
+  await queue.add(null, { id: 'ship' })
+  assert.match((await failure(queue.result('ship'))).message, /no truck/)
+  assert.deepEqual([(await queue.get('message'))?.attempts, (await queue.get('ship'))?.attempts, tries], [2, 1, 2])
+  await queue.retry('ship')
+  assert.deepEqual(await queue.result('ship'), ['part'])
+  await Promise.all(workers.map((worker) => worker.stop()))
+}
