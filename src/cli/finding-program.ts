@@ -36,7 +36,10 @@ export function addFindingCommands({ command, timed, call }: Builders): void {
     .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all', 'retry mails --search ETIMEDOUT'))
     .action(call(retry))
 
-  repairing('run-now', 'make delayed jobs due now')
+  repairing(
+    'run-now',
+    'make delayed jobs due now; this ends the earliest wait of a workflow, and a wait for a message times out',
+  )
     .option('--all', 'all delayed jobs of the queue')
     .addHelpText('after', examples('run-now mails welcome-7', 'run-now mails --group customer-7'))
     .action(call(runNow))

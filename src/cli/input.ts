@@ -49,6 +49,16 @@ export function parseData(text: string, what: string): unknown {
   return parseDocument(text, what, 'correct it, or write it as a JSON string if it is text')
 }
 
+/** The same for an argument, or for standard input with `-`. */
+export async function readData(argument: string, stdin: AsyncIterable<Uint8Array>, what: string): Promise<unknown> {
+  const text = argument === '-' ? (await readText(argument, stdin)).replace(/\r?\n$/, '') : argument
+  if (/^'[[{].*[\]}]'\s*$/s.test(text))
+    throw usageError(
+      `${what} is in single quotes, which cmd.exe keeps: use double quotes and \\" inside them, or write it as a JSON string if it is text`,
+    )
+  return parseData(text, what)
+}
+
 /** The options that the user has given. */
 export function given<Options extends object>(options: Options) {
   const entries = Object.entries(options).filter(([, value]) => value !== undefined)

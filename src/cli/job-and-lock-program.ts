@@ -3,6 +3,7 @@
 import { type Command, Option } from 'commander'
 import type { Client } from '../client/client.ts'
 import { optionRows } from '../protocol/job-options.ts'
+import type { TimeoutOption } from './commands/commands.ts'
 import { type EnqueueOptions, enqueue } from './commands/enqueue.ts'
 import { scheduleRows, timeHelp, withJobFlags } from './commands/job-options.ts'
 import { type EditOptions, editJob, showJob } from './commands/job-record.ts'
@@ -10,6 +11,7 @@ import { listLocks, listSessions, runLocked, unlock } from './commands/locks.ts'
 import { withSettings } from './commands/queue-settings.ts'
 import { deleteQueue, listQueues, showQueue } from './commands/queues.ts'
 import { listSchedules, setSchedule, unschedule } from './commands/schedules.ts'
+import { send } from './commands/send.ts'
 import { type WorkOptions, work } from './commands/work.ts'
 import type { CliEnvironment } from './environment.ts'
 import { parseDurationMs, parseName, parsePriority, parseSlots, parseUrl } from './input.ts'
@@ -102,6 +104,27 @@ ${examples(
       ),
     )
 
+  timed('send', 'send a message to a job, whose handler gets it from waitFor', 30)
+    .argument('<queue>', 'name of the queue', parseName)
+    .argument('<id>', 'id of the job', parseName)
+    .argument('<name>', 'name of the message', parseName)
+    .argument('[value]', 'a JSON value; any other text is a string; - is standard input (default: null)')
+    .addHelpText(
+      'after',
+      `
+The first message of a name counts. The command prints accepted, duplicate or late.
+A message is late when its wait has timed out or the job has ended. The exit code
+is then 1.
+${examples(`send orders order-7 paid '{"cents":990}'`, 'send orders order-7 paid - < payment.json')}`,
+    )
+    .action(
+      call(
+        (client, queue: string, id: string, name: string, text: string | undefined, options: TimeoutOption) =>
+          send(client, { queue, id, name, text }, options, environment),
+        true,
+      ),
+    )
+
   timed('queues', 'show all queues, with their numbers of jobs and workers').action(call(listQueues))
 
   withSettings(timed('queue', 'show a queue, change its settings, or pause it'))
@@ -117,7 +140,7 @@ ${examples(
     .addHelpText('after', examples('delete-queue mails --confirm mails'))
     .action(call(deleteQueue))
 
-  timed('job', 'show one job, with its data, progress, steps and result, and each attempt')
+  timed('job', 'show one job, with its data, progress, steps, waits, messages and result, and each attempt')
     .argument('<queue>', 'name of the queue', parseName)
     .argument('<id>', 'id of the job', parseName)
     .option('--children', 'list its children instead')
@@ -127,8 +150,9 @@ ${examples(
     .argument('<queue>', 'name of the queue', parseName)
     .argument('<id>', 'id of the job', parseName)
     .option('--data <data>', 'new data; this deletes the saved steps of the job, and cancels its children')
+    .option('--keep-steps', 'with --data: keep the saved steps, the waits and the children')
     .option('--priority <number>', 'jobs with a higher number start first', parsePriority)
-    .option('--delay <duration>', 'start after this time; 0s is now')
+    .option('--delay <duration>', 'start after this time; 0s is now; a workflow moves only its earliest wait')
     .addOption(new Option('--at <time>', `start at this time, ${timeHelp}`).conflicts('delay'))
     .addHelpText(
       'after',

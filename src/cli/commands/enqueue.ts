@@ -5,7 +5,7 @@ import { optionRows } from '../../protocol/job-options.ts'
 import { maxChanges } from '../../protocol/transaction-limits.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
-import { given, parseData, parseJson, readLines, readText } from '../input.ts'
+import { given, parseData, parseJson, readData, readLines } from '../input.ts'
 import { jsonOf } from '../number-text.ts'
 import type { OutputOptions, Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
@@ -35,8 +35,7 @@ export async function* enqueue(
     return yield* addLines(queue, await readLines(lines, stdin), options, warn)
   }
   if (data === undefined || lines !== undefined) throw usageError('Give either the data of one job or --lines')
-  const text = data === '-' ? (await readText(data, stdin)).replace(/\r?\n$/, '') : data
-  const added = await queue.add(parseData(text, 'The data'), addOptions(options))
+  const added = await queue.add(await readData(data, stdin, 'The data'), addOptions(options))
   if (added.existed && !json) stderr(`${whyExisted(options, added.id)}\n`)
   if (!wait) return yield { json: added, text: oneLine(added.id) }
   const result = await queue.result(added.id, { timeoutMs: Number.POSITIVE_INFINITY })

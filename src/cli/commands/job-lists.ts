@@ -1,6 +1,6 @@
 // The commands that find jobs, follow them, and repair them.
 
-import type { Client, JobCount, JobEvent, JobFilter, JobState } from '../../client/client.ts'
+import type { Client, JobCount, JobEvent, JobFilter, JobInfo, JobState } from '../../client/client.ts'
 import { usageError } from '../failure.ts'
 import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
@@ -9,6 +9,7 @@ import type { TimeoutOption } from './commands.ts'
 import { filterOf } from './job-filters.ts'
 import { counted, emptyHint, isEmpty, noJob } from './queues.ts'
 import { table } from './table.ts'
+import { endText, errorText, nextWait, waitsText, waitText } from './workflow-words.ts'
 
 const endedStates: readonly JobState[] = ['failed', 'done', 'cancelled']
 
@@ -35,7 +36,7 @@ export async function* listJobs(client: Client, name: string, options: ListOptio
   const hint = isEmpty(await queue.info({ timeoutMs })) ? `. ${emptyHint}` : ''
   const jobs = `${state === undefined ? '' : `${state} `}jobs${hasMoreThanState(options) ? ' that match' : ''}`
   const found = queue.list({ ...filter, ...(order && { order }), pageSize: Math.min(limit, 100) })
-  yield* table(firstOf(found, limit), `The queue ${name} has no ${jobs}${hint}`, {
+  const cells: Record<string, (job: JobInfo) => string | number | null> = {
     ID: (job) => job.id,
     STATE: (job) => job.state,
     AT: (job) => job.at,
@@ -43,8 +44,13 @@ export async function* listJobs(client: Client, name: string, options: ListOptio
     NAME: (job) => job.name,
     GROUP: (job) => job.group,
     DATA: (job) => (job.data === undefined ? null : oneLine(jsonOf(job.data), 40)),
-    ERROR: (job) => job.error && oneLine(job.error, 120),
-  })
+    WAITS: (job) => waitsText(job, Date.now()),
+    ERROR: (job) => {
+      const error = errorText(job)
+      return error && oneLine(error, 120)
+    },
+  }
+  yield* table(firstOf(found, limit), `The queue ${name} has no ${jobs}${hint}`, cells, 'WAITS')
 }
 
 export async function retry(client: Client, name: string, id: string | undefined, options: AllOptions) {
@@ -61,10 +67,16 @@ export async function runNow(client: Client, name: string, id: string | undefine
   requireOneChoice(id, options, '--all')
   const queue = client.queue(name)
   const call = { timeoutMs: options.timeout }
-  const answer = await (id === undefined
-    ? queue.runAllNow({ ...filterOf(options), state: 'delayed', ...call })
-    : queue.update(id, { delay: '0s' }, call).then(() => ({ count: 1 })))
-  return { json: answer, text: `Made ${counted(answer.count, 'job')} of ${name} due now${skippedOf(answer)}` }
+  const textOf = (answer: JobCount) => `Made ${counted(answer.count, 'job')} of ${name} due now${skippedOf(answer)}`
+  if (id === undefined) {
+    const answer = await queue.runAllNow({ ...filterOf(options), state: 'delayed', ...call })
+    return { json: answer, text: textOf(answer) }
+  }
+  const job = await queue.get(id, call)
+  await queue.update(id, { delay: '0s' }, call)
+  const wait = job === null ? undefined : nextWait(job)
+  const answer = { count: 1, ...(wait && { wait }) }
+  return { json: answer, text: textOf(answer) + (wait === undefined ? '' : `. ${oneLine(endText(wait))}`) }
 }
 
 export async function cancel(client: Client, name: string, id: string | undefined, options: FilterOptions) {
@@ -111,8 +123,9 @@ function eventLine(queue: string, event: Exclude<JobEvent, { type: 'missing' }>)
   const { type, data } = event
   const kind = type === 'state' ? data.state : type
   const value = kind === 'done' ? data.result : type === 'progress' || type === 'state' ? data.progress : undefined
-  const detail =
-    kind === 'failed' || kind === 'attempt-failed' ? data.error : value === undefined ? null : jsonOf(value)
+  const error = (kind === 'failed' || kind === 'attempt-failed') && errorText(data)
+  const wait = kind !== 'progress' && data.wait && waitText(data.wait, Date.now())
+  const detail = error || wait || (value === undefined ? null : jsonOf(value))
   const cells = [kind.padEnd('attempt-failed'.length), data.id, data.name, detail]
   return cells.flatMap((cell) => (cell === null ? [] : oneLine(cell, 200))).join('  ')
 }

@@ -2,9 +2,10 @@
 
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { Client } from '../../client/client.ts'
+import { prefixes } from '../../protocol/workflow.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
-import { given, parseData, readText } from '../input.ts'
+import { given, readData } from '../input.ts'
 import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns, oneLine } from '../terminal.ts'
@@ -12,15 +13,16 @@ import type { TimeoutOption } from './commands.ts'
 import { flagOf } from './queue-settings.ts'
 import { noJob } from './queues.ts'
 import { fieldLines, table } from './table.ts'
+import { timelineRows, waitsText } from './workflow-words.ts'
 
 export interface EditOptions extends TimeoutOption {
   readonly data?: string
+  readonly keepSteps?: true
   readonly priority?: number
   readonly delay?: string
   readonly at?: string
 }
 
-const stepPrefix = 'step:'
 /** A step may have megabytes. --json shows all of it. */
 const maxValueLength = 200
 
@@ -48,11 +50,13 @@ export async function editJob(
   client: Client,
   queue: string,
   id: string,
-  { data, priority, delay, at, timeout }: EditOptions,
+  { data, keepSteps, priority, delay, at, timeout }: EditOptions,
   { stdin }: CliEnvironment,
 ): Promise<Printed> {
-  const text = data === '-' ? (await readText(data, stdin)).replace(/\r?\n$/, '') : data
-  const changes = given({ data: text === undefined ? undefined : parseData(text, 'The data'), priority, delay, at })
+  if (keepSteps && data === undefined)
+    throw usageError('--keep-steps needs --data: without new data, the steps stay anyway')
+  const value = data === undefined ? undefined : await readData(data, stdin, 'The data')
+  const changes = given({ data: value, keepSteps, priority, delay, at })
   if (Object.keys(changes).length === 0)
     throw usageError('Say what to change: give --data, --priority, --delay or --at')
   await client.queue(queue).update(id, changes, { timeoutMs: timeout })
@@ -66,6 +70,8 @@ function recordOf(job: JobResponse): string {
     Job: `${job.id} of ${job.queue}`,
     Name: job.name ?? null,
     State: `${state} ${state === 'delayed' ? 'until' : 'since'} ${job.at}`,
+    Now: waitsText(job, Date.now()),
+    'Failed step': job.failedStep ?? null,
     Added: job.addedAt ?? null,
     Group: job.group,
     Unique: job.unique ?? null,
@@ -83,24 +89,20 @@ function recordOf(job: JobResponse): string {
     Data: job.data === undefined ? null : jsonOf(job.data),
     Result: job.result === undefined ? null : jsonOf(job.result),
   })
-  const parts = [summary, metaLines(job.meta ?? {}), job.history.flatMap(attemptLines)]
+  const parts = [summary, shortLines(timelineRows(job)), shortLines(metaRows(job)), job.history.flatMap(attemptLines)]
   return parts.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n')
 }
 
-function metaLines({ progress: _, ...meta }: Readonly<Record<string, unknown>>): readonly string[] {
-  const rows = Object.entries(meta).map(([name, value]) =>
-    name.startsWith(stepPrefix)
-      ? ['Step', name.slice(stepPrefix.length), stepText(value)]
-      : ['Meta', name, jsonOf(value)],
-  )
-  return columns(rows.map((row) => row.map((cell) => oneLine(cell, maxValueLength))))
+/** The timeline shows the records of a workflow. A node of an earlier release has none. */
+function metaRows({ meta = {}, timeline, messages }: JobResponse): readonly (readonly string[])[] {
+  const hidden = (timeline ?? messages) === undefined ? [] : Object.values(prefixes)
+  return Object.entries(meta)
+    .filter(([name]) => name !== 'progress' && !hidden.some((prefix) => name.startsWith(prefix)))
+    .map(([name, value]) => ['Meta', name, jsonOf(value)])
 }
 
-function stepText(saved: unknown): string {
-  const { result, until } = Object(saved)
-  if (typeof until === 'string') return `sleep until ${until}`
-  if (result !== undefined) return jsonOf(result)
-  return jsonOf(saved) === '{}' ? 'done' : jsonOf(saved)
+function shortLines(rows: readonly (readonly string[])[]): readonly string[] {
+  return columns(rows.map((row) => row.map((cell) => oneLine(cell, maxValueLength)))).map((line) => line.trimEnd())
 }
 
 function attemptLines({ startedAt, endedAt, outcome, worker, error, stack }: JobResponse['history'][number]): string[] {

@@ -6,14 +6,22 @@ import { columns, oneLine } from '../terminal.ts'
 /** Rows that are aligned together. A million jobs must not wait in memory for the widest cell. */
 const rowsPerPart = 200
 
-/** `cells` has a function for each heading. `empty` replaces a table without rows. */
+/**
+ * `cells` has a function for each heading. `empty` replaces a table without rows. The column `optional` appears only
+ * when it has a value, so that scripts that count columns keep working.
+ */
 export async function* table<Item>(
   items: AsyncIterable<Item> | Iterable<Item>,
   empty: string,
   cells: Readonly<Record<string, (item: Item) => string | number | null>>,
+  optional?: string,
 ): AsyncGenerator<Printed> {
   let rows: string[][] = []
-  const part = () => ({ text: columns([Object.keys(cells), ...rows]).join('\n') })
+  const headings = Object.keys(cells)
+  const part = () => {
+    const unused = headings.findIndex((heading, at) => heading === optional && rows.every((row) => row[at] === '-'))
+    return { text: columns([headings, ...rows].map((row) => row.filter((_, at) => at !== unused))).join('\n') }
+  }
   for await (const item of items) {
     if (rows.length === rowsPerPart) {
       yield part()

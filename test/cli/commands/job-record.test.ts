@@ -86,7 +86,7 @@ it('`job` shows the steps, attempts and children of a blocked parent, and the pa
   )
   await until(async () => (await items('jobs', 'videos', '--state', 'blocked'))[0])
   const record = await ok('job', 'videos', 'v')
-  assert.match(record, /^Children +1 open.*^Progress +50$.*^Step +split +\[1\]$/ms)
+  assert.match(record, /^Children +1 open.*^Progress +50$.*^Step +split +done [^\n]* \[1\]$/ms)
   assert.match(record, /^\S+Z to \S+Z {2}failed {2}on .+\n {4}Error: No disk\n +at /m)
   const [child] = await items('job', 'videos', 'v', '--children')
   assert.match(await ok('job', 'parts', child.id), /^Parent +v of videos, step encode, position 0$/m)

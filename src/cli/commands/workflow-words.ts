@@ -1,0 +1,87 @@
+// The steps, waits and messages of a job in words.
+
+import type { JobResponse } from '../../api/jobs/job-response.ts'
+import { unitsMs } from '../../protocol/duration.ts'
+import { prefixes } from '../../protocol/workflow.ts'
+import { jsonOf } from '../number-text.ts'
+import { counted } from './queues.ts'
+
+type Wait = NonNullable<JobResponse['waits']>[number]
+type TimelineItem = NonNullable<JobResponse['timeline']>[number]
+
+const units = { day: unitsMs.d, hour: unitsMs.h, minute: unitsMs.m, second: unitsMs.s }
+const verbs = { message: 'waits for', sleep: 'sleeps in', backoff: 'retries', children: 'waits for the children of' }
+const headings = { step: 'Step', sleep: 'Sleep', message: 'Wait', children: 'Children' }
+const maxWaitsShown = 2
+
+/** Such as `waits for paid, 2 days left`. Null for a job that has no waits. */
+export function waitsText({ waits = [], state }: JobResponse, nowMs: number): string | null {
+  if (waits.length === 0 || state === 'running') return null
+  const shown = waits.slice(0, maxWaitsShown).map((wait) => waitText(wait, nowMs))
+  return [...shown, ...(waits.length > maxWaitsShown ? [`${waits.length - maxWaitsShown} more`] : [])].join('; ')
+}
+
+export function waitText({ kind, name, until }: Wait, nowMs: number): string {
+  return `${verbs[kind]} ${name}${until === null ? '' : `, ${timeLeft(Date.parse(until) - nowMs)}`}`
+}
+
+function timeLeft(ms: number): string {
+  if (ms <= 0) return 'due now'
+  const [unit, unitMs] = Object.entries(units).find(([, unitMs]) => ms >= 2 * unitMs) ?? ['second', unitsMs.s]
+  return `${counted(Math.max(Math.round(ms / unitMs), 1), unit)} left`
+}
+
+/** The error of the job, or of a step that it tries again, with the name of the step. */
+export function errorText({
+  error,
+  failedStep,
+  waits,
+  meta,
+}: Pick<JobResponse, 'error' | 'failedStep' | 'waits' | 'meta'>): string | null {
+  if (error !== null) return failedStep === undefined ? error : `step ${failedStep}: ${error}`
+  const step = waits?.find(({ kind }) => kind === 'backoff')?.name
+  const { message } = Object(Object(meta?.[prefixes.tries + step]).error)
+  return step !== undefined && typeof message === 'string' ? `step ${step}: ${message}` : null
+}
+
+/** The wait that a new due time moves. A job that has only snoozed may have open waits, too. */
+export function nextWait({ state, at, waits }: JobResponse): Wait | undefined {
+  return state === 'delayed' && waits?.[0]?.until === at ? waits[0] : undefined
+}
+
+/** What it means that the wait ends now. */
+export function endText({ kind, name }: Wait): string {
+  if (kind === 'message') return `Its wait for the message ${JSON.stringify(name)} has timed out`
+  return `This ends ${kind === 'sleep' ? 'its sleep' : 'the backoff of its step'} ${JSON.stringify(name)}`
+}
+
+/** One row for each step, wait and message, with its kind, name, state, start, duration and outcome. */
+export function timelineRows(job: JobResponse): readonly (readonly string[])[] {
+  const items = (job.timeline ?? []).map((item) => {
+    const { kind, name, state, startedAt, endedAt } = item
+    const tookMs = Date.parse(endedAt ?? '') - Date.parse(startedAt ?? '')
+    return [headings[kind], name, state, startedAt ?? '-', durationText(tookMs), outcomeText(job, item)]
+  })
+  const messages = (job.messages ?? []).map(({ name, sentAt }) => {
+    const { value = null } = Object(job.meta?.[prefixes.message + name])
+    return ['Message', name, 'sent', sentAt, '-', jsonOf(value)]
+  })
+  return [...items, ...messages]
+}
+
+function outcomeText({ meta }: JobResponse, { kind, name, state, until, attempts = 1, error, children }: TimelineItem) {
+  const { result } = Object(meta?.[prefixes.success + name])
+  const parts = [
+    attempts > 1 && `${attempts} attempts`,
+    children && `${children.open} of ${children.total} open`,
+    until && `${state === 'retrying' ? 'again at' : 'until'} ${until}`,
+    kind === 'step' && state === 'done' ? result !== undefined && jsonOf(result) : error,
+  ]
+  return parts.filter(Boolean).join(', ')
+}
+
+function durationText(ms: number): string {
+  if (!(ms >= 0)) return '-'
+  const unit = (['d', 'h', 'm', 's'] as const).find((name) => ms >= unitsMs[name])
+  return unit === undefined ? `${ms}ms` : `${Number((ms / unitsMs[unit]).toFixed(1))}${unit}`
+}
