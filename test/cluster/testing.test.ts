@@ -103,6 +103,62 @@ describe('drain', { concurrency: true }, () => {
     assert.deepEqual(seen, [7, 8, 9])
   })
 
+  test('keeps the time of a wait that has begun before its skips', async () => {
+    const queue = await working('racing', async (_, { sleep, waitFor }) => {
+      const seen: string[] = []
+      const daily = async (name: string) => {
+        for (const day of [1, 2, 3]) {
+          await sleep(`${name} ${day}`, '1d')
+          seen.push(`${name} ${day}`)
+        }
+      }
+      const timeout = waitFor('paid', { timeout: '60h' }).then(() => seen.push('timeout'))
+      await Promise.all([timeout, daily('a'), sleep('late start', '1h').then(() => daily('b'))])
+      return seen
+    })
+    const { id } = await queue.add(null)
+    await drain('racing')
+    assert.deepEqual((await queue.get(id))?.result, ['a 1', 'b 1', 'a 2', 'b 2', 'timeout', 'a 3', 'b 3'])
+  })
+
+  test('lets no wait time out before an earlier job has sent its message', async () => {
+    const orders = await working(
+      'orders',
+      async (_, { waitFor }) => (await waitFor('paid', { timeout: '3d' })) ?? 0,
+      30,
+    )
+    const ids = (await orders.addMany(Array(25).fill(null))).map(({ id }) => id)
+    const payments = await working<string>('payments', ({ data }) => {
+      if (data === 'broken') throw new Error('It pauses the slot')
+      return orders.send(data, 'paid', 1)
+    })
+    await payments.addMany(['broken', ids[0] as string], { delay: '2d', attempts: 1 })
+    await payments.add(ids[1] as string, { delay: '4d' })
+    await drain('orders', 'payments')
+    assert.deepEqual(await Promise.all(ids.slice(0, 3).map((id) => orders.result(id))), [1, 0, 0])
+  })
+
+  test('is idle while a job waits for its message, which then arrives in time', async () => {
+    const queue = await working('webhook', (_, { waitFor }) => waitFor('paid', { timeout: '1h' }))
+    const { id } = await queue.add(null)
+    await sidecar.drain({ queues: ['webhook'], until: 'idle' })
+    assert.equal((await queue.get(id))?.waits?.[0]?.name, 'paid')
+    await queue.send(id, 'paid', 7)
+    await sidecar.drain({ queues: ['webhook'], until: 'idle' })
+    assert.equal((await queue.get(id))?.result, 7)
+  })
+
+  test('takes the many backoffs of a step for no endless snoozes', async () => {
+    let tries = 0
+    const flaky = () => (++tries < 115 ? Promise.reject(new Error('not yet')) : tries)
+    const queue = queueOf('backoffs')
+    queue.work((_, { step }) => step('flaky', flaky, { attempts: 200, minBackoff: '1h' }), { onError: () => {} })
+    await until(async () => (await queue.info()).slots > 0)
+    const { id } = await queue.add(null)
+    await drain('backoffs')
+    assert.equal((await queue.get(id))?.result, 115)
+  })
+
   test('runs the sleeps of children in another queue, and then their parent', async () => {
     await working<number>('children', async ({ data }, { sleep }) => {
       await sleep('rest', '7d')
@@ -224,7 +280,11 @@ describe('drain', { concurrency: true }, () => {
   })
 
   test('names a job that snoozes endlessly', async () => {
-    const queue = await working('endless', (_, { snooze }) => snooze('1h'))
+    const queue = await working('endless', async (_, { snooze, sleep, waitFor }) => {
+      // The wait that loses stays open.
+      await Promise.race([sleep('short', '1m'), waitFor('never', { timeout: '300d' })])
+      await snooze('1h')
+    })
     await queue.add(null, { id: 'sleeper' })
     await assert.rejects(drain('endless'), { code: 'endless', message: /job "sleeper" of the queue endless snoozes/ })
   })
