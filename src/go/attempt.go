@@ -32,6 +32,8 @@ type attempt struct {
 	all *workers
 	key attemptKey
 	job *RawJob
+	// openWaits is nil before cluster version 10, and for a job without meta and children.
+	openWaits []wait
 	// worker and ctx are nil while the job has no slot.
 	worker *Worker
 	ctx    *abortable
@@ -76,8 +78,9 @@ func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 	}
 	if err != nil {
 		a.report(err)
-		return failureOf(err)
+		return a.failureOf(err)
 	}
+	own.warnIfUnsaved()
 	text, problem := encode(result)
 	if problem == nil {
 		problem = own.changes.list.err
@@ -124,6 +127,8 @@ func (a *attempt) send(result *outcome) (isOver bool) {
 				a.report(err)
 			}
 			return true
+		case isTooNew(err) && result.beforeVersion10 != nil:
+			result = result.beforeVersion10
 		case replacement != nil:
 			a.report(err)
 			result = replacement

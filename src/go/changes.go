@@ -47,7 +47,7 @@ func (c JobIs) writeCondition(o *object) {
 	o.maybeString("lacksMeta", c.LacksMeta)
 }
 
-// Change is SetKey, DeleteKey, ExtendKey, AddJob, FinishJob, UpdateJob, CancelJob or DeleteJob.
+// Change is SetKey, DeleteKey, ExtendKey, AddJob, FinishJob, UpdateJob, SendMessage, CancelJob or DeleteJob.
 type Change interface{ writeChange(*object, trace) }
 
 // trace has the entries of a job's meta that carry its trace. It is nil without one.
@@ -134,6 +134,13 @@ type JobUpdate struct {
 	Delay      time.Duration // None runs it now.
 	At         time.Time
 	Retry      bool // gives a failed job all its attempts again
+	KeepSteps  bool // With Data, it keeps the saved steps, the children and the waits.
+}
+
+// SendMessage keeps a message for the WaitFor of a job.
+type SendMessage struct {
+	Queue, ID, Name string
+	Value           any
 }
 
 // CancelJob cancels a job that has not ended.
@@ -227,6 +234,13 @@ func (c UpdateJob) writeChange(o *object, _ trace) {
 	o.maybeDelay("delay", update.Delay)
 	o.maybeTime("at", update.At)
 	o.maybeTrue("retry", update.Retry)
+	o.maybeTrue("keepSteps", update.KeepSteps)
+}
+
+func (c SendMessage) writeChange(o *object, _ trace) {
+	writeJobChange(o, "sendMessage", c.Queue, c.ID)
+	o.string("name", c.Name)
+	o.value("value", c.Value)
 }
 
 func (c CancelJob) writeChange(o *object, _ trace) { writeJobChange(o, "cancelJob", c.Queue, c.ID) }

@@ -4,9 +4,11 @@ package raftsidecar
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 )
 
 const (
@@ -54,7 +56,7 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 		return nil, err
 	}
 	defer func() { own.leave(err) }()
-	if _, err := own.claim(ctx, "Children", name); err != nil {
+	if err := own.claim("Children", name); err != nil {
 		return nil, err
 	}
 	ended, err := own.completeChildren(ctx, name, jobs)
@@ -82,8 +84,25 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 // completeChildren adds those that are missing. It returns all if they have ended, and otherwise the error of a wait.
 func (s *scope) completeChildren(ctx context.Context, step string, jobs []AddJob) ([]ChildInfo, error) {
 	a, what := s.attempt, fmt.Sprintf("the children %q", step)
-	if len(jobs) > maxChildren {
-		return nil, invalid("Cannot add %s: they are %d, so divide them into steps of at most %d", what, len(jobs), maxChildren)
+	list, problem := childListOf(jobs)
+	if problem != nil {
+		return nil, problem.after("Cannot add " + what + ": ").asMistake()
+	}
+	// A worker of another deployment may still make the right list, so only the attempt fails.
+	otherList := func(earlier string) error {
+		const format = "Cannot wait for %s: an earlier attempt had %s. Make the list from the job's data or from a step"
+		return s.noteUnsaved(step, invalid(format, what, earlier))
+	}
+	earlier, waiting := a.recordOf(childListPrefix, step), wait{Kind: WaitChildren, Name: step}
+	switch {
+	case earlier == nil:
+	case earlier.Count != list.Count:
+		return nil, otherList(fmt.Sprint(earlier.Count, ", and this one has ", list.Count))
+	// Each language has its own hash, because each writes JSON in its own way.
+	case strings.HasPrefix(earlier.List, "go:") && earlier.List != list.List:
+		return nil, otherList("another list, or another order")
+	case a.isOpen(waiting):
+		return nil, s.addWait(waiting)
 	}
 	if len(jobs) == 0 {
 		return nil, nil
@@ -97,20 +116,47 @@ func (s *scope) completeChildren(ctx context.Context, step string, jobs []AddJob
 	}
 	isKnown, isOpen := map[int]bool{}, len(found) < len(jobs)
 	for _, child := range found {
+		// Release 0.5 has saved no list, so only its children show that this list is too short.
 		if child.Position >= len(jobs) {
-			const format = "Cannot wait for %s: an earlier attempt has added more than these %d. Make the list from the job's data or from a step"
-			return nil, invalid(format, what, len(jobs))
+			return nil, otherList(fmt.Sprint("more than these ", len(jobs)))
 		}
 		isKnown[child.Position] = true
 		isOpen = isOpen || !child.State.HasEnded() && child.State != "deleted"
 	}
-	if !isOpen {
+	if earlier == nil {
+		var changes changeList
+		changes.addObject(a.metaChange(childListPrefix+step, list))
+		if err := a.write(what, changes.transactionOf(a.isRunning())); err != nil {
+			return nil, err
+		}
+	}
+	// Before cluster version 10, the store does not say when the children have ended.
+	if a.recordOf(childrenEndPrefix, step) != nil || !isOpen && a.openWaits == nil {
 		return found, nil
 	}
 	if err := a.addChildren(step, jobs, isKnown, a.all.transactions.traceOf(ctx)); err != nil {
 		return nil, err
 	}
-	return nil, s.addWait(wait{name: step})
+	return nil, s.addWait(waiting)
+}
+
+// childListOf returns what a later run compares its list with.
+func childListOf(jobs []AddJob) (*record, *Error) {
+	if len(jobs) > maxChildren {
+		return nil, invalid("they are %d, so divide them into steps of at most %d", len(jobs), maxChildren)
+	}
+	hash := sha256.New()
+	for position, job := range jobs {
+		if job.Options.ID != "" || job.Options.Unique != "" {
+			return nil, invalid("the one at position %d has an ID or Unique, so leave it out", position)
+		}
+		data, err := encode(job.Data)
+		if err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(hash, "%q %q %s\n", job.Queue, job.Options.Name, data)
+	}
+	return &record{Ms: []int64{time.Now().UnixMilli()}, Count: len(jobs), List: fmt.Sprintf("go:%.16x", hash.Sum(nil))}, nil
 }
 
 func (a *attempt) addChildren(step string, jobs []AddJob, isKnown map[int]bool, trace trace) error {
@@ -118,9 +164,6 @@ func (a *attempt) addChildren(step string, jobs []AddJob, isKnown map[int]bool, 
 	var positions []int
 	atOnce := partsAtOnce
 	for position, job := range jobs {
-		if job.Options.ID != "" || job.Options.Unique != "" {
-			return invalid("Cannot add the children %q: the one at position %d has an ID or Unique, so leave it out", step, position)
-		}
 		// Parts that travel together may overtake each other, but the children of a group must keep their order.
 		if job.Options.Group != "" {
 			atOnce = 1
@@ -138,7 +181,7 @@ func (a *attempt) addChildren(step string, jobs []AddJob, isKnown map[int]bool, 
 		positions = append(positions, position)
 	}
 	if err := adds.err; err != nil {
-		return err.after(fmt.Sprintf("Cannot add the children %q: ", step))
+		return err.after(fmt.Sprintf("Cannot add the children %q: ", step)).asMistake()
 	}
 	type part struct {
 		from, to int

@@ -37,22 +37,23 @@ const (
 
 // Codes of the client.
 const (
-	ErrClosed          Code = "client-closed"
-	ErrFollowUpDropped Code = "follow-up-dropped"
-	ErrHandlerLingers  Code = "handler-lingers"
-	ErrInterrupted     Code = "interrupted" // The context has ended. The error also wraps that of the context.
-	ErrInvalidArgument Code = "invalid-argument"
-	ErrJobCancelled    Code = "job-cancelled"
-	ErrJobFailed       Code = "job-failed"
-	ErrJobPending      Code = "job-pending"
-	ErrJobSuspended    Code = "job-suspended"
-	ErrJobTimedOut     Code = "job-timed-out"
-	ErrLockLost        Code = "lock-lost"
-	ErrMalformedAnswer Code = "malformed-answer"
-	ErrNoAnswer        Code = "no-answer"
-	ErrUnreachable     Code = "unreachable"
-	ErrWorkerStopped   Code = "worker-stopped"
-	ErrWrongType       Code = "wrong-type" // A stored value does not fit the type that should receive it.
+	ErrClosed           Code = "client-closed"
+	ErrFollowUpDropped  Code = "follow-up-dropped"
+	ErrHandlerLingers   Code = "handler-lingers"
+	ErrInterrupted      Code = "interrupted" // The context has ended. The error also wraps that of the context.
+	ErrInvalidArgument  Code = "invalid-argument"
+	ErrJobCancelled     Code = "job-cancelled"
+	ErrJobFailed        Code = "job-failed"
+	ErrJobPending       Code = "job-pending"
+	ErrJobSuspended     Code = "job-suspended"
+	ErrJobTimedOut      Code = "job-timed-out"
+	ErrLockLost         Code = "lock-lost"
+	ErrMalformedAnswer  Code = "malformed-answer"
+	ErrNoAnswer         Code = "no-answer"
+	ErrStepErrorUnsaved Code = "step-error-unsaved"
+	ErrUnreachable      Code = "unreachable"
+	ErrWorkerStopped    Code = "worker-stopped"
+	ErrWrongType        Code = "wrong-type" // A stored value does not fit the type that should receive it.
 )
 
 // Outcome says what became of a write, over all its attempts. It is empty when nothing was proposed.
@@ -78,6 +79,7 @@ type Error struct {
 
 	hasRetryAfter bool
 	isTimeUp      bool
+	isMistake     bool
 	cause         error
 }
 

@@ -39,11 +39,16 @@ type outcome struct {
 
 	// When it has failed:
 	error, stack, retryIn string
-	failedStep            string // The children of this step are the cause.
+	// step is the cause. With failedStep, no attempt follows, and a retry runs that step or its children again.
+	step, failedStep string
+	deleteMeta       []string
 
 	// When it is suspended. `what` names the call in messages.
 	what  string
 	write func(*object)
+
+	// beforeVersion10 is what to send instead to a cluster that does not know the fields of this outcome.
+	beforeVersion10 *outcome
 }
 
 // finishChanges are those that OnFinish has collected for a job or a step.
@@ -65,7 +70,9 @@ func (o *outcome) transactionOf(key attemptKey) *object {
 		finish.string("error", o.error)
 		finish.maybeString("stack", o.stack)
 		finish.maybeString("retryIn", o.retryIn)
+		finish.maybeString("step", o.step)
 		finish.maybeString("failedStep", o.failedStep)
+		writeMeta(&finish, nil, o.deleteMeta)
 	case outcomeSuspended:
 		o.write(&finish)
 	case outcomeReleased:
@@ -84,19 +91,19 @@ func failureOf(err error) *outcome {
 	if strings.TrimSpace(failure.error) == "" {
 		failure.error = fmt.Sprintf("An error of the type %T without a message", err)
 	}
-	// The same goes for Unwrap.
-	_ = protect(func() error {
-		if chosen := (*JobError)(nil); errors.As(err, &chosen) && chosen.RetryIn != 0 {
-			failure.retryIn = retryInText(chosen.RetryIn)
-		}
-		if children := (*ChildrenError)(nil); errors.As(err, &children) {
-			failure.failedStep = children.ownStep
-		}
-		if panicked := (*PanicError)(nil); errors.As(err, &panicked) {
-			failure.stack = cut(panicked.Stack, maxStackBytes)
-		}
-		return nil
-	})
+	if isMistake(err) {
+		failure.retryIn = retryInText(Never)
+	} else if pause := retryInOf(err); pause != 0 {
+		failure.retryIn = retryInText(pause)
+	}
+	if children, _ := as[*ChildrenError](err); children != nil {
+		failure.failedStep = children.ownStep
+	}
+	if panicked, _ := as[*PanicError](err); panicked != nil {
+		failure.stack = cut(panicked.Stack, maxStackBytes)
+	} else if step, _ := as[*StepError](err); step != nil {
+		failure.stack = step.stack
+	}
 	return failure
 }
 
@@ -117,6 +124,11 @@ func isFinal(err *Error) bool {
 		err.has("job-running", "job-ended", "unique-in-use"))
 }
 
+// isTooNew says whether the cluster has refused a field because it is of a later version.
+func isTooNew(err *Error) bool {
+	return err.has(ErrUpgradePending) || err.has("invalid-command") && strings.Contains(err.Message, "unknown field")
+}
+
 // replacement is what to send instead of an outcome that the sidecar will never accept. It is nil if nothing is simpler.
 func (o *outcome) replacement(refusal *Error) *outcome {
 	simpler := *o
@@ -132,6 +144,8 @@ func (o *outcome) replacement(refusal *Error) *outcome {
 		simpler.error, simpler.retryIn = cut(o.error, maxErrorBytes-len(note))+note, ""
 	case o.stack != "":
 		simpler.stack = ""
+	case o.deleteMeta != nil:
+		simpler.deleteMeta = nil
 	case len(o.error) > shortErrorBytes:
 		simpler.error = cut(o.error, shortErrorBytes)
 	case o.failedStep != "":

@@ -6,6 +6,7 @@ package raftsidecar
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"sync"
 	"time"
 )
@@ -96,7 +97,7 @@ func (p *progress) write(text []byte) *Error {
 	defer cancel()
 	a := p.attempt
 	var changes changeList
-	changes.addObject(a.metaChange("progress", text))
+	changes.addObject(a.metaChange("progress", json.RawMessage(text)))
 	_, err := a.all.transactions.send(ctx, changes.transactionOf(a.isRunning()), sending{isOfAttempt: true})
 	return err
 }

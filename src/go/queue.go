@@ -70,7 +70,14 @@ type JobInfo[Data, Result any] struct {
 	WaitsFor string       `json:"waitsFor"`
 	Worker   *SessionInfo `json:"worker"`
 	// Error says why the last failed attempt has failed.
-	Error    string                     `json:"error"`
+	Error string `json:"error"`
+	// FailedStep is the step of that error.
+	FailedStep string `json:"failedStep,omitempty"`
+	// Waits has what it waits for now, the earliest first.
+	Waits    []WaitInfo    `json:"waits,omitempty"`
+	Messages []MessageInfo `json:"messages,omitempty"`
+	// Timeline has its steps and waits in the order of their starts. Only Get gives it.
+	Timeline []TimelineEntry            `json:"timeline,omitempty"`
 	History  []AttemptInfo              `json:"history"`
 	Progress json.RawMessage            `json:"progress,omitempty"`
 	Meta     map[string]json.RawMessage `json:"meta,omitempty"`
@@ -88,6 +95,50 @@ type AttemptInfo struct {
 	StartedAt *time.Time `json:"startedAt,omitempty"`
 	EndedAt   time.Time  `json:"endedAt"`
 }
+
+// WaitInfo is an open wait of a job.
+type WaitInfo struct {
+	Kind      WaitKind   `json:"kind"`
+	Name      string     `json:"name"`
+	StartedAt time.Time  `json:"startedAt"`
+	Until     *time.Time `json:"until"` // nil for children
+}
+
+// MessageInfo is a message that a job has got. Its value is in the meta.
+type MessageInfo struct {
+	Name   string    `json:"name"`
+	SentAt time.Time `json:"sentAt"`
+}
+
+// TimelineEntry is a step or a wait. A step appears when its first try has ended.
+type TimelineEntry struct {
+	Kind      string      `json:"kind"` // step, sleep, message or children
+	Name      string      `json:"name"`
+	State     string      `json:"state"` // done, failed, retrying, waiting, timed-out or abandoned
+	StartedAt *time.Time  `json:"startedAt"`
+	EndedAt   *time.Time  `json:"endedAt"`
+	Until     *time.Time  `json:"until,omitempty"`
+	Attempts  int         `json:"attempts,omitempty"`
+	Error     string      `json:"error,omitempty"`
+	Stack     string      `json:"stack,omitempty"`
+	Children  *ChildCount `json:"children,omitempty"`
+}
+
+// ChildCount counts the children of one step.
+type ChildCount struct {
+	Total int `json:"total"`
+	Open  int `json:"open"`
+}
+
+// MessageStatus says what has become of a message.
+type MessageStatus string
+
+// The answers to a message.
+const (
+	MessageAccepted  MessageStatus = "accepted"
+	MessageDuplicate MessageStatus = "duplicate" // An earlier message has the name, and counts.
+	MessageLate      MessageStatus = "late"      // The wait has timed out, or the job has ended.
+)
 
 // Add adds the job exactly once, however often the request is sent.
 func (q Queue[Data, Result]) Add(ctx context.Context, data Data, options JobOptions) (Added, error) {
@@ -163,6 +214,18 @@ func (q Queue[Data, Result]) Result(ctx context.Context, id string) (result Resu
 func (q Queue[Data, Result]) Update(ctx context.Context, id string, update JobUpdate) error {
 	_, err := q.client.Transact(ctx, Transaction{Then: []Change{UpdateJob{q.name, id, update}}})
 	return err
+}
+
+// Send keeps a message for the job's WaitFor, also before that wait has begun. It returns ErrJobNotFound for an unknown id.
+func (q Queue[Data, Result]) Send(ctx context.Context, id, name string, value any) (MessageStatus, error) {
+	answer, err := q.client.Transact(ctx, Transaction{Then: []Change{SendMessage{q.name, id, name, value}}})
+	if err == nil && len(answer.Results) != 1 {
+		err = malformed(true, errors.New("it lacks the status of the message"))
+	}
+	if err != nil {
+		return "", err
+	}
+	return answer.Results[0].Status, nil
 }
 
 // Remove cancels the job, or deletes it if it has ended. It returns whether the job existed.

@@ -1,4 +1,4 @@
-// What the context of a handler knows of its attempt, and how sleeps, children and snoozes end that attempt.
+// What the context of a handler knows of its attempt, and how waits and snoozes end that attempt.
 //
 // A wait ends the attempt as soon as no step and no branch of Together is in progress. The cluster learns of the end
 // only when the handler has returned. So the job never runs twice at once, and its slot is free.
@@ -7,8 +7,6 @@ package raftsidecar
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"time"
 )
@@ -22,10 +20,17 @@ type scope struct {
 	attempt *attempt
 	// step is the name of the step within whose work this is.
 	step string
-	// changes is guarded by the mutex of the steps.
-	changes *finishChanges
-	// branch ends when this branch of Together begins to wait.
+	// branch ends when this branch of Together begins to wait. `outer` is the scope that has called Together.
 	branch *abortable
+	outer  *scope
+
+	// The mutex of the steps guards these:
+	changes *finishChanges
+	// waiting is the error of a wait in this scope or its branches. It refuses later calls, which would take it for a
+	// failure, also while other steps keep the attempt from ending.
+	waiting *Error
+	// unsavedStep is the last step whose error was not saved.
+	unsavedStep string
 }
 
 // steps is what the scopes of one attempt share.
@@ -33,6 +38,14 @@ type steps struct {
 	mutex sync.Mutex
 	names map[string]bool
 	waits []wait
+	// lastNumber is 0 until the first outcome needs a number.
+	lastNumber int64
+	unsaved    []unsavedError
+	// undoable has the entries of the saved failures that no later call relies on. Its key is the step whose work got
+	// them, or empty for the handler.
+	undoable map[string][]string
+	// unsavable refuses later calls. The work of a step has happened, and they must not undo it as if it had failed.
+	unsavable error
 	// inProgress counts the calls that work or write.
 	inProgress int
 	// idle is set when the handler has returned before them.
@@ -40,13 +53,6 @@ type steps struct {
 	suspension *outcome
 	warning    *time.Timer
 	progress   *progress
-}
-
-// wait is a sleep, or a wait for children.
-type wait struct {
-	name     string
-	isSleep  bool
-	duration time.Duration
 }
 
 func scopeOf(ctx context.Context) *scope {
@@ -71,6 +77,12 @@ func enterScope(ctx context.Context, call string) (*scope, error) {
 			return nil, err
 		}
 	}
+	if own.waiting != nil {
+		return nil, own.waiting
+	}
+	if steps.unsavable != nil {
+		return nil, steps.unsavable
+	}
 	steps.inProgress++
 	return own, nil
 }
@@ -92,75 +104,49 @@ func (s *scope) leave(err error) {
 	}
 }
 
-func allowsWait(err error) (allows bool) {
-	// The Unwrap method of an error may panic.
-	_ = protect(func() error {
-		allows = err == nil || errors.Is(err, ErrJobSuspended)
-		return nil
-	})
-	return allows
-}
+func allowsWait(err error) bool { return err == nil || is(err, ErrJobSuspended) }
 
 // addWait returns the error that the handler must pass on.
 func (s *scope) addWait(one wait) error {
 	steps := &s.attempt.steps
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
+	if one.duration > longestWait {
+		return mistake("Cannot begin %s: give at most ten years", one.what())
+	}
+	if len(steps.waits) == maxWaits {
+		return mistake("Cannot wait for more than %d things at once: use Children", maxWaits)
+	}
+	one.duration = clamp(one.duration, 0, longestWait)
 	steps.waits = append(steps.waits, one)
 	err := suspendedError(one.what())
 	if s.branch != nil {
 		s.branch.abort(err)
 	}
-	return err
-}
-
-func (w wait) what() string {
-	if w.isSleep {
-		return fmt.Sprintf("the sleep %q", w.name)
+	for waiting := s; waiting != nil; waiting = waiting.outer {
+		waiting.waiting = err
 	}
-	return "the wait for children"
+	return err
 }
 
 func suspendedError(what string) *Error {
 	return newError(ErrJobSuspended, "The attempt has ended for %s: return this error", what)
 }
 
-// beginWaits needs the mutex. Children continue during a sleep, and the next attempt waits for those that are still open.
+// beginWaits needs the mutex.
 func (s *scope) beginWaits() {
-	waits := s.attempt.steps.waits
-	if len(waits) == 0 {
-		return
+	if a := s.attempt; len(a.steps.waits) > 0 && a.ctx.Err() == nil {
+		s.suspend(suspensionFor(a.steps.waits, a.takeNumber()))
 	}
-	longest := waits[0]
-	for _, one := range waits {
-		if one.isSleep && (!longest.isSleep || one.duration > longest.duration) {
-			longest = one
-		}
-	}
-	if !longest.isSleep {
-		s.suspend(longest.what(), func(o *object) { o.bool("waitForChildren", true) })
-		return
-	}
-	meta, until := map[string]any{}, timeText(time.Now().Add(longest.duration))
-	for _, one := range waits {
-		if one.isSleep {
-			meta[stepPrefix+one.name] = map[string]string{"until": until}
-		}
-	}
-	s.suspend(longest.what(), func(o *object) {
-		o.string("snooze", durationText(longest.duration))
-		o.bool("leaveGroup", true)
-		o.value("meta", meta)
-	})
 }
 
 // suspend needs the mutex.
-func (s *scope) suspend(what string, write func(*object)) {
-	a := s.attempt
+func (s *scope) suspend(suspension *outcome) {
+	a, what := s.attempt, suspension.what
 	if a.ctx.Err() != nil {
 		return
 	}
-	a.steps.suspension = &outcome{kind: outcomeSuspended, what: what, write: write}
+	a.steps.suspension = suspension
 	a.steps.warning = time.AfterFunc(lingersAfter, func() {
 		const format = "The handler still runs, so %s cannot begin: return when the context ends"
 		a.report(newError(ErrHandlerLingers, format, what))
@@ -239,34 +225,48 @@ func Snooze(ctx context.Context, duration time.Duration) error {
 	defer own.leave(nil)
 	own.attempt.steps.mutex.Lock()
 	defer own.attempt.steps.mutex.Unlock()
-	own.suspend("the snooze", func(o *object) { o.string("snooze", durationText(clamp(duration, 0, Never))) })
+	write := func(o *object) { o.string("snooze", durationText(clamp(duration, 0, Never))) }
+	own.suspend(&outcome{kind: outcomeSuspended, what: "the snooze", write: write})
 	return Reason(own.attempt.ctx)
 }
 
 // Together runs the branches side by side, and waits for all. Their steps are saved and their children are added before
-// a wait ends the attempt. Several sleeps last as long as the longest. It returns the first failure, or that of a wait.
+// a wait ends the attempt. Each wait has its own time. It returns the first failure, or that of a wait.
 func Together(ctx context.Context, branches ...func(context.Context) error) (err error) {
 	own, err := enterScope(ctx, "Together")
 	if err != nil {
 		return err
 	}
 	defer func() { own.leave(err) }()
-	errs, places := make([]error, len(branches)), make([]int, len(branches))
+	own.warnIfUnsaved()
+	mutex := &own.attempt.steps.mutex
+	errs, places, scopes := make([]error, len(branches)), make([]int, len(branches)), make([]*scope, len(branches))
 	for at := range places {
 		places[at] = at
+		scopes[at] = &scope{attempt: own.attempt, step: own.step, branch: newAbortable(ctx), outer: own, changes: own.changes}
 	}
 	inParallel(places, func(at int) {
-		inner := *own
-		inner.branch = newAbortable(ctx)
+		inner := scopes[at]
 		defer inner.branch.cancel()
-		errs[at] = isolate(func() error { return branches[at](context.WithValue(inner.branch, scopeKey{}, &inner)) })
-		// Nothing that a branch does after its wait counts.
-		if reason := inner.branch.reason.Load(); reason != nil {
-			errs[at] = reason
-		}
+		errs[at] = isolate(func() error { return branches[at](context.WithValue(inner.branch, scopeKey{}, inner)) })
 	})
+	mutex.Lock()
+	for at, inner := range scopes {
+		// Nothing that a branch does after its wait counts.
+		if inner.waiting != nil {
+			errs[at] = inner.waiting
+		}
+		if inner.unsavedStep != "" {
+			own.unsavedStep = inner.unsavedStep
+		}
+	}
+	mutex.Unlock()
 	for _, one := range errs {
 		if !allowsWait(one) {
+			// The caller may deal with the failure in further steps.
+			mutex.Lock()
+			defer mutex.Unlock()
+			own.waiting = nil
 			return one
 		}
 		if err == nil {

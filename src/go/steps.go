@@ -1,11 +1,10 @@
-// Steps and sleeps. Both are entries in the meta of their job, which a later attempt gets.
+// Steps. The outcome of a step is saved in the meta of its job before the handler gets it, and later attempts find it.
 
 package raftsidecar
 
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -15,55 +14,171 @@ import (
 )
 
 const (
-	stepPrefix = "step:"
-	// The name of an entry of the meta has at most 200 characters.
-	maxStepNameLength = 200 - len(stepPrefix)
+	defaultMinBackoff = time.Second
+	defaultMaxBackoff = time.Hour
 )
 
 // errPanicked stands for the outcome of a call that a panic is leaving.
 const errPanicked Code = "panicked"
 
+// StepOptions give a step its own attempts. They spend none of the job's attempts, and the pauses free its slot.
+type StepOptions struct {
+	// When the last try has failed, the failure is saved, and every run gets it as a *StepError. With 0, it is like Step.
+	Attempts int
+	// The pause doubles from MinBackoff to MaxBackoff: by default from 1 s to 1 h. RetryIn chooses another one.
+	MinBackoff, MaxBackoff time.Duration
+}
+
+func (o StepOptions) pauseAfter(tries int, err error) time.Duration {
+	if chosen := retryInOf(err); chosen != 0 {
+		return clamp(chosen, 0, longestWait)
+	}
+	pause, most := o.MinBackoff, o.MaxBackoff
+	if pause == 0 {
+		pause = defaultMinBackoff
+	}
+	if most == 0 {
+		most = clamp(pause, defaultMaxBackoff, Never)
+	}
+	for ; tries > 1 && pause > 0 && pause < most; tries-- {
+		pause *= 2
+	}
+	return clamp(pause, 0, most)
+}
+
 // Step runs the work at least once, and saves its result. Later attempts get the saved result instead.
-// The result takes its way through JSON, also the first time. An error of the work is not saved.
+// The result takes its way through JSON, also the first time. An error of the work is saved only if it is Permanent.
 // Give the context of the work to OnFinish: those changes happen exactly once, when the step is saved.
-func Step[Value any](ctx context.Context, name string, work func(context.Context) (Value, error)) (value Value, err error) {
+func Step[Value any](ctx context.Context, name string, work func(context.Context) (Value, error)) (Value, error) {
+	return StepWith(ctx, name, StepOptions{}, work)
+}
+
+// StepWith is like Step, and repeats the work when it fails. Between two tries, it waits like Sleep: return its error.
+// Use it for each step whose failure the handler deals with, and test for a *StepError.
+func StepWith[Value any](ctx context.Context, name string, options StepOptions, work func(context.Context) (Value, error)) (value Value, err error) {
 	own, err := enterScope(ctx, "Step")
 	if err != nil {
 		return value, err
 	}
 	err = errPanicked
-	defer func() { own.leave(err) }()
-	saved, err := own.runStep(ctx, name, func(ctx context.Context) (any, error) { return work(ctx) })
-	if err != nil {
-		return value, err
+	defer func() {
+		if err == errPanicked {
+			own.noteUnsaved(name, err)
+		}
+		own.leave(err)
+	}()
+	result, err := own.runStep(ctx, name, options, func(ctx context.Context) (any, error) { return work(ctx) })
+	if err == nil {
+		err = decode(fmt.Sprintf("the result of the step %q", name), result, &value).orNil()
 	}
-	var entry struct{ Result Value }
-	problem := decode(fmt.Sprintf("the result of the step %q", name), saved, &entry)
-	return entry.Result, problem.orNil()
+	return value, err
 }
 
-// runStep returns the entry of the step.
-func (s *scope) runStep(ctx context.Context, name string, work func(context.Context) (any, error)) (json.RawMessage, error) {
-	saved, err := s.claim(ctx, "Step", name)
-	if err != nil || saved != nil {
-		return saved, err
-	}
-	inner := &scope{attempt: s.attempt, step: name, changes: &finishChanges{}, branch: s.branch}
-	result, err := inner.runWork(ctx, work)
-	if err != nil {
+func (s *scope) runStep(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
+	a := s.attempt
+	if err := s.claim("Step", name); err != nil {
 		return nil, err
 	}
-	a, what := s.attempt, fmt.Sprintf("the step %q", name)
-	var entry object
-	entry.value("result", result)
-	saved = entry.end()
-	var changes changeList
-	changes.fail(entry.err)
-	changes.addObject(a.metaChange(stepPrefix+name, saved))
-	changes.addList(&inner.changes.list)
-	// A repeat fails the second condition if an earlier copy has arrived.
-	body := changes.transactionOf(a.isRunning(), JobIs{Queue: a.key.Queue, ID: a.key.ID, LacksMeta: stepPrefix + name})
-	return saved, a.write(what, body)
+	if options.Attempts < 0 || options.MinBackoff > longestWait || options.MaxBackoff > longestWait {
+		return nil, mistake("Cannot run the step %q: give it at least 1 attempt, and pauses of at most ten years", name)
+	}
+	// Its pause and the outer step would wait for each other.
+	if options.Attempts > 1 && s.step != "" {
+		return nil, mistake("Cannot repeat the step %q within the step %q: give the attempts to the outer step", name, s.step)
+	}
+	name = a.nameFor("step", name)
+	if saved := a.recordOf(successPrefix, name); saved != nil {
+		return saved.Result, nil
+	}
+	if saved := a.recordOf(failurePrefix, name); saved != nil {
+		return nil, s.finalError(name, saved.Error)
+	}
+	if pause := (wait{Kind: WaitBackoff, Name: name}); a.isOpen(pause) {
+		return nil, s.addWait(pause)
+	}
+	return s.try(ctx, name, options, work)
+}
+
+// try runs the work once, and saves what has come of it.
+func (s *scope) try(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
+	a, start := s.attempt, time.Now()
+	inner := &scope{attempt: a, step: name, changes: &finishChanges{}}
+	var result any
+	run := func() (err error) {
+		result, err = inner.runWork(ctx, work)
+		return err
+	}
+	var err error
+	if options.Attempts > 0 {
+		err = protect(run)
+	} else {
+		err = run()
+	}
+	own := historyOf(a.recordOf(triesPrefix, name), start)
+	isPermanent := err != nil && (retryInOf(err) == Never || a.finalFailureIn(err) != nil)
+	switch {
+	case err == nil:
+		inner.warnIfUnsaved()
+		var problem *Error
+		own.Result, problem = encode(result)
+		inner.changes.list.fail(problem)
+		if own.Attempts == 1 {
+			own.Attempts = 0
+		}
+		return own.Result, s.saveStep(successPrefix, name, &own, &inner.changes.list)
+	// The end of the attempt or of the call may be the cause of the error, and says nothing about the step.
+	case a.ctx.Err() != nil || ctx.Err() == context.Canceled || is(err, ErrJobSuspended) || isMistake(err):
+		return nil, err
+	case options.Attempts == 0 && !isPermanent:
+		return nil, s.noteUnsaved(name, err)
+	}
+	own.Error = errorRecordOf(err)
+	if own.Attempts < options.Attempts && !isPermanent {
+		if err := s.saveStep(triesPrefix, name, &own, &changeList{}); err != nil {
+			return nil, err
+		}
+		return nil, s.addWait(wait{WaitBackoff, name, options.pauseAfter(own.Attempts, err)})
+	}
+	if err := s.saveStep(failurePrefix, name, &own, &changeList{}); err != nil {
+		return nil, err
+	}
+	return nil, s.finalError(name, own.Error)
+}
+
+func (s *scope) saveStep(prefix, name string, own *record, further *changeList) error {
+	a := s.attempt
+	conditions, deleted := []Condition{a.isRunning()}, []string(nil)
+	if prefix != triesPrefix {
+		// A repeat fails this condition if an earlier copy has arrived.
+		conditions = append(conditions, JobIs{Queue: a.key.Queue, ID: a.key.ID, LacksMeta: prefix + name})
+		if a.job.Meta[triesPrefix+name] != nil {
+			deleted = append(deleted, triesPrefix+name)
+		}
+		a.steps.mutex.Lock()
+		own.N = a.takeNumber()
+		// A retry of this step must also run the steps that have made its work fail.
+		if prefix == failurePrefix {
+			deleted = append(deleted, a.steps.undoable[name]...)
+		}
+		a.steps.mutex.Unlock()
+	}
+	write := func() error {
+		var changes changeList
+		changes.addObject(a.metaChange(prefix+name, own, deleted...))
+		changes.addList(further)
+		return a.write(fmt.Sprintf("the step %q", name), changes.transactionOf(conditions...))
+	}
+	err := write()
+	if isMistake(err) && own.Error != nil {
+		own.Error.Message, own.Error.Stack = cut(own.Error.Message, shortErrorBytes), ""
+		err = write()
+	}
+	if isMistake(err) {
+		a.steps.mutex.Lock()
+		defer a.steps.mutex.Unlock()
+		a.steps.unsavable, a.steps.unsaved = err, append(a.steps.unsaved, unsavedError{name, err})
+	}
+	return err
 }
 
 func (s *scope) runWork(ctx context.Context, work func(context.Context) (any, error)) (any, error) {
@@ -75,46 +190,28 @@ func (s *scope) runWork(ctx context.Context, work func(context.Context) (any, er
 	return work(context.WithValue(ctx, scopeKey{}, s))
 }
 
-// Sleep ends the attempt without spending it: return its error. After the time, the handler runs again, and Sleep
-// returns nil. The job frees its slot and leaves its group meanwhile.
-func Sleep(ctx context.Context, name string, duration time.Duration) (err error) {
-	own, err := enterScope(ctx, "Sleep")
-	if err != nil {
-		return err
-	}
-	defer func() { own.leave(err) }()
-	// It is saved together with the end of the attempt. So a saved sleep is over, whatever this machine's clock says.
-	if saved, err := own.claim(ctx, "Sleep", name); err != nil || saved != nil {
-		return err
-	}
-	return own.addWait(wait{name: name, isSleep: true, duration: clamp(duration, 0, Never)})
-}
-
-// claim returns what an earlier attempt has saved under the name.
-func (s *scope) claim(ctx context.Context, call, name string) (json.RawMessage, error) {
-	a, cannot := s.attempt, fmt.Sprintf("Cannot call %s with the name %.200q", call, name)
+func (s *scope) claim(call, name string) error {
+	steps, cannot := &s.attempt.steps, fmt.Sprintf("Cannot call %s with the name %.200q", call, name)
 	if name == "" || !utf8.ValidString(name) || len(utf16.Encode([]rune(name))) > maxStepNameLength ||
 		strings.IndexFunc(name, unicode.IsControl) >= 0 {
-		return nil, invalid("%s: give 1 to %d characters, without control characters", cannot, maxStepNameLength)
+		return mistake("%s: give 1 to %d characters, without control characters", cannot, maxStepNameLength)
 	}
 	// A later attempt would skip the work of the step, and the wait with it.
 	if call != "Step" && s.step != "" {
-		return nil, invalid("%s within the step %q: call it before or after the step", cannot, s.step)
+		return mistake("%s within the step %q: call it before or after the step", cannot, s.step)
 	}
-	a.steps.mutex.Lock()
-	if a.steps.names == nil {
-		a.steps.names = map[string]bool{}
+	s.warnIfUnsaved()
+	steps.mutex.Lock()
+	defer steps.mutex.Unlock()
+	if steps.names[name] {
+		return mistake("%s twice: give each step and wait its own name, in a loop with a number", cannot)
 	}
-	isUsed := a.steps.names[name]
-	a.steps.names[name] = true
-	a.steps.mutex.Unlock()
-	if isUsed {
-		return nil, invalid("%s twice: give each step, sleep and children its own name, in a loop with a number", cannot)
+	if steps.names == nil {
+		steps.names, steps.undoable = map[string]bool{}, map[string][]string{}
 	}
-	if saved := a.job.Meta[stepPrefix+name]; saved != nil {
-		return saved, nil
-	}
-	return nil, Reason(ctx)
+	steps.names[name] = true
+	delete(steps.undoable, s.step)
+	return nil
 }
 
 func (a *attempt) isRunning() Condition {
@@ -122,9 +219,9 @@ func (a *attempt) isRunning() Condition {
 }
 
 // metaChange sets one entry of the meta.
-func (a *attempt) metaChange(name string, value json.RawMessage) *object {
+func (a *attempt) metaChange(name string, value any, deleted ...string) *object {
 	var change object
-	UpdateJob{a.key.Queue, a.key.ID, JobUpdate{Meta: map[string]any{name: value}}}.writeChange(&change, nil)
+	UpdateJob{a.key.Queue, a.key.ID, JobUpdate{Meta: map[string]any{name: value}, DeleteMeta: deleted}}.writeChange(&change, nil)
 	return &change
 }
 
@@ -145,7 +242,7 @@ func (a *attempt) write(what string, body *object) error {
 			return err
 		case isFinal(err) || err.has(ErrJobPassedOn, ErrJobFinished):
 			// Another attempt would repeat the work, and most likely end the same way.
-			return Permanent(errors.New("Cannot save " + what + ": " + err.Message))
+			return Permanent(mistake("Cannot save %s: %s", what, err.Message))
 		default:
 			if wait == firstPause {
 				a.report(keptBecause(what, err))

@@ -27,10 +27,11 @@ type TransactionResult struct {
 
 // ChangeResult has the fields that fit its change.
 type ChangeResult struct {
-	CreatedIndex  int64  `json:"createdIndex,omitempty"`
-	ModifiedIndex int64  `json:"modifiedIndex,omitempty"`
-	ID            string `json:"id,omitempty"`
-	Existed       bool   `json:"existed"`
+	CreatedIndex  int64         `json:"createdIndex,omitempty"`
+	ModifiedIndex int64         `json:"modifiedIndex,omitempty"`
+	ID            string        `json:"id,omitempty"`
+	Existed       bool          `json:"existed"`
+	Status        MessageStatus `json:"status,omitempty"`
 }
 
 // FailedCondition is the first condition that did not hold.

@@ -104,7 +104,7 @@ func parseTransaction(text []byte) (TransactionResult, *Error) {
 }
 
 // parseJob has a quick way for a job without a name, a parent and meta.
-func parseJob(text []byte) (*RawJob, *Error) {
+func parseJob(text []byte) (*RawJob, []wait, *Error) {
 	c, job := cursor{rest: text}, &RawJob{}
 	job.Queue, job.ID = c.stringAfter(`{"queue":`), c.stringAfter(`,"id":`)
 	job.Token, job.Attempt = c.numberAfter(`,"token":`), int(c.numberAfter(`,"attempt":`))
@@ -117,9 +117,13 @@ func parseJob(text []byte) (*RawJob, *Error) {
 	}
 	if c.expect(`,"data":`); !c.isUnusual {
 		if job.Data = c.value(); c.endsWith("}") {
-			return job, nil
+			return job, nil, nil
 		}
 	}
-	*job = RawJob{}
-	return job, parse(text, job, false)
+	var event struct {
+		RawJob
+		Waits []wait
+	}
+	err := parse(text, &event, false)
+	return &event.RawJob, event.Waits, err
 }

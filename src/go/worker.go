@@ -52,6 +52,8 @@ type Worker struct {
 	stopped chan struct{}
 	// running has the attempts whose handlers run, and unfinished those that the worker still waits for.
 	running, unfinished map[*attempt]bool
+	// warned has the steps whose unsaved errors it has warned of.
+	warned []string
 }
 
 // Work runs the handler for each job until the context ends, and then stops like Worker.Stop. After such a stop it

@@ -75,11 +75,11 @@ func (ws *workers) queueOf(name string) *localQueue {
 // Events of the session
 
 func (ws *workers) take(text []byte) *Error {
-	job, err := parseJob(text)
+	job, waits, err := parseJob(text)
 	if err != nil {
 		return err
 	}
-	a := &attempt{all: ws, job: job, key: attemptKey{job.Queue, job.ID, job.Token}}
+	a := &attempt{all: ws, job: job, openWaits: waits, key: attemptKey{job.Queue, job.ID, job.Token}}
 	if ws.attempts[a.key] != nil || ws.known[a.key] {
 		return nil
 	}

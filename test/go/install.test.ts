@@ -39,6 +39,10 @@ func deliver(context.Context, Mail) error {
 
 func createAccount(context.Context, string) (string, error) { return "account-7", nil }
 
+func ship(context.Context) (string, error) { return "", errors.New("the carrier is closed") }
+
+func refund(_ context.Context, cents int) (string, error) { return fmt.Sprint("refunded ", cents), nil }
+
 func must[Value any](value Value, err error) Value {
 	if err != nil {
 		panic(err)
@@ -73,6 +77,17 @@ func TestRetriesAndLocks(t *testing.T) {
 
 	expect(t, writeReport(ctx, node.Client), nil)
 	expect(t, must(raftsidecar.NewKeys[string](node.Client).Get(ctx, "report")).Value, "written")
+}
+
+func TestOrders(t *testing.T) {
+	ctx, node := context.Background(), sidecartest.Start(t)
+	orders := raftsidecar.NewQueue[string, string](node.Client, "orders")
+	added := must(orders.AddMany(ctx, []string{"book", "pen"}, raftsidecar.JobOptions{}))
+	expect(t, onPayment(ctx, orders, added[0].ID, 990), nil)
+	orders.Start(ctx, raftsidecar.WorkOptions{}, fulfil)
+	node.Drain()
+	expect(t, must(orders.Result(ctx, added[0].ID)), "refunded 990")
+	expect(t, must(orders.Result(ctx, added[1].ID)), "unpaid")
 }
 
 func TestSeats(t *testing.T) {

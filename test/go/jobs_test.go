@@ -35,7 +35,7 @@ func TestJobs(t *testing.T) {
 		return must(queue.Get(ctx, id))
 	}
 
-	run("Together saves steps and adds children before the longest sleep begins", func(t *testing.T, queue rs.Queue[int, int]) {
+	run("Together saves steps and adds children before its sleeps begin", func(t *testing.T, queue rs.Queue[int, int]) {
 		var steps atomic.Int64
 		napped, suspended := make(chan struct{}, 9), make(chan error, 9)
 		child := rs.NewQueue[int, int](sidecar.Client, queue.Name()+"-children")
@@ -68,7 +68,7 @@ func TestJobs(t *testing.T) {
 			if event.State != rs.Delayed {
 				return nil
 			}
-			equal(t, time.Until(event.At).Round(time.Hour), 5*time.Hour)
+			equal(t, time.Until(event.At).Round(time.Hour), time.Hour)
 			return rs.StopWatching
 		}), nil)
 		equal(t, steps.Load(), 1)

@@ -6,8 +6,9 @@ from ._aio.keys import AsyncKeys
 from ._aio.lock import AsyncHeldLock
 from ._aio.queue import AsyncQueue
 from ._aio.worker import AsyncWorker
-from ._answers import AddedJob, Answer, Event, Item, JobInfo, TransactionResult
+from ._answers import AddedJob, Answer, Event, Item, JobInfo, Message, TransactionResult
 from ._errors import ChildrenError, CompactedError, ConditionFailedError, JobError, JobSuspended, SidecarError
+from ._jobs.work import Step
 from ._threads.client import HeldLock, Keys, Sidecar
 from ._threads.job import Job
 from ._threads.queue import Queue, Worker
@@ -34,9 +35,11 @@ __all__ = [
     "JobInfo",
     "JobSuspended",
     "Keys",
+    "Message",
     "Queue",
     "Sidecar",
     "SidecarError",
+    "Step",
     "TransactionResult",
     "Worker",
 ]

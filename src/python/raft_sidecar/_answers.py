@@ -53,11 +53,21 @@ class JobInfo(Answer):
     open_children: int | None
     attempts: int
     error: str | None
+    failed_step: str | None
+    waits: list[Answer] | None
+    messages: list[Answer] | None
+    timeline: list[Answer] | None
     history: list[Answer]
     progress: Any
     meta: dict[str, Any] | None
     data: Any
     result: Any
+
+
+class Message(Answer):
+    """What `wait_for` has received. The value of a message that was sent without one is None."""
+
+    value: Any
 
 
 class Item(Answer):

@@ -41,7 +41,15 @@ class CompactedError(SidecarError):
 
 
 class JobError(Exception):
-    """A handler raises it to choose the pause before the next attempt: a duration, or "never"."""
+    """A handler raises it to choose the pause before the next attempt: a duration, or "never".
+
+    A step that has failed finally raises it in every run, with the message of the error that its work has raised.
+    """
+
+    name: str = "JobError"
+    """For a failed step: the name of that error's class."""
+    code: str | int | None = None
+    """For a failed step: the `code` of that error."""
 
     def __init__(self, message: str, retry_in: Duration | None = None) -> None:
         super().__init__(message)
@@ -49,7 +57,7 @@ class JobError(Exception):
 
 
 class JobSuspended(BaseException):
-    """`sleep`, `snooze` and `children` end the attempt with it. Like a cancellation, it passes `except Exception`."""
+    """A wait or a snooze ends the attempt with it. Like a cancellation, it passes `except Exception`."""
 
 
 class ChildrenError(Exception):

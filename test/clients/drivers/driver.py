@@ -15,9 +15,10 @@ import re
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
-from raft_sidecar import AsyncSidecar, ChildrenError, JobError, JobSuspended, Sidecar
+from raft_sidecar import AsyncSidecar, ChildrenError, JobError, JobSuspended, Sidecar, Step
 
 IS_ASYNC = sys.argv[1] == "asyncio"
 DURATIONS = {"timeout", "delay", "max_delay", "min_backoff", "max_backoff", "max_run", "keep", "grace", "wait", "every"}
@@ -35,11 +36,15 @@ def send(**message):
         print(json.dumps(message), flush=True)
 
 
+def snake(camel):
+    return re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", camel)
+
+
 def pythonic(fields):
     """The arguments as a Python programmer would write them."""
     converted = {}
     for camel, value in fields.items():
-        name = re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", camel)
+        name = snake(camel)
         if name in DURATIONS and isinstance(value, int):
             value = timedelta(milliseconds=value)
         elif name == "at":
@@ -90,7 +95,7 @@ async def despite_cancellation(wait):
 async def answer(request, calls):
     """Returns the error of the call, if it has failed."""
     try:
-        call = getattr(calls, re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", request["call"]))
+        call = getattr(calls, snake(request["call"]))
         send(id=request["id"], value=await done(call(request["id"], **pythonic(request["args"]))))
     except (Exception, JobSuspended, asyncio.CancelledError) as error:
         code = "job-suspended" if isinstance(error, JobSuspended) else getattr(error, "code", None)
@@ -147,11 +152,26 @@ class Within:
     def snooze(self, _, duration):
         return self.owner.snooze(duration)
 
-    def step(self, call_id, name):
-        return self.owner.step(name, function_of(run_scope), call_id, {}, self.owner)
+    def step(self, call_id, name, **options):
+        return self.owner.step(
+            Step(name, **options) if options else name, function_of(run_scope), call_id, {}, self.owner
+        )
 
     def sleep(self, _, name, duration):
         return self.owner.sleep(name, duration)
+
+    async def wait_for(self, _, name, timeout):
+        message = await done(self.owner.wait_for(name, timeout=timeout))
+        return {"received": message is not None, **(message or {})}
+
+    async def together(self, call_id, calls):
+        async def make(one):
+            return await done(getattr(self, snake(one["call"]))(call_id, **pythonic(one["args"])))
+
+        if IS_ASYNC:
+            return await asyncio.gather(*map(make, calls))
+        with ThreadPoolExecutor(len(calls)) as pool:
+            return list(pool.map(function_of(make), calls))
 
     def children(self, _, name, jobs):
         return self.owner.children(name, jobs)
@@ -201,6 +221,9 @@ class Calls:
 
     def update(self, _, queue, id, **changes):
         return raft.queue(queue).update(id, **changes)
+
+    def send(self, _, queue, id, name, **value):
+        return raft.queue(queue).send(id, name, **value)
 
     def retry(self, _, queue, id):
         return raft.queue(queue).retry(id)
@@ -276,7 +299,7 @@ class Calls:
         async for event in each(raft.kv.watch(prefix)):
             send(id=call_id, item={**event.data, "type": event.type})
 
-    def transaction(self, _, conditions, changes, **options):
+    def transaction(self, _, changes, conditions=(), **options):
         return raft.transaction(*changes, only_if=conditions, **options)
 
     def leader(self, _):

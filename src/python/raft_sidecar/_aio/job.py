@@ -7,9 +7,11 @@ import inspect
 from collections.abc import Callable, Iterable
 from typing import Any, NoReturn
 
+from .._answers import Message
 from .._jobs.attempt import Attempt
+from .._jobs.delivery import mark_tasks
 from .._jobs.job import BaseJob
-from .._jobs.steps import Work
+from .._jobs.work import Step, Work
 from .._values import Duration, Fields
 
 
@@ -20,25 +22,32 @@ class AsyncJob(BaseJob):
         super().__init__(attempt)
         self.cancelled = asyncio.Event()
         self._task = asyncio.current_task()
-        attempt.on_abort = self._abort
+        attempt.on_abort, attempt.mark = self._abort, mark_tasks()
 
-    async def step(self, name: str, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead."""
+    async def step(self, name: str | Step, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead.
+
+        To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
+        """
         steps = self._attempt.steps
-        own = Work(steps, name)
+        own = Work(name)
         try:
             if (saved := await steps.begin(own)) is not None:
                 return saved.get("result")
-            with own.running():
+            with steps.running(own):
                 result = work(*args, **kwargs)
-                result = await result if inspect.isawaitable(result) else result
-            return await steps.save(own, result)
+                own.result = await result if inspect.isawaitable(result) else result
+            return await steps.save(own)
         finally:
             steps.end(own)
 
     async def sleep(self, name: str, duration: Duration) -> None:
         """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns."""
         await self._attempt.steps.sleep(name, duration)
+
+    async def wait_for(self, name: str, *, timeout: Duration) -> Message | None:
+        """Waits like `sleep` for the message that `queue.send` gives this name. Returns None after the timeout."""
+        return await self._attempt.steps.wait_for(name, timeout)
 
     async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
         """Adds jobs such as {"queue": "encode", "data": 1}, and waits like `sleep` for their results."""

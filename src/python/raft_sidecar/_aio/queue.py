@@ -202,6 +202,7 @@ class AsyncQueue:
         id: Name,
         *,
         data: Any = _UNCHANGED,
+        keep_steps: bool = False,
         meta: Fields | None = None,
         delete_meta: Sequence[str] | None = None,
         priority: int | None = None,
@@ -210,8 +211,9 @@ class AsyncQueue:
         retry: bool = False,
         timeout: Duration = TIMEOUT,
     ) -> None:
-        """Changes what is given. `delay=0` runs the job now."""
+        """Changes what is given. `delay=0` runs the job now. New data clears the steps, except with `keep_steps`."""
         fields = {
+            "keep_steps": keep_steps or None,
             "meta": meta,
             "delete_meta": delete_meta,
             "priority": priority,
@@ -223,6 +225,12 @@ class AsyncQueue:
         if data is not _UNCHANGED:
             change["data"] = data
         await self._cores().transactions.send(dumps({"then": [change]}), timeout)
+
+    async def send(self, id: Name, name: str, value: Any = None, *, timeout: Duration = TIMEOUT) -> Answer:
+        """Keeps a message for the job's `wait_for`. The answer's `status` is `accepted`, `duplicate` or `late`."""
+        change = {"sendMessage": _id_of(id), "queue": self.name, "name": name, "value": value}
+        answer = await self._cores().transactions.send(dumps({"then": [change]}), timeout)
+        return Answer(status=answer["results"][0]["status"])
 
     async def retry(self, id: Name, *, timeout: Duration = TIMEOUT) -> int:
         """Gives a failed job all its attempts again, or ends the pause after a failed attempt. Returns 1 or 0."""

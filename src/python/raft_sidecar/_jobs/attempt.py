@@ -23,6 +23,7 @@ from .outcomes import (
     Outcome,
     failure_of,
     is_final,
+    is_too_new,
     kept_because,
     released,
     replacement_of,
@@ -45,7 +46,11 @@ class Attempt:
         """Why the outcome of the handler no longer counts."""
         self.on_abort: Callable[[], object] | None = None
         self.on_error: OnError | None = caller.on_error
+        self.warned: set[str] = set()
+        """The warnings that its worker has given."""
         self.has_returned = False
+        self.mark: object | None = None
+        """The mark of the handler's tasks, with asyncio."""
         self._changes: list[Fields] = []
         self._steps: Steps | None = None
 
@@ -95,7 +100,9 @@ class Attempt:
             return self._steps.suspension
         if raised is not None:
             self.report(raised)
-            return failure_of(raised, self._steps.failed_step_of(raised) if self._steps else None)
+            return failure_of(raised) if self._steps is None else self._steps.errors.failure_of(raised)
+        if self._steps is not None:
+            self._steps.errors.go_on(self._steps.errors.handler)
         try:
             changes = self._changes = [api_fields(change) for change in self._changes]
             line = self._line_of({} if result is None else {"result": result}, changes)
@@ -125,6 +132,8 @@ class Attempt:
                 if error.code == "job-passed-on" and outcome.kind != "released":
                     self.report(error)
                 self.state = "over"
+            elif is_too_new(error) and outcome.before_version_10 is not None:
+                outcome = outcome.before_version_10
             elif is_final(error) and (replacement := replacement_of(outcome, error)) is not None:
                 self.report(error)
                 outcome = replacement

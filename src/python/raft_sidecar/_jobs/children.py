@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
+import hashlib
+import json
+import math
 from collections.abc import Iterable
 from typing import Any
 
 from .._answers import Answer
+from .._calls.connection import Request
+from .._calls.transactions import parts_of
 from .._errors import ChildrenError
 from .._job_options import CHILD_OPTIONS
-from .._values import Fields, api_fields, dumps, refuse_unknown
+from .._values import Fields, api_fields, dumps, loads, refuse_unknown, segment
+from .records import CHILD_LIST, Record, now_ms
+from .writes import Owner, Writes
 
-_MAX_CHILDREN = 100_000
+MAX_CHILDREN = 100_000
+_PARTS_AT_ONCE = 7
+"""About as many children as one entry of the log takes."""
 
 
 def adds_of(parent: dict[str, Any], step: str, jobs: Iterable[Fields]) -> list[dict[str, Any]]:
@@ -21,18 +31,69 @@ def adds_of(parent: dict[str, Any], step: str, jobs: Iterable[Fields]) -> list[d
         refuse_unknown("children", job, ("queue", "data", *CHILD_OPTIONS))
         if "queue" not in fields:
             raise TypeError(f'Cannot add the children "{step}": give the one at position {position} a queue')
-        if position == _MAX_CHILDREN:
-            raise ValueError(f'Cannot add the children "{step}": divide them into steps of at most {_MAX_CHILDREN}')
+        if position == MAX_CHILDREN:
+            raise ValueError(f'Cannot add the children "{step}": divide them into steps of at most {MAX_CHILDREN}')
         adds.append({"addJob": fields.pop("queue"), "data": None, **fields, "parent": {**named, "position": position}})
     return adds
 
 
-def missing(adds: list[dict[str, Any]], found: list[dict[str, Any]]) -> list[tuple[str, None]]:
+def list_of(adds: list[dict[str, Any]]) -> dict[str, Any]:
+    """What a later run compares its list with. The order of the keys in the data does not count."""
+    described = loads(dumps([[add["addJob"], add.get("name"), add["data"]] for add in adds]))
+    digest = hashlib.sha256(json.dumps(described, sort_keys=True).encode()).hexdigest()
+    return {"count": len(adds), "list": f"py:{digest[:32]}"}
+
+
+def refuse_other_list(step: str, earlier: dict[str, Any], own: dict[str, Any]) -> None:
+    """Each language has its own hash, because each writes JSON in its own way."""
+    if earlier.get("count") != own["count"]:
+        difference = f"an earlier attempt had {earlier.get('count')}, and this one has {own['count']}"
+    elif str(earlier.get("list")).startswith("py:") and earlier["list"] != own["list"]:
+        difference = "an earlier attempt had another list, or another order"
+    else:
+        return
+    advice = "Make the list from the job's data or from a step"
+    raise ValueError(f'Cannot wait for the children "{step}": {difference}. {advice}')
+
+
+async def read(attempt: Owner, step: str, adds: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    path = f"/v1/jobs/{segment(attempt.job['queue'])}/{segment(attempt.job['id'])}/children"
+    request = Request("GET", path, {"step": step, "limit": 1000})
+    found = [child async for child in attempt.caller.pages(request, "children", math.inf)]
+    # Release 0.5 has saved no list, so only its children show that this list is too short.
+    if found and (count := found[-1]["position"] + 1) > len(adds):
+        refuse_other_list(step, {"count": count}, {"count": len(adds)})
+    return found
+
+
+async def complete(
+    writes: Writes, step: str, adds: list[dict[str, Any]], found: list[dict[str, Any]], unsaved_list: Record | None
+) -> list[dict[str, Any]] | None:
+    """Adds those that are missing. Returns all if they have ended, and the store is too old to say so itself."""
+    what = f'the children "{step}"'
+    if unsaved_list is not None:
+        await writes.write(what, writes.meta_line(CHILD_LIST + step, {"ms": [now_ms()], **unsaved_list}))
+    if len(found) == len(adds):
+        return None if "waits" in writes.job or any(map(_is_open, found)) else found
+    lines = [
+        f'{{"if":[{dumps(writes.running)}],"then":[{",".join(part)}]}}' for part in parts_of(_missing(adds, found))
+    ]
+    # Parts that travel together may overtake each other, but the children of a group must keep their order.
+    at_once = 1 if any("group" in add for add in adds) else _PARTS_AT_ONCE
+    for at in range(0, len(lines), at_once):
+        parts = [writes.write(what, line) for line in lines[at : at + at_once]]
+        for answer in await asyncio.gather(*parts, return_exceptions=True):
+            if isinstance(answer, BaseException):
+                raise answer
+    return None
+
+
+def _missing(adds: list[dict[str, Any]], found: list[dict[str, Any]]) -> list[tuple[str, None]]:
     known = {child["position"] for child in found}
     return [(dumps(add), None) for position, add in enumerate(adds) if position not in known]
 
 
-def is_open(child: dict[str, Any]) -> bool:
+def _is_open(child: dict[str, Any]) -> bool:
     return child["state"] not in ("done", "failed", "cancelled", "deleted")
 
 

@@ -15,9 +15,9 @@ LONGEST_PAUSE = 2
 """A refusal by the store is an entry in the log, so repeats slow down."""
 
 # The sidecar keeps no more.
-_MAX_ERROR_LENGTH = 2000
+MAX_ERROR_LENGTH = 2000
 _MAX_STACK_LENGTH = 8000
-_SHORT_ERROR_LENGTH = 100
+SHORT_ERROR_LENGTH = 100
 """For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error."""
 # No repeat can change the first five. The others may pass, but `max_run` would run the job again meanwhile.
 _FINAL_CODES = frozenset(
@@ -46,27 +46,27 @@ class Outcome:
     """The fields of the finish."""
     line: str = ""
     """For `done`: the whole transaction, so that later changes of the result's objects do not count."""
+    before_version_10: Outcome | None = None
+    """What to send instead to a cluster that does not know these fields."""
 
 
 def released() -> Outcome:
     return Outcome("released", {"release": True})
 
 
-def failure_of(error: BaseException, failed_step: str | None = None) -> Outcome:
+def failure_of(error: BaseException) -> Outcome:
     """Never raises. The values of variables stay out, because they may be credentials."""
     names = [": ".join(filter(None, (type(one).__name__, text_of(one)))) for one in causes_of(error, False)[:6]]
     if type(error) is JobError:
         names[0] = text_of(error) or names[0]
-    fields = {"error": ", from ".join(names)[:_MAX_ERROR_LENGTH]}
-    if stack := _stack_of(error):
+    fields = {"error": ", from ".join(names)[:MAX_ERROR_LENGTH]}
+    if stack := stack_of(error):
         fields["stack"] = stack
     if isinstance(error, JobError) and (retry_in := getattr(error, "retry_in", None)) is not None:
         try:
             fields["retryIn"] = duration_text(retry_in)
         except ValueError:  # The sidecar then says what is wrong with it.
             fields["retryIn"] = repr(retry_in)[:100]
-    if failed_step is not None:
-        fields["failedStep"] = failed_step
     return Outcome("failed", fields)
 
 
@@ -82,7 +82,7 @@ def causes_of(error: BaseException, with_context: bool = True) -> list[BaseExcep
     return found
 
 
-def _stack_of(error: BaseException) -> str:
+def stack_of(error: BaseException) -> str:
     try:
         # A long message must leave room for the frames.
         text = "".join(part if len(part) < 600 else f"{part[:600]}…\n" for part in traceback.format_exception(error))
@@ -98,6 +98,11 @@ def is_final(error: SidecarError) -> bool:
     return error.code in _FINAL_CODES or error.status == 413
 
 
+def is_too_new(error: SidecarError) -> bool:
+    """Whether the cluster has refused a field because it is of a later version."""
+    return error.code == "upgrade-pending" or (error.code == "invalid-command" and "unknown field" in str(error))
+
+
 def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
     """What to send instead of an outcome that the sidecar will never accept. None when nothing simpler exists."""
     fields = dict(outcome.fields)
@@ -108,13 +113,15 @@ def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
     if outcome.kind == "suspended":
         return for_good(f"The sidecar refused the wait: {refusal}")
     if "retryIn" in fields and "`retryIn`" in str(refusal):
-        note = f"\nThe pause that the handler asked for was ignored: {refusal}"[: _MAX_ERROR_LENGTH // 2]
-        fields["error"] = fields["error"][: _MAX_ERROR_LENGTH - len(note)] + note
+        note = f"\nThe pause that the handler asked for was ignored: {refusal}"[: MAX_ERROR_LENGTH // 2]
+        fields["error"] = fields["error"][: MAX_ERROR_LENGTH - len(note)] + note
         del fields["retryIn"]
     elif "stack" in fields:
         del fields["stack"]
-    elif len(fields["error"]) > _SHORT_ERROR_LENGTH:
-        fields["error"] = fields["error"][:_SHORT_ERROR_LENGTH]
+    elif "deleteMeta" in fields:
+        del fields["deleteMeta"]
+    elif len(fields["error"]) > SHORT_ERROR_LENGTH:
+        fields["error"] = fields["error"][:SHORT_ERROR_LENGTH]
     else:
         return None
     return Outcome("failed", fields)
@@ -126,7 +133,7 @@ def unstorable(reason: str) -> Outcome:
 
 
 def for_good(error: str) -> Outcome:
-    return Outcome("failed", {"error": error[:_MAX_ERROR_LENGTH], "retryIn": "never"})
+    return Outcome("failed", {"error": error[:MAX_ERROR_LENGTH], "retryIn": "never"})
 
 
 def kept_because(what: str, error: SidecarError) -> SidecarError:

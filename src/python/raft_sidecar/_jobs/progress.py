@@ -7,7 +7,9 @@ import math
 from collections.abc import Awaitable, Callable
 
 from .._errors import SidecarError, changed
+from .._reports import text_of
 from .._tasks import future, settle, spawn, within
+from .._values import dumps
 
 _INTERVAL = 0.5
 _PATIENCE = 1
@@ -24,9 +26,12 @@ class Progress:
         self._closed = future()
         self._has_reported = False
 
-    async def set(self, text: str) -> None:
+    async def set(self, value: object) -> None:
         """Waits only for a write that it starts. So that value leaves even if the handler then blocks the process."""
-        self._wanted = text
+        try:
+            text = self._wanted = dumps(value)
+        except Exception as error:
+            return self._report_once(TypeError(f"Cannot save the progress: it is not JSON: {text_of(error)}"))
         if text != self._written and (self._writing is None or self._writing.done()):
             self._writing = spawn(self._write_all(first := future()))
             await within(_PATIENCE, first)
@@ -37,15 +42,18 @@ class Progress:
         if self._writing is not None:
             await within(math.inf, self._writing)
 
+    def _report_once(self, error: Exception) -> None:
+        if not self._has_reported:
+            self._report(error)
+        self._has_reported = True
+
     async def _write_all(self, first: asyncio.Future[None]) -> None:
         while (text := self._wanted) != self._written:
             try:
                 await self._write(text)
                 self._written = text
             except SidecarError as error:
-                if not self._has_reported:
-                    self._report(changed(error, f"Cannot save the progress: {error}"))
-                self._has_reported = True
+                self._report_once(changed(error, f"Cannot save the progress: {error}"))
                 if self._wanted == text:  # A refusal is an entry in the log, too. So only a new value is tried again.
                     self._wanted = self._written
             settle(first)

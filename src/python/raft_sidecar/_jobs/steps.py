@@ -1,177 +1,247 @@
-"""The steps, sleeps, children and progress of one attempt.
+"""The steps, waits, children and progress of one attempt.
 
-A sleep, or a wait for children, ends the attempt as soon as no other step is in progress. So with
-`asyncio.gather(step, children, sleep)`, the step is saved and the children are added first. The cluster learns of the
-end only when the handler has returned. So the job never runs twice at once.
+A wait ends the attempt as soon as no other step is in progress. So with `asyncio.gather(step, children, sleep)`, the
+step is saved and the children are added first. The cluster learns of the end only when the handler has returned. So the
+job never runs twice at once. Only the store ends a wait, and a later attempt finds its record.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import math
 import re
-from collections.abc import Coroutine, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextvars import ContextVar
-from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
-from typing import Any, NoReturn, Protocol, TypeVar
+from typing import Any, NoReturn
 
-from .._calls.caller import Caller
-from .._calls.connection import Request
-from .._calls.transactions import Transactions, parts_of
-from .._errors import ChildrenError, JobError, JobSuspended, SidecarError, changed
-from .._reports import text_of
+from .._answers import Message
+from .._errors import JobError, SidecarError
 from .._tasks import future, settle, spawn, within
-from .._values import Duration, Fields, api_fields, dumps, duration_text, loads, seconds, segment, time_text
-from . import children
-from .outcomes import FIRST_PAUSE, LONGEST_PAUSE, Outcome, causes_of, is_final, kept_because
+from .._values import Duration, Fields, duration_text, loads
+from . import children, records
+from .delivery import Delivery
+from .outcomes import Outcome
 from .progress import Progress
+from .records import Record, Records, now_ms, number_of
+from .step_errors import Scope, StepErrors
+from .waits import MAX_WAITS, Wait, length_of, suspension_for
+from .work import Work
+from .writes import Owner, Writes
 
-T = TypeVar("T")
-
-_PREFIX = "step:"
-_MAX_NAME_LENGTH = 200 - len(_PREFIX)
-_PARTS_AT_ONCE = 7
-"""About as many children as one entry of the log takes."""
 _LINGERING = 10
 _NEXT_STEP = 0.01
 """The time that a handler gets to begin the step that follows a finished one."""
 
-
-class _Attempt(Protocol):
-    """What the steps need of the attempt that owns them."""
-
-    job: dict[str, Any]
-    caller: Caller
-    transactions: Transactions
-    reason: SidecarError | None
-    has_returned: bool
-
-    def report(self, error: BaseException) -> None: ...
-
-    def abort(self, reason: SidecarError) -> None: ...
-
-
-@dataclass
-class Work:
-    """The work of a step. It runs between `begin` and `end`, in the thread or task of the handler."""
-
-    steps: Steps
-    name: str
-    changes: list[Fields] = field(default_factory=list)
-    is_running: bool = False
-    is_counted: bool = False
-
-    @contextlib.contextmanager
-    def running(self) -> Iterator[None]:
-        self.is_running = True
-        token = _current_work.set(self)
-        try:
-            yield
-        finally:
-            self.is_running = False
-            _current_work.reset(token)
-
-
-_current_work: ContextVar[Work | None] = ContextVar("raft_sidecar_step", default=None)
+_current_work: ContextVar[tuple[Steps, Work] | None] = ContextVar("raft_sidecar_step", default=None)
 
 
 class Steps:
-    def __init__(self, attempt: _Attempt) -> None:
+    def __init__(self, attempt: Owner) -> None:
         self.suspension: Outcome | None = None
+        self.errors = StepErrors(attempt.report, attempt.warned)
         self._attempt, self._job, self._transactions = attempt, attempt.job, attempt.transactions
-        self._running = {"job": self._job["id"], "queue": self._job["queue"], "token": self._job["token"]}
-        """The condition that the attempt still runs."""
+        self._writes = Writes(attempt)
+        self._records = Records(self._job)
+        self._delivery = Delivery(attempt.mark, self._records.highest)
         self._names: set[str] = set()
-        self._waits: dict[str, float | None] = {}
-        """The duration of each sleep. None stands for children."""
-        self._failures: list[ChildrenError] = []
+        self._waits: dict[Wait, None] = {}
+        """In the order of the calls."""
         self._in_progress = 0
-        self._aborted, self._returned, self._idle = future(), future(), future()
+        """Calls that work, write, or wait for their delivery."""
+        self._returned, self._idle = future(), future()
+        self._unsavable: JobError | None = None
+        """The work of a step has happened, but is not saved. A later step must not undo it, as if it had failed."""
         self._progress: Progress | None = None
+        self._suspending: asyncio.Task[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
 
     @property
     def work(self) -> Work | None:
         """The step within whose work the caller is."""
-        work = _current_work.get()
-        return work if work is not None and work.steps is self and work.is_running else None
+        steps, work = _current_work.get() or (None, None)
+        return work if steps is self and work is not None and work.is_running else None
 
     def abort(self) -> None:
-        settle(self._aborted)
+        settle(self._writes.aborted)
 
-    async def begin(self, work: Work) -> dict[str, Any] | None:
-        """Returns what an earlier attempt has saved."""
-        if (saved := await self._claim("step", work.name)) is not None:
-            return saved if isinstance(saved, dict) else {}
+    # Steps
+
+    async def begin(self, work: Work) -> Record | None:
+        """Returns what an earlier attempt has saved, or raises its failure. With None, the work must run."""
+        work.caller = await self._claim("step", work.name)
+        with self.errors.noting("mistake"):
+            work.check(self.work)
+        name = work.name = self._records.name_for("step", work.name)
         work.is_counted = True
-        self._in_progress += 1
+        self._enter()
+        if (saved := self._records.get(records.SUCCESS, name)) is not None:
+            await self._delivery.deliver(number_of(saved))
+            return saved
+        if (saved := self._records.get(records.FAILURE, name)) is not None:
+            await self._delivery.deliver(number_of(saved))
+            raise self.errors.final(work.caller, name, saved)
+        if self._records.is_open("backoff", name):
+            await self._pause(work, 0)
+        work.earlier = self._records.get(records.TRIES, name)
+        await self._delivery.catch_up()
+        self._writes.raise_if_aborted()
+        work.start_ms = now_ms()
         return None
 
-    async def save(self, work: Work, result: Any) -> Any:
-        """Returns the result as later attempts will get it."""
-        what, entry = f'the step "{work.name}"', _PREFIX + work.name
-        self._raise_if_aborted()
+    @contextlib.contextmanager
+    def running(self, work: Work) -> Iterator[None]:
+        """Surrounds the work, in the thread or task of the handler. It keeps an error that `save` must write."""
+        work.is_running = True
+        token = _current_work.set((self, work))
         try:
-            saved = dumps({} if result is None else {"result": result})
-            # A repeat fails this condition if an earlier copy has arrived.
-            is_first = {"job": self._job["id"], "queue": self._job["queue"], "lacksMeta": entry}
-            line = self._meta_line(entry, saved, [is_first], [api_fields(change) for change in work.changes])
+            yield
         except Exception as error:
-            reason = f"its result or a change of on_finish is not JSON: {text_of(error)}"
-            raise JobError(f"Cannot save {what}: {reason}", "never") from None
-        answer = await self._unless_aborted(self._write(what, line))
-        if answer.get("failed", {}).get("condition") == 0:
-            self._passed_on()
-        return loads(saved).get("result")
+            # The end of the attempt may be the cause of the error, and says nothing about the step.
+            if self._attempt.reason is not None or self.errors.has_cause(error, "mistake"):
+                raise
+            work.is_final = work.is_last(error) or self.errors.has_cause(error, "final")
+            if not work.is_final and not work.has_attempts:
+                work.caller.unsaved = work.name
+                self.errors.note(error, "unsaved", work.name)
+                raise
+            work.error, work.error_record = error, self.errors.record_of(error)
+        finally:
+            work.is_running = False
+            _current_work.reset(token)
+
+    async def save(self, work: Work) -> Any:
+        """Returns the result as later attempts will get it, or raises the failure in that form."""
+        self._writes.raise_if_aborted()
+        if work.error is None:
+            self.errors.go_on(work.scope)
+        elif not work.is_final:
+            await self._save_record(work, records.TRIES, {})
+            await self._pause(work, work.pause())
+        number, prefix = self._records.take_number(), records.SUCCESS if work.error is None else records.FAILURE
+        saved = await self._delivery.deliver(number, self._save_record(work, prefix, {"n": number}))
+        if work.error is not None:
+            raise self.errors.final(work.caller, work.name, saved)
+        return saved.get("result")
 
     def end(self, work: Work) -> None:
         if work.is_counted:
+            work.is_counted = False
             self._leave()
+
+    async def _save_record(self, work: Work, prefix: str, head: Record) -> Record:
+        try:
+            return await work.save(self._writes, prefix, head)
+        except JobError as refusal:
+            self._unsavable = self.errors.note(refusal, "mistake", work.name)
+            raise
+
+    async def _pause(self, work: Work, length: float) -> NoReturn:
+        self.end(work)
+        await self._wait(Wait("backoff", work.name, length))
+
+    # Waits
 
     async def sleep(self, name: str, duration: Duration) -> None:
-        """It is saved together with the end of the attempt. So a saved sleep is over, whatever this clock says."""
-        length = _length_of(duration)
-        if await self._claim("sleep", name) is None:
-            await self._wait(name, length)
+        await self._claim("sleep", name)
+        await self._end_of(records.SUCCESS, "sleep", self._records.name_for("sleep", name), duration)
 
-    async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
-        await self._claim("children", name)
-        if not (adds := children.adds_of(self._job, name, jobs)):
-            return []
-        self._in_progress += 1
-        try:
-            ended = await self._unless_aborted(self._complete_children(name, adds))
-        finally:
-            self._leave()
-        if ended is None:
-            await self._wait(name, None)
-        try:
-            return children.results_of(name, ended)
-        except ChildrenError as error:
-            self._failures.append(error)
-            raise
+    async def wait_for(self, name: str, timeout: Duration) -> Message | None:
+        await self._claim("wait_for", name)
+        if not (await self._end_of(records.WAIT_END, "message", name, timeout)).get("received"):
+            return None
+        return Message(value=(self._records.get(records.MESSAGE, name) or {}).get("value"))
 
     async def snooze(self, duration: Duration) -> NoReturn:
         if not self._is_over:
-            self._suspend("the snooze", {"snooze": duration_text(_length_of(duration))})
+            with self.errors.noting("mistake"):
+                length = length_of(duration)
+            self._suspend("the snooze", Outcome("suspended", {"snooze": duration_text(length)}))
         await self._refuse()
+
+    async def _end_of(self, prefix: str, kind: str, name: str, duration: Duration) -> Record:
+        with self.errors.noting("mistake"):
+            wait = Wait(kind, name, length_of(duration))
+        if (saved := self._records.get(prefix, name)) is None:
+            await self._wait(wait)
+        with self._counted():
+            await self._delivery.deliver(number_of(saved))
+        return saved
+
+    async def _wait(self, wait: Wait) -> NoReturn:
+        if not self._is_over:
+            with self.errors.noting("mistake"):
+                if len(self._waits) == MAX_WAITS:
+                    raise ValueError(f"Cannot wait for more than {MAX_WAITS} things at once: use children")
+            self._waits[wait] = None
+            self._suspend_soon()
+            try:
+                await within(math.inf, self._writes.aborted, self._returned)
+            finally:
+                del self._waits[wait]
+        await self._refuse()
+
+    def _suspend_soon(self) -> None:
+        if self._suspending is not None:
+            self._suspending.cancel()
+        self._suspending = spawn(self._suspend_for_waits()) if self._waits and not self._in_progress else None
+
+    async def _suspend_for_waits(self) -> None:
+        await asyncio.sleep(_NEXT_STEP)
+        await self._delivery.deliver(math.inf)
+        if self._waits and not self._is_over:
+            self._suspend("the wait", suspension_for(list(self._waits), self._records.highest + 1))
+
+    def _suspend(self, what: str, suspension: Outcome) -> None:
+        self.suspension = suspension
+        warning = SidecarError(
+            f"The handler still runs, so {what} cannot begin: let JobSuspended pass", "handler-lingers"
+        )
+        self._timer = asyncio.get_running_loop().call_later(_LINGERING, self._attempt.report, warning)
+        self._attempt.abort(SidecarError(f"The attempt has ended for {what}: let this error pass", "job-suspended"))
+
+    # Children
+
+    async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
+        await self._claim("children", name)
+        listed = list(itertools.islice(jobs, children.MAX_CHILDREN + 1))
+        with self.errors.noting("mistake"):
+            adds = children.adds_of(self._job, name, listed)
+            own = children.list_of(adds)
+        if (earlier := self._records.get(records.CHILD_LIST, name)) is not None:
+            # A worker of another deployment may still make the right list, so only the attempt fails.
+            with self.errors.noting("unsaved", name):
+                children.refuse_other_list(name, earlier, own)
+            if self._records.is_open("children", name):
+                await self._wait(Wait("children", name))
+        if not adds:
+            return []
+        with self._counted():
+            reading = self._writes.unless_aborted(children.read(self._attempt, name, adds))
+            if (saved := self._records.get(records.CHILDREN_END, name)) is not None:
+                ended = await self._delivery.deliver(number_of(saved), reading)
+            else:
+                adding = children.complete(self._writes, name, adds, await reading, own if earlier is None else None)
+                ended = await self._writes.unless_aborted(adding)
+        if ended is None:
+            await self._wait(Wait("children", name))
+        with self.errors.noting("children", name):
+            return children.results_of(name, ended)
+
+    # Progress
 
     async def progress(self, value: Any) -> None:
         """A late call does nothing, because it often comes from a timer or another thread."""
 
         async def write(text: str) -> None:
-            await self._transactions.send(self._meta_line("progress", text, [], []), 5)
+            await self._transactions.send(self._writes.meta_line("progress", loads(text)), 5)
 
         if not self._is_over:
             self._progress = self._progress or Progress(write, self._attempt.report)
-            await self._progress.set(dumps(value))
+            await self._progress.set(value)
 
-    def failed_step_of(self, error: BaseException) -> str | None:
-        """The step whose failed children have caused this error."""
-        causes = causes_of(error, False)
-        return next((failure.step for failure in self._failures if any(failure is cause for cause in causes)), None)
+    # What all calls share
 
     async def close(self) -> None:
         """Waits for the steps that outlast the handler. So they are saved, and do not run beside the next attempt."""
@@ -187,142 +257,45 @@ class Steps:
     def _is_over(self) -> bool:
         return self._attempt.reason is not None or (self._attempt.has_returned and self.work is None)
 
-    def _raise_if_aborted(self) -> None:
-        if (reason := self._attempt.reason) is not None:
-            raise JobSuspended(str(reason)) if reason.code == "job-suspended" else changed(reason)
-
     async def _refuse(self) -> NoReturn:
         """It takes a turn, so that a handler that catches and repeats in a loop does not block the event loop."""
         await asyncio.sleep(0)
-        self._raise_if_aborted()
-        raise RuntimeError("Cannot continue a job whose handler has returned: wait for each step, sleep and children")
+        self._writes.raise_if_aborted()
+        if self._unsavable is not None:
+            raise self._unsavable
+        raise RuntimeError("Cannot continue a job whose handler has returned: await each step and wait")
 
-    async def _claim(self, call: str, name: str) -> Any:
-        """Returns what an earlier attempt has saved under the name."""
-        if self._is_over:
+    async def _claim(self, call: str, name: str) -> Scope:
+        """Returns the scope of the caller."""
+        if self._is_over or self._unsavable is not None:
             await self._refuse()
-        cannot = f"Cannot call {call} with the name {name!r:.200}"
-        if not isinstance(name, str) or not re.fullmatch(
-            rf"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]{{1,{_MAX_NAME_LENGTH}}}", name
-        ):
-            raise ValueError(
-                f"{cannot}: give a string of 1 to {_MAX_NAME_LENGTH} characters, without control characters"
-            )
-        if name in self._names:
-            raise ValueError(
-                f"{cannot} twice: give each step, sleep and children its own name, in a loop with a number"
-            )
-        if call != "step" and (outer := self.work) is not None:  # The wait and the step would wait for each other.
-            raise RuntimeError(f'{cannot} within the step "{outer.name}": call it before or after the step')
+        cannot, most = f"Cannot call {call} with the name {name!r:.200}", records.MAX_NAME_LENGTH
+        with self.errors.noting("mistake"):
+            if not isinstance(name, str) or not re.fullmatch(rf"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]{{1,{most}}}", name):
+                raise ValueError(f"{cannot}: give a string of 1 to {most} characters, without control characters")
+            if name in self._names:
+                raise ValueError(f"{cannot} twice: give each step and wait its own name, in a loop with a number")
+            if call != "step" and (outer := self.work) is not None:  # The wait and the step would wait for each other.
+                raise RuntimeError(f'{cannot} within the step "{outer.name}": call it before or after the step')
         self._names.add(name)
-        return self._job.get("meta", {}).get(_PREFIX + name)
+        scope = self.errors.handler if (work := self.work) is None else work.scope
+        self.errors.go_on(scope)
+        return scope
+
+    @contextlib.contextmanager
+    def _counted(self) -> Iterator[None]:
+        self._enter()
+        try:
+            yield
+        finally:
+            self._leave()
+
+    def _enter(self) -> None:
+        self._in_progress += 1
+        self._suspend_soon()
 
     def _leave(self) -> None:
         self._in_progress -= 1
         if not self._in_progress and self._returned.done():
             settle(self._idle)
         self._suspend_soon()
-
-    async def _unless_aborted(self, work: Coroutine[Any, Any, T]) -> T:
-        task = spawn(work)
-        try:
-            await within(math.inf, task, self._aborted)
-            self._raise_if_aborted()
-            return task.result()
-        finally:
-            if not task.cancel() and not task.cancelled():
-                task.exception()  # Otherwise asyncio logs an error that the abort has replaced.
-
-    def _meta_line(self, name: str, text: str, conditions: list[Any], changes: list[Any]) -> str:
-        update = {"updateJob": self._job["id"], "queue": self._job["queue"], "meta": {name: loads(text)}}
-        return dumps({"if": [self._running, *conditions], "then": [update, *changes]})
-
-    async def _write(self, what: str, line: str) -> Any:
-        """Sends a transaction whose repeat changes nothing, until the cluster has it."""
-        pause = FIRST_PAUSE
-        while True:
-            try:
-                return await self._transactions.send(line)
-            except SidecarError as error:
-                if error.code in ("client-closed", "upgrade-pending"):
-                    raise
-                # Another attempt would repeat the work, and most likely end the same way.
-                if is_final(error) or error.code in ("job-passed-on", "job-finished"):
-                    raise JobError(f"Cannot save {what}: {error}", "never") from None
-                if pause == FIRST_PAUSE:
-                    self._attempt.report(kept_because(what, error))
-            await asyncio.sleep(pause)
-            pause = min(2 * pause, LONGEST_PAUSE)
-
-    def _passed_on(self) -> NoReturn:
-        """The event of the session may come later than the refusal."""
-        reason = SidecarError("The job was cancelled or passed on", "job-passed-on")
-        self._attempt.abort(reason)
-        raise changed(reason)
-
-    async def _complete_children(self, step: str, adds: list[dict[str, Any]]) -> list[dict[str, Any]] | None:
-        """Adds those that are missing. Returns all children if they have ended."""
-        what = f'the children "{step}"'
-        path = f"/v1/jobs/{segment(self._job['queue'])}/{segment(self._job['id'])}/children"
-        request = Request("GET", path, {"step": step, "limit": 1000})
-        found = [child async for child in self._attempt.caller.pages(request, "children", math.inf)]
-        if found and (count := found[-1]["position"] + 1) > len(adds):
-            difference = f"an earlier attempt has added {count}, and this one has {len(adds)}"
-            raise ValueError(f"Cannot wait for {what}: {difference}. Make the list from the job's data or from a step")
-        if len(found) == len(adds):
-            return None if any(map(children.is_open, found)) else found
-        lines = [
-            f'{{"if":[{dumps(self._running)}],"then":[{",".join(part)}]}}'
-            for part in parts_of(children.missing(adds, found))
-        ]
-        # Parts that travel together may overtake each other, but the children of a group must keep their order.
-        at_once = 1 if any("group" in add for add in adds) else _PARTS_AT_ONCE
-        for at in range(0, len(lines), at_once):
-            writes = [self._write(what, line) for line in lines[at : at + at_once]]
-            for answer in await asyncio.gather(*writes, return_exceptions=True):
-                if isinstance(answer, BaseException):
-                    raise answer
-                if not answer["succeeded"]:
-                    self._passed_on()
-        return None
-
-    async def _wait(self, name: str, length: float | None) -> NoReturn:
-        if not self._is_over:
-            self._waits[name] = length
-            self._suspend_soon()
-            try:
-                await within(math.inf, self._aborted, self._returned)
-            finally:
-                del self._waits[name]
-        await self._refuse()
-
-    def _suspend_soon(self) -> None:
-        if self._waits and not self._in_progress:
-            asyncio.get_running_loop().call_later(_NEXT_STEP, self._suspend_for_waits)
-
-    def _suspend_for_waits(self) -> None:
-        if not self._waits or self._in_progress or self._is_over:
-            return
-        # Children continue during a sleep, and the next attempt waits for those that are still open.
-        sleeps = {name: length for name, length in self._waits.items() if length is not None}
-        if not sleeps:
-            return self._suspend("the wait for children", {"waitForChildren": True})
-        longest = max(sleeps.values())
-        until = time_text(datetime.now(timezone.utc) + timedelta(seconds=longest)).replace("+00:00", "Z")
-        meta = {_PREFIX + name: {"until": until} for name in sleeps}
-        self._suspend("the sleep", {"snooze": duration_text(longest), "leaveGroup": True, "meta": meta})
-
-    def _suspend(self, what: str, fields: dict[str, Any]) -> None:
-        self.suspension = Outcome("suspended", fields)
-        warning = SidecarError(
-            f"The handler still runs, so {what} cannot begin: let JobSuspended pass", "handler-lingers"
-        )
-        self._timer = asyncio.get_running_loop().call_later(_LINGERING, self._attempt.report, warning)
-        self._attempt.abort(SidecarError(f"The attempt has ended for {what}: let this error pass", "job-suspended"))
-
-
-def _length_of(duration: Duration) -> float:
-    """A time that was calculated from a date may have passed. The sidecar checks the exact upper limit."""
-    if (length := seconds(duration)) > 1e11:
-        raise ValueError(f"Cannot wait for {duration!r}: give a shorter time")
-    return max(length, 0)

@@ -50,6 +50,7 @@ class LocalWorker:
     """Attempts whose handlers run."""
     unfinished: set[Attempt] = field(default_factory=set)
     """Attempts that the worker still waits for."""
+    warned: set[str] = field(default_factory=set)
 
 
 @dataclass
@@ -157,7 +158,7 @@ class Workers:
         worker = max(queue.workers, key=_free_slots, default=None)
         if worker is None or _free_slots(worker) <= 0:
             return False
-        attempt.on_error = worker.on_error
+        attempt.on_error, attempt.warned = worker.on_error, worker.warned
         worker.running.add(attempt)
         worker.unfinished.add(attempt)
         spawn(self._run(queue, worker, attempt), worker.context)

@@ -7,9 +7,10 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Any, NoReturn
 
+from .._answers import Message
 from .._jobs.attempt import Attempt
 from .._jobs.job import BaseJob
-from .._jobs.steps import Work
+from .._jobs.work import Step, Work
 from .._values import Duration, Fields
 from .bridge import Bridge
 
@@ -23,22 +24,29 @@ class Job(BaseJob):
         self._bridge = bridge
         attempt.on_abort = self.cancelled.set
 
-    def step(self, name: str, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead."""
+    def step(self, name: str | Step, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead.
+
+        To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
+        """
         steps = self._bridge.call(lambda: self._attempt.steps)
-        own = Work(steps, name)
+        own = Work(name)
         try:
             if (saved := self._bridge.run(steps.begin(own))) is not None:
                 return saved.get("result")
-            with own.running():
-                result = refuse_awaitable(work(*args, **kwargs))
-            return self._bridge.run(steps.save(own, result))
+            with steps.running(own):
+                own.result = refuse_awaitable(work(*args, **kwargs))
+            return self._bridge.run(steps.save(own))
         finally:
             self._bridge.post(lambda: steps.end(own))
 
     def sleep(self, name: str, duration: Duration) -> None:
         """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns."""
         self._bridge.run(self._bridge.call(lambda: self._attempt.steps).sleep(name, duration))
+
+    def wait_for(self, name: str, *, timeout: Duration) -> Message | None:
+        """Waits like `sleep` for the message that `queue.send` gives this name. Returns None after the timeout."""
+        return self._bridge.run(self._bridge.call(lambda: self._attempt.steps).wait_for(name, timeout))
 
     def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
         """Adds jobs such as {"queue": "encode", "data": 1}, and waits like `sleep` for their results."""

@@ -149,6 +149,7 @@ class Queue:
     children = iterating(AsyncQueue.children)
     events = iterating(AsyncQueue.events)
     update = blocking(AsyncQueue.update)
+    send = blocking(AsyncQueue.send)
     retry = blocking(AsyncQueue.retry)
     remove = blocking(AsyncQueue.remove)
     retry_all = blocking(AsyncQueue.retry_all)

@@ -31,13 +31,15 @@ type args struct {
 	List                                                 []any
 	Names                                                []string
 	Timeout, Delay, Grace, Every, TTL, Duration, RetryIn duration
+	MinBackoff, MaxBackoff                               duration
+	Calls                                                []request
 	Wait                                                 json.RawMessage
 	At                                                   time.Time
-	PageSize, Slots, Version                             int
+	PageSize, Slots, Version, Attempts                   int
 	Priority                                             *int
 	IfMatch                                              *int64
 	Again                                                *bool
-	Session, IfNoneMatch, Invalid                        bool
+	Session, IfNoneMatch, Invalid, KeepSteps             bool
 	Options, Settings                                    options
 	Filter                                               raftsidecar.JobFilter
 	Job                                                  *raftsidecar.AddJob
@@ -86,9 +88,9 @@ func (c condition) convert() raftsidecar.Condition {
 }
 
 type change struct {
-	Set, Delete, AddJob, CancelJob, Queue, ID string
-	Value, Data                               any
-	TTL, Delay                                duration
+	Set, Delete, AddJob, CancelJob, SendMessage, Queue, ID, Name string
+	Value, Data                                                  any
+	TTL, Delay                                                   duration
 }
 
 func (c change) convert() raftsidecar.Change {
@@ -98,6 +100,8 @@ func (c change) convert() raftsidecar.Change {
 	case c.AddJob != "":
 		options := raftsidecar.JobOptions{ID: c.ID, Delay: time.Duration(c.Delay)}
 		return raftsidecar.AddJob{Queue: c.AddJob, Data: c.Data, Options: options}
+	case c.SendMessage != "":
+		return raftsidecar.SendMessage{Queue: c.Queue, ID: c.SendMessage, Name: c.Name, Value: c.Value}
 	case c.CancelJob != "":
 		return raftsidecar.CancelJob{Queue: c.Queue, ID: c.CancelJob}
 	}

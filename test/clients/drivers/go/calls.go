@@ -47,7 +47,11 @@ func call(ctx context.Context, r request) (any, error) {
 		changed, err := queue.CancelAll(ctx, a.Filter)
 		return changed.Count, err
 	case "update":
-		return nil, queue.Update(ctx, a.ID, raftsidecar.JobUpdate{Data: a.Data, Priority: a.Priority, Delay: time.Duration(a.Delay)})
+		update := raftsidecar.JobUpdate{Data: a.Data, KeepSteps: a.KeepSteps, Priority: a.Priority, Delay: time.Duration(a.Delay)}
+		return nil, queue.Update(ctx, a.ID, update)
+	case "send":
+		status, err := queue.Send(ctx, a.ID, a.Name, a.Value)
+		return fields{"status": status}, err
 	case "retry":
 		return queue.Retry(ctx, a.ID)
 	case "remove":

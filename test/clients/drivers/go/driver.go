@@ -140,7 +140,21 @@ func callWithin(ctx context.Context, r request) (any, error) {
 	case "snooze":
 		return nil, raftsidecar.Snooze(ctx, time.Duration(a.Duration))
 	case "step":
-		return raftsidecar.Step(ctx, a.Name, func(ctx context.Context) (any, error) { return runScope(ctx, r.ID, fields{}) })
+		options := raftsidecar.StepOptions{Attempts: a.Attempts, MinBackoff: time.Duration(a.MinBackoff), MaxBackoff: time.Duration(a.MaxBackoff)}
+		return raftsidecar.StepWith(ctx, a.Name, options, func(ctx context.Context) (any, error) { return runScope(ctx, r.ID, fields{}) })
+	case "waitFor":
+		value, received, err := raftsidecar.WaitFor[any](ctx, a.Name, time.Duration(a.Timeout))
+		return fields{"received": received, "value": value}, err
+	case "together":
+		values, branches := make([]any, len(a.Calls)), make([]func(context.Context) error, len(a.Calls))
+		for at := range branches {
+			at := at
+			branches[at] = func(ctx context.Context) (err error) {
+				values[at], err = callWithin(ctx, a.Calls[at])
+				return err
+			}
+		}
+		return values, raftsidecar.Together(ctx, branches...)
 	case "sleep":
 		return nil, raftsidecar.Sleep(ctx, a.Name, time.Duration(a.Duration))
 	case "children":

@@ -1,0 +1,96 @@
+// What a workflow keeps in the meta of its job. src/protocol/workflow.ts describes each record.
+
+package raftsidecar
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+	"unicode/utf16"
+)
+
+const (
+	successPrefix     = "step:"
+	failurePrefix     = "step!"
+	triesPrefix       = "step#"
+	waitEndPrefix     = "wait!"
+	childListPrefix   = "kids#"
+	childrenEndPrefix = "kids!"
+	messagePrefix     = "sent!"
+	// The name of an entry of the meta has at most 200 characters.
+	maxStepNameLength = 195
+)
+
+// record has the fields of all kinds of records.
+type record struct {
+	N        int64           `json:"n,omitempty"`
+	Ms       []int64         `json:"ms,omitempty"`
+	Attempts int             `json:"attempts,omitempty"`
+	Result   json.RawMessage `json:"result,omitempty"`
+	Error    *errorRecord    `json:"error,omitempty"`
+	Until    string          `json:"until,omitempty"`
+	Received bool            `json:"received,omitempty"`
+	Count    int             `json:"count,omitempty"`
+	List     string          `json:"list,omitempty"`
+	Value    json.RawMessage `json:"value,omitempty"`
+}
+
+type errorRecord struct {
+	Name    string `json:"name"`
+	Message string `json:"message"`
+	// Other languages also write numbers.
+	Code  json.RawMessage `json:"code,omitempty"`
+	Stack string          `json:"stack,omitempty"`
+}
+
+// recordOf returns the record as it was at the start of the attempt, or nil.
+func (a *attempt) recordOf(prefix, name string) *record {
+	text := a.job.Meta[prefix+name]
+	if text == nil {
+		return nil
+	}
+	var saved record
+	// An application may have written the entry. What does not fit stays zero.
+	_ = json.Unmarshal(text, &saved)
+	return &saved
+}
+
+// nameFor keeps a step from taking the record of a sleep after a deployment, and a sleep from taking that of a step.
+func (a *attempt) nameFor(kind, name string) string {
+	if saved := a.recordOf(successPrefix, name); saved == nil || (saved.Until != "") == (kind == "sleep") {
+		return name
+	}
+	kept, suffix := []rune(name), "~"+kind
+	for len(utf16.Encode(kept))+len(suffix) > maxStepNameLength {
+		kept = kept[:len(kept)-1]
+	}
+	return string(kept) + suffix
+}
+
+// takeNumber returns the number of the next outcome. It needs the mutex of the steps.
+func (a *attempt) takeNumber() int64 {
+	if a.steps.lastNumber == 0 {
+		for entry := range a.job.Meta {
+			for _, prefix := range []string{successPrefix, failurePrefix, waitEndPrefix, childrenEndPrefix} {
+				if !strings.HasPrefix(entry, prefix) {
+					continue
+				}
+				if number := a.recordOf("", entry).N; number > a.steps.lastNumber {
+					a.steps.lastNumber = number
+				}
+			}
+		}
+	}
+	a.steps.lastNumber++
+	return a.steps.lastNumber
+}
+
+// historyOf has the times and the tries of a step whose work has just returned. `earlier` may be nil.
+func historyOf(earlier *record, start time.Time) record {
+	own := record{Ms: []int64{start.UnixMilli(), time.Now().UnixMilli()}, Attempts: 1}
+	if earlier != nil {
+		own.Attempts += earlier.Attempts
+		copy(own.Ms[:1], earlier.Ms)
+	}
+	return own
+}

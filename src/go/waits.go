@@ -1,0 +1,137 @@
+// Sleeps and waits for messages, and the finish that suspends a job. Only the store ends a wait, and a later attempt
+// finds its record.
+
+package raftsidecar
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+const (
+	maxWaits    = 2000
+	longestWait = 10 * 366 * 24 * time.Hour
+)
+
+// WaitKind says what a job waits for.
+type WaitKind string
+
+// The kinds of waits.
+const (
+	WaitSleep    WaitKind = "sleep"
+	WaitMessage  WaitKind = "message"
+	WaitBackoff  WaitKind = "backoff" // the pause between two tries of a step
+	WaitChildren WaitKind = "children"
+)
+
+type wait struct {
+	Kind WaitKind
+	Name string
+	// The store ignores the duration of a wait that has begun.
+	duration time.Duration
+}
+
+func (w wait) what() string {
+	switch w.Kind {
+	case WaitSleep:
+		return fmt.Sprintf("the sleep %q", w.Name)
+	case WaitMessage:
+		return fmt.Sprintf("the wait for the message %q", w.Name)
+	case WaitBackoff:
+		return fmt.Sprintf("the pause of the step %q", w.Name)
+	}
+	return "the wait for children"
+}
+
+// isOpen says whether an earlier attempt has begun this wait, and the store has not ended it.
+func (a *attempt) isOpen(one wait) bool {
+	for _, open := range a.openWaits {
+		if open.Kind == one.Kind && open.Name == one.Name {
+			return true
+		}
+	}
+	return false
+}
+
+// Sleep ends the attempt without spending it: return its error. After the time, the handler runs again, and Sleep
+// returns nil. The job frees its slot and leaves its group meanwhile.
+func Sleep(ctx context.Context, name string, duration time.Duration) (err error) {
+	own, err := enterScope(ctx, "Sleep")
+	if err != nil {
+		return err
+	}
+	defer func() { own.leave(err) }()
+	if err := own.claim("Sleep", name); err != nil {
+		return err
+	}
+	if name = own.attempt.nameFor("sleep", name); own.attempt.recordOf(successPrefix, name) != nil {
+		return nil
+	}
+	return own.addWait(wait{WaitSleep, name, duration})
+}
+
+// WaitFor waits like Sleep for the message that Queue.Send gives this name: return its error. After the timeout,
+// `received` is false. A message without a value gives the zero value, and true.
+func WaitFor[Value any](ctx context.Context, name string, timeout time.Duration) (value Value, received bool, err error) {
+	own, err := enterScope(ctx, "WaitFor")
+	if err != nil {
+		return value, false, err
+	}
+	defer func() { own.leave(err) }()
+	if err := own.claim("WaitFor", name); err != nil {
+		return value, false, err
+	}
+	end, message := own.attempt.recordOf(waitEndPrefix, name), own.attempt.recordOf(messagePrefix, name)
+	if end == nil {
+		return value, false, own.addWait(wait{WaitMessage, name, timeout})
+	}
+	if end.Received && message != nil {
+		err = decode(fmt.Sprintf("the message %q", name), message.Value, &value).orNil()
+	}
+	return value, end.Received, err
+}
+
+func suspensionFor(waits []wait, nextOutcome int64) *outcome {
+	return &outcome{kind: outcomeSuspended, what: waits[0].what(), beforeVersion10: suspensionBeforeVersion10(waits), write: func(o *object) {
+		texts := make([][]byte, len(waits))
+		for at, one := range waits {
+			var fields object
+			fields.string("kind", string(one.Kind))
+			fields.string("name", one.Name)
+			if one.Kind != WaitChildren {
+				fields.string("for", durationText(one.duration))
+			}
+			texts[at] = o.absorb(&fields)
+		}
+		o.int("nextOutcome", nextOutcome)
+		o.list("waits", texts)
+	}}
+}
+
+// suspensionBeforeVersion10 lets all sleeps last as long as the longest. The next attempt waits for open children.
+func suspensionBeforeVersion10(waits []wait) *outcome {
+	longest, sleeps := waits[0], map[string]any{}
+	end := &record{}
+	for _, one := range waits {
+		switch one.Kind {
+		case WaitMessage:
+			return &outcome{kind: outcomeFailed, error: "Cannot wait for a message before cluster version 10: upgrade all nodes"}
+		case WaitSleep:
+			sleeps[successPrefix+one.Name] = end
+		}
+		if longest.Kind == WaitChildren || one.duration > longest.duration {
+			longest = one
+		}
+	}
+	end.Until = timeText(time.Now().Add(longest.duration))
+	return &outcome{kind: outcomeSuspended, what: longest.what(), write: func(o *object) {
+		if longest.Kind == WaitChildren {
+			o.bool("waitForChildren", true)
+			return
+		}
+		o.string("snooze", durationText(longest.duration))
+		o.bool("leaveGroup", true)
+		writeMeta(o, sleeps, nil)
+	}}
+}

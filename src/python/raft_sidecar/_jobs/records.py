@@ -1,0 +1,60 @@
+"""What a workflow keeps in the meta of its job. src/protocol/workflow.ts describes each record."""
+
+from __future__ import annotations
+
+import time
+from typing import Any, Literal, TypeAlias
+
+Record: TypeAlias = dict[str, Any]
+
+SUCCESS = "step:"
+FAILURE = "step!"
+TRIES = "step#"
+WAIT_END = "wait!"
+CHILD_LIST = "kids#"
+CHILDREN_END = "kids!"
+MESSAGE = "sent!"
+MAX_NAME_LENGTH = 195
+
+_NUMBERED = (SUCCESS, FAILURE, WAIT_END, CHILDREN_END)
+
+
+class Records:
+    """The records as they were at the start of the attempt."""
+
+    def __init__(self, job: dict[str, Any]) -> None:
+        self._meta: dict[str, Any] = job.get("meta", {})
+        self._open = {(wait["kind"], wait["name"]) for wait in job.get("waits", ())}
+        outcomes = (one for name, one in self._meta.items() if name.startswith(_NUMBERED) and isinstance(one, dict))
+        self.highest = max(map(number_of, outcomes), default=0)
+        """The highest number of an outcome, also of this attempt."""
+
+    def get(self, prefix: str, name: str) -> Record | None:
+        saved = self._meta.get(prefix + name)
+        return saved if saved is None or isinstance(saved, dict) else {}
+
+    def name_for(self, kind: Literal["step", "sleep"], name: str) -> str:
+        """Steps and sleeps share a prefix. After a deployment, one must not take the record of the other."""
+        saved = self.get(SUCCESS, name)
+        if saved is None or ("until" in saved) == (kind == "sleep"):
+            return name
+        # The sidecar counts the characters of UTF-16.
+        kept = name.encode("utf-16-le")[: 2 * (MAX_NAME_LENGTH - len(f"~{kind}"))]
+        return f"{kept.decode('utf-16-le', 'ignore')}~{kind}"
+
+    def is_open(self, kind: str, name: str) -> bool:
+        """Whether an earlier attempt has begun this wait, and the store has not ended it."""
+        return (kind, name) in self._open
+
+    def take_number(self) -> int:
+        self.highest += 1
+        return self.highest
+
+
+def number_of(record: Record) -> int:
+    """Release 0.5 wrote no numbers."""
+    return number if isinstance(number := record.get("n"), int) else 0
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,123 @@
+"""The errors that the calls of one attempt have raised, and what each means for the job if it ends the handler.
+
+A retry of the job should run a step again that has failed finally, but not after `except JobError: refund`. It would
+ship a refunded order. So a saved failure may be undone only if the code that got it has begun no step or wait since.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Literal, TypeAlias, TypeVar
+
+from .._errors import JobError, SidecarError
+from .._reports import text_of
+from .outcomes import MAX_ERROR_LENGTH, Outcome, causes_of, failure_of, stack_of
+from .records import FAILURE, Record
+
+E = TypeVar("E", bound=BaseException)
+Kind: TypeAlias = Literal["mistake", "unsaved", "final", "children"]
+
+_MAX_WARNINGS = 100
+_MAX_UNDONE = 1000
+"""One change takes a limited number of entries."""
+
+
+@dataclass
+class Scope:
+    """The code that makes calls: the handler, or the work of a step. It knows the errors since its last call."""
+
+    undoable: list[str] = field(default_factory=list)
+    """Steps whose saved failures no later call relies on."""
+    unsaved: str | None = None
+    """A step whose error was not saved."""
+
+    def undoable_entries(self) -> list[str]:
+        return [FAILURE + step for step in self.undoable[:_MAX_UNDONE]]
+
+
+@dataclass
+class _Origin:
+    error: BaseException
+    kind: Kind
+    step: str | None
+    saved: Record = field(default_factory=dict)
+
+
+class StepErrors:
+    def __init__(self, report: Callable[[BaseException], None], warned: set[str]) -> None:
+        self.handler = Scope()
+        self._report, self._warned = report, warned
+        self._origins: dict[int, _Origin] = {}
+
+    def note(self, error: E, kind: Kind, step: str | None = None) -> E:
+        """An error that passes through several steps belongs to the innermost."""
+        self._origins.setdefault(id(error), _Origin(error, kind, step))
+        return error
+
+    @contextlib.contextmanager
+    def noting(self, kind: Kind, step: str | None = None) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:
+            self.note(error, kind, step)
+            raise
+
+    def has_cause(self, error: BaseException, kind: Kind) -> bool:
+        return any(origin.kind == kind for origin in self._origins_of(error))
+
+    def record_of(self, error: BaseException) -> Record:
+        if (origin := self._origins.get(id(error))) is not None and origin.saved:
+            return origin.saved
+        record: Record = {"name": type(error).__name__, "message": text_of(error)[:MAX_ERROR_LENGTH]}
+        if isinstance(code := getattr(error, "code", None), (str, int)):
+            record["code"] = code
+        return {**record, "stack": stack_of(error)}
+
+    def final(self, scope: Scope, step: str, record: Record) -> JobError:
+        """Every run gets the same error, so it is made of the record alone. Call it when the scope gets the error."""
+        saved = record.get("error", {})
+        error = JobError(saved.get("message", ""), "never")
+        error.name, error.code = saved.get("name", error.name), saved.get("code")
+        self._origins[id(error)] = _Origin(error, "final", step, saved)
+        scope.undoable.append(step)
+        return error
+
+    def go_on(self, scope: Scope) -> None:
+        """The scope begins a step or a wait, or has succeeded."""
+        step, scope.unsaved, scope.undoable = scope.unsaved, None, []
+        # Every job would repeat the warning, and the steps of a loop differ only in their numbers.
+        if step is None or (key := re.sub(r"\d+", "", step)) in self._warned or len(self._warned) == _MAX_WARNINGS:
+            return
+        self._warned.add(key)
+        problem = f'The handler continues after an error of the step "{step}" that is not saved'
+        remedy = f'give the step attempts, as in Step("{step}", attempts=1), so that its failure is saved'
+        message = f"{problem}. A later run repeats the step, and may take another path: {remedy}"
+        self._report(SidecarError(message, "step-error-unsaved"))
+
+    def failure_of(self, error: BaseException) -> Outcome:
+        fields, origins = failure_of(error).fields, self._origins_of(error)
+        if origins and origins[0].error is error and (stack := origins[0].saved.get("stack")):
+            fields["stack"] = stack
+        if any(origin.kind != "unsaved" for origin in origins):
+            fields["retryIn"] = "never"
+        step = origins[0].step if origins else None
+        if repeatable := [one for one in origins if one.kind == "children" or one.step in self.handler.undoable]:
+            step = fields["failedStep"] = repeatable[0].step
+            # The neighbours in a `gather` often fail for the same reason. Each would otherwise need its own retry.
+            if undone := [entry for entry in self.handler.undoable_entries() if entry != f"{FAILURE}{step}"]:
+                fields["deleteMeta"] = undone
+        elif finals := [origin for origin in origins if origin.kind == "final"]:
+            step = finals[0].step
+            note = f'\nA retry does not run the step "{step}" again, because later steps rely on its failure.'
+            fields["error"] = fields["error"][: MAX_ERROR_LENGTH - len(note)] + note
+        if step is None:
+            return Outcome("failed", fields)
+        # The retry of such a cluster does not delete the saved failure.
+        older = {**fields, "deleteMeta": self.handler.undoable_entries()} if repeatable else fields
+        return Outcome("failed", {**fields, "step": step}, before_version_10=Outcome("failed", older))
+
+    def _origins_of(self, error: BaseException) -> list[_Origin]:
+        return [self._origins[id(cause)] for cause in causes_of(error, False) if id(cause) in self._origins]

@@ -1,0 +1,51 @@
+"""The waits of a handler, and the finish that suspends its job for them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+from .._values import Duration, duration_text, seconds, time_text
+from .outcomes import Outcome
+from .records import SUCCESS
+
+MAX_WAITS = 2000
+LONGEST_WAIT = 10 * 366 * 86400
+
+
+@dataclass(frozen=True)
+class Wait:
+    kind: str
+    """`sleep`, `message`, `backoff` or `children`."""
+    name: str
+    length: float = 0
+    """The store ignores it for a wait that has begun."""
+
+
+def length_of(duration: Duration) -> float:
+    """A time that was calculated from a date may have passed."""
+    if (length := seconds(duration)) > LONGEST_WAIT:
+        raise ValueError(f"Cannot wait for {duration!r}: give at most ten years")
+    return max(length, 0)
+
+
+def suspension_for(waits: list[Wait], next_outcome: int) -> Outcome:
+    fields = {"nextOutcome": next_outcome, "waits": [_fields_of(wait) for wait in waits]}
+    return Outcome("suspended", fields, before_version_10=_before_version_10(waits))
+
+
+def _fields_of(wait: Wait) -> dict[str, Any]:
+    time = {} if wait.kind == "children" else {"for": duration_text(wait.length)}
+    return {"kind": wait.kind, "name": wait.name, **time}
+
+
+def _before_version_10(waits: list[Wait]) -> Outcome:
+    """All sleeps last as long as the longest. Children continue meanwhile, and the next attempt waits for them."""
+    if any(wait.kind == "message" for wait in waits):
+        return Outcome("failed", {"error": "Cannot wait for a message before cluster version 10: upgrade all nodes"})
+    if (longest := max((wait.length for wait in waits if wait.kind != "children"), default=None)) is None:
+        return Outcome("suspended", {"waitForChildren": True})
+    until = time_text(datetime.now(timezone.utc) + timedelta(seconds=longest)).replace("+00:00", "Z")
+    meta = {SUCCESS + wait.name: {"until": until} for wait in waits if wait.kind == "sleep"}
+    return Outcome("suspended", {"snooze": duration_text(longest), "leaveGroup": True, "meta": meta})

@@ -1,0 +1,178 @@
+"""What only Python has in workflows: tasks, their cancellation, and its own kinds of errors."""
+
+import asyncio
+import contextlib
+import random
+
+from support import Case, node, until
+
+from raft_sidecar import AsyncSidecar, JobError, JobSuspended, Step
+
+
+def tree_of(chance, name="n"):
+    """A random handler. Its branches have different depths, so their outcomes need different times to get through."""
+    if len(name) > 3 or (len(name) > 1 and chance.random() < 0.4):
+        return chance.choice(("step", "step", "step", "sleep")), name, []
+    parts = [tree_of(chance, f"{name}{at}") for at in range(chance.randint(1, 3))]
+    return chance.choice(("race", "race-and-cancel", "gather", "sequence")), name, parts
+
+
+class Replays(Case):
+    def run_jobs(self, handle, items):
+        async def main():
+            async with AsyncSidecar(node().url, on_error=lambda error, _: self.reports.append(error)) as raft:
+                queue = raft.queue(self.name)
+                async with queue.start(handle, slots=len(items)):
+                    return [await queue.result(job.id) for job in await queue.add_many(items, attempts=1)]
+
+        return asyncio.run(main())
+
+    def test_every_run_of_a_random_handler_sees_the_same_past(self):
+        seeds = range(25)
+        runs, lucks = {seed: [] for seed in seeds}, {seed: random.Random(seed) for seed in seeds}
+
+        async def handle(job):
+            luck = lucks[job.data]
+            runs[job.data].append(seen := [])
+
+            async def work():
+                await asyncio.sleep(luck.random() / 200)
+                if luck.random() < 0.1:  # Like a crash, it ends the attempt between the saves of other steps.
+                    await job.snooze(0)
+                if luck.random() < 0.2:
+                    raise ValueError(luck.random())
+                return luck.random()
+
+            def start(part):
+                task = asyncio.create_task(run(*part))
+                task.add_done_callback(lambda _: task.cancelled() or task.exception())
+                return task
+
+            async def outcome_of(kind, name, parts):
+                if kind == "step":
+                    return await job.step(Step(name, attempts=2, min_backoff=0), work)
+                if kind == "sleep":
+                    return await job.sleep(name, luck.random() / 50)
+                if kind == "sequence":
+                    return [await run(*part) for part in parts]
+                tasks = list(map(start, parts))
+                if kind == "gather":
+                    return await asyncio.gather(*tasks)
+                done, losers = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+                for loser in losers if kind == "race-and-cancel" else ():
+                    loser.cancel()
+                return [task in done and task.result() for task in tasks]
+
+            async def run(kind, name, parts):
+                try:
+                    outcome = await outcome_of(kind, name, parts)
+                except JobError as error:
+                    outcome = f"{error.name}: {error}"
+                if job.reason is None:
+                    seen.append((name, outcome))
+                return name
+
+            await run(*tree_of(random.Random(job.data)))
+            await job.sleep("replay", 0)
+
+        self.run_jobs(handle, list(seeds))
+        for seed, (*earlier, last) in runs.items():
+            for seen in earlier:
+                self.assertEqual(seen, last[: len(seen)], f"seed {seed}")
+        self.assertEqual(self.reports, [])
+
+    def test_the_cancelled_loser_of_a_race_has_not_failed_and_does_not_begin_again(self):
+        begun = []
+
+        async def hang():
+            begun.append("card")
+            await asyncio.Event().wait()
+
+        async def handle(job):
+            card = asyncio.create_task(job.step(Step("card", attempts=1), hang))
+            await job.step("wallet", int)
+            card.cancel()
+            await job.sleep("replay", 0)
+            return sorted(job.meta)
+
+        self.assertEqual((self.run_jobs(handle, [None]), begun), ([["step:replay", "step:wallet"]], ["card"]))
+
+
+class Errors(Case):
+    def ended(self, handle):
+        with self.queue.start(handle):
+            id = self.queue.add().id
+            node().drain(queues=[self.name], timeout=120)
+        return self.queue.get(id)
+
+    def test_a_final_failure_has_the_same_name_code_and_no_cause_in_every_run(self):
+        class DeclinedError(Exception):
+            code = 402
+
+        def charge(attempts):
+            raise DeclinedError(f"after {attempts}")
+
+        seen = []
+
+        def handle(job):
+            try:
+                job.step(Step("charge", attempts=1), charge, attempts=7)
+            except JobError as error:
+                seen.append((error.name, str(error), error.code, error.__cause__, error.__context__))
+            job.sleep("replay", 0)
+
+        self.ended(handle)
+        self.assertEqual(seen, 2 * [("DeclinedError", "after 7", 402, None, None)])
+
+    def test_no_step_runs_after_a_suspension_or_an_unsavable_result_that_the_handler_catches(self):
+        refunds = []
+
+        def handle(job):
+            try:
+                job.sleep("nap", 0)
+                job.step("ship", object)
+            except (JobSuspended, JobError):
+                job.step("refund", refunds.append, job.id)
+
+        job = self.ended(handle)
+        self.assertEqual((job.state, job.attempts, job.failed_step, refunds), ("failed", 1, "ship", []))
+
+    def test_a_retry_runs_the_step_again_that_has_failed_within_another(self):
+        answers = iter([JobError("closed", "never"), None])
+
+        def ship():
+            if (error := next(answers)) is not None:
+                raise error
+            return "shipped"
+
+        def handle(job):
+            return job.step(Step("outer", attempts=3), job.step, "inner", ship)
+
+        job = self.ended(handle)
+        self.assertEqual((job.state, job.error, job.failed_step), ("failed", "closed", "outer"))
+        self.assertIn("in ship", job.history[-1].stack)
+        self.queue.retry(job.id)
+        with self.queue.start(handle):
+            self.assertEqual(self.queue.result(job.id), "shipped")
+
+    def test_a_mistake_keeps_its_class_and_fails_the_job_at_once(self):
+        for mistake, error in [
+            (lambda job: job.sleep("a", "soon"), "ValueError: Cannot use 'soon'"),
+            (lambda job: job.wait_for("a", timeout=None), "ValueError: Cannot use None"),
+            (lambda job: job.step(Step("a", attempts=0), int), "ValueError: .* 0 attempts"),
+            (lambda job: job.step(Step("a", attempts=2), job.sleep, "b", 1), "RuntimeError: .* within the step"),
+            (lambda job: job.step("a", job.step, Step("b", attempts=2), int), "RuntimeError: .* the outer step"),
+            (lambda job: job.children("a", [{"queue": "q", "data": {1}}]), "TypeError: .* not JSON"),
+            (lambda job: job.children("a", [{"queue": "q"}] * 100_001), "ValueError: .* at most 100000"),
+        ]:
+            job = self.ended(mistake)
+            self.assertRegex(f"{job.state} {job.attempts} {job.error}", f"^failed 1 {error}")
+
+    def test_a_worker_warns_once_of_the_unsaved_errors_of_a_loop(self):
+        def handle(job):
+            for number in range(3):
+                with contextlib.suppress(ValueError):
+                    job.step(f"parse-{number}", int, "no number")
+
+        self.assertEqual(self.ended(handle).state, "done")
+        self.assertEqual([error.code for error in until(lambda: self.reports)], ["step-error-unsaved"])

@@ -1,0 +1,135 @@
+package tests
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	rs "raft-sidecar.invalid/raftsidecar"
+	"raft-sidecar.invalid/raftsidecar/sidecartest"
+)
+
+func TestWorkflows(t *testing.T) {
+	t.Parallel()
+	sidecar, count := sidecartest.Start(t), 0
+	type workflow = func(context.Context) error
+	// `ended` runs one job with this handler, and returns its record.
+	run := func(title string, test func(t *testing.T, ended func(workflow) rs.JobInfo[int, int])) {
+		count++
+		name := fmt.Sprint("queue-", count)
+		t.Run(title, func(t *testing.T) {
+			t.Parallel()
+			queue := rs.NewQueue[int, int](sidecar.Client, name)
+			test(t, func(handle workflow) rs.JobInfo[int, int] {
+				options := rs.WorkOptions{OnError: func(error, *rs.RawJob) {}}
+				worker := queue.Start(ctx, options, func(ctx context.Context, _ *job) (int, error) { return 0, handle(ctx) })
+				defer worker.Stop(ctx)
+				id := must(queue.Add(ctx, 0, rs.JobOptions{Attempts: 2})).ID
+				is(t, sidecar.TryDrain(ctx, name), nil)
+				return must(queue.Get(ctx, id))
+			})
+		})
+	}
+	step := func(ctx context.Context, name string, attempts int, work workflow) error {
+		options := rs.StepOptions{Attempts: attempts}
+		return errorOf(rs.StepWith(ctx, name, options, func(ctx context.Context) (int, error) { return 0, work(ctx) }))
+	}
+	failing := func(err error) workflow { return func(context.Context) error { return err } }
+
+	run("no step follows a wait, even while another step keeps the attempt from ending", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		var refunds atomic.Int64
+		sleep := func(ctx context.Context) error { return rs.Sleep(ctx, "nap", time.Hour) }
+		for _, wait := range []workflow{sleep, func(ctx context.Context) error { return rs.Together(ctx, sleep) }} {
+			job := ended(func(ctx context.Context) error {
+				begun, decided := make(chan bool, 2), make(chan bool)
+				defer close(decided)
+				go func() {
+					step(ctx, "slow", 0, func(context.Context) error { begun <- true; <-decided; return nil })
+					begun <- true
+				}()
+				<-begun
+				if wait(ctx) != nil {
+					return step(ctx, "refund", 0, func(context.Context) error { refunds.Add(1); return nil })
+				}
+				return nil
+			})
+			equal(t, []any{job.State, job.Attempts, refunds.Load()}, []any{rs.Done, 1, int64(0)})
+		}
+	})
+
+	run("every run gets a final failure with its code, and without the error of the work", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		const declined rs.Code = "declined"
+		seen := make(chan string, 9)
+		ended(func(ctx context.Context) error {
+			err := step(ctx, "charge", 2, failing(fmt.Errorf("the card is %w", declined)))
+			if failure := (*rs.StepError)(nil); errors.As(err, &failure) {
+				seen <- fmt.Sprint(failure.Step, ": ", err, ", ", errors.Is(err, declined), errors.Unwrap(failure))
+			}
+			return rs.Sleep(ctx, "replay", 0)
+		})
+		equal(t, len(seen), 2)
+		equal(t, []string{<-seen, <-seen}, []string{"charge: the card is declined, true <nil>", "charge: the card is declined, true <nil>"})
+	})
+
+	run("a step without attempts returns the very error of its work, and is named", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		job := ended(func(ctx context.Context) error {
+			err := step(ctx, "read", 0, failing(io.EOF))
+			return fmt.Errorf("%v: %w", err == io.EOF, err)
+		})
+		equal(t, []any{job.Attempts, job.Error, job.FailedStep}, []any{2, "true: EOF", "read"})
+	})
+
+	run("a panic spends a try of its step", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		job := ended(func(ctx context.Context) error {
+			return step(ctx, "ship", 3, func(context.Context) error { panic("broken") })
+		})
+		shown := job.Timeline[0]
+		equal(t, []any{job.Attempts, job.FailedStep, shown.State, shown.Attempts}, []any{1, "ship", "failed", 3})
+		equal(t, strings.Contains(shown.Stack, "workflows_test.go"), true)
+	})
+
+	run("a snooze or a cancelled context in the work is not a failure of its step", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		var tries atomic.Int64
+		job := ended(func(ctx context.Context) error {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			return step(ctx, "ship", 1, func(ctx context.Context) error {
+				switch tries.Add(1) {
+				case 1:
+					return rs.Permanent(fmt.Errorf("%v", rs.Snooze(ctx, 0)))
+				case 2:
+					cancel()
+				}
+				return ctx.Err()
+			})
+		})
+		equal(t, []any{job.State, tries.Load()}, []any{rs.Done, int64(3)})
+	})
+
+	run("a step that fails because of a step within it takes that failure over", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		job := ended(func(ctx context.Context) error {
+			return step(ctx, "outer", 3, func(ctx context.Context) error { return step(ctx, "inner", 1, failing(io.EOF)) })
+		})
+		equal(t, []any{job.FailedStep, len(job.Timeline), job.Timeline[0].Attempts}, []any{"outer", 1, 1})
+	})
+
+	run("a mistake fails the job at once", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		for text, mistake := range map[string]workflow{
+			"at most 100000": func(ctx context.Context) error {
+				return errorOf(rs.Children[int](ctx, "a", make([]rs.AddJob, 100_001)))
+			},
+			"ten years": func(ctx context.Context) error { return rs.Sleep(ctx, "a", rs.Never) },
+			"the outer step": func(ctx context.Context) error {
+				return step(ctx, "a", 2, func(ctx context.Context) error { return step(ctx, "b", 2, failing(nil)) })
+			},
+		} {
+			job := ended(mistake)
+			equal(t, []any{text, job.State, job.Attempts, strings.Contains(job.Error, text)}, []any{text, rs.Failed, 1, true})
+		}
+	})
+}
