@@ -221,6 +221,53 @@ func TestJobs(t *testing.T) {
 		equal(t, must(queue.Info(ctx)).Settings, before)
 	})
 
+	run("Drain keeps the order of dates and of the waits of one job after a skip", func(t *testing.T, queue rs.Queue[int, int]) {
+		const day = 24 * time.Hour
+		start, seen := time.Now(), make(chan int, 99)
+		sleeps := func(days ...int) func(context.Context) error {
+			return func(ctx context.Context) error {
+				for at, until := range days[1:] {
+					// After the error of the sleep, the step returns that error too.
+					rs.Sleep(ctx, fmt.Sprint("until-", until), time.Duration(until-days[at])*day)
+					note := func(context.Context) (int, error) { seen <- until; return 0, nil }
+					if _, err := rs.Step(ctx, fmt.Sprint("day-", until), note); err != nil {
+						return err
+					}
+				}
+				return nil
+			}
+		}
+		days := []int{0, 7, 10, 14}
+		must(queue.AddEach(ctx, days, func(at int) rs.JobOptions { return rs.JobOptions{At: start.Add(time.Duration(days[at]) * day)} }))
+		queue.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, job *job) (int, error) {
+			switch job.Data {
+			case 0:
+				return 0, rs.Together(ctx, sleeps(0, 6, 11), sleeps(0, 9))
+			case 7:
+				rs.OnFinish(ctx, rs.AddJob{Queue: job.Queue, Data: 13, Options: rs.JobOptions{At: start.Add(13 * day)}})
+				rs.OnFinish(ctx, rs.AddJob{Queue: job.Queue, Data: 12, Options: rs.JobOptions{Delay: 5 * day}})
+			}
+			seen <- job.Data
+			return 0, nil
+		})
+		is(t, sidecar.TryDrain(ctx, queue.Name()), nil)
+		for _, expected := range []int{6, 7, 9, 10, 11, 12, 13, 14} {
+			equal(t, <-seen, expected)
+		}
+	})
+
+	run("DrainUntilIdle skips no time", func(t *testing.T, queue rs.Queue[int, int]) {
+		added := must(queue.AddMany(ctx, []int{0, 1}, rs.JobOptions{}))
+		queue.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, _ *job) (int, error) {
+			cents, _, err := rs.WaitFor[int](ctx, "paid", time.Hour)
+			return cents, err
+		})
+		is(t, sidecar.TryDrainUntilIdle(ctx, queue.Name()), nil)
+		equal(t, must(queue.Send(ctx, added[0].ID, "paid", 990)), rs.MessageAccepted)
+		is(t, sidecar.TryDrainUntilIdle(ctx, queue.Name()), nil)
+		equal(t, []any{must(queue.Get(ctx, added[0].ID)).Result, must(queue.Get(ctx, added[1].ID)).State}, []any{990, rs.Delayed})
+	})
+
 	run("Drain names why jobs cannot end", func(t *testing.T, queue rs.Queue[int, int]) {
 		must(queue.Add(ctx, 1, rs.JobOptions{}))
 		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)

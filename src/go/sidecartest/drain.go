@@ -32,7 +32,7 @@ const (
 	handlerGrace = time.Second
 )
 
-// Drain runs delayed jobs, retries and sleeps without their waits, in the order of their times, and lifts rate limits
+// Drain skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times, and lifts rate limits
 // meanwhile. It returns when all jobs have ended, also as failed. If they cannot within 30 s, it fails the test with the
 // cause. With names, it looks only at those queues. Schedules keep real time.
 func (s *Sidecar) Drain(queues ...string) {
@@ -43,14 +43,31 @@ func (s *Sidecar) Drain(queues ...string) {
 }
 
 // TryDrain is like Drain, but returns its error. The deadline of the context replaces the 30 s.
-func (s *Sidecar) TryDrain(ctx context.Context, queues ...string) (err error) {
+func (s *Sidecar) TryDrain(ctx context.Context, queues ...string) error {
+	return s.drain(ctx, queues, false)
+}
+
+// DrainUntilIdle is like Drain, but skips nothing. It returns when every job has ended or waits, such as for a message.
+func (s *Sidecar) DrainUntilIdle(queues ...string) {
+	s.t.Helper()
+	if err := s.TryDrainUntilIdle(context.Background(), queues...); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// TryDrainUntilIdle is like DrainUntilIdle, but returns its error. The deadline of the context replaces the 30 s.
+func (s *Sidecar) TryDrainUntilIdle(ctx context.Context, queues ...string) error {
+	return s.drain(ctx, queues, true)
+}
+
+func (s *Sidecar) drain(ctx context.Context, queues []string, untilIdle bool) error {
 	// The test may have closed its own client. A node that has stopped does not come back.
 	client, err := raftsidecar.New(raftsidecar.Options{URL: s.URL, FailUnreachable: true})
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	d := &drain{client: client, names: queues, timeout: defaultTimeout, lifted: map[string]raftsidecar.QueueSettings{}}
+	d := &drain{client: client, names: queues, untilIdle: untilIdle, timeout: defaultTimeout, lifted: map[string]raftsidecar.QueueSettings{}}
 	if deadline, has := ctx.Deadline(); has {
 		d.timeout = time.Until(deadline)
 	}
@@ -64,9 +81,10 @@ func (s *Sidecar) TryDrain(ctx context.Context, queues ...string) (err error) {
 }
 
 type drain struct {
-	client  *raftsidecar.Client
-	names   []string
-	timeout time.Duration
+	client    *raftsidecar.Client
+	names     []string
+	untilIdle bool
+	timeout   time.Duration
 	// lifted has the settings to restore.
 	lifted map[string]raftsidecar.QueueSettings
 	time   skippedTime
@@ -91,7 +109,7 @@ func (d *drain) runAll(ctx context.Context) error {
 		if asked.After(end) {
 			return timeoutError(open, d.timeout)
 		}
-		if err := d.advance(open, asked); err != nil {
+		if isIdle, err := d.advance(open, asked); isIdle || err != nil {
 			return err
 		}
 	}
@@ -113,9 +131,9 @@ func (d *drain) openQueues() (open []raftsidecar.QueueInfo, _ error) {
 	return open, err
 }
 
-func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) error {
+func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) (isIdle bool, _ error) {
 	if hasLifted, err := d.liftRates(open); hasLifted || err != nil {
-		return err
+		return false, err
 	}
 	var counts string
 	var running, delayed []string
@@ -130,9 +148,8 @@ func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) error {
 		if queue.Delayed > 0 {
 			delayed = append(delayed, queue.Name)
 		}
-		isServed := queue.Slots+queue.Takers > 0 && !queue.Settings.Paused
-		mayBeTaken = mayBeTaken || queue.Waiting > 0 && queue.Takers > 0 && isServed
-		if unserved == nil && queue.Waiting > 0 && !isServed {
+		mayBeTaken = mayBeTaken || queue.Waiting > 0 && queue.Takers > 0 && isServed(queue)
+		if unserved == nil && queue.Waiting > 0 && !isServed(queue) {
 			unserved = &open[at]
 		}
 	}
@@ -141,30 +158,64 @@ func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) error {
 	}
 	quiet, isRunning := asked.Sub(d.countsSince), len(running) > 0
 	if d.mayGetWorker(unserved, asked) || (isRunning || mayBeTaken) && quiet < handlerGrace {
-		return nil
+		return false, nil
+	}
+	isStarting := false
+	if !isRunning && quiet < workerGrace {
+		var err error
+		if isStarting, err = d.hasFreeJob(open); err != nil {
+			return false, err
+		}
+	}
+	if d.untilIdle && (isRunning || isStarting || unserved == nil) {
+		return !isRunning && !isStarting, nil
 	}
 	var endless *job
-	if len(delayed) > 0 {
+	if len(delayed) > 0 && !d.untilIdle {
 		var addedFrom time.Time
 		var err error
 		if isRunning && quiet < d.timeout/3 {
 			if addedFrom, err = d.earliestStart(running); addedFrom.IsZero() {
-				return err
+				return false, err
 			}
 		}
-		if endless, err = d.time.skip(delayed, addedFrom); endless == nil {
-			return err
+		if endless, err = d.time.skip(delayed, addedFrom, !isStarting); endless == nil {
+			return false, err
 		}
 	}
 	switch {
 	case isRunning: // The others may be waiting for what this job does.
 	case unserved != nil:
-		return unservedError(*unserved)
+		return false, unservedError(*unserved)
 	case endless != nil:
 		const advice = "Provide what it waits for, give its name a handler, or remove it"
-		return drainError(ErrEndless, "the job %q of the queue %s snoozes again and again. %s", endless.ID, endless.Queue, advice)
+		return false, drainError(ErrEndless, "the job %q of the queue %s snoozes again and again. %s", endless.ID, endless.Queue, advice)
 	}
-	return nil
+	return false, nil
+}
+
+func isServed(queue raftsidecar.QueueInfo) bool {
+	return queue.Slots+queue.Takers > 0 && !queue.Settings.Paused
+}
+
+// hasFreeJob says whether a job waits for nothing but a slot. After a failed attempt, a slot pauses for up to a second.
+func (d *drain) hasFreeJob(open []raftsidecar.QueueInfo) (bool, error) {
+	for _, queue := range open {
+		if queue.Waiting == 0 || !isServed(queue) || queue.LimitedForMs > 0 {
+			continue
+		}
+		jobs, err := jobsIn(d.client, []string{queue.Name}, raftsidecar.Waiting)
+		// With another count, a job has started since the queues were read.
+		if err != nil || len(jobs) != queue.Waiting {
+			return true, err
+		}
+		for _, one := range jobs {
+			if one.WaitsFor == "" {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
 }
 
 func (d *drain) mayGetWorker(unserved *raftsidecar.QueueInfo, asked time.Time) bool {
@@ -195,7 +246,7 @@ func (d *drain) liftRates(open []raftsidecar.QueueInfo) (hasLifted bool, _ error
 	none := raftsidecar.Rate{Jobs: raftsidecar.None}
 	for _, queue := range open {
 		hasRate := queue.Settings.Rate+queue.Settings.GroupRate != ""
-		if queue.Waiting == 0 || !hasRate && queue.LimitedForMs == 0 {
+		if d.untilIdle || queue.Waiting == 0 || !hasRate && queue.LimitedForMs == 0 {
 			continue
 		}
 		// Without a rate, only a timed pause limits a queue. It is skipped like any other wait.

@@ -257,6 +257,39 @@ class Drain(Case):
             node().drain(queues=[self.name], timeout=120)
         self.assertEqual((seen, self.queue.info().settings.rate), (["hour", "fails", "day", "sleeps"], "1/1h"))
 
+    def test_dates_and_the_waits_of_one_job_keep_their_order_after_a_skip(self):
+        seen, start = [], datetime.now(timezone.utc)
+
+        async def handle(job):
+            async def sleeps(*days):
+                for before, day in zip((0, *days), days, strict=False):
+                    await job.sleep(f"until-{day}", timedelta(days=day - before))
+                    await job.step(f"day-{day}", seen.append, day)
+
+            if job.data == "sleeps":
+                return await asyncio.gather(sleeps(6, 11), sleeps(9))
+            seen.append(job.data)
+            if job.data == 7:
+                job.on_finish({"add_job": job.queue, "data": 13, "at": start + timedelta(days=13)})
+                job.on_finish({"add_job": job.queue, "data": 12, "delay": "5d"})
+
+        async def main():
+            async with AsyncSidecar(node().url) as raft, raft.queue(self.name).start(handle):
+                await asyncio.to_thread(node().drain, queues=[self.name], timeout=120)
+
+        self.queue.add("sleeps")
+        self.queue.add_many([7, 10, 14], each=lambda day, _: {"at": start + timedelta(days=day)})
+        asyncio.run(main())
+        self.assertEqual(seen, [6, 7, 9, 10, 11, 12, 13, 14])
+
+    def test_until_idle_skips_no_time(self):
+        self.queue.add_many(["paid", "unpaid"], each=lambda data, _: {"id": data})
+        with self.queue.start(lambda job: job.wait_for("paid", timeout="3d")):
+            node().drain(queues=[self.name], until="idle", timeout=120)
+            self.assertEqual(self.queue.send("paid", "paid").status, "accepted")
+            node().drain(queues=[self.name], until="idle", timeout=120)
+        self.assertEqual((self.queue.get("paid").result, self.queue.get("unpaid").state), ({"value": None}, "delayed"))
+
     def test_jobs_that_cannot_end_are_named(self):
         self.queue.add()
         with self.raises_code("no-workers"):

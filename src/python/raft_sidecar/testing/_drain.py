@@ -8,12 +8,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from time import monotonic
-from typing import Any
+from typing import Any, Literal, TypeAlias
 
 from .._aio.client import AsyncSidecar
 from .._answers import Answer
 from .._values import Duration, seconds
 from ._skipped_time import SkippedTime
+
+Until: TypeAlias = Literal["ended", "idle"]
 
 _POLL = 0.003
 _WORKER_GRACE = 2
@@ -31,21 +33,23 @@ class DrainError(Exception):
         self.code = code
 
 
-async def drain(url: str, queues: Sequence[str] | None, timeout: Duration) -> None:
+async def drain(url: str, queues: Sequence[str] | None, until: Until, timeout: Duration) -> None:
+    if until not in ("ended", "idle"):
+        raise ValueError(f'Cannot call drain with until={until!r}: give "ended" or "idle"')
     if isinstance(queues, str):
         raise TypeError("Cannot call drain with these queues: give a list of names")
     lifted: dict[str, dict[str, Any]] = {}
     # The test may have closed its own client. A node that has stopped does not come back.
     async with AsyncSidecar(url, retry_unreachable=False) as client:
         try:
-            await _run_all(client, queues, seconds(timeout), lifted)
+            await _run_all(client, queues, until, seconds(timeout), lifted)
         finally:
             for name, rates in lifted.items():
                 await client.queue(name).configure(**rates)
 
 
 async def _run_all(
-    client: AsyncSidecar, names: Sequence[str] | None, timeout: float, lifted: dict[str, dict[str, Any]]
+    client: AsyncSidecar, names: Sequence[str] | None, until: Until, timeout: float, lifted: dict[str, dict[str, Any]]
 ) -> None:
     time, end = SkippedTime(client), monotonic() + timeout
     seen: object = None
@@ -62,7 +66,7 @@ async def _run_all(
             return
         if asked > end:
             raise _timeout_error(left, timeout)
-        if await _lift_rates(client, left, lifted):
+        if until == "ended" and await _lift_rates(client, left, lifted):
             continue
 
         if (counts := [(queue.name, _counts_of(queue), queue.done, queue.failed) for queue in left]) != seen:
@@ -79,10 +83,18 @@ async def _run_all(
         if (is_running or may_be_taken) and quiet < _HANDLER_GRACE:
             continue
 
+        is_starting = not is_running and quiet < _WORKER_GRACE and await _has_free_job(client, left)
+        if until == "idle":
+            if is_running or is_starting:
+                continue
+            if unserved is not None:
+                raise _unserved_error(unserved)
+            return
         if delayed := [queue.name for queue in left if queue.delayed]:
             added_from = await _earliest_start(client, left) if is_running and quiet < timeout / 3 else ""
+            endless = None if added_from is None else await time.skip(delayed, added_from, not is_starting)
             # An endless job may be waiting for what another job does.
-            if added_from is None or (endless := await time.skip(delayed, added_from)) is None or is_running:
+            if endless is None or is_running:
                 continue
             if unserved is not None:
                 raise _unserved_error(unserved)
@@ -96,6 +108,20 @@ async def _run_all(
 
 def _is_served(queue: Answer) -> bool:
     return bool(queue.slots or queue.get("takers")) and not queue.settings.paused
+
+
+async def _has_free_job(client: AsyncSidecar, left: list[Answer]) -> bool:
+    """Whether a job waits for nothing but a slot. After a failed attempt, a slot pauses for up to a second."""
+    for queue in left:
+        if queue.waiting and _is_served(queue) and not queue.get("limitedForMs"):
+            held = 0
+            async for job in client.queue(queue.name).list(state="waiting"):
+                if job.get("waitsFor") is None:
+                    return True
+                held += 1
+            if held != queue.waiting:  # A job has started since the queues were read.
+                return True
+    return False
 
 
 async def _earliest_start(client: AsyncSidecar, left: list[Answer]) -> str | None:

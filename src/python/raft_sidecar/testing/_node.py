@@ -19,7 +19,7 @@ from .._forks import keep_from_children
 from .._threads.bridge import Bridge
 from .._threads.client import Sidecar
 from .._values import Duration
-from ._drain import drain
+from ._drain import Until, drain
 
 _MAX_LOG_LENGTH = 4000
 
@@ -29,13 +29,17 @@ class AsyncTestSidecar:
         self.url = url
         self.client = AsyncSidecar(url)
 
-    async def drain(self, *, queues: Sequence[str] | None = None, timeout: Duration = TIMEOUT) -> None:
-        """Runs delayed jobs, retries and sleeps without their waits, in the order of their times.
+    async def drain(
+        self, *, queues: Sequence[str] | None = None, until: Until = "ended", timeout: Duration = TIMEOUT
+    ) -> None:
+        """Skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times.
 
         It returns when all jobs have ended, also as failed, and raises DrainError when they cannot. It lifts rate
         limits meanwhile. Schedules keep real time.
+
+        With `until="idle"`, it skips nothing, and returns when every job has ended or waits.
         """
-        await drain(self.url, queues, timeout)
+        await drain(self.url, queues, until, timeout)
 
 
 class TestSidecar:
@@ -45,9 +49,11 @@ class TestSidecar:
         self.url = url
         self.client = Sidecar(url)
 
-    def drain(self, *, queues: Sequence[str] | None = None, timeout: Duration = TIMEOUT) -> None:
+    def drain(
+        self, *, queues: Sequence[str] | None = None, until: Until = "ended", timeout: Duration = TIMEOUT
+    ) -> None:
         """See `AsyncTestSidecar.drain`."""
-        Bridge.current().run(drain(self.url, queues, timeout))
+        Bridge.current().run(drain(self.url, queues, until, timeout))
 
 
 class _Start:
