@@ -22,6 +22,7 @@ import { measureService, serviceCases } from './bench/service.ts'
 import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
 import { floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
 import { loads, measureThroughput } from './bench/throughput.ts'
+import { measureLongWorkflow, measureWaiting, measureWorkflows } from './bench/workflows.ts'
 import { project } from './build/compile.ts'
 
 interface Part {
@@ -63,6 +64,9 @@ Cases of --part jobs:
   backlog             1,000,000 waiting jobs beside 1,000, or beside --against: memory, and the cost of one more
   children            10,000 children of one parent, beside as many plain jobs
   turns               1,000,000 waiting jobs in 100 fair groups: the starts until a new group has its first
+  five-steps          workflows of five steps, each of which its caller adds and awaits
+  many-steps          1,000 steps in one workflow, beside a tenth of them: CPU time of the nodes and the worker
+  messages            100,000 workflows that wait for a message: memory, and entries of the log in 10 seconds
   empty               a node without data: time until it is ready, and its memory
 --part clients compares the clients for Go and Python with that for TypeScript: adding jobs, and working them too.
 Cases of --part machine, with an instance on every node:
@@ -146,13 +150,16 @@ all instances. peak MiB: memory of the largest server.`,
       const loads = Object.keys(serviceCases) as (keyof typeof serviceCases)[]
       let redis: Redis[] | undefined
       return measureCases(
-        [...loads, 'backlog', 'children', 'turns', 'empty'],
+        [...loads, 'backlog', 'children', 'turns', 'five-steps', 'many-steps', 'messages', 'empty'],
         (name) => {
           const [slots = 0, ...more] = clients
           if (more.length > 0) refuse('several numbers of --clients for jobs')
           if (name === 'backlog') return measureBacklog(ours, others[0] ?? null, size ?? 1_000_000, slots, turns)
           if (name === 'children') return measureChildren(ours, size ?? 10_000, slots, rounds)
           if (name === 'turns') return measureTurns(ours, size ?? 1_000_000, slots, rounds)
+          if (name === 'five-steps') return measureWorkflows(systems, slots, turns)
+          if (name === 'many-steps') return measureLongWorkflow(ours, size ?? 1000, rounds)
+          if (name === 'messages') return measureWaiting(ours, size ?? 100_000, slots)
           if (name === 'empty') return measureEmptyNode(systems, rounds)
           redis ??= installedRedis(pathOf(options.packages) ?? project, without)
           return measureService(

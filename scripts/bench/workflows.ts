@@ -1,0 +1,91 @@
+// What workflows cost: short ones beside another checkout, a long one beside a shorter one, and many that wait.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Client } from '../../src/client/client.ts'
+import { project } from '../build/compile.ts'
+import { cpuMs } from '../harness/process-usage.ts'
+import { Cluster } from './cluster.ts'
+import { repeatCalls } from './load.ts'
+import { builtClient } from './programs/serve.ts'
+import { type Measurement, measureInTurn, type Turns } from './rounds.ts'
+import { inScope, type Own } from './scope.ts'
+import type { System } from './systems.ts'
+import { memoryOf } from './throughput.ts'
+
+/** Time in which waiting jobs must add no entry to the log. */
+const idleMs = 10_000
+
+/** The data of a job is its number of steps. */
+async function startWorkflows(own: Own, system: System, slots: number) {
+  const cluster = own(await Cluster.start(system))
+  const client = own(builtClient(system.checkout ?? project, (await cluster.leader()).apiPort))
+  const queue = client.queue<number, void>('workflows')
+  await queue.work(
+    async ({ data: steps }, { step }) => {
+      for (let at = 0; at < steps; at++) await step(`step-${at}`, () => ({ at, reference: 'pay_0123456789' }))
+    },
+    { slots, stopOnSignals: false },
+  ).ready
+  const run = async (steps: number) => await queue.result((await queue.add(steps)).id)
+  const spentMs = () => cluster.nodes.reduce((sum, node) => sum + cpuMs(cluster.pid(node)), cpuMs(process.pid))
+  return { name: system.name, run, spentMs }
+}
+
+/** Each caller adds a workflow of five steps, and waits for its result. */
+export function measureWorkflows(systems: readonly System[], callers: number, turns: Turns): Promise<Measurement[]> {
+  return inScope(async (own) => {
+    const subjects = []
+    for (const system of systems.filter(({ checkout }) => checkout !== undefined))
+      subjects.push(await startWorkflows(own, system, callers))
+    for (const { run } of subjects) await repeatCalls(callers, turns.warmUpMs, () => run(5))
+    return await measureInTurn(subjects, new Map([['five steps', null]]), turns.rounds, async ({ run, spentMs }) => {
+      const [beganMs, beforeMs] = [performance.now(), spentMs()]
+      const { requests } = await repeatCalls(callers, turns.forMs, () => run(5))
+      const perSecond = (1000 * requests) / (performance.now() - beganMs)
+      return { 'jobs/s': perSecond, 'all µs': (1000 * (spentMs() - beforeMs)) / requests }
+    })
+  })
+}
+
+/** CPU time of the nodes and the worker for one workflow, beside one with a tenth of the steps. */
+export function measureLongWorkflow(system: System, steps: number, rounds: number): Promise<Measurement[]> {
+  return inScope(async (own) => {
+    const { run, spentMs } = await startWorkflows(own, system, 1)
+    const subjects = [steps, Math.ceil(steps / 10)].map((count) => ({ name: `${count} steps`, count }))
+    await run(steps)
+    return await measureInTurn(subjects, new Map([['one workflow', null]]), rounds, async ({ count }) => {
+      const beforeMs = spentMs()
+      await run(count)
+      return { 'CPU ms': spentMs() - beforeMs }
+    })
+  })
+}
+
+/** Jobs that have saved one step, and wait for a message. */
+export function measureWaiting(system: System, jobs: number, slots: number): Promise<Measurement[]> {
+  return inScope(async (own) => {
+    const cluster = own(await Cluster.start(system))
+    const client: Client = own(builtClient(project, (await cluster.leader()).apiPort))
+    const queue = client.queue<number, void>('orders')
+    queue.work(
+      async (_, { step, waitFor }) => {
+        await step('charge', () => 'pay_0123456789')
+        await waitFor('paid', { timeout: '3d' })
+      },
+      { slots, stopOnSignals: false },
+    )
+    await queue.addMany(Array.from({ length: jobs }, (_, number) => number))
+    while ((await queue.info()).delayed < jobs) await pause(100)
+    await cluster.settle()
+    return await measureInTurn([system], new Map([[`${jobs} waiting`, null]]), 1, async () => {
+      const before = await client.status()
+      await pause(idleMs)
+      const { commitIndex, store } = await client.status()
+      const counted = {
+        'counted bytes': (store?.sizeBytes ?? 0) / jobs,
+        'new entries': commitIndex - before.commitIndex,
+      }
+      return { ...counted, ...(await memoryOf(cluster)) }
+    })
+  })
+}
