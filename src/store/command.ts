@@ -17,8 +17,12 @@ export const maxDeletedKeys = 10_000
 const [newline, carriageReturn] = [0x0a, 0x0d]
 
 /**
- * Of a conditional command that `recover` has renumbered: the digest of the command as its client sent it. A repeated
- * request still has that one.
+ * The digest that a conditional command had when its client sent it.
+ *
+ * `recover` appends old commands to a new log, where they get other indexes. So it rewrites the indexes that a command
+ * names: a write "if modifiedIndex is 40" may become "if modifiedIndex is 43". A client that repeats the request with
+ * its idempotency key still sends 40. The store compares digests to recognize a repeat, and would take the request for
+ * another one. So the rewritten command carries its old digest.
  */
 interface Renumbered {
   readonly digest?: string

@@ -14,8 +14,8 @@ import { Transaction, type TransactionChange } from './transaction.ts'
 
 export const TableCommand = either(
   /**
-   * Independent transactions, applied in order. No two of their changes concern the same key or job. `digest`: see
-   * Renumbered.
+   * Independent transactions, applied in order. No two of them change the same key or job. `digest` is that of the
+   * command before `recover` rewrote it, as `Renumbered` in ../command.ts explains.
    */
   object({ op: oneOf('transactions'), list: listOf(Transaction, limits.transactionsPerEntry), digest: optional(name) }),
   /** Tells the store the time, and lets it do what is due. */

@@ -51,7 +51,7 @@ export const noRuns: Runs = { attempts: 0, session: null, token: 0, clusterTimeM
 const Parent = object({
   queue: isPlainName,
   id: name,
-  /** See families.ts. */
+  /** The number that the parent and its children share. See families.ts. */
   family: isIndex,
   step: name,
   position: isIndex,
@@ -74,7 +74,7 @@ export type Awaiting = ValueOf<typeof Awaiting>
 const Wait = object({ kind: oneOf(...waitKinds), name: stepName, startedMs: unixMs, untilMs: orNull(isIndex) })
 export type Wait = ValueOf<typeof Wait>
 
-/** See waits.ts. */
+/** What the handler of a job waits for. waits.ts explains how these waits begin and end. */
 const Waits = object({
   /** The earliest first, and children last. */
   open: listOf(Wait, maxWaits),

@@ -1,6 +1,6 @@
-// Messages to a job. A message is a record in the job's meta, so it is kept whether or not the handler waits for it yet.
-// The first message of a name counts, and none is kept once its wait has timed out. So a wait that ends has received
-// its message exactly if the record exists.
+// Messages to a job. A message is a record in the job's meta, so it is kept even if the handler does not wait for it
+// yet. The first message of a name counts, and none is kept once its wait has timed out. So a wait that ends has
+// received its message exactly if the record exists.
 
 import { type MessageStatus, prefixes } from '../../protocol/workflow.ts'
 import type { SendMessage } from '../commands/job-changes.ts'

@@ -18,7 +18,7 @@ export interface Meta {
 
 /** These records belong to the data of the job, so new data deletes them. */
 const stepPrefixes = Object.values(prefixes).filter((prefix) => prefix !== prefixes.message)
-/** See signals.ts. */
+/** An entry whose name begins like this blocks its job until it is deleted. See signals.ts. */
 export const signalPrefix = 'awaits:'
 const overheadBytes = 256
 /** Entries that are gone may stay in memory, up to this share of the counted bytes. */

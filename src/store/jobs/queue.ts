@@ -22,7 +22,7 @@ import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
 import { defaultSettings, knownSettings, type QueueSettings, type SomeQueueSettings } from './settings.ts'
 import type { StoppingAttempt } from './stopping.ts'
 import { type NextStart, Takes } from './takes.ts'
-import { SavedWorker, Workers } from './workers.ts'
+import { doubled, SavedWorker, Workers } from './workers.ts'
 
 export const QueueHead = object({
   name: isPlainName,
@@ -65,7 +65,7 @@ export class Queue implements OpenQueue {
   /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
   readonly totals = { added: 0, done: 0, failed: 0, retried: 0 }
   keptIds: KeptIds
-  /** See restore-pause.ts. */
+  /** `restore --paused` has paused it, so resuming all queues resumes this one. */
   isPausedByRestore = false
   /** Failed jobs that were deleted because of `maxFailed`, and the timestamp of the last deletion. */
   droppedFailed: QueueHead['droppedFailed']
@@ -161,7 +161,7 @@ export class Queue implements OpenQueue {
     const isBounded = this.#store.version >= since.v10
     for (let tries = 0; !isBounded || tries < numberSearch.tries; tries++) {
       const doublings = isBounded ? Math.max(tries - numberSearch.singleSteps, 0) : 0
-      this.#lastNumber += Math.min(2 ** doublings, numberSearch.longestLeap)
+      this.#lastNumber += doubled(1, doublings, numberSearch.longestLeap)
       if (!this.usesId(String(this.#lastNumber))) return String(this.#lastNumber)
     }
     return undefined
@@ -346,6 +346,14 @@ export class Queue implements OpenQueue {
     return job !== undefined && job.atMs <= timestampMs ? job : undefined
   }
 
+  /**
+   * The running job whose `maxRun` is over.
+   *
+   * While the store or the disk refuses finishes, a worker may hold a result that it cannot save. A timeout would then
+   * run finished work again, so no job is overdue. `runsCountFromMs` is the time at which workers could resend. The
+   * queue's `maxRun` begins again from then, because the jobs in `timed` stay in order that way. A job's own `maxRun`
+   * only waits until then.
+   */
   #nextOverdue(clusterTimeMs: number): Job | undefined {
     const latestStartMs = clusterTimeMs - this.#settings.maxRunMs
     const job = ifBefore(this.jobs.timed.first, latestStartMs)
