@@ -108,7 +108,7 @@ const folders: Readonly<Record<string, Folder>> = {
     ],
     types: ['node/contract.ts', 'raft/configuration.ts', 'store'],
   },
-  dashboard: { values: [], types: ['api'] },
+  dashboard: { values: ['protocol'], types: ['api'] },
   client: { values: ['protocol'], types: ['api', 'base/errors.ts'] },
   bullmq: { values: ['client', 'protocol'], types: ['api'] },
   machine: { values: ['client', 'protocol', 'store/ordered.ts'], types: [] },

@@ -29,8 +29,8 @@ export function jobsLink(queue: string, filter: Query = {}): string {
   return linkTo(['queues', queue, 'jobs'], filter)
 }
 
-export function jobLink(queue: string, id: string): string {
-  return linkTo(['queues', queue, 'jobs', id])
+export function jobLink(queue: string, id: string, query: Query = {}): string {
+  return linkTo(['queues', queue, 'jobs', id], query)
 }
 
 export function go(link: string): void {

@@ -17,9 +17,11 @@ export type { ErrorsResponse } from '../../api/jobs/failures.ts'
 export type { GroupsResponse } from '../../api/jobs/groups.ts'
 export type { HistoryResponse } from '../../api/jobs/history.ts'
 export type { JobCount } from '../../api/jobs/job-count.ts'
+export type { SentMessage } from '../../api/jobs/messages.ts'
 export type { QueueResponse } from '../../api/jobs/queues.ts'
 export type { ScheduleRun } from '../../api/jobs/schedule-runs.ts'
 export type { ScheduleResponse } from '../../api/jobs/schedules.ts'
+export type { TimelineItem } from '../../api/jobs/timeline.ts'
 export type { KvListResponse } from '../../api/keys/kv.ts'
 export type { LockResponse } from '../../api/sessions/locks.ts'
 export type { TransactionResponse } from '../../api/store/transactions.ts'
@@ -30,6 +32,7 @@ export type Store = NonNullable<Status['store']>
 export type QueueStatus = Store['queues'][number]
 export type Job = JobResponse
 export type JobState = Job['state']
+export type Wait = NonNullable<Job['waits']>[number]
 
 export interface Page {
   readonly more: boolean

@@ -62,7 +62,7 @@ export function Facts({
   kind = 'facts',
 }: {
   readonly facts: readonly Fact[]
-  readonly kind?: 'facts' | 'figures'
+  readonly kind?: 'facts' | 'figures' | 'inline'
 }) {
   return (
     <dl class={kind}>
@@ -75,6 +75,24 @@ export function Facts({
           </div>
         ))}
     </dl>
+  )
+}
+
+interface SwitchProps {
+  readonly label: string
+  readonly choices: readonly (readonly [name: string, link: string, isChosen: boolean])[]
+}
+
+/** Links to the variants of a view. */
+export function Switch({ label, choices }: SwitchProps) {
+  return (
+    <nav class="switch" aria-label={label}>
+      {choices.map(([name, link, isChosen]) => (
+        <a key={name} href={link} aria-current={isChosen && 'true'}>
+          {name}
+        </a>
+      ))}
+    </nav>
   )
 }
 

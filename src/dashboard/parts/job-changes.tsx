@@ -2,8 +2,9 @@
 
 import type { Query } from '../address.ts'
 import type { Job, JobCount, JobPage, JobState, TransactionResponse } from '../node/answers.ts'
-import { call, keepsDigits, pathOf } from '../node/call.ts'
-import { plural } from '../words.ts'
+import { call, pathOf } from '../node/call.ts'
+import { type WaitEnd, waitEndOf } from '../waits.ts'
+import { count as number, plural } from '../words.ts'
 import type { Question } from './action.tsx'
 import { Facts } from './card.tsx'
 
@@ -32,21 +33,63 @@ export const changes = {
 } as const
 export type Change = keyof typeof changes
 
+/** "Run now" for all that match reads this many jobs, to name their waits. */
+const maxChecked = 1000
+
 export function changesFor(state: JobState | undefined): readonly Change[] {
   return (Object.keys(changes) as Change[]).filter((name) => changes[name].states.some((each) => each === state))
 }
 
-function questionOf(change: Change, count: number, filter: Query, run: Question['run']): Question {
+/** The jobs that a question is about. `seen` may be only some of them. */
+interface Concerned {
+  readonly count: number
+  readonly seen: readonly Job[]
+  readonly filter?: Query
+}
+
+function questionOf(change: Change, { count, seen, filter = {} }: Concerned, run: Question['run']): Question {
   const { label, effect } = changes[change]
   const jobs = plural(count, 'job')
+  const ends = change === 'run' ? waitEndsOf(seen) : []
+  const isPartial = change === 'run' && seen.length < count
   const agree = change === 'run' ? `Run ${jobs} now` : `${label} ${jobs}`
   const body = (
     <>
-      <p>{effect}</p>
+      {(count > 1 || ends.length === 0) && <p>{effect}</p>}
+      {ends.length > 0 && (
+        <ul class="effects" aria-label="Waits that end">
+          {ends.map(({ sentence, timesOut, jobCount }) => (
+            <li key={sentence} class={timesOut ? 'critical' : 'warning'}>
+              {count > 1 && <b>{plural(jobCount, 'job')}: </b>}
+              {sentence}
+            </li>
+          ))}
+        </ul>
+      )}
+      {isPartial && (
+        <p>
+          Only {number(seen.length)} of the jobs were checked for waits. In the others, too, a sleep ends early, and a
+          wait for a message times out.
+        </p>
+      )}
       <Facts facts={Object.entries(filter)} />
     </>
   )
-  return { title: `${agree}?`, agree, isDangerous: change === 'cancel', body, run }
+  const isDangerous = change === 'cancel' || ends.some(({ timesOut }) => timesOut)
+  return { title: `${agree}?`, agree, isDangerous, body, run }
+}
+
+/** The waits that "Run now" would end, with those that time out first. */
+function waitEndsOf(jobs: readonly Job[]): readonly (WaitEnd & { readonly jobCount: number })[] {
+  const ends = new Map<string, WaitEnd & { readonly jobCount: number }>()
+  for (const end of jobs.map(waitEndOf))
+    if (end !== null) ends.set(end.sentence, { ...end, jobCount: (ends.get(end.sentence)?.jobCount ?? 0) + 1 })
+  return [...ends.values()].sort((a, b) => Number(b.timesOut) - Number(a.timesOut))
+}
+
+/** Whether the button of one job asks before it changes the job. */
+export function asksFirst(change: Change, job: Job): boolean {
+  return change === 'cancel' || (change === 'run' && waitEndOf(job) !== null)
 }
 
 function outcomeOf(change: Change, count: number, skipped: number, why: string): string {
@@ -58,9 +101,11 @@ function outcomeOf(change: Change, count: number, skipped: number, why: string):
 /** A job that has left the state in which the viewer saw it stays as it is. Asks first, unless little is at stake. */
 export async function changeJobs(change: Change, jobs: readonly Job[], changed = () => {}): Promise<string | Question> {
   async function run(): Promise<string> {
-    const lines = jobs.map(({ queue, id, state }) =>
-      JSON.stringify({ if: [{ job: id, queue, state }], then: [{ ...changes[change].change(id), queue }] }),
-    )
+    const lines = jobs.map(({ queue, id, state, version }) => {
+      // A job that is delayed again may be in another wait than the one that the question has named.
+      const condition = { job: id, queue, ...(change === 'run' ? { version } : { state }) }
+      return JSON.stringify({ if: [condition], then: [{ ...changes[change].change(id), queue }] })
+    })
     const { results } = await call<{
       readonly results: readonly (Partial<TransactionResponse> & { readonly detail?: string })[]
     }>('POST', pathOf(['transactions', 'batch']), { body: lines.join('\n'), type: 'application/x-ndjson' })
@@ -70,19 +115,21 @@ export async function changeJobs(change: Change, jobs: readonly Job[], changed =
     changed()
     return outcomeOf(change, jobs.length - refused.length, refused.length, why)
   }
-  return jobs.length === 1 && change !== 'cancel' ? await run() : questionOf(change, jobs.length, {}, run)
+  const asks = jobs.length > 1 || jobs.some((job) => asksFirst(change, job))
+  return asks ? questionOf(change, { count: jobs.length, seen: jobs }, run) : await run()
 }
 
 /** Counts the jobs first. The change ends at the newest of them, so that it does not reach jobs that come later. */
 export async function changeMatching(change: Change, queue: string, filter: Query): Promise<string | Question> {
-  const counting = pathOf(['jobs', queue], { ...filter, order: 'newest', limit: '1', count: 'true' })
-  const {
-    jobs: [newest],
-    count = 0,
-  } = await call<JobPage>('GET', counting)
+  const limit = change === 'run' ? String(maxChecked) : '1'
+  const read = (query: Query) =>
+    call<JobPage>('GET', pathOf(['jobs', queue], { ...filter, order: 'newest', limit, ...query }))
+  const { jobs: seen, count = 0 } = await read({ count: 'true' })
+  const [newest] = seen
   if (newest === undefined) return 'No job matches any more.'
   const to = new Date(Date.parse(newest.at) + 1).toISOString()
-  return questionOf(change, count, { queue, ...filter }, async () => {
+  return questionOf(change, { count, seen, filter: { queue, ...filter } }, async () => {
+    if (change === 'run') refuseOtherWaits(seen, (await read({ to })).jobs)
     const answer = await call<JobCount>('POST', pathOf(['jobs', queue, change], { ...filter, to }))
     return outcomeOf(
       change,
@@ -93,39 +140,9 @@ export async function changeMatching(change: Change, queue: string, filter: Quer
   })
 }
 
-/** A failed job is also tried again. */
-export function editData({ queue, id, state, version, data }: Job): Question {
-  const text = JSON.stringify(data, null, 2)
-  if (!keepsDigits && /\d{16}|\de\+/.test(text))
-    throw new Error('This browser would round the large numbers of this job: update it, or run `raft-sidecar edit`.')
-  const isRetried = state === 'failed'
-  return {
-    title: isRetried ? 'Edit the data and retry' : 'Edit the data',
-    agree: isRetried ? 'Save and retry' : 'Save',
-    body: (
-      <>
-        <label class="field">
-          Data, as JSON
-          <textarea name="data" rows={14} spellcheck={false} defaultValue={text} />
-        </label>
-        <p>New data clears the saved steps of the job, and cancels its children.</p>
-      </>
-    ),
-    async run(fields) {
-      const edited = String(fields.get('data'))
-      try {
-        JSON.parse(edited)
-      } catch (error) {
-        throw new Error(`The data is not JSON: ${(error as Error).message}`)
-      }
-      // The text goes out as typed, so that numbers keep their digits.
-      const update = JSON.stringify({ updateJob: id, queue, ...(isRetried && { retry: true }) }).slice(0, -1)
-      const compact = edited.replace(/("(?:[^"\\]|\\.)*")|\s+/g, '$1')
-      const body = `{"if":[${JSON.stringify({ job: id, queue, version })}],"then":[${update},"data":${compact}}]}`
-      const { succeeded } = await call<TransactionResponse>('POST', pathOf(['transactions']), { body })
-      if (!succeeded)
-        throw new Error('The job has changed meanwhile, so nothing was saved. Go back, and look at it again.')
-      return isRetried ? 'The data is saved, and the job is tried again.' : 'The data is saved.'
-    },
-  }
+/** A job may have gone on to its next wait while the question was open. */
+function refuseOtherWaits(before: readonly Job[], now: readonly Job[]): void {
+  const named = new Set(waitEndsOf(before).map(({ sentence }) => sentence))
+  if (waitEndsOf(now).some(({ sentence }) => !named.has(sentence)))
+    throw new Error('Some jobs have begun another wait meanwhile, so nothing was changed. Go back, and ask again.')
 }

@@ -2,9 +2,11 @@
 
 import { jobLink } from '../address.ts'
 import type { Job } from '../node/answers.ts'
+import { waitsOf, waitText } from '../waits.ts'
+import { plural } from '../words.ts'
 import { Action } from './action.tsx'
 import { Badge, Time } from './card.tsx'
-import { changeJobs, changes, changesFor } from './job-changes.tsx'
+import { asksFirst, type Change, changeJobs, changes, changesFor } from './job-changes.tsx'
 import { Preview } from './json.tsx'
 import { type Column, Table } from './table.tsx'
 
@@ -44,30 +46,48 @@ export function JobTable({ label, jobs, check = false }: JobTableProps) {
   )
 }
 
-function Summary({ job: { queue, id, name, data, result, error } }: { readonly job: Job }) {
+function Summary({ job }: { readonly job: Job }) {
+  const { queue, id, name, data, result } = job
+  const [wait, ...later] = waitsOf(job)
   return (
     <>
       <a class="job-link" href={jobLink(queue, id)}>
         {name ?? id} {name !== null && <small>{id}</small>}
       </a>
       <Preview value={data === undefined ? result : data} />
-      {error !== null && <span class="preview error">{error}</span>}
+      {wait !== undefined && job.state !== 'running' && (
+        <span class="preview wait">
+          {waitText(job, wait)}
+          {later.length > 0 && `, and ${plural(later.length, 'more wait')}`}
+        </span>
+      )}
+      <LastError job={job} />
     </>
   )
+}
+
+/** An error is red only while it holds the job back. After a retry, it is history. */
+function LastError({ job: { state, error, failedStep } }: { readonly job: Job }) {
+  if (error === null) return null
+  const place = failedStep === undefined ? '' : ` in ${failedStep}`
+  if (state !== 'failed' && state !== 'delayed') return <span class="preview">{`earlier error${place}: ${error}`}</span>
+  return <span class="preview error">{place === '' ? error : `failed${place}: ${error}`}</span>
 }
 
 export function JobActions({ job, isProminent = false }: { readonly job: Job; readonly isProminent?: boolean }) {
   return (
     <>
       {changesFor(job.state).map((change) => (
-        <Action
-          key={change}
-          kind={isProminent ? (change === 'cancel' ? 'danger' : 'primary') : undefined}
-          act={() => changeJobs(change, [job])}
-        >
-          {change === 'cancel' ? 'Cancel…' : changes[change].label}
+        <Action key={change} kind={isProminent ? kindOf(change, job) : undefined} act={() => changeJobs(change, [job])}>
+          {changes[change].label + (asksFirst(change, job) ? '…' : '')}
         </Action>
       ))}
     </>
   )
+}
+
+/** Ending a wait is not the usual thing to do, so its button does not stand out. */
+function kindOf(change: Change, job: Job): 'primary' | 'danger' | undefined {
+  if (change === 'cancel') return 'danger'
+  return asksFirst(change, job) ? undefined : 'primary'
 }

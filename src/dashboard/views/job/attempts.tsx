@@ -3,6 +3,7 @@
 import type { Job } from '../../node/answers.ts'
 import { Card } from '../../parts/card.tsx'
 import { age, dateTime, duration } from '../../words.ts'
+import { Stack } from './stack.tsx'
 
 const outcomes: Readonly<Record<Job['history'][number]['outcome'], readonly [tone: string, words: string]>> = {
   done: ['done', 'Done'],
@@ -18,17 +19,18 @@ const outcomes: Readonly<Record<Job['history'][number]['outcome'], readonly [ton
 const maxHistory = 10
 
 export function Attempts({ job: { history, state, at, worker, addedAt } }: { readonly job: Job }) {
-  const ended = history.map(({ outcome, error, stack, worker, startedAt, endedAt }, number) => {
+  const ended = history.map(({ outcome, error, stack, step, worker, startedAt, endedAt }, number) => {
     const [tone, words] = outcomes[outcome] ?? ['quiet', outcome]
+    const place = step === undefined ? '' : ` in “${step}”`
     const took = startedAt === undefined ? '' : ` after ${duration(Date.parse(endedAt) - Date.parse(startedAt))}`
     return (
       <li key={`${startedAt} ${endedAt} ${number}`} class={tone}>
-        <Head words={words + took} worker={worker} at={startedAt ?? endedAt} />
+        <Head words={words + place + took} worker={worker} at={startedAt ?? endedAt} />
         {error !== null && <p class="error">{error}</p>}
         {stack !== undefined && (
-          <details open={number === history.length - 1}>
+          <details open={number === history.length - 1 && step === undefined}>
             <summary>Stack</summary>
-            <pre>{stack}</pre>
+            <Stack stack={stack} />
           </details>
         )}
       </li>

@@ -1,19 +1,22 @@
-// One job: why it has failed or does not run, its data, its attempts, its steps and its family.
+// One job: why it has failed or does not run, its timeline, its data, its attempts and its family.
 
+import { prefixes } from '../../../protocol/workflow.ts'
 import { jobLink, jobsLink, type Query, queueLink } from '../../address.ts'
-import type { ChildResponse, Job, JobDiagnosis, Page } from '../../node/answers.ts'
+import type { Job } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
 import { Action } from '../../parts/action.tsx'
 import { Badge, Card, Empty, type Fact, Facts, Loaded, Time, Title } from '../../parts/card.tsx'
-import { Icon } from '../../parts/icon.tsx'
-import { editData } from '../../parts/job-changes.tsx'
 import { JobActions } from '../../parts/job-table.tsx'
-import { Json, Preview } from '../../parts/json.tsx'
-import { setPaused } from '../../parts/queue-changes.tsx'
-import { Pages, Table } from '../../parts/table.tsx'
-import { capital, dateTime, plural, relative } from '../../words.ts'
+import { Json } from '../../parts/json.tsx'
+import { awaitedMessages } from '../../waits.ts'
+import { capital } from '../../words.ts'
 import { Attempts } from './attempts.tsx'
+import { Children } from './children.tsx'
+import { editData } from './edit-data.tsx'
+import { sendMessage } from './send-message.tsx'
+import { Timeline } from './timeline.tsx'
+import { Why } from './why.tsx'
 
 interface JobViewProps {
   readonly queue: string
@@ -32,25 +35,43 @@ export function JobView({ queue, id, query }: JobViewProps) {
   return (
     <>
       <Title name={job?.name ?? id} above={above} badge={job && <Badge tone={job.state}>{job.state}</Badge>}>
-        {job && <JobActions job={job} isProminent />}
-        {job && ['failed', 'waiting', 'delayed'].includes(job.state) && (
-          <Action act={() => editData(job)}>{job.state === 'failed' ? 'Edit and retry…' : 'Edit data…'}</Action>
-        )}
+        {job && job.state !== 'done' && job.state !== 'cancelled' && <Changes job={job} />}
       </Title>
       <Loaded live={live}>{(job) => <Record job={job} query={query} />}</Loaded>
     </>
   )
 }
 
+function Changes({ job }: { readonly job: Job }) {
+  const awaitsMessage = awaitedMessages(job).length > 0
+  return (
+    <>
+      <JobActions job={job} isProminent />
+      {job.state !== 'running' && (
+        <Action act={() => editData(job)}>{job.state === 'failed' ? 'Edit and retry…' : 'Edit data…'}</Action>
+      )}
+      <Action kind={awaitsMessage ? 'primary' : undefined} act={() => sendMessage(job)}>
+        Send a message…
+      </Action>
+    </>
+  )
+}
+
+/** Whether another card shows this entry of the meta. */
+function isShownElsewhere(entry: string): boolean {
+  return entry === 'progress' || Object.values(prefixes).some((prefix) => entry.startsWith(prefix))
+}
+
 function Record({ job, query }: { readonly job: Job; readonly query: Query }) {
-  const meta = Object.entries(job.meta ?? {})
-  const steps = meta.filter(([name]) => name.startsWith('step:'))
-  const others = meta.filter(([name]) => !name.startsWith('step:') && name !== 'progress')
+  const others = Object.entries(job.meta ?? {}).filter(([entry]) => !isShownElsewhere(entry))
+  const hasChildren = job.openChildren !== undefined && job.state !== 'done' && job.state !== 'cancelled'
   return (
     <>
       <Why job={job} />
+      <Timeline job={job} query={query} />
       <div class="columns">
         <div>
+          {hasChildren && <Children job={job} query={query} />}
           {job.progress !== undefined && <Progress value={job.progress} />}
           <Card title="Data">
             {job.data === undefined ? (
@@ -65,8 +86,6 @@ function Record({ job, query }: { readonly job: Job; readonly query: Query }) {
             </Card>
           )}
           <Attempts job={job} />
-          {steps.length > 0 && <Steps steps={steps} />}
-          {job.openChildren !== undefined && <Children job={job} query={query} />}
         </div>
         <div>
           <Card title="Details">
@@ -80,48 +99,6 @@ function Record({ job, query }: { readonly job: Job; readonly query: Query }) {
         </div>
       </div>
     </>
-  )
-}
-
-function Why({ job: { queue, id, state, at, error, attempts, waitsFor } }: { readonly job: Job }) {
-  const isWaiting = state === 'waiting' || state === 'delayed' || state === 'blocked'
-  const wait = useLive<JobDiagnosis>(
-    isWaiting || state === 'failed' ? localPath(['jobs', queue, id, 'diagnosis']) : null,
-  ).value
-  if (state !== 'failed' && !wait?.why) return null
-  const tone = state === 'failed' ? 'critical' : wait?.isStuck || error !== null ? 'warning' : 'waiting'
-  return (
-    <ul class="card problems" aria-label="Why">
-      <li class={tone}>
-        <Icon name={tone} />
-        <div>
-          <p class="what">{state === 'failed' ? error : wait?.why}</p>
-          <p class="next">
-            {state === 'failed' &&
-              `It failed ${relative(at)}, after ${plural(attempts, 'attempt')}, and is not tried again automatically.`}
-            {state === 'delayed' && `It is due ${relative(at)}, on ${dateTime(at)}. `}
-            {isWaiting && error !== null && `Its last error: ${error}`}
-          </p>
-        </div>
-        <div class="buttons">
-          {state === 'failed' && wait?.errorKind && (
-            <a class="button" href={jobsLink(queue, { state, error: wait.errorKind })}>
-              See all with this error
-            </a>
-          )}
-          {waitsFor !== null && (
-            <a class="button" href={jobLink(queue, waitsFor)}>
-              See the earlier job
-            </a>
-          )}
-          {wait?.reason === 'paused' && (
-            <Action kind="primary" act={() => setPaused(queue, false)}>
-              Resume {queue}
-            </Action>
-          )}
-        </div>
-      </li>
-    </ul>
   )
 }
 
@@ -173,74 +150,6 @@ function Progress({ value }: { readonly value: unknown }) {
         <progress aria-label="Progress" value={done} max={total} />
       )}
       <Json value={value} />
-    </Card>
-  )
-}
-
-function Steps({ steps }: { readonly steps: readonly (readonly [string, unknown])[] }) {
-  const savedOf = ({ until, result }: { readonly until?: unknown; readonly result?: unknown }) => {
-    if (typeof until === 'string' && !Number.isNaN(Date.parse(until))) return `Sleep until ${dateTime(until)}`
-    if (result === undefined) return 'Done, without a result'
-    return (
-      <details>
-        <summary>
-          <Preview value={result} />
-        </summary>
-        <Json value={result} />
-      </details>
-    )
-  }
-  return (
-    <Card title="Saved steps">
-      <Table
-        label="Saved steps"
-        rows={steps}
-        keyOf={([name]) => name}
-        columns={[
-          { name: 'Step', cell: ([name]) => <span class="group">{name.slice('step:'.length)}</span> },
-          { name: 'Result', kind: 'main', cell: ([, saved]) => savedOf(Object(saved)) },
-        ]}
-      />
-    </Card>
-  )
-}
-
-function Children({ job: { queue, id, openChildren = 0 }, query }: { readonly job: Job; readonly query: Query }) {
-  const path = localPath(['jobs', queue, id, 'children'], { limit: '50', after: query.after })
-  const live = useLive<Page & { readonly children: readonly ChildResponse[] }>(path)
-  return (
-    <Card title="Children" aside={`${openChildren} open`}>
-      <Loaded live={live}>
-        {(page) => (
-          <>
-            <Table
-              label="Children"
-              rows={page.children}
-              keyOf={({ step, position }) => `${position} ${step}`}
-              columns={[
-                {
-                  name: 'Job',
-                  kind: 'main',
-                  cell: (child) => (
-                    <>
-                      <a class="job-link" href={jobLink(child.queue, child.id)}>
-                        {child.step} {child.position + 1}{' '}
-                        <small>
-                          {child.queue} {child.id}
-                        </small>
-                      </a>
-                      <Preview value={child.result} />
-                      {child.error !== undefined && <span class="preview error">{child.error}</span>}
-                    </>
-                  ),
-                },
-                { name: 'State', cell: ({ state }) => <Badge tone={state}>{state}</Badge> },
-              ]}
-            />
-            <Pages page={page} path={['queues', queue, 'jobs', id]} query={query} />
-          </>
-        )}
-      </Loaded>
     </Card>
   )
 }

@@ -4,7 +4,7 @@ import { jobLink, jobsLink, linkTo } from '../../address.ts'
 import type { GroupsResponse, HistoryResponse, QueueDiagnosis, QueueResponse } from '../../node/answers.ts'
 import { localPath, pathOf } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Badge, Card, Empty, Facts, Loaded } from '../../parts/card.tsx'
+import { Badge, Card, Empty, Facts, Loaded, Switch } from '../../parts/card.tsx'
 import { Chart, type Line, unknownSteps } from '../../parts/chart.tsx'
 import { waitWords } from '../../parts/queue-state.tsx'
 import { Count, Table } from '../../parts/table.tsx'
@@ -42,13 +42,14 @@ export function Summary({ queue, workers, range }: SummaryProps) {
 function History({ queue, range }: { readonly queue: string; readonly range: Range }) {
   const live = useLive<HistoryResponse>(pathOf(['job-history'], { queues: queue, range }), { everyMs: 5000 })
   const ranges = (
-    <nav class="switch" aria-label="Range of the charts">
-      {(['hour', 'day'] as const).map((each) => (
-        <a key={each} href={linkTo(['queues', queue], { range: each })} aria-current={each === range && 'true'}>
-          Last {each}
-        </a>
-      ))}
-    </nav>
+    <Switch
+      label="Range of the charts"
+      choices={['hour', 'day'].map((each) => [
+        `Last ${each}`,
+        linkTo(['queues', queue], { range: each }),
+        each === range,
+      ])}
+    />
   )
   return (
     <Card title="History" aside={ranges}>

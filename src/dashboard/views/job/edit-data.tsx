@@ -1,0 +1,92 @@
+// The question that gives a job new data. Finished steps stay unless the person chooses otherwise, because a step that
+// runs again may charge a card again.
+
+import { prefixes } from '../../../protocol/workflow.ts'
+import type { Job, TimelineItem, TransactionResponse } from '../../node/answers.ts'
+import { call, keepsDigits, pathOf } from '../../node/call.ts'
+import type { Question } from '../../parts/action.tsx'
+import { withTypedJson } from './typed-json.ts'
+
+/** A failed job is also tried again. */
+export function editData(job: Job): Question {
+  const { queue, id, state, version, data } = job
+  const text = JSON.stringify(data, null, 2)
+  if (!keepsDigits && /\d{16}|\de\+/.test(text))
+    throw new Error('This browser would round the large numbers of this job: update it, or run `raft-sidecar edit`.')
+  const isRetried = state === 'failed'
+  const hasSteps = job.timeline !== undefined || job.openChildren !== undefined
+  return {
+    title: isRetried ? 'Edit the data and retry' : 'Edit the data',
+    agree: isRetried ? 'Save and retry' : 'Save',
+    body: (
+      <>
+        <label class="field">
+          Data, as JSON
+          <textarea name="data" rows={hasSteps ? 9 : 14} spellcheck={false} defaultValue={text} />
+        </label>
+        {hasSteps && <StepChoice job={job} />}
+      </>
+    ),
+    async run(fields) {
+      const keepsSteps = fields.get('steps') === 'keep'
+      const update = { updateJob: id, queue, ...(isRetried && { retry: true }), ...(keepsSteps && { keepSteps: true }) }
+      const change = withTypedJson(update, 'data', String(fields.get('data')))
+      const body = `{"if":[${JSON.stringify({ job: id, queue, version })}],"then":[${change}]}`
+      const { succeeded } = await call<TransactionResponse>('POST', pathOf(['transactions']), { body })
+      if (!succeeded)
+        throw new Error('The job has changed meanwhile, so nothing was saved. Go back, and look at it again.')
+      const saved = isRetried ? 'The data is saved, and the job is tried again.' : 'The data is saved.'
+      return hasSteps ? `${saved} ${keepsSteps ? 'Its finished steps are kept.' : 'It starts over.'}` : saved
+    },
+  }
+}
+
+function StepChoice({ job }: { readonly job: Job }) {
+  const { timeline = [], messages = [], openChildren } = job
+  const work = timeline.filter(({ kind }) => kind === 'step' || kind === 'children')
+  const waits = timeline.filter(({ kind }) => kind === 'sleep' || kind === 'message')
+  const again = work.filter((item) => runsAgain(job, item))
+  const kept = work.filter((item) => item.state !== 'waiting' && !again.includes(item))
+  return (
+    <fieldset class="choices">
+      <legend class="unseen">What happens to the steps</legend>
+      <div>
+        <label>
+          <input type="radio" name="steps" value="keep" defaultChecked /> Keep the finished steps
+        </label>
+        <Names title="Runs again, with the new data" items={again} />
+        <Names title="Does not run again" items={kept} />
+        <Names title="Keeps waiting" items={timeline.filter(({ state }) => state === 'waiting')} />
+      </div>
+      <div class="critical">
+        <label>
+          <input type="radio" name="steps" value="clear" /> Start over
+        </label>
+        <Names title="Runs again, with all its effects" items={work} />
+        <Names
+          title="Waits from the beginning"
+          items={waits.filter(({ name }) => !messages.some((sent) => sent.name === name))}
+        />
+        <Names title="Messages that stay" items={messages} />
+        {Boolean(openChildren) && <p>Its open children are cancelled.</p>}
+      </div>
+    </fieldset>
+  )
+}
+
+/** A saved failure stays if the handler has gone on after it, because the later steps rely on that failure. */
+function runsAgain({ state, failedStep, timeline = [], meta }: Job, item: TimelineItem): boolean {
+  if (item.state === 'retrying') return true
+  if (item.state !== 'failed' || state !== 'failed' || item.name !== failedStep) return false
+  const isSaved = prefixes.failure + item.name in Object(meta)
+  return !isSaved || !timeline.some(({ startedAt }) => (startedAt ?? '') > (item.endedAt ?? ''))
+}
+
+function Names({ title, items }: { readonly title: string; readonly items: readonly { readonly name: string }[] }) {
+  if (items.length === 0) return null
+  return (
+    <p tabIndex={items.length > 10 ? 0 : undefined}>
+      {title}: <b>{items.map(({ name }) => name).join(', ')}</b>
+    </p>
+  )
+}

@@ -1,0 +1,51 @@
+// The question that sends a message to a job.
+
+import type { Job, SentMessage } from '../../node/answers.ts'
+import { call, pathOf } from '../../node/call.ts'
+import type { Question } from '../../parts/action.tsx'
+import { awaitedMessages } from '../../waits.ts'
+import { names } from '../../words.ts'
+import { withTypedJson } from './typed-json.ts'
+
+export function sendMessage(job: Job): Question {
+  const awaited = awaitedMessages(job)
+  return {
+    title: `Send a message to ${job.id}`,
+    agree: 'Send',
+    body: (
+      <>
+        <p>
+          {awaited.length > 0
+            ? `The job waits for ${names(awaited.map((name) => `“${name}”`))}. `
+            : 'The job waits for no message now. It keeps this one until its handler asks for it. '}
+          Only the first message of a name counts, and it cannot be taken back.
+        </p>
+        <label class="field">
+          Name
+          <input name="name" defaultValue={awaited[0] ?? ''} autocomplete="off" required />
+        </label>
+        <label class="field">
+          Value, as JSON
+          <textarea name="value" rows={6} spellcheck={false} placeholder="null" />
+        </label>
+      </>
+    ),
+    async run(fields) {
+      const name = String(fields.get('name'))
+      const value = String(fields.get('value')).trim() || 'null'
+      const body = `{"then":[${withTypedJson({ sendMessage: job.id, queue: job.queue, name }, 'value', value)}]}`
+      const { results } = await call<{ readonly results: readonly [Pick<SentMessage, 'status'>] }>(
+        'POST',
+        pathOf(['transactions']),
+        { body },
+      )
+      const [{ status }] = results
+      if (status === 'duplicate')
+        throw new Error(`The message is a duplicate, and has changed nothing. The job already has one named “${name}”.`)
+      if (status === 'late')
+        throw new Error(`The message is late, and has changed nothing. The wait has timed out, or the job has ended.`)
+      const accepted = `The message “${name}” is accepted.`
+      return awaited.includes(name) ? accepted : `${accepted} The job keeps it until its handler waits for this name.`
+    },
+  }
+}

@@ -1,0 +1,80 @@
+// The first line of a job's page: why the job has failed, or why it does not run now.
+
+import { jobLink, jobsLink } from '../../address.ts'
+import type { Job, JobDiagnosis } from '../../node/answers.ts'
+import { localPath } from '../../node/call.ts'
+import { useLive } from '../../node/live.ts'
+import { Action } from '../../parts/action.tsx'
+import { Icon } from '../../parts/icon.tsx'
+import { setPaused } from '../../parts/queue-changes.tsx'
+import { waitsOf, waitText } from '../../waits.ts'
+import { capital, dateTime, plural, relative } from '../../words.ts'
+
+export function Why({ job }: { readonly job: Job }) {
+  const { queue, id, state, error, waitsFor } = job
+  const isWaiting = state === 'waiting' || state === 'delayed' || state === 'blocked'
+  const wait = useLive<JobDiagnosis>(
+    isWaiting || state === 'failed' ? localPath(['jobs', queue, id, 'diagnosis']) : null,
+  ).value
+  const [what, next] = state === 'failed' ? failureOf(job) : wait?.why ? delayOf(job, wait) : []
+  if (what === undefined) return null
+  const tone = state === 'failed' ? 'critical' : wait?.isStuck || error !== null ? 'warning' : 'waiting'
+  return (
+    <ul class="card problems" aria-label="Why">
+      <li class={tone}>
+        <Icon name={tone} />
+        <div>
+          <p class="what">{what}</p>
+          <p class="next">{next}</p>
+        </div>
+        <div class="buttons">
+          {state === 'failed' && wait?.errorKind && (
+            <a class="button" href={jobsLink(queue, { state, error: wait.errorKind })}>
+              See all with this error
+            </a>
+          )}
+          {waitsFor !== null && (
+            <a class="button" href={jobLink(queue, waitsFor)}>
+              See the earlier job
+            </a>
+          )}
+          {wait?.reason === 'paused' && (
+            <Action kind="primary" act={() => setPaused(queue, false)}>
+              Resume {queue}
+            </Action>
+          )}
+        </div>
+      </li>
+    </ul>
+  )
+}
+
+type Sentences = readonly [what: string, next: string]
+
+function failureOf({ at, error, attempts, failedStep }: Job): Sentences {
+  if (failedStep === undefined)
+    return [
+      error ?? '',
+      `It failed ${relative(at)}, after ${plural(attempts, 'attempt')}, and is not tried again automatically.`,
+    ]
+  return [
+    `Failed in “${failedStep}”: ${error}`,
+    `It failed ${relative(at)}, and is not tried again automatically. A retry does not repeat the finished steps.`,
+  ]
+}
+
+function delayOf(job: Job, { why, reason }: JobDiagnosis): Sentences {
+  const { state, at, error, failedStep } = job
+  const waits = waitsOf(job)
+  const texts = waits.slice(0, 3).map((wait) => `${capital(waitText(job, wait))}.`)
+  if (waits.length > texts.length) texts.push(`It has ${plural(waits.length - texts.length, 'more wait')}.`)
+  const isSuspended = waits.length > 0 && error === null && state !== 'waiting' && reason !== 'signals'
+  const isMessage = isSuspended && waits[0]?.kind === 'message'
+  const due = isMessage ? 'Without the message, it continues' : 'It is due'
+  const next = [
+    ...(isSuspended ? [] : texts),
+    state === 'delayed' && `${due} ${relative(at)}, on ${dateTime(at)}.`,
+    error !== null && `Its last error${failedStep === undefined ? '' : `, in “${failedStep}”`}: ${error}`,
+  ]
+  return [isSuspended ? texts.join(' ') : (why ?? ''), next.filter(Boolean).join(' ')]
+}

@@ -1,0 +1,77 @@
+// What a job waits for, in words, and what happens when a person ends that wait.
+
+import { prefixes } from '../protocol/workflow.ts'
+import type { Job, Wait } from './node/answers.ts'
+import { plural, timeLeft } from './words.ts'
+
+type NamedWait = Pick<Wait, 'kind' | 'name' | 'until'>
+
+/** The earliest first. */
+export function waitsOf(job: Job): readonly NamedWait[] {
+  if (job.waits?.length) return job.waits
+  if (job.state !== 'delayed' || job.error !== null) return []
+  // A worker of release 0.5 saves a sleep when it begins, and the store knows no wait.
+  return Object.entries(job.meta ?? {}).flatMap(([entry, record]) => {
+    const { n, until } = Object(record)
+    const isSleep = entry.startsWith(prefixes.success) && n === undefined && typeof until === 'string'
+    const name = entry.slice(prefixes.success.length)
+    return isSleep && Date.parse(until) > Date.now() ? [{ kind: 'sleep', name, until: job.at }] : []
+  })
+}
+
+export function hasMessage({ messages = [] }: Job, name: string): boolean {
+  return messages.some((message) => message.name === name)
+}
+
+/** The store ends a wait only when the job starts. Until then, the record lists a wait that is over. */
+export function isOver(job: Job, until: string | null | undefined): boolean {
+  return typeof until === 'string' && until !== (job.state === 'delayed' && job.at) && Date.parse(until) <= Date.now()
+}
+
+/** The names of the messages that can still come in time. */
+export function awaitedMessages(job: Job): readonly string[] {
+  return waitsOf(job)
+    .filter(({ kind, name, until }) => kind === 'message' && !hasMessage(job, name) && !isOver(job, until))
+    .map(({ name }) => name)
+}
+
+/** Such as "waits for paid, 2 days left". */
+export function waitText(job: Job, { kind, name, until }: NamedWait): string {
+  if (kind === 'children' || until === null)
+    return job.openChildren
+      ? `waits for ${name}, ${plural(job.openChildren, 'child', 'children')} left`
+      : `the children of ${name} have ended`
+  if (kind === 'message' && hasMessage(job, name)) return `has received ${name}`
+  const [open, over] = {
+    message: [`waits for ${name}, ${timeLeft(until)} left`, `the wait for ${name} has timed out`],
+    sleep: [`sleeps in ${name}, ${timeLeft(until)} left`, `the sleep ${name} is over`],
+    backoff: [`tries ${name} again in ${timeLeft(until)}`, `is due to try ${name} again`],
+  }[kind]
+  return (isOver(job, until) ? over : open) as string
+}
+
+export interface WaitEnd {
+  readonly sentence: string
+  readonly timesOut: boolean
+}
+
+/** What "Run now" does to a delayed job. Null if its handler has not asked for the delay. */
+export function waitEndOf(job: Job): WaitEnd | null {
+  const [wait] = waitsOf(job)
+  // A job can also have open waits during the pause after a failed attempt. "Run now" ends only that pause.
+  if (wait === undefined || wait.until !== job.at) {
+    const isSnoozed = job.history.at(-1)?.outcome === 'snoozed' || (wait !== undefined && job.error === null)
+    return isSnoozed ? { sentence: 'The pause that the handler has asked for ends early.', timesOut: false } : null
+  }
+  const { kind, name } = wait
+  if (kind === 'message')
+    return {
+      sentence: `The wait for “${name}” times out. The handler continues without the message, which can no longer be sent.`,
+      timesOut: true,
+    }
+  const sentence =
+    kind === 'sleep'
+      ? `The sleep “${name}” ends early. The handler continues after it.`
+      : `The step “${name}” is tried again at once.`
+  return { sentence, timesOut: false }
+}
