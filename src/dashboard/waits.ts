@@ -6,6 +6,8 @@ import { plural, timeLeft } from './words.ts'
 
 type NamedWait = Pick<Wait, 'kind' | 'name' | 'until'>
 
+const maxNamed = 2
+
 /** The earliest first. */
 export function waitsOf(job: Job): readonly NamedWait[] {
   if (job.waits?.length) return job.waits
@@ -35,8 +37,22 @@ export function awaitedMessages(job: Job): readonly string[] {
     .map(({ name }) => name)
 }
 
-/** Such as "waits for paid, 2 days left". */
-export function waitText(job: Job, { kind, name, until }: NamedWait): string {
+/** Such as "waits for paid, 2 days left". A job may have 2,000 waits, so the later ones are only counted. */
+export function waitTexts(job: Job): readonly string[] {
+  const waits = waitsOf(job)
+  const named = waits.slice(0, maxNamed).map((wait) => waitText(job, wait))
+  return waits.length > maxNamed ? [...named, `has ${plural(waits.length - maxNamed, 'more wait')}`] : named
+}
+
+/** The error that the job has now. The node gives none for a step that pauses between its own attempts. */
+export function lastErrorOf(job: Job): { readonly error: string; readonly step: string | undefined } | null {
+  if (job.error !== null) return { error: job.error, step: job.failedStep }
+  const step = job.waits?.find(({ kind }) => kind === 'backoff')?.name
+  const error = step && Object(job.meta)[prefixes.tries + step]?.error?.message
+  return typeof error === 'string' ? { error, step } : null
+}
+
+function waitText(job: Job, { kind, name, until }: NamedWait): string {
   if (kind === 'children' || until === null)
     return job.openChildren
       ? `waits for ${name}, ${plural(job.openChildren, 'child', 'children')} left`

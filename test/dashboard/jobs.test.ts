@@ -12,9 +12,11 @@ import type { Locator, Page } from 'playwright-core'
 import { freePorts } from '../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
+import type { JobResponse as Job } from '../../src/api/jobs/job-response.ts'
 import { type Client, createClient } from '../../src/client/client.ts'
 import { type Role, roles } from '../../src/config/roles.ts'
 import { skip } from './browser.ts'
+import { startOrders } from './orders.ts'
 import { flawsOf, rowsOf, sees, show, usePages } from './pages.ts'
 
 const openPage = usePages()
@@ -82,14 +84,15 @@ async function fillEveryView(): Promise<void> {
   const parents = client.queue('parents')
   await parents.add(1, { id: 'parent' })
   parents.work(
-    async (_job, { step, progress, children }) => {
+    async (_job, { step, progress, children, waitFor }) => {
       await progress({ done: 1, total: 2, note: markup })
       await step(markup, () => markup)
-      await children('parts', [{ queue: 'parts', data: 1 }])
+      await Promise.all([children('parts', [{ queue: 'parts', data: 1 }]), waitFor(markup, { timeout: '1d' })])
     },
     { stopOnSignals: false },
   )
-  await until(async () => (await parents.info()).blocked === 1)
+  await until(async () => (await parents.info()).delayed === 1)
+  await parents.send('parent', `other ${markup}`, markup)
   await api(`PUT kv/a/${encodeURIComponent(markup)}`, JSON.stringify({ [markup]: markup }))
   await api('PUT schedules/nightly', '{"cron":"0 3 * * *","job":{"queue":"reports","data":7}}')
   await hold(markup)
@@ -113,7 +116,8 @@ const views = [
   ['queues/html', markup],
   ['queues/html/jobs?state=failed', '<img src=x onerror=alert(*)></script>'],
   [`queues/html/jobs/${encodeURIComponent(markup)}`, 'See all with this error'],
-  ['queues/parents/jobs/parent', 'parts 1'],
+  ['queues/parents/jobs/parent', 'parts 0'],
+  ['queues/parents/jobs', `waits for ${markup}`],
   [`search?search=${encodeURIComponent(markup)}`, 'Open in html'],
   ['schedules', 'At 03:00 (UTC)'],
   ['locks', markup],
@@ -136,6 +140,11 @@ function press(within: Page | Locator, name: string): Promise<void> {
 async function agree(page: Page, name: string, outcome: string | RegExp): Promise<void> {
   await press(page.getByRole('dialog'), name)
   await page.getByRole('status').getByText(outcome).waitFor()
+}
+
+function stepOf(page: Page, name: string): Locator {
+  const rows = page.getByRole('list', { name: 'Timeline' }).getByRole('listitem')
+  return rows.filter({ has: page.locator('summary').getByText(name, { exact: true }) })
 }
 
 async function statesOf(queue: string): Promise<Record<string, string>> {
@@ -264,6 +273,127 @@ test('all jobs that match are counted and changed, and later ones are left alone
   await api('POST jobs/all?id=e', '"x"')
   await agree(page, 'Cancel 2 jobs', 'Cancelled 2 jobs.')
   assert.deepEqual(await statesOf('all'), { a: 'cancelled', b: 'cancelled', c: 'delayed', d: 'delayed', e: 'waiting' })
+})
+
+test('a waiting workflow names its wait, and says whether a message is accepted, a duplicate or late', {
+  skip,
+}, async (t) => {
+  const orders = await startOrders(t, client, 'waiting', { a: 'Leeds', b: 'Leeds' })
+  const page = await open(t, 'queues/waiting/jobs')
+  await sees(page, 'waits for paid, 2 days left')
+  await show(page, 'queues/waiting/jobs/a')
+  await stepOf(page, 'paid').getByText('Times out').waitFor()
+  assert.deepEqual(await page.locator('[aria-current=step] b').allTextContents(), ['paid'])
+  await stepOf(page, 'charge').locator('summary').press('Enter')
+  await stepOf(page, 'charge').getByText('"receipt-1"').waitFor()
+  await stepOf(page, 'settle').getByText('slept').waitFor()
+  assert.equal(await page.getByRole('heading', { name: 'Meta' }).count(), 0)
+
+  await orders.queue.configure({ paused: true })
+  await press(page, 'Send a message…')
+  await page.getByLabel('Value, as JSON').fill('{"id": 12345678901234567890}')
+  await agree(page, 'Send', 'The message “paid” is accepted.')
+  await stepOf(page, 'paid').getByText('12345678901234567890').waitFor()
+  const refuses = async (reason: string) => {
+    await press(page, 'Send a message…')
+    await page.getByLabel('Name', { exact: true }).fill('paid')
+    await press(page, 'Send')
+    await page.getByRole('alert').getByText(reason).waitFor()
+    await press(page, 'Back')
+  }
+  await refuses('is a duplicate')
+
+  await show(page, 'queues/waiting/jobs/b')
+  await stepOf(page, 'paid').getByText('2 days left').waitFor()
+  await press(page, 'Run now…')
+  await page.getByRole('dialog').getByText('The wait for “paid” times out.').waitFor()
+  await agree(page, 'Run 1 job now', 'Made 1 job due now.')
+  await refuses('is late')
+})
+
+test('"Run now" names the waits of many jobs, and does not end a wait that it has not named', { skip }, async (t) => {
+  const { queue } = await startOrders(t, client, 'hurried', { a: 'Leeds', b: 'Leeds' })
+  const movesOn = async (id: string) => {
+    await queue.send(id, 'paid')
+    await until(async () => (await api(`GET jobs/hurried/${id}`)).waits?.[0]?.name === 'delivered')
+  }
+  const page = await open(t, 'queues/hurried/jobs?state=delayed')
+  await press(page, 'Run now: all that match…')
+  await sees(page, '2 jobs: The wait for “paid” times out.')
+  await movesOn('a')
+  await press(page, 'Run 2 jobs now')
+  await sees(page, 'Some jobs have begun another wait meanwhile')
+  await press(page, 'Back')
+
+  await sees(page, 'waits for delivered')
+  await page.getByLabel('Select all on this page').check()
+  await press(page, 'Run now: 2 selected')
+  for (const name of ['paid', 'delivered']) await sees(page, `1 job: The wait for “${name}” times out.`)
+  await movesOn('b')
+  await agree(page, 'Run 2 jobs now', 'Made 1 job due now. Left 1 job alone.')
+  assert.equal((await statesOf('hurried')).b, 'delayed')
+})
+
+test('"Edit and retry" repeats only the failed step, unless the person starts over', { skip }, async (t) => {
+  const { queue, charged } = await startOrders(t, client, 'edited', { a: '', b: '' })
+  for (const id of ['a', 'b']) await queue.send(id, 'paid')
+  await until(async () => (await queue.info()).failed === 2)
+  await queue.configure({ paused: true })
+  const page = await open(t, 'queues/edited/jobs')
+  await page.locator('.error', { hasText: 'failed in ship: No address' }).first().waitFor()
+  for (const [id, choice] of [
+    ['a', null],
+    ['b', 'Start over'],
+  ] as const) {
+    await show(page, `queues/edited/jobs/${id}`)
+    await page.getByRole('heading', { name: id, exact: true }).waitFor()
+    await stepOf(page, 'ship')
+      .getByText(/Error: No address\s+at /)
+      .first()
+      .waitFor()
+    await press(page, 'Edit and retry…')
+    for (const text of [/with the new data: ship$/, /not run again: charge$/, /all its effects: charge, ship$/])
+      await sees(page, text)
+    await page.getByLabel('Data, as JSON').fill('"Leeds"')
+    if (choice !== null) await page.getByLabel(choice).check()
+    await agree(page, 'Save and retry', choice === null ? 'Its finished steps are kept.' : 'It starts over.')
+  }
+  await show(page, 'queues/edited/jobs')
+  await sees(page, 'earlier error in ship: No address')
+  assert.equal(await page.locator('.error').count(), 0)
+  await queue.configure({ paused: false })
+  await until(async () =>
+    (await api('GET jobs/edited')).jobs.every(({ waits }: Job) => waits?.[0]?.name === 'delivered'),
+  )
+  assert.deepEqual(charged.toSorted(), ['a', 'b', 'b'])
+})
+
+test('children count from 0 and are filtered, and a workflow of 1,000 steps opens where it has failed', {
+  skip,
+}, async (t) => {
+  const queue = client.queue('long')
+  const steps = Array.from({ length: 999 }, (_, n) => [`step:page-${n}`, { n, ms: [1e12 + n, 1e12 + n + 1] }])
+  const add = { addJob: 'long', id: 'a', data: 1, meta: Object.fromEntries(steps) }
+  await api('POST transactions', JSON.stringify({ then: [add] }))
+  const parts = [true, false, true].map((data) => ({ queue: 'long-parts', data, attempts: 1 }))
+  const options = { stopOnSignals: false }
+  const workers = [
+    queue.work((_job, { children }) => children('parts', parts), options),
+    client.queue('long-parts').work(({ data }) => data || Promise.reject(new Error('No paper')), options),
+  ]
+  t.after(() => Promise.all(workers.map((worker) => worker.stop())))
+  await until(async () => (await queue.info()).failed === 1)
+  const page = await open(t, 'queues/long/jobs/a')
+  for (const text of ['976 to 1,000 of 1,000', '3 of 3 ended', 'parts 0']) await sees(page, text)
+  await page.getByRole('link', { name: 'List the failed children below' }).click()
+  await until(async () => (await rowsOf(page, 'Children').count()) === 1)
+  assert.match(await rowsOf(page, 'Children').innerText(), /^parts 1 .*No paper/s)
+  await page.getByRole('link', { name: 'Earlier' }).click()
+  await stepOf(page, 'page-950').waitFor()
+  await page.getByLabel('Find a step').fill('PAGE-123')
+  await page.keyboard.press('Enter')
+  await stepOf(page, 'page-123').waitFor()
+  assert.equal(await page.getByRole('list', { name: 'Timeline' }).getByRole('listitem').count(), 1)
 })
 
 test('a queue is paused, resumed and retried from its problems, configured, and deleted', { skip }, async (t) => {
@@ -403,6 +533,13 @@ test('axe-core finds nothing in any view, light and wide or dark and narrow, and
     await page.getByRole('dialog').waitFor()
     await check(page, `${colorScheme} settings`)
     await page.keyboard.press('Escape')
+    await show(page, 'queues/parents/jobs/parent')
+    for (const button of ['Edit data…', 'Run now…']) {
+      await press(page, button)
+      await page.getByRole('dialog').getByText(markup).first().waitFor()
+      await check(page, `${colorScheme} ${button}`)
+      await page.keyboard.press('Escape')
+    }
   }
   assert.deepEqual(findings, [])
 })

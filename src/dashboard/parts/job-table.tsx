@@ -2,8 +2,7 @@
 
 import { jobLink } from '../address.ts'
 import type { Job } from '../node/answers.ts'
-import { waitsOf, waitText } from '../waits.ts'
-import { plural } from '../words.ts'
+import { lastErrorOf, waitTexts } from '../waits.ts'
 import { Action } from './action.tsx'
 import { Badge, Time } from './card.tsx'
 import { asksFirst, type Change, changeJobs, changes, changesFor } from './job-changes.tsx'
@@ -48,28 +47,25 @@ export function JobTable({ label, jobs, check = false }: JobTableProps) {
 
 function Summary({ job }: { readonly job: Job }) {
   const { queue, id, name, data, result } = job
-  const [wait, ...later] = waitsOf(job)
+  const waits = job.state === 'running' ? [] : waitTexts(job)
   return (
     <>
       <a class="job-link" href={jobLink(queue, id)}>
         {name ?? id} {name !== null && <small>{id}</small>}
       </a>
       <Preview value={data === undefined ? result : data} />
-      {wait !== undefined && job.state !== 'running' && (
-        <span class="preview wait">
-          {waitText(job, wait)}
-          {later.length > 0 && `, and ${plural(later.length, 'more wait')}`}
-        </span>
-      )}
+      {waits.length > 0 && <span class="preview wait">{waits.join(' · ')}</span>}
       <LastError job={job} />
     </>
   )
 }
 
 /** An error is red only while it holds the job back. After a retry, it is history. */
-function LastError({ job: { state, error, failedStep } }: { readonly job: Job }) {
-  if (error === null) return null
-  const place = failedStep === undefined ? '' : ` in ${failedStep}`
+function LastError({ job }: { readonly job: Job }) {
+  const { state } = job
+  const { error, step } = lastErrorOf(job) ?? {}
+  if (error === undefined) return null
+  const place = step === undefined ? '' : ` in ${step}`
   if (state !== 'failed' && state !== 'delayed') return <span class="preview">{`earlier error${place}: ${error}`}</span>
   return <span class="preview error">{place === '' ? error : `failed${place}: ${error}`}</span>
 }

@@ -18,7 +18,7 @@ const outcomes: Readonly<Record<Job['history'][number]['outcome'], readonly [ton
 /** The store keeps no more. */
 const maxHistory = 10
 
-export function Attempts({ job: { history, state, at, worker, addedAt } }: { readonly job: Job }) {
+export function Attempts({ job: { history, state, at, worker, addedAt, timeline } }: { readonly job: Job }) {
   const ended = history.map(({ outcome, error, stack, step, worker, startedAt, endedAt }, number) => {
     const [tone, words] = outcomes[outcome] ?? ['quiet', outcome]
     const place = step === undefined ? '' : ` in “${step}”`
@@ -37,7 +37,10 @@ export function Attempts({ job: { history, state, at, worker, addedAt } }: { rea
     )
   })
   return (
-    <Card title="Attempts" aside={history.length === maxHistory && `The last ${maxHistory}`}>
+    <Card
+      title={timeline === undefined ? 'Attempts' : 'Runs of the handler'}
+      aside={history.length === maxHistory && `The last ${maxHistory}`}
+    >
       <ol class="time-line">
         {state === 'running' && (
           <li class="running">

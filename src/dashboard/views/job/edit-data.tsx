@@ -54,7 +54,11 @@ function StepChoice({ job }: { readonly job: Job }) {
         <label>
           <input type="radio" name="steps" value="keep" defaultChecked /> Keep the finished steps
         </label>
-        <Names title="Runs again, with the new data" items={again} />
+        <Names title="Runs again, with the new data" items={again.filter(({ kind }) => kind === 'step')} />
+        <Names
+          title="Only the failed children run again, with their old data"
+          items={again.filter(({ kind }) => kind === 'children')}
+        />
         <Names title="Does not run again" items={kept} />
         <Names title="Keeps waiting" items={timeline.filter(({ state }) => state === 'waiting')} />
       </div>

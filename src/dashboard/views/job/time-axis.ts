@@ -19,7 +19,7 @@ export interface TimeAxis {
   readonly fromMs: number
   readonly toMs: number
   readonly shortened: readonly Stretch[]
-  /** Takes one of the times from which the axis was made. */
+  /** Any other time than those of the axis gets the place of the next one. */
   readonly placeOf: (timeMs: number) => number
 }
 
@@ -36,7 +36,7 @@ export function timeAxis(timesMs: readonly number[], stepLengthsMs: readonly num
     width += lengthMs > longMs ? longMs * (1 + Math.log10(lengthMs / longMs) / 5) : lengthMs
     offsets.set(timeMs, width)
   }
-  const placeOf = (timeMs: number) => (offsets.get(timeMs) ?? 0) / (width || 1)
+  const placeOf = (timeMs: number) => (offsets.get(cuts.find((cut) => cut >= timeMs) ?? 0) ?? width) / (width || 1)
   const shortened = long.map(([from, to]) => ({ from: placeOf(from), to: placeOf(to), lengthMs: to - from }))
   return { fromMs: cuts[0] ?? 0, toMs: cuts.at(-1) ?? 0, shortened, placeOf }
 }

@@ -57,7 +57,7 @@ function Saved({ job, row }: Pick<RowProps, 'job' | 'row'>) {
     <div class="saved">
       <Facts facts={factsOf(row)} kind="inline" />
       {error !== undefined && <p class="error">{error}</p>}
-      {stack !== undefined && <Stack stack={stack} />}
+      {stack !== undefined && kind !== 'children' && <Stack stack={stack} />}
       {value !== undefined && (
         <div>
           <small>{kind === 'message' ? 'Value of the message' : 'Result'}</small>

@@ -47,7 +47,7 @@ export function Timeline({ job, query }: { readonly job: Job; readonly query: Qu
         <Empty>No step matches.</Empty>
       ) : (
         <div class="timeline" style={{ '--shortened': shadingOf(axis) }}>
-          {axis.toMs > 0 && <Scale axis={axis} />}
+          {axis.toMs > 0 && <Scale axis={axis} nowMs={shown.some(({ untilMs }) => untilMs !== null) ? nowMs : null} />}
           <ol aria-label="Timeline">
             {shown.map((row) => (
               <TimelineRow key={row.key} {...{ job, row, axis }} startsOpen={opened.includes(row)} />
@@ -90,7 +90,9 @@ function shadingOf({ shortened }: TimeAxis): string {
   return stops.length === 0 ? 'none' : `linear-gradient(to right, ${stops.join()}, transparent 0)`
 }
 
-function Scale({ axis: { fromMs, toMs, shortened } }: { readonly axis: TimeAxis }) {
+/** `nowMs` is null unless the axis reaches into the future. */
+function Scale({ axis, nowMs }: { readonly axis: TimeAxis; readonly nowMs: number | null }) {
+  const { fromMs, toMs, shortened, placeOf } = axis
   return (
     <div class="scale">
       <span class="note">{shortened.length > 0 && 'Shaded times are shortened.'}</span>
@@ -107,6 +109,11 @@ function Scale({ axis: { fromMs, toMs, shortened } }: { readonly axis: TimeAxis 
                 {duration(lengthMs)}
               </span>
             ))}
+          {nowMs !== null && (
+            <span class="now" style={{ left: percent(placeOf(nowMs)) }}>
+              now
+            </span>
+          )}
         </div>
       </div>
     </div>

@@ -7,18 +7,18 @@ import { useLive } from '../../node/live.ts'
 import { Action } from '../../parts/action.tsx'
 import { Icon } from '../../parts/icon.tsx'
 import { setPaused } from '../../parts/queue-changes.tsx'
-import { waitsOf, waitText } from '../../waits.ts'
+import { lastErrorOf, waitsOf, waitTexts } from '../../waits.ts'
 import { capital, dateTime, plural, relative } from '../../words.ts'
 
 export function Why({ job }: { readonly job: Job }) {
-  const { queue, id, state, error, waitsFor } = job
+  const { queue, id, state, waitsFor } = job
   const isWaiting = state === 'waiting' || state === 'delayed' || state === 'blocked'
   const wait = useLive<JobDiagnosis>(
     isWaiting || state === 'failed' ? localPath(['jobs', queue, id, 'diagnosis']) : null,
   ).value
   const [what, next] = state === 'failed' ? failureOf(job) : wait?.why ? delayOf(job, wait) : []
   if (what === undefined) return null
-  const tone = state === 'failed' ? 'critical' : wait?.isStuck || error !== null ? 'warning' : 'waiting'
+  const tone = state === 'failed' ? 'critical' : wait?.isStuck || lastErrorOf(job) !== null ? 'warning' : 'waiting'
   return (
     <ul class="card problems" aria-label="Why">
       <li class={tone}>
@@ -64,17 +64,17 @@ function failureOf({ at, error, attempts, failedStep }: Job): Sentences {
 }
 
 function delayOf(job: Job, { why, reason }: JobDiagnosis): Sentences {
-  const { state, at, error, failedStep } = job
+  const { state, at, error } = job
+  const last = lastErrorOf(job)
   const waits = waitsOf(job)
-  const texts = waits.slice(0, 3).map((wait) => `${capital(waitText(job, wait))}.`)
-  if (waits.length > texts.length) texts.push(`It has ${plural(waits.length - texts.length, 'more wait')}.`)
+  const texts = waitTexts(job).map((text) => `${capital(text)}.`)
   const isSuspended = waits.length > 0 && error === null && state !== 'waiting' && reason !== 'signals'
   const isMessage = isSuspended && waits[0]?.kind === 'message'
   const due = isMessage ? 'Without the message, it continues' : 'It is due'
   const next = [
     ...(isSuspended ? [] : texts),
     state === 'delayed' && `${due} ${relative(at)}, on ${dateTime(at)}.`,
-    error !== null && `Its last error${failedStep === undefined ? '' : `, in “${failedStep}”`}: ${error}`,
+    last !== null && `Its last error${last.step === undefined ? '' : `, in “${last.step}”`}: ${last.error}`,
   ]
   return [isSuspended ? texts.join(' ') : (why ?? ''), next.filter(Boolean).join(' ')]
 }
