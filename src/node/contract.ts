@@ -524,7 +524,7 @@ export type SessionEvent =
       /** Only for a session that asks for its jobs. `lost` counts among the attempts in the job's history. */
       readonly taken?: { readonly priority: number; readonly startedMs: number; readonly lost: number }
     } & JobAttempt)
-  | ({ readonly type: 'cancelled'; readonly reason: 'cancelled' | 'timed-out' } & JobAttempt)
+  | ({ readonly type: 'cancelled'; readonly reason: 'cancelled' | 'timed-out' | 'passed-on' } & JobAttempt)
   /** The last event: the session is over, or another stream continues it. */
   | { readonly type: 'ended' | 'replaced' }
 

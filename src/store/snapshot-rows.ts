@@ -21,8 +21,10 @@
 //   b {Backups}                               both after the last queue
 //   u {AuditLine}
 //
-// Version 10 has added this one, as the last:
+// Version 10 has added these, after all others:
 //
+//   o {RoomHead}
+//   w {RefusedAttempt}
 //   v {ApplicationRecord}
 
 import { since } from '../base/cluster-version.ts'
@@ -48,6 +50,8 @@ import {
 import { KeptId, unpackId } from './jobs/kept-ids.ts'
 import { patched } from './jobs/meta.ts'
 import { type Queue, type QueueCopy, QueueHead } from './jobs/queue.ts'
+import { RefusedAttempt } from './jobs/refused.ts'
+import { RoomHead } from './jobs/room.ts'
 import { StoppingAttempt } from './jobs/stopping.ts'
 import { Claim } from './locks.ts'
 import { type Schedule, ScheduleHead } from './schedules.ts'
@@ -64,6 +68,8 @@ export interface RowsCopy {
   readonly queues: readonly QueueCopy[]
   readonly backups: Backups
   readonly audit: readonly AuditLine[]
+  readonly room: RoomHead | undefined
+  readonly refused: Iterable<RefusedAttempt>
   readonly application: ApplicationRecord
 }
 
@@ -81,12 +87,13 @@ export function copyRows({ sessions, locks, schedules, queues, backups, audit, a
     queues: queues.all().map((queue) => queue.copy()),
     backups,
     audit: audit.lines,
+    ...queues.room.copy(),
     application,
   }
 }
 
 export function* encodeRows(
-  { sessions, claims, schedules, families, links, queues, backups, audit, application }: RowsCopy,
+  { sessions, claims, schedules, families, links, queues, backups, audit, room, refused, application }: RowsCopy,
   version: number,
 ): Generator<string, void, undefined> {
   for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
@@ -105,6 +112,8 @@ export function* encodeRows(
   }
   if (backups !== noBackups) yield `b ${JSON.stringify(backups)}\n`
   for (const line of audit) yield `u ${JSON.stringify(line)}\n`
+  if (room !== undefined) yield `o ${JSON.stringify(room)}\n`
+  for (const attempt of refused) yield `w ${JSON.stringify(attempt)}\n`
   if (application !== noApplication) yield `v ${JSON.stringify(application)}\n`
 }
 
@@ -169,6 +178,10 @@ export class RowReader {
         return true
       case 'u ':
         return this.#tables.version >= since.v9 && AuditLine(head) && this.#tables.audit.load(head, this.#tables.now)
+      case 'o ':
+        return this.#tables.version >= since.v10 && RoomHead(head) && this.#tables.queues.room.loadHead(head)
+      case 'w ':
+        return this.#tables.version >= since.v10 && RefusedAttempt(head) && this.#tables.queues.room.loadRefused(head)
       case 'v ':
         if (this.#tables.version < since.v10 || !ApplicationRecord(head)) return false
         this.#tables.application = head
@@ -291,6 +304,7 @@ export class RowReader {
       queue.keptIds.add(head)
     else if (kind === 'p ' && StoppingAttempt(head) && this.#hasSession(head.session)) {
       if (queue.jobs.stopping.get(head.id) || queue.jobs.getStored(head.id)?.state === 'running') return false
+      if (head.isEvicted && queue.jobs.stopping.evicted !== undefined) return false
       queue.jobs.setStopping(head, true)
     } else {
       const job = kind === 'a ' && name(head) ? queue.jobs.getStored(head) : undefined

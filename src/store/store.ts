@@ -66,6 +66,7 @@ export interface StoreView {
   readonly sessions: Pick<Sessions, 'size' | 'get' | 'all' | 'runsSuspect'>
   readonly locks: Pick<Locks, 'size' | 'heldCount' | 'holderOf' | 'from'>
   readonly queues: Pick<Queues, 'get' | 'all' | 'childOf'> & {
+    readonly room: Pick<Queues['room'], 'isShort' | 'lead' | 'refused' | 'evictions' | 'holds' | 'isOfLead'>
     readonly families: Pick<Queues['families'], 'get' | 'openIn' | 'openAt' | 'countAt' | 'linksFrom'>
   }
   readonly schedules: Pick<Schedules, 'size' | 'get' | 'all'>

@@ -12,6 +12,7 @@ import type { Job } from './jobs/job.ts'
 import type { Queue } from './jobs/queue.ts'
 import { Queues } from './jobs/queues.ts'
 import { drop, nextSpare } from './jobs/retention.ts'
+import { roomLevels } from './jobs/room.ts'
 import { type KeyValue, KeyValues, type Lifetime } from './key-values.ts'
 import { Locks } from './locks.ts'
 import { NumberedKeys } from './numbered-keys.ts'
@@ -21,7 +22,7 @@ import { Skips } from './skips.ts'
 
 const crowdedShare = 0.75
 /** Finishes and their changes may exceed the limit of the store by this share of it, so that a backlog can drain. */
-export const reserveShare = 0.25
+export const reserveShare = roomLevels.reserve - 1
 /** A worker that has kept an outcome gets this long to send it again, before `maxRun` counts. */
 const resendWithinMs = 5000
 
@@ -69,6 +70,16 @@ export class Tables {
     return this.sizeBytes > this.maxBytes
   }
 
+  /** Queues hold their new jobs back. See jobs/room.ts for this and the next. */
+  get isShort(): boolean {
+    return this.sizeBytes > this.maxBytes * roomLevels.short && this.version >= since.v10
+  }
+
+  /** Only the lead may grow. */
+  get isTight(): boolean {
+    return this.sizeBytes > this.maxBytes * roomLevels.tight && this.version >= since.v10
+  }
+
   /** Finishes that need room are refused now. The last one that was accepted may have passed the reserve. */
   get isBeyondReserve(): boolean {
     return this.sizeBytes > this.maxBytes * (1 + reserveShare)
@@ -80,7 +91,8 @@ export class Tables {
   }
 
   get #mayRefuseFinishes(): boolean {
-    return this.version >= since.v9 && (this.isDiskFull || this.isBeyondReserve)
+    if (this.version < since.v10) return this.version >= since.v9 && (this.isDiskFull || this.isBeyondReserve)
+    return this.isDiskFull || this.isTight || this.queues.room.refused.size > 0
   }
 
   /** Call it before each entry, because the entry may make room. */

@@ -23,6 +23,7 @@ import type { Queue } from './jobs/queue.ts'
 import type { TakeResult } from './jobs/takes.ts'
 import { deleteAfter, deletesJobs } from './jobs/trimming.ts'
 import { growthOfSuspension, suspends } from './jobs/waits.ts'
+import { writeOf } from './reserve.ts'
 import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
@@ -108,8 +109,16 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
   }
   // A message lets a begun job go on, so it has the reserve too.
   const isOfBegunJob = isOfAttempt || transaction.changes.every(({ op }) => op === 'send')
-  const mayUseReserve = isOfBegunJob && !tables.isBeyondReserve
-  return mayUseReserve || tables.hasRoom(growthBytes) ? null : { code: 'store-full', at: 0 }
+  const hasRoom = isOfBegunJob ? fitsReserve(tables, transaction, growthBytes) : tables.hasRoom(growthBytes)
+  return hasRoom ? null : { code: 'store-full', at: 0 }
+}
+
+function fitsReserve(tables: Tables, transaction: Transaction, growthBytes: number): boolean {
+  const { queues, version } = tables
+  if (version < since.v10) return growthBytes <= 0 || !tables.isBeyondReserve
+  if (queues.room.hasPlentyFor(growthBytes)) return true
+  const growthOfFinish = (finish: FinishJob) => growthOf(tables, finish, transaction) as number
+  return queues.room.admits(writeOf(queues, transaction, { growthBytes, growthOfFinish }))
 }
 
 /** Whether an earlier change gives another job the unique key of the job that the change at this position retries. */

@@ -80,7 +80,7 @@ export const SessionEvents = Type.Object({
     ),
     data: Type.Unknown(),
   }),
-  cancelled: Type.Object({ ...attempt, reason: Type.Enum(['cancelled', 'timed-out']) }),
+  cancelled: Type.Object({ ...attempt, reason: Type.Enum(['cancelled', 'timed-out', 'passed-on']) }),
   ended: Type.Object({}, { description: 'The session is over: open a new one' }),
   replaced: Type.Object({}, { description: 'Another stream continues the session' }),
 })

@@ -264,8 +264,10 @@ export class LocalSession {
       tokens.delete(id)
       if (tokens.size === 0) jobs.delete(queue)
       const outcome = (job && outcomeOf(job.runs, told)) ?? 'cancelled'
-      if (outcome === 'cancelled' || outcome === 'timed-out')
-        listener.event({ type: 'cancelled', queue, id, token: told, reason: outcome })
+      const stopping = found?.jobs.stopping.get(id)
+      const reason = stopping?.isEvicted && stopping.token === told ? 'passed-on' : outcome
+      if (reason === 'cancelled' || reason === 'timed-out' || reason === 'passed-on')
+        listener.event({ type: 'cancelled', queue, id, token: told, reason })
     }
     if (job === undefined || token === undefined) return
     jobs.set(queue, tokens.set(id, token))

@@ -6,6 +6,7 @@ import type { RefusalCode } from '../commands/refusals.ts'
 import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
 import { type Added, asKnown, detailsOf, isPlain } from './added.ts'
+import { withRoot } from './begun.ts'
 import { dueMsOf } from './editing.ts'
 import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
 import { blockedWith } from './life.ts'
@@ -81,6 +82,9 @@ export function addJob(
       added.id === undefined ? undefined : now.timestampMs,
       isAway || undefined,
     )
+    const { parent } = details
+    if (parent !== undefined && version >= since.v10)
+      details = withRoot(details, queues.get(parent.queue)?.jobs.get(parent.id))
   }
   queue.totals.added++
   const job = { id, isNamed, sequence, group, priority, state, atMs, runs: noRuns, json, details } as const

@@ -5,11 +5,16 @@ import { since } from '../../base/cluster-version.ts'
 import type { Sessions } from '../sessions.ts'
 import type { Job } from './job.ts'
 import { isBefore, type JobTable } from './job-table.ts'
+import type { OpenQueue } from './open-queue.ts'
 import type { Workers } from './workers.ts'
 
 export interface Assignment {
   readonly job: Job
   readonly session: string
+}
+
+export function isAtConcurrency({ jobs, settings: { concurrency } }: OpenQueue): boolean {
+  return concurrency !== null && jobs.byState.running.size + jobs.stopping.size >= concurrency
 }
 
 /** Null when no job may start, or no worker has a slot for one. The limits of the queue are not checked here. */
@@ -30,6 +35,12 @@ export function nextAssignment(
   const { job } = ordinary
   const isNew = job.runs.history.length === 0
   return { job, session: isNew ? workers.next : (workerFor(job, false, workers, sessions) as string) }
+}
+
+/** For a job that the caller has chosen. Null when no worker may get it. */
+export function assignmentOf(job: Job, isSuspect: boolean, workers: Workers, sessions: Sessions): Assignment | null {
+  const session = workerFor(job, isSuspect, workers, sessions)
+  return session === undefined ? null : { job, session }
 }
 
 /**

@@ -74,6 +74,13 @@ export class Attempts {
     this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts))
   }
 
+  /** The attempt gives way to the lead. See room.ts. */
+  evict(job: Job): void {
+    const runs = this.#withinRoom(job, this.#stopUnspent(job, 'released'))
+    this.#keepPlace(job, true)
+    this.#queue.life.evict(job, runs)
+  }
+
   /** The session has ended. Takes its jobs back, as far as the budget allows. */
   dismiss(session: string, isOrderly: boolean, budget: Budget): void {
     const { workers, jobs } = this.#queue
@@ -95,20 +102,16 @@ export class Attempts {
 
   /** Takes a running job from its worker. The caller gives the job its next state, with these runs. */
   stop(job: Job, outcome: Attempt['outcome'], { error, stack, step, pausesSlot }: Failure = noFailure): Runs {
-    const { id, group, runs, atMs, details } = job
+    const { id, runs, atMs } = job
     const { attempts, token } = runs
     const { sessions, now } = this.#store
-    const { name, workers, jobs } = this.#queue
+    const { name, workers } = this.#queue
     const session = runs.session as string
     const { clusterTimeMs, timestampMs: endedMs } = now
     workers.stop(session, id, pausesSlot ? clusterTimeMs : null)
     if (isSuspect(job)) sessions.countSuspect(session, -1)
     sessions.notify({ about: 'job', session, queue: name, id })
-    if ((outcome === 'cancelled' || outcome === 'timed-out') && this.#isV9 && sessions.isOpen(session))
-      jobs.setStopping(
-        { id, token, session, group, unique: details.unique, untilMs: clusterTimeMs + stopWithinMs },
-        true,
-      )
+    if ((outcome === 'cancelled' || outcome === 'timed-out') && this.#isV9) this.#keepPlace(job)
     const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
     const same = last?.history.at(-1)
     if (same?.outcome === outcome && same.error === error && same.stack === stack && same.step === step)
@@ -132,6 +135,22 @@ export class Attempts {
     return stopped
   }
 
+  /** The handler of the running job may go on for a while. */
+  #keepPlace({ id, group, runs, details: { unique } }: Job, isEvicted?: true): void {
+    const { sessions, now } = this.#store
+    const session = runs.session as string
+    const attempt = {
+      id,
+      token: runs.token,
+      session,
+      group,
+      unique,
+      untilMs: now.clusterTimeMs + stopWithinMs,
+      isEvicted,
+    }
+    if (sessions.isOpen(session)) this.#queue.jobs.setStopping(attempt, true)
+  }
+
   #stopUnspent(job: Job, outcome: Attempt['outcome']): Runs {
     return { ...this.stop(job, outcome), attempts: Math.max(job.runs.attempts - 1, 0) }
   }
@@ -140,7 +159,10 @@ export class Attempts {
     const { totals, jobs, settings } = this.#queue
     const keepsData = this.#isV9 && settings.keepData > 0 && !this.#store.isCrowded
     totals.done++
-    const done = this.#queue.life.succeed(job, result, { runs: this.stop(job, 'done'), details })
+    const done = this.#queue.life.succeed(job, result, {
+      runs: this.#ofLastAttempt(job, this.stop(job, 'done')),
+      details,
+    })
     if (!keepsData) return
     jobs.keptData.add(done, job.json)
     if (jobs.keptData.size > settings.keepData) jobs.keptData.deleteOldest()
@@ -196,9 +218,7 @@ export class Attempts {
     const { totals, settings } = this.#queue
     if (pauseMs === null || runs.attempts >= (details.settings?.attempts ?? settings.attempts)) {
       totals.failed++
-      // `maxFailed` bounds the other failed jobs, but a child stays as long as its parent.
-      const lacksRoom = details.parent?.isPinned && this.#store.version >= since.v10 && this.#store.isBeyondReserve
-      this.#queue.life.fail(job, { runs: lacksRoom ? unrecorded(job, runs) : runs, details })
+      this.#queue.life.fail(job, { runs: this.#ofLastAttempt(job, runs), details })
     } else {
       totals.retried++
       this.#tryAgain(job, runs, pauseMs, details)
@@ -209,17 +229,22 @@ export class Attempts {
     this.#queue.life.tryAgain(job, pauseMs, { runs: this.#withinRoom(job, runs), details })
   }
 
+  /** Retention bounds the other ended jobs, but a child stays as long as its parent. It must leave the lead its room. */
+  #ofLastAttempt(job: Job, runs: Runs): Runs {
+    return job.details.parent?.isPinned && this.#store.isTight ? unrecorded(job, runs) : runs
+  }
+
   /**
    * Leaves the attempt that has just ended out of the history if the store is full. The store never refuses a failure
    * or a wait, because an outage could then block all slots. So these must not take more room: ten snoozes would make
    * a small job six times as large.
    *
-   * Lost attempts tell which job crashes its workers, so they may use the reserve.
+   * Lost attempts tell which job crashes its workers, so they may use the reserve, apart from the lead's part.
    */
   #withinRoom(job: Job, runs: Runs): Runs {
-    const { isFull, isBeyondReserve, version } = this.#store
+    const { isFull, isTight, version } = this.#store
     const outcome = runs.history.at(-1)?.outcome
-    if (version >= since.v10) return (outcome === 'lost' ? isBeyondReserve : isFull) ? unrecorded(job, runs) : runs
+    if (version >= since.v10) return (outcome === 'lost' ? isTight : isFull) ? unrecorded(job, runs) : runs
     const isLeftOut = this.#isV9 && isFull && (outcome === 'failed' || outcome === 'released')
     return isLeftOut ? { ...runs, history: job.runs.history } : runs
   }

@@ -10,6 +10,8 @@ import { limits } from '../commands/limits.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
 import { listOf, object, type ValueOf } from '../shape.ts'
 import { memoryOf, type Size } from '../size.ts'
+import type { Begun } from './begun.ts'
+import { byGroup, firstIn, type GroupPlace } from './group-order.ts'
 import { hasEnded, isSuspect, type Job } from './job.ts'
 import { noStarts, RecentStarts } from './recent-starts.ts'
 import type { QueueSettings } from './settings.ts'
@@ -49,8 +51,6 @@ export interface Turn {
   readonly place: number
 }
 
-type GroupPlace = Pick<Job, 'group' | 'sequence'>
-
 /** Approximate memory of a group with recent starts, without its name, and of each start. */
 const overheadBytes = { group: 352, start: 16 }
 
@@ -66,12 +66,18 @@ export class Groups {
   readonly #byWake = new Ordered<Group>((a, b) => a.wakeMs - b.wakeMs || compareTexts(a.name, b.name))
   readonly #owner: { readonly settings: QueueSettings }
   readonly #stopping: Stopping
+  readonly #begun: Begun
   readonly #total: Size
   #startsBytes = 0
 
-  constructor(owner: { readonly settings: QueueSettings }, stopping: Stopping, total: Size) {
+  constructor(
+    owner: { readonly settings: QueueSettings },
+    { stopping, begun }: { stopping: Stopping; begun: Begun },
+    total: Size,
+  ) {
     this.#owner = owner
     this.#stopping = stopping
+    this.#begun = begun
     this.#total = total
   }
 
@@ -212,6 +218,7 @@ export class Groups {
     }
     if (group.next !== null) this.#waitingLineOf(group.next).remove(group)
     if (group.wakeMs > 0) this.#byWake.remove(group)
+    this.#begun.closeGroup(name)
     return group
   }
 
@@ -223,6 +230,7 @@ export class Groups {
     group.wakeMs = oldestMs === undefined ? 0 : oldestMs + (groupRate?.perMs ?? 1)
     if (group.wakeMs > 0) this.#byWake.add(group)
     group.next = null
+    if (this.#begun.hasWaitingInGroups && this.#limitOf(group) === null) this.#begun.openGroup(group.name)
     if (group.running > 0 && this.#limitOf(group) !== null) return
     const first = group.open === 0 ? undefined : this.firstOf(group.name)
     if (first !== undefined) shareName(group, first)
@@ -269,19 +277,10 @@ function* merged(waiting: Iterable<Job>, others: Iterable<Job>): Generator<Job, 
   for (; !other.done; other = rest.next()) yield other.value
 }
 
-function firstIn(jobs: Ordered<Job, GroupPlace>, group: string): Job | undefined {
-  const first = jobs.firstFrom({ group, sequence: 0 })
-  return first?.group === group ? first : undefined
-}
-
 function placeOf({ next, record }: Group): number {
   return Math.max((next as Job).sequence, record?.turn ?? 0)
 }
 
 function byTurn(a: Group, b: Group): number {
   return (b.next as Job).priority - (a.next as Job).priority || placeOf(a) - placeOf(b) || compareTexts(a.name, b.name)
-}
-
-function byGroup(a: GroupPlace, b: GroupPlace): number {
-  return compareTexts(a.group as string, b.group as string) || a.sequence - b.sequence
 }

@@ -5,10 +5,11 @@ import { type JobState, jobStates } from '../commands/job-changes.ts'
 import { shardOf } from '../key-values.ts'
 import { Ordered } from '../ordered.ts'
 import type { Size } from '../size.ts'
+import { Begun } from './begun.ts'
 import { Groups, type Turn } from './groups.ts'
 import { countJob, isPausing, isSuspect, type Job } from './job.ts'
 import { KeptData } from './kept-data.ts'
-import { placeInLine } from './places.ts'
+import { byPriority, placeInLine } from './places.ts'
 import type { QueueSettings } from './settings.ts'
 import { Stopping, type StoppingAttempt, stoppingBytes } from './stopping.ts'
 import { UniqueKeys } from './unique-keys.ts'
@@ -37,6 +38,7 @@ export class JobTable {
   )
   readonly failures = new Ordered<Job, JobPlace>(byTime)
   readonly keptData: KeptData
+  readonly begun: Begun
   readonly groups: Groups
   readonly uniqueKeys: UniqueKeys
   /** The jobs without a group take turns as one more group. See groups.ts. */
@@ -55,7 +57,8 @@ export class JobTable {
   /** `total` counts the bytes of all queues. */
   constructor(owner: { readonly settings: QueueSettings }, total: Size) {
     this.keptData = new KeptData(total)
-    this.groups = new Groups(owner, this.#stopping, total)
+    this.begun = new Begun(owner, this.#stopping)
+    this.groups = new Groups(owner, { stopping: this.#stopping, begun: this.begun }, total)
     this.uniqueKeys = new UniqueKeys(this.#stopping)
     this.#total = total
   }
@@ -114,6 +117,7 @@ export class JobTable {
       this.byState[old.state].remove(old)
       this.#clockOf(old)?.remove(old)
       this.#waitingLineOf(old)?.remove(old)
+      this.begun.count(old, -1)
       this.bytesByState[old.state] -= countJob(this.#total, old, -1)
       this.#size--
       if (next === null && old.state === 'done') this.keptData.delete(old)
@@ -123,6 +127,7 @@ export class JobTable {
       this.byState[next.state].add(next)
       this.#clockOf(next)?.add(next)
       this.#waitingLineOf(next)?.add(next)
+      this.begun.count(next, 1)
       this.bytesByState[next.state] += countJob(this.#total, next, 1)
       this.#size++
     }
@@ -136,11 +141,17 @@ export class JobTable {
   setStopping(attempt: StoppingAttempt, isStopping: boolean): void {
     // A new job may have got the id meanwhile, in another group.
     const job = this.getStored(attempt.id)
-    if (job !== undefined) this.#waitingLineOf(job)?.remove(job)
+    if (job !== undefined) {
+      this.#waitingLineOf(job)?.remove(job)
+      this.begun.count(job, -1)
+    }
     if (isStopping) this.#stopping.add(attempt)
     else this.#stopping.remove(attempt)
     this.#total.countRemains(stoppingBytes(attempt), isStopping ? 1 : -1)
-    if (job !== undefined) this.#waitingLineOf(job)?.add(job)
+    if (job !== undefined) {
+      this.#waitingLineOf(job)?.add(job)
+      this.begun.count(job, 1)
+    }
     for (const group of [attempt.group, job?.group ?? null]) if (group !== null) this.groups.refresh(group)
     if (attempt.unique !== undefined) this.uniqueKeys.refresh(attempt.unique)
   }
@@ -185,10 +196,6 @@ export function ownEndMs({ runs, details }: Job, limit: 'maxRunMs' | 'keepMs'): 
 
 export function byClusterTime(a: Job, b: Job): number {
   return a.runs.clusterTimeMs - b.runs.clusterTimeMs || a.sequence - b.sequence
-}
-
-function byPriority(a: Job, b: Job): number {
-  return b.priority - a.priority || placeInLine(a) - placeInLine(b) || a.sequence - b.sequence
 }
 
 function byTime(a: JobPlace, b: JobPlace): number {

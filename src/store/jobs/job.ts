@@ -57,6 +57,8 @@ const Parent = object({
   position: isIndex,
   /** The parent may still read this job, so no limit deletes it. */
   isPinned: flag,
+  /** The family of its highest ancestor, if that is not `family`. From cluster version 10 on. See begun.ts. */
+  root: optional(isIndex),
 })
 export type Parent = ValueOf<typeof Parent>
 

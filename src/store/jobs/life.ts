@@ -86,6 +86,11 @@ export const transitions = {
     about: 'Its attempt fails, is lost or released, snoozes or waits. Another attempt follows.',
     label: 'fails or sleeps',
   },
+  evict: {
+    from: ['running'],
+    to: ['waiting'],
+    about: 'It waits for room in a full store, and gives its slot to the lead. Its attempt is not spent.',
+  },
   block: {
     from: ['running'],
     to: blocked,
@@ -199,6 +204,10 @@ export class Life {
 
   tryAgain(job: Job, pauseMs: number, edit: Edit): Job {
     return this.#enqueue('tryAgain', job, this.#nowMs + pauseMs, edit)
+  }
+
+  evict(job: Job, runs: Runs): Job {
+    return this.#enqueue('evict', job, this.#nowMs, { runs })
   }
 
   /** `awaiting` is undefined for a job that waits only for its children. */

@@ -15,7 +15,11 @@ export interface StoreState {
   readonly now: Now
   readonly version: number
   readonly sessions: Sessions
+  readonly sizeBytes: number
+  readonly maxBytes: number
   readonly isFull: boolean
+  readonly isShort: boolean
+  readonly isTight: boolean
   readonly isCrowded: boolean
   readonly isBeyondReserve: boolean
   readonly runsCountFromMs: number

@@ -14,6 +14,10 @@ export function placeInLine({ sequence, details: { place } }: Job): number {
   return typeof place === 'number' ? -place : sequence
 }
 
+export function byPriority(a: Job, b: Job): number {
+  return b.priority - a.priority || placeInLine(a) - placeInLine(b) || a.sequence - b.sequence
+}
+
 export function withRequestedPlace(details: Details, group: string | null, { toFront, toBack }: PlaceRequest): Details {
   return group === null && (toFront || toBack) ? { ...details, place: toFront ? 'front' : 'back' } : details
 }

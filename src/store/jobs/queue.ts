@@ -9,7 +9,7 @@ import { limits } from '../commands/limits.ts'
 import { SettingsShape } from '../commands/queue-commands.ts'
 import type { Budget, Now } from '../entry-context.ts'
 import { flag, listOf, object, optional, text, type ValueOf } from '../shape.ts'
-import { type Assignment, nextAssignment } from './assignment.ts'
+import { type Assignment, isAtConcurrency, nextAssignment } from './assignment.ts'
 import { Attempts } from './attempts.ts'
 import type { GroupRecord } from './groups.ts'
 import { hasEnded, type Job } from './job.ts'
@@ -19,6 +19,8 @@ import { KeptIds } from './kept-ids.ts'
 import { Life } from './life.ts'
 import type { OpenQueue, Shared, StoreState } from './open-queue.ts'
 import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
+import type { Room } from './room.ts'
+import { type Eviction, nextWhenShort } from './room-starts.ts'
 import { defaultSettings, knownSettings, type QueueSettings, type SomeQueueSettings } from './settings.ts'
 import type { StoppingAttempt } from './stopping.ts'
 import { type NextStart, Takes } from './takes.ts'
@@ -70,7 +72,7 @@ export class Queue implements OpenQueue {
   /** Failed jobs that were deleted because of `maxFailed`, and the timestamp of the last deletion. */
   droppedFailed: QueueHead['droppedFailed']
   readonly #store: StoreState
-  readonly #shared: Shared
+  readonly #shared: Shared & { readonly room: Room }
   #settings: QueueSettings = defaultSettings
   /** Cluster times of the last starts, while there is a rate. */
   #startsMs: number[] = []
@@ -84,7 +86,7 @@ export class Queue implements OpenQueue {
   /** Cluster time at which a timed pause ends. 0 without one. */
   #pausedUntilMs = 0
 
-  constructor(name: string, store: StoreState, shared: Shared) {
+  constructor(name: string, store: StoreState, shared: Shared & { readonly room: Room }) {
     this.name = name
     this.jobs = new JobTable(this, shared.memory)
     this.keptIds = new KeptIds(shared.memory)
@@ -308,6 +310,11 @@ export class Queue implements OpenQueue {
     for (; budget.left > 0; budget.left--) {
       const next = this.#nextAssignment(now.clusterTimeMs)
       if (next === null) return
+      if ('evicted' in next) {
+        this.attempts.evict(next.evicted)
+        this.#shared.room.evictions++
+        continue
+      }
       const { job, session } = next
       if (!sessions.isOpen(session)) this.workers.dismiss(session)
       else if (this.#shared.isDoomed(job)) this.life.cancel(job)
@@ -332,12 +339,11 @@ export class Queue implements OpenQueue {
   }
 
   /** Null when no job can start at this time. */
-  #nextAssignment(clusterTimeMs: number): Assignment | null {
-    const { paused, concurrency } = this.#settings
-    const { byState, stopping } = this.jobs
-    if (paused || this.isBeingDeleted || this.#reviewedThrough !== null) return null
-    if (concurrency !== null && byState.running.size + stopping.size >= concurrency) return null
+  #nextAssignment(clusterTimeMs: number): Assignment | Eviction | null {
+    if (this.#settings.paused || this.isBeingDeleted || this.#reviewedThrough !== null) return null
     if (this.limitedUntilMs > clusterTimeMs) return null
+    if (this.#store.isShort) return nextWhenShort(this, this.#shared.room, this.#store)
+    if (isAtConcurrency(this)) return null
     return nextAssignment(this.jobs, this.workers, this.#store.sessions, this.#store.version)
   }
 

@@ -15,6 +15,7 @@ import { type Details, hasEnded, type Job, outcomeOf } from './job.ts'
 import type { Transition } from './life.ts'
 import type { Shared, StoreState } from './open-queue.ts'
 import { Queue } from './queue.ts'
+import { Room } from './room.ts'
 
 type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
 
@@ -47,6 +48,7 @@ export class Queues implements Shared {
   sequence = 0
   readonly memory = new Size()
   readonly families = new Families(this.memory)
+  readonly room: Room
   /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
   jobChanges: (JobChange | Publication)[] | null = null
   /** It hears the start and the end of each attempt, and each message. It is not part of the replicated state. */
@@ -59,6 +61,7 @@ export class Queues implements Shared {
 
   constructor(store: StoreState) {
     this.#store = store
+    this.room = new Room(store, this)
   }
 
   get(name: string): Queue | undefined {
@@ -88,6 +91,7 @@ export class Queues implements Shared {
 
   /** Ends the current entry: starts the jobs that can start now. */
   advance(budget: Budget): void {
+    this.room.settle()
     for (const queue of this.#changed) {
       queue.advance(budget)
       if (!queue.isUnused) continue
@@ -103,6 +107,7 @@ export class Queues implements Shared {
 
   noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
+    this.room.follow(queue, old, next)
     const parent = old?.details.parent
     if (
       old !== null &&

@@ -1,11 +1,11 @@
-// Attempts that were cancelled or have timed out, and whose handlers may still run. Each keeps its place: in its group,
-// under the queue's concurrency, and before the next attempt of its job or the successor of its unique key. The place
-// is free when the worker finishes with the old token, when its session ends, or after `stopWithinMs`.
+// Attempts that were cancelled, evicted or have timed out, and whose handlers may still run. Each keeps its place: in
+// its group, under the queue's concurrency, and before the next attempt of its job or the successor of its unique key.
+// The place is free when the worker finishes with the old token, when its session ends, or after `stopWithinMs`.
 
 import { isIndex } from '../../json/json.ts'
 import { name } from '../commands/fields.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
-import { object, optional, orNull, type ValueOf } from '../shape.ts'
+import { flag, object, optional, orNull, type ValueOf } from '../shape.ts'
 import { memoryOf } from '../size.ts'
 
 /** The same time that the holder of a revoked lock has. */
@@ -18,6 +18,8 @@ export const StoppingAttempt = object({
   group: orNull(name),
   unique: optional(name),
   untilMs: isIndex,
+  /** It has given way to the lead. See room.ts. */
+  isEvicted: optional(flag),
 })
 export type StoppingAttempt = ValueOf<typeof StoppingAttempt>
 
@@ -29,6 +31,8 @@ export function stoppingBytes({ id, group, unique }: StoppingAttempt): number {
 }
 
 export class Stopping {
+  /** A queue has at most one. */
+  evicted: StoppingAttempt | undefined
   /** An id has at most one, because no job with this id starts meanwhile. */
   readonly #byId = new Map<string, StoppingAttempt>()
   readonly #byEnd = new Ordered<StoppingAttempt>((a, b) => a.untilMs - b.untilMs || compareTexts(a.id, b.id))
@@ -63,6 +67,7 @@ export class Stopping {
   add(attempt: StoppingAttempt): void {
     this.#byId.set(attempt.id, attempt)
     this.#byEnd.add(attempt)
+    if (attempt.isEvicted) this.evicted = attempt
     if (attempt.unique !== undefined) this.#byKey.set(attempt.unique, attempt)
     if (attempt.group !== null) this.#perGroup.set(attempt.group, this.countIn(attempt.group) + 1)
   }
@@ -71,6 +76,7 @@ export class Stopping {
     const { id, group } = attempt
     this.#byId.delete(id)
     this.#byEnd.remove(attempt)
+    if (attempt.isEvicted) this.evicted = undefined
     if (attempt.unique !== undefined) this.#byKey.delete(attempt.unique)
     if (group === null) return
     if (this.countIn(group) > 1) this.#perGroup.set(group, this.countIn(group) - 1)

@@ -110,6 +110,12 @@ export class Workers {
     return worker !== undefined && worker.slots > 0 && !worker.takes
   }
 
+  /** Whether the session can take a job even if one of its slots is in use without the store's knowing. */
+  hasSpareSlot(session: string): boolean {
+    const worker = this.#bySession.get(session)
+    return worker !== undefined && (worker.credit > 0 || freeSlots(worker) > 1)
+  }
+
   creditOf(session: string): number {
     return this.#bySession.get(session)?.credit ?? 0
   }

@@ -54,8 +54,9 @@ export class Blame {
         const job = queue.jobs.get(run.id)
         if (!run.isFair || job === undefined) continue
         if (kindOf(run.json) === 'sound') this.#judge(run, job.state === 'failed')
-        // A job forgets all but its last ten attempts.
-        if (run.end?.outcome === 'lost' && job.history.length < 10) lost.push({ name: `${run.json} of ${name}`, run })
+        // A job forgets all but its last ten attempts, and a full store leaves some out. The lead takes any worker.
+        const isKnown = job.history.length < 10 && job.unrecorded === undefined && !run.isOfLead
+        if (run.end?.outcome === 'lost' && isKnown) lost.push({ name: `${run.json} of ${name}`, run })
       }
     }
     for (const victim of lost.filter(({ run }) => kindOf(run.json) === 'sound')) {

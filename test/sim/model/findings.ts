@@ -41,6 +41,7 @@ export const sessionSituations = [
   'rate used up',
   'finish used the reserve',
   'finish refused beyond the reserve',
+  'family became the lead',
   'failure left no record on a full store',
   'full disk written into the log',
   'maxRun did not count',

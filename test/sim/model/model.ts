@@ -11,6 +11,7 @@ import { add } from './jobs/adding.ts'
 import { followEnds, followStarts } from './jobs/choices.ts'
 import { ModelFamilies } from './jobs/families.ts'
 import { ModelQueue } from './jobs/queue.ts'
+import { ModelRoom } from './jobs/room.ts'
 import { ModelLocks } from './locks.ts'
 import { ModelSchedules } from './schedules.ts'
 import { transact } from './transactions.ts'
@@ -40,6 +41,7 @@ export class Model {
   runsCountFromMs = 0
   readonly queues = new Map<string, ModelQueue>()
   readonly families: ModelFamilies
+  readonly room = new ModelRoom(this)
   readonly findings: Findings
   /** The version of a job is opaque, so the production code tells it. */
   readonly versionOf: (job: StoredJob) => string
@@ -100,6 +102,7 @@ export class Model {
   begin(index: number, clusterTimeMs: number, timestampMs: number): void {
     Object.assign(this.now, { index, clusterTimeMs, timestampMs: this.version < since.v6 ? 0 : timestampMs })
     this.#isSweep = false
+    this.room.begin()
     if (this.#wasRefusing) this.runsCountFromMs = clusterTimeMs + resendMs
   }
 
@@ -107,6 +110,7 @@ export class Model {
   execute(command: TableCommand, found: StoreResult | null): Result {
     const result = this.#carryOut(command, found)
     this.families.settle()
+    this.room.afterCommand()
     if (command.op === 'delete-queue') this.queue(command.queue).delete()
     return result
   }
@@ -230,9 +234,10 @@ export class Model {
     this.values.compare(store)
     this.locks.compare(store)
     const queues = [...this.queues]
-    const { families, versionOf } = this
-    const occasion = { families, versionOf, isSweep: this.#isSweep, isCrowded: this.#isCrowded }
+    const { families, room, versionOf } = this
+    const occasion = { families, room, versionOf, isSweep: this.#isSweep, isCrowded: this.#isCrowded }
     for (const [name, queue] of queues) followEnds(queue, store.queues.get(name), occasion)
+    room.beforeStarts(store)
     const suspected = queues.flatMap(([name, queue]) => followStarts(queue, store.queues.get(name), occasion))
     for (const session of suspected) {
       const ids = queues.flatMap(([, queue]) => queue.suspectsOf(session))
@@ -245,7 +250,8 @@ export class Model {
     const { sizeBytes } = this
     if (store.sizeBytes !== sizeBytes)
       this.findings.violated('the store knows its size', `${store.sizeBytes} bytes instead of ${sizeBytes}`)
-    this.#wasRefusing = this.isFair && (this.isDiskFull || sizeBytes > (1 + reserveShare) * this.maxBytes)
+    room.compare(store)
+    this.#wasRefusing = this.isFair && (this.isDiskFull || !this.hasReserve || room.mayRefuse)
   }
 
   /** Whether the session is open, and no later run of its node has continued it. */

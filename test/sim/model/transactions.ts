@@ -6,9 +6,11 @@ import type { TakeResult } from '../../../src/store/jobs/takes.ts'
 import type { ChangeResult, TransactionResult } from '../../../src/store/transactions.ts'
 import { add, exceededLimit, type Growth, growthOfAdd, nextNumber } from './jobs/adding.ts'
 import { growthOfUpdate, refusalOfUpdate, update, withData } from './jobs/editing.ts'
-import { isOpen } from './jobs/job.ts'
+import { extraBytes, isOpen, type Job } from './jobs/job.ts'
+import type { Write } from './jobs/room.ts'
 import { signalsOf } from './jobs/signals.ts'
 import type { Model } from './model.ts'
+import { jsonBytes } from './texts.ts'
 
 interface Refusal {
   readonly code: string
@@ -37,6 +39,7 @@ export function transact(model: Model, given: Transaction, found: TransactionRes
   const expected = refusal ?? changes.map((change, at) => carryOut(model, change, results[at]))
   for (const change of refusal === null ? changes : [])
     if (change.op === 'finish') model.queue(change.queue ?? '').deleteAfter(change)
+  model.room.forgetEnded()
   if (refusal === null) model.findings.reached('transaction applied')
   else for (const change of changes) if (change.op === 'finish') model.queue(change.queue ?? '').freePlace(change)
   if (refusal?.code === 'store-full') {
@@ -137,13 +140,30 @@ function refusedChange(model: Model, transaction: Transaction): Refusal | null {
     model.findings.reached(attempts.length > 0 ? 'attempt added to a full queue' : `${limit} refused an add`)
     if (attempts.length === 0) return { code: 'queue-full', at }
   }
+  const isAdmitted =
+    attempts.length > 0 && (model.isV10 ? model.room.admits(writeOf(model, transaction, bytes)) : model.hasReserve)
   if (model.hasRoom(bytes)) return null
-  if (attempts.length > 0 && model.hasReserve) {
+  if (isAdmitted) {
     model.findings.reached('finish used the reserve')
     return null
   }
   model.findings.reached(attempts.length > 0 && model.isFair ? 'finish refused beyond the reserve' : 'store full')
   return { code: 'store-full', at: 0 }
+}
+
+function writeOf(model: Model, transaction: Transaction, bytes: number): Write {
+  const jobOf = ({ queue = '', id }: Attempt) => model.queue(queue).jobs.get(id) as Job
+  let lastingBytes = bytes
+  for (const change of transaction.changes) {
+    if (change.op !== 'finish' || change.outcome !== 'done') continue
+    const job = jobOf(change)
+    // A child stays with its result. Any other job goes, with all that it has saved.
+    lastingBytes += job.isPinned ? 256 : -growthOf(model, change) - 256 - jsonBytes(job.json, model) - extraBytes(job)
+  }
+  const isProgress = transaction.changes.every(
+    (one) => one.op === 'update-job' && one.json === undefined && one.meta?.map(([name]) => name).join() === 'progress',
+  )
+  return { writers: attemptsOf(transaction).map(jobOf), bytes, lastingBytes, isProgress }
 }
 
 function obstacleOf(model: Model, change: TransactionChange, attempts: readonly Attempt[]): string | null {

@@ -7,10 +7,12 @@ import { nameBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
 import { isOpen, isSuspect, type Job, type Run } from './job.ts'
 import { hourMs, type ModelQueue } from './queue.ts'
+import type { ModelRoom } from './room.ts'
 import { checkOrder, checkWorker, isReady, settleTakes, start } from './starts.ts'
 
 export interface Occasion {
   readonly families: ModelFamilies
+  readonly room: ModelRoom
   /** The entry is a sweep, so the store has done all that is due. */
   readonly isSweep: boolean
   /** Room was short at the last sweep, so results may be deleted early. */
@@ -32,7 +34,9 @@ export function followEnds(queue: ModelQueue, stored: StoredQueue | undefined, o
     const found = stored?.jobs.get(job.id)
     const { seen } = job
     job.seen = found ?? null
-    if (job.run !== null) followRun(queue, job)
+    const evicted = stored?.jobs.stopping.evicted
+    if (evicted?.id === job.id && evicted.token === job.run?.token) occasion.room.evict(queue, job)
+    else if (job.run !== null) followRun(queue, job)
     if (
       found !== undefined &&
       seen !== null &&
@@ -99,6 +103,7 @@ export function followStarts(
   followWishes(queue)
   followReturns(queue, occasion)
   const starting = queue.where(({ state, seen }) => state === 'queued' && seen?.state === 'running')
+  occasion.room.checkStarts(queue, starting)
   for (const job of starting) start(queue, job)
   for (const job of queue.jobs.values()) compare(queue, job, stored as StoredQueue, occasion)
   if ((stored?.jobs.size ?? 0) !== queue.jobs.size)
@@ -111,12 +116,13 @@ export function followStarts(
   if (starting.length === 0 && !queue.takes.isUsedInEntry) return []
   // The store decides when a pause ends, so its state says which jobs could have started. A doomed job may have been
   // ahead of them.
-  const ready = queue.where((job) => job.seen?.state === 'waiting' && job.away === null && isReady(queue, job))
+  const waiting = queue.where((job) => job.seen?.state === 'waiting' && job.away === null && isReady(queue, job))
+  const ready = occasion.room.mayChangeOrder(queue, starting) ? [] : waiting
   checkOrder(queue, starting, doomed.length === 0 ? ready : [])
   if (!queue.around.isFair) return []
   settleTakes(queue, starting, ready)
   for (const job of starting) checkWorker(queue, job)
-  return starting.filter(isSuspect).map(({ run }) => (run as Run).session)
+  return starting.filter((job) => isSuspect(job) && !job.run?.isOfLead).map(({ run }) => (run as Run).session)
 }
 
 /** The store decides when a delayed job waits, and so when its wish is granted. */

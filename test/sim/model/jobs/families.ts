@@ -26,6 +26,8 @@ export class ModelFamilies {
   /** Oldest first, so a family comes before those of its children. */
   readonly #all = new Set<Family>()
   readonly #byParent = new Map<Job, Family>()
+  /** For each child: its own family, and that of its highest ancestor. */
+  readonly #byChild = new WeakMap<Job, { readonly family: Family; readonly root: object }>()
 
   constructor(findings: Findings, queue: (name: string) => ModelQueue) {
     this.#findings = findings
@@ -54,6 +56,17 @@ export class ModelFamilies {
     return [...(this.#byParent.get(parent)?.children.values() ?? [])].filter((child) => child.step === step)
   }
 
+  /** Undefined when the job is no child, or its parent no longer needs it. */
+  parentOf(child: Job): Job | undefined {
+    const family = child.isPinned ? this.#byChild.get(child)?.family : undefined
+    return family !== undefined && !this.#isAbandoned(family) ? family.parent : undefined
+  }
+
+  /** What a job shares with all its descendants. */
+  rootOf(job: Job): object | undefined {
+    return this.#byChild.get(job)?.root ?? this.#byParent.get(job)
+  }
+
   /** Whether the cancel of a job above this one has yet to reach it. */
   isDoomed(job: Job): boolean {
     const family = [...this.#all].find(({ children }) => [...children.values()].includes(job))
@@ -71,7 +84,10 @@ export class ModelFamilies {
   adopt({ queue, id, step, position }: Position, child: Job): void {
     const parent = this.#queue(queue).jobs.get(id) as Job
     if (parent.step !== undefined) this.#findings.reached('child got children')
-    this.found(parent).children.set(`${position} ${step}`, child)
+    const family = this.found(parent)
+    family.children.set(`${position} ${step}`, child)
+    const root = this.#queue(queue).around.isV10 ? this.rootOf(parent) : undefined
+    this.#byChild.set(child, { family, root: root ?? family })
   }
 
   /** Its present children are cancelled, and later ones form a new family. */

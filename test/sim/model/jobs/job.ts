@@ -23,6 +23,9 @@ export interface Run {
   readonly isAlone: boolean
   /** Cluster time at which the store last had no room for its outcome or its step. */
   refusedMs: number | null
+  /** Whether it has started as a part of the lead, and whether it has given way to the lead. See room.ts. */
+  readonly isOfLead: boolean
+  isEvicted?: true
   end: (Pick<Now, 'index' | 'clusterTimeMs'> & { readonly outcome: Attempt['outcome'] }) | null
 }
 
@@ -99,6 +102,10 @@ export interface Job extends Extras {
 
 export function isOpen({ state }: Job): boolean {
   return state === 'queued' || state === 'running' || state === 'blocked'
+}
+
+export function hasBegun({ hasStarted, isPinned }: Job): boolean {
+  return hasStarted || isPinned
 }
 
 /** Lower ones start first, among those of one priority. */

@@ -18,7 +18,7 @@ interface Surroundings extends Counting {
   readonly now: Now
   readonly sessions: ReadonlyMap<string, { readonly isSilent: boolean }>
   readonly isV10: boolean
-  readonly hasReserve: boolean
+  readonly room: { readonly isTight: boolean; readonly mayBeShort: boolean; isOfLead(job: Job): boolean }
   readonly isFull: boolean
   readonly isCrowded: boolean
   readonly runsCountFromMs: number
@@ -353,7 +353,7 @@ export class ModelQueue {
     run.end = { index, clusterTimeMs, outcome }
     this.ended.push(run)
     if (outcome === 'failed' || outcome === 'timed-out') this.failedMs.set(session, clusterTimeMs)
-    if (isFair && (outcome === 'cancelled' || outcome === 'timed-out'))
+    if (isFair && (outcome === 'cancelled' || outcome === 'timed-out' || run.isEvicted))
       this.places.push({ run, untilMs: clusterTimeMs + placeMs })
     const isSpent = outcome !== 'released' && outcome !== 'snoozed' && outcome !== 'blocked'
     const isLast = isSpent && (pause === null || job.attempts >= (job.settings?.attempts ?? this.settings.attempts))
@@ -362,14 +362,13 @@ export class ModelQueue {
     const { isV10, isCrowded } = this.around
     // The store chooses the order of the time-outs, deletions and starts in one entry, and each changes its size. So
     // near the limit, only the store knows whether there was room.
-    const isUnknown = isV10 && isCrowded && outcome === 'timed-out'
+    const isUnknown = run.isEvicted || (isV10 && isCrowded && outcome === 'timed-out')
     const isRecorded = job.seen?.runs.history.some((attempt) => attempt.token === token) ?? false
-    const { isFull, hasReserve } = isUnknown ? { isFull: !isRecorded, hasReserve: isRecorded } : this.around
+    const [isFull, isTight] = isUnknown ? [!isRecorded, !isRecorded] : [this.around.isFull, this.around.room.isTight]
     const continues = !isLast && outcome !== 'done' && outcome !== 'cancelled'
-    const usesReserve = outcome === 'lost' || isLast
+    const usesReserve = outcome === 'lost' || !continues
     const lacksRoom = isV10
-      ? (continues || (isLast && job.isPinned && outcome !== 'done' && outcome !== 'cancelled')) &&
-        (usesReserve ? !hasReserve : isFull)
+      ? (continues || (job.isPinned && outcome !== 'cancelled')) && (usesReserve ? isTight : isFull)
       : isFair && isHandedBack && isFull
     job.unrecorded = isV10 && lacksRoom ? trace : undefined
     if (lacksRoom) this.findings.reached('failure left no record on a full store')

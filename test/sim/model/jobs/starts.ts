@@ -2,7 +2,7 @@
 // cannot see the order within the entry, so each check holds for any.
 
 import type { Job as StoredJob } from '../../../../src/store/jobs/job.ts'
-import { isSuspect, type Job, type Run, rankOf } from './job.ts'
+import { hasBegun, isSuspect, type Job, type Run, rankOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 
 /** After a failure, a slot of the worker rests for at most this long. */
@@ -10,7 +10,7 @@ const restMs = 1000
 
 /** `seen` of each job must be that of the current entry. */
 export function start(queue: ModelQueue, job: Job): void {
-  const { isFair, sessions, now } = queue.around
+  const { isFair, sessions, now, room } = queue.around
   const { index, clusterTimeMs, timestampMs } = now
   const { paused, concurrency, rate, groupConcurrency } = queue.settings
   const { token, session: given } = (job.seen as StoredJob).runs
@@ -22,14 +22,21 @@ export function start(queue: ModelQueue, job: Job): void {
     queue.demand(isAlone, 'two jobs with one unique key never run together', job)
   }
   const isAlone = groupConcurrency === 1
-  const run = { id, token, session, group, unique, json, meta, isFair, isAlone, refusedMs: null, end: null }
+  const isOfLead = room.mayBeShort && room.isOfLead(job)
+  const passesHeld = room.mayBeShort && hasBegun(job)
+  const run = { id, token, session, group, unique, json, meta, isFair, isAlone, isOfLead, refusedMs: null, end: null }
   Object.assign(job, { state: 'running', run, sinceMs: clusterTimeMs, attempts: job.attempts + 1, hasStarted: true })
   queue.started.set(`${id} ${token}`, run)
   queue.startsMs = [...queue.startsMs.filter((atMs) => clusterTimeMs - atMs < (rate?.perMs ?? 0)), clusterTimeMs]
   queue.demand(token === index, 'a job has one valid token', job)
   queue.demand(!paused && clusterTimeMs >= queue.pausedUntilMs, 'a paused queue starts nothing', job)
   queue.demand(job.dueMs <= timestampMs, 'no job starts early', job)
-  queue.demand(leadsGroup(queue, job), 'groups run in order', job)
+  const isAhead = (other: Job) =>
+    !passesHeld ||
+    (hasBegun(other) &&
+      !queue.places.some(({ run }) => run.id === other.id && run.isEvicted) &&
+      (!isOfLead || room.isOfLead(other) || other.seen?.state === 'delayed'))
+  queue.demand(leadsGroup(queue, job, isAhead), 'groups run in order', job)
   queue.demand(!isPlaceTaken(queue, job), 'a place is free when its holder has stopped', job)
   queue.demand(sessions.get(session)?.isSilent !== true, 'a silent session gets no job', job)
   const running = queue.runningOn(session)
@@ -139,9 +146,9 @@ export function checkWorker(queue: ModelQueue, job: Job): void {
 }
 
 /** If a group runs one job at a time, every earlier job in it comes first. Otherwise only those that wait do. */
-function leadsGroup(queue: ModelQueue, { group, place }: Job): boolean {
+function leadsGroup(queue: ModelQueue, { group, place }: Job, isAhead = (_: Job) => true): boolean {
   if (group === null) return true
-  const earlier = queue.where((job) => job.group === group && job.place < place && job.away === null)
+  const earlier = queue.where((job) => job.group === group && job.place < place && job.away === null && isAhead(job))
   if (queue.settings.groupConcurrency > 1) return !earlier.some(({ seen }) => seen?.state === 'waiting')
   return !earlier.some(({ state }) => state === 'queued' || state === 'running')
 }

@@ -1,0 +1,214 @@
+// The rules by which a backlog drains from a full store, from cluster version 10 on. A job grows while it works, by its
+// steps, waits and children, and frees its room only when it ends. So if all jobs may grow, they use up the reserve
+// together. Then every slot holds a job that waits for room, and none can end.
+//
+// A family is a job, its head, with all its descendants. The rules begin at these shares of the limit:
+//
+//   17/16  A queue whose begun jobs sleep, wait or are blocked starts no new job (room-starts.ts).
+//   18/16  The writes of attempts that need room are refused. The oldest family with such a write becomes the lead.
+//   20/16  The writes of the lead are refused, too.
+//
+// So the last eighth belongs to one family, which can end in it and free its room for the next. The lead stays while it
+// sleeps, or several families would share that eighth. It starts before other jobs, and takes the slot of a refused
+// attempt if it needs one.
+//
+// For example, the limit is 16 MB, and 8 slots run parents that each add 1 MB of children to their own queue. The first
+// parents add their children, and block. From 17 MB on, children start and new parents do not. At 18 MB, the remaining
+// parents are refused. The oldest becomes the lead, and adds its children. If refused parents hold all slots, one of
+// them gives way to these children. When the lead is done, its room is free, and the next parent follows.
+
+import { isIndex } from '../../json/json.ts'
+import { isPlainName, name } from '../commands/fields.ts'
+import { object, optional, type ValueOf } from '../shape.ts'
+import { hasBegun, rootOf } from './begun.ts'
+import { hasEnded, type Job } from './job.ts'
+import type { OpenQueue, StoreState } from './open-queue.ts'
+import { type RefusedAttempt, RefusedAttempts } from './refused.ts'
+
+/** Shares of the store's limit. */
+export const roomLevels = { short: 17 / 16, tight: 18 / 16, reserve: 20 / 16 } as const
+
+const JobName = object({ queue: isPlainName, id: name })
+type JobName = ValueOf<typeof JobName>
+
+export const RoomHead = object({ lead: optional(JobName), evictions: isIndex })
+export type RoomHead = ValueOf<typeof RoomHead>
+
+export interface QueuedJob {
+  readonly queue: string
+  readonly job: Job
+}
+
+/** A transaction that may use the reserve. */
+export interface Write {
+  /** The bytes that it adds, if each job that it makes done counts as deleted, apart from its result. */
+  readonly growthBytes: number
+  /** The bytes that it still takes a few seconds later: results go, but a child stays as long as its parent. */
+  readonly lastingBytes: number
+  /** The running jobs whose workers send it. */
+  readonly writers: readonly QueuedJob[]
+  /** The jobs to which it sends messages. */
+  readonly receivers: readonly QueuedJob[]
+  /** Whether a worker sends it until it is accepted. The progress of a job is given up instead. */
+  readonly isKept: boolean
+}
+
+interface AllQueues {
+  get(name: string): Pick<OpenQueue, 'jobs'> | undefined
+  change(name: string): unknown
+}
+
+/** It keeps a long line of ancestors, or a circle in a forged snapshot, from blocking the node. */
+const maxDepth = 100
+
+export class Room {
+  /** Counts the attempts that have given way to a lead. */
+  evictions = 0
+  #lead: JobName | null = null
+  #refused = new RefusedAttempts()
+  readonly #store: StoreState
+  readonly #queues: AllQueues
+
+  constructor(store: StoreState, queues: AllQueues) {
+    this.#store = store
+    this.#queues = queues
+  }
+
+  /** Whether the rules apply now. */
+  get isShort(): boolean {
+    return this.#store.isShort
+  }
+
+  /** The head of the lead. */
+  get lead(): QueuedJob | undefined {
+    return this.#lead === null ? undefined : this.#find(this.#lead)
+  }
+
+  get refused(): Pick<RefusedAttempts, 'size' | 'get' | 'countIn' | 'endsOf'> {
+    return this.#refused
+  }
+
+  /** Whether the queue starts only jobs that have begun. */
+  holds({ jobs }: Pick<OpenQueue, 'jobs'>): boolean {
+    return jobs.begun.holding > 0 && this.isShort
+  }
+
+  isOfLead(member: QueuedJob): boolean {
+    const { lead } = this
+    if (lead === undefined) return false
+    const root = rootOf(lead.job)
+    // A grandchild from before cluster version 10 does not know its root.
+    return (root !== undefined && root === rootOf(member.job)) || this.#headOf(member).job === lead.job
+  }
+
+  /** Whether a write that adds so many bytes passes without `admits`, which takes longer. */
+  hasPlentyFor(growthBytes: number): boolean {
+    return !this.isShort && this.#fits(growthBytes, roomLevels.tight) && this.#refused.size === 0
+  }
+
+  /** Decides whether the store takes the write, and notes who waits for room. */
+  admits(write: Write): boolean {
+    const { writers, receivers, isKept } = write
+    this.settle()
+    const waiting = isKept ? writers : []
+    let isAdmitted = this.#passes(write)
+    if (!isAdmitted) {
+      for (const writer of waiting) this.#noteRefusal(writer)
+      this.#chooseLead(receivers.find(({ job }) => hasBegun(job) && mayLead(job)))
+      isAdmitted = !this.#store.isBeyondReserve && [...writers, ...receivers].some((one) => this.isOfLead(one))
+    }
+    if (isAdmitted) for (const { queue, job } of waiting) this.#refused.delete({ queue, id: job.id })
+    return isAdmitted
+  }
+
+  /** When room is no longer short, the next lead has its eighth again. So a lead that sleeps for long can go. */
+  settle(): void {
+    if (this.#lead === null && this.#refused.size === 0) return
+    if (this.isShort) this.#chooseLead()
+    else {
+      this.#lead = null
+      this.#refused = new RefusedAttempts()
+    }
+  }
+
+  /** Call it for each change of a job. See JobTable.replace. */
+  follow(queue: string, old: Job | null, next: Job | null): void {
+    if (old === null) return
+    if (this.#refused.size > 0 && old.state === 'running' && next?.state !== 'running')
+      this.#refused.delete({ queue, id: old.id })
+    if (this.#lead?.id === old.id && this.#lead.queue === queue && (next === null || !mayLead(next))) this.#lead = null
+  }
+
+  /** Whether the write needs nothing of the lead's eighth, or only for a moment. */
+  #passes({ growthBytes, lastingBytes }: Write): boolean {
+    // The lead cannot grow either, so only ends can help.
+    if (this.#store.isBeyondReserve) return growthBytes <= 0
+    if (lastingBytes <= 0) return this.#fits(growthBytes, roomLevels.reserve)
+    return this.#fits(Math.max(growthBytes, lastingBytes), roomLevels.tight)
+  }
+
+  #fits(growthBytes: number, level: number): boolean {
+    return this.#store.sizeBytes + growthBytes <= level * this.#store.maxBytes
+  }
+
+  #noteRefusal(writer: QueuedJob): void {
+    const { queue, job } = writer
+    this.#refused.put({ queue, id: job.id, group: job.group, age: this.#headOf(writer).job.sequence })
+    // The lead may be waiting for its slot.
+    this.#queues.change(queue)
+  }
+
+  /** Without `receiver`, jobs that all wait for messages could fill the store, and no message would reach them. */
+  #chooseLead(receiver?: QueuedJob): void {
+    if (this.#lead !== null) return
+    const { oldest } = this.#refused
+    const member = oldest === undefined ? receiver : this.#find(oldest)
+    if (member === undefined) return
+    const { queue, job } = this.#headOf(member)
+    this.#lead = { queue, id: job.id }
+  }
+
+  /** The highest ancestor that may lead, or the job itself. */
+  #headOf(member: QueuedJob): QueuedJob {
+    let head = member
+    for (let depth = 0; depth < maxDepth; depth++) {
+      const { parent } = head.job.details
+      const above = parent?.isPinned ? this.#find(parent) : undefined
+      if (above === undefined || above.job.details.family !== parent?.family || !mayLead(above.job)) break
+      head = above
+    }
+    return head
+  }
+
+  #find({ queue, id }: JobName): QueuedJob | undefined {
+    const job = this.#queues.get(queue)?.jobs.getStored(id)
+    return job && { queue, job }
+  }
+
+  // Snapshots
+
+  /** `room` is undefined until there is something to save. */
+  copy(): { readonly room: RoomHead | undefined; readonly refused: Iterable<RefusedAttempt> } {
+    const head = { lead: this.#lead ?? undefined, evictions: this.evictions }
+    return { room: this.#lead === null && this.evictions === 0 ? undefined : head, refused: this.#refused.copy() }
+  }
+
+  /** Call these two after all jobs are loaded. They return whether the row agrees with the jobs. */
+  loadHead({ lead, evictions }: RoomHead): boolean {
+    this.evictions = evictions
+    this.#lead = lead === undefined ? null : { queue: lead.queue, id: lead.id }
+    return lead === undefined || (this.lead !== undefined && mayLead(this.lead.job))
+  }
+
+  loadRefused({ queue, id, group, age }: RefusedAttempt): boolean {
+    const job = this.#find({ queue, id })?.job
+    if (job?.state !== 'running' || job.group !== group || this.#refused.get({ queue, id }) !== undefined) return false
+    this.#refused.put({ queue, id, group: job.group, age })
+    return true
+  }
+}
+
+/** Signals come from outside its family, and have no deadline. Their senders may be waiting for room themselves. */
+function mayLead(job: Job): boolean {
+  return !hasEnded(job) && job.details.awaiting === undefined
+}

@@ -1,0 +1,56 @@
+// What a transaction that may use the reserve means for the room of the store. jobs/room.ts decides whether it passes.
+
+import type { FinishJob } from './commands/job-changes.ts'
+import { hasToken, type Transaction, type TransactionChange } from './commands/transaction.ts'
+import { detailsBytes, type Job, jobOverheadBytes } from './jobs/job.ts'
+import type { Queue } from './jobs/queue.ts'
+import type { Queues } from './jobs/queues.ts'
+import type { QueuedJob, Write } from './jobs/room.ts'
+import { memoryOf } from './size.ts'
+
+interface Growths {
+  /** Of the whole transaction. */
+  readonly growthBytes: number
+  growthOfFinish(finish: FinishJob): number
+}
+
+/** For a transaction that nothing else refuses. */
+export function writeOf(
+  queues: Queues,
+  { conditions = [], changes }: Transaction,
+  { growthBytes, growthOfFinish }: Growths,
+): Write {
+  const find = ({ queue, id }: { readonly queue: string; readonly id: string }): readonly QueuedJob[] => {
+    const job = queues.get(queue)?.jobs.get(id)
+    return job === undefined ? [] : [{ queue, job }]
+  }
+  const writers = conditions.filter(hasToken).flatMap(find)
+  const receivers: QueuedJob[] = []
+  let lastingBytes = growthBytes
+  for (const change of changes) {
+    if (change.op === 'add' && change.parent !== undefined) writers.push(...find(change.parent))
+    if (change.op === 'send') receivers.push(...find(change))
+    if (change.op !== 'finish') continue
+    const { queue, job } = queues.findRunning(change) as { queue: Queue; job: Job }
+    writers.push({ queue: queue.name, job })
+    if (change.outcome !== 'done') continue
+    // The growth of the finish counts the job as deleted, and its result as kept.
+    lastingBytes += job.details.parent?.isPinned ? jobOverheadBytes : -growthOfFinish(change) - bytesOf(job)
+  }
+  // All children of one transaction name the same parent.
+  const distinct = [...new Map(writers.map((writer) => [writer.job, writer])).values()]
+  return { growthBytes, lastingBytes, writers: distinct, receivers, isKept: !changes.every(isProgress) }
+}
+
+function bytesOf({ json, details }: Job): number {
+  return jobOverheadBytes + memoryOf(json) + detailsBytes(details)
+}
+
+function isProgress(change: TransactionChange): boolean {
+  return (
+    change.op === 'update-job' &&
+    change.json === undefined &&
+    change.meta?.length === 1 &&
+    change.meta[0]?.[0] === 'progress'
+  )
+}
