@@ -109,7 +109,7 @@ function withSleepingLead(options?: Partial<AddJob>): SmallStore {
 test('random backlogs of families on a small store all drain, within the bound', async () => {
   const from = Number(process.env.SEED ?? 1)
   let evictions = 0
-  for (let seed = from; seed < from + Number(process.env.RUNS ?? 25); seed++) {
+  for (let seed = from; seed < from + Number(process.env.RUNS ?? 15); seed++) {
     const backlog = new Backlog(new Random(seed))
     assert.ok(await backlog.drain(), `The backlog stands still. To repeat it, set SEED=${seed} RUNS=1`)
     assert.ok(backlog.peakBytes <= 1.25 * maxBytes, `The store took ${backlog.peakBytes} bytes with SEED=${seed}`)

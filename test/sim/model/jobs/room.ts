@@ -100,6 +100,7 @@ export class ModelRoom {
     queue.demand(this.#refused.has(job) && !this.isOfLead(job), 'only a refused attempt gives way to the lead', job)
     const isNeeded = queue.open.some((other) => this.isOfLead(other) && other.state === 'queued')
     queue.demand(isNeeded, 'an attempt gives way only to a lead that waits', job)
+    queue.findings.reached('attempt gave way to the lead' as never)
     ;(job.run as Run).isEvicted = true
     queue.endAttempt(job, 'released', [0, 0])
   }
