@@ -83,7 +83,7 @@ export function queue(name: string, change: Partial<QueueStatus> = {}): QueueSta
     isFailing: false,
     fullAt: null,
     childrenStuckIn: null,
-    totals: { added: 90, done: 70, failed: 3, retried: 5 },
+    totals: { added: 90, done: 70, failed: 3, retried: 5, expired: 2 },
     ...change,
   }
 }

@@ -46,6 +46,29 @@ export interface JobSettings {
    * job. Default: `keepResults` of the queue for the job, and 24 hours for an `id` that you chose.
    */
   readonly keep?: Duration
+  /**
+   * The job is cancelled if it has not had its first start this long after it was due. A retry or a sleep never expires.
+   * Default: the setting of the queue.
+   */
+  readonly expires?: Duration
+  /**
+   * When the job fails for good, the `queue` gets a job with this `name`, whose data is a `JobFailure`. Default: the
+   * setting of the queue.
+   */
+  readonly onFailure?: { readonly queue: string; readonly name?: string }
+}
+
+/** The data of a job that `onFailure` has added. It describes the job that has failed. */
+export interface JobFailure<Data = unknown> {
+  readonly queue: string
+  readonly id: string
+  readonly name: string | null
+  /** A full store keeps only its first 200 characters. */
+  readonly error: string
+  /** The step that has failed, if there is one. */
+  readonly step?: string
+  /** Missing if the store was full, or the data nests 500 levels deep. */
+  readonly data?: Data
 }
 
 export interface JobOptions extends JobSettings {

@@ -46,7 +46,15 @@ export * from './answers.ts'
 export type { PageOptions } from './calls/pages.ts'
 export type { OnError } from './calls/reports.ts'
 export type { Fetch } from './calls/send.ts'
-export type { Condition, Duration, JobOptions, JobSettings, JobUpdate, TransactionChange } from './changes.ts'
+export type {
+  Condition,
+  Duration,
+  JobFailure,
+  JobOptions,
+  JobSettings,
+  JobUpdate,
+  TransactionChange,
+} from './changes.ts'
 export type { FailedChild } from './error.ts'
 export type { Json } from './exact-json.ts'
 export type { Schedule } from './job-and-lock-calls.ts'

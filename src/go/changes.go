@@ -103,6 +103,9 @@ type JobOptions struct {
 	MinBackoff, MaxBackoff, MaxRun time.Duration
 	// Keep says how long the job and its ID stay when it is done or cancelled.
 	Keep time.Duration
+	// The job is cancelled if it has not had its first start within Expires after it was due.
+	Expires   time.Duration
+	OnFailure *FailureTarget
 }
 
 // FinishJob ends an attempt: with Error, Release or Snooze if one is set, and otherwise with Result.
@@ -193,6 +196,8 @@ func (j JobOptions) write(o *object, trace trace) {
 	o.maybeDuration("maxBackoff", j.MaxBackoff)
 	o.maybeDuration("maxRun", j.MaxRun)
 	o.maybeDuration("keep", j.Keep)
+	o.maybeDuration("expires", j.Expires)
+	o.maybeTarget("onFailure", j.OnFailure)
 	writeMeta(o, meta, nil)
 }
 

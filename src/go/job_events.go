@@ -19,6 +19,7 @@ type JobEvent[Result any] struct {
 	State    JobState        `json:"state"`
 	At       time.Time       `json:"at"`
 	Attempts int             `json:"attempts"`
+	Expired  bool            `json:"expired,omitempty"`
 	Error    string          `json:"error"`
 	Progress json.RawMessage `json:"progress,omitempty"`
 	Result   Result          `json:"result"`

@@ -69,6 +69,8 @@ type JobInfo[Data, Result any] struct {
 	// WaitsFor is the id of the job that must end first.
 	WaitsFor string       `json:"waitsFor"`
 	Worker   *SessionInfo `json:"worker"`
+	// Expired says that the job was cancelled because of Expires.
+	Expired bool `json:"expired,omitempty"`
 	// Error says why the last failed attempt has failed.
 	Error string `json:"error"`
 	// FailedStep is the step of that error.
@@ -202,6 +204,8 @@ func (q Queue[Data, Result]) Result(ctx context.Context, id string) (result Resu
 	case err != nil:
 	case job.State == Failed:
 		err = newError(ErrJobFailed, "The job %q has failed: %s", id, job.Error)
+	case job.Expired:
+		err = newError(ErrJobCancelled, "The job %q expired before its first start", id)
 	case job.State == Cancelled:
 		err = newError(ErrJobCancelled, "The job %q was cancelled", id)
 	default:

@@ -19,6 +19,10 @@ type QueueSettings struct {
 	Fair, Paused                                *bool
 	// PauseFor starts no job for this time. None ends such a pause.
 	PauseFor time.Duration
+	// Expires cancels each job that has not had its first start this long after it was due.
+	Expires time.Duration
+	// An empty OnFailure turns it off.
+	OnFailure *FailureTarget
 }
 
 // Rate limits the starts within any such period. Rate{Jobs: None} lifts the limit.
@@ -65,6 +69,9 @@ type ShownSettings struct {
 	GroupRate        string `json:"groupRate"`
 	Fair             bool   `json:"fair"`
 	Paused           bool   `json:"paused"`
+
+	Expires   string         `json:"expires"`
+	OnFailure *FailureTarget `json:"onFailure"`
 }
 
 func (s QueueSettings) write(o *object) {
@@ -108,6 +115,16 @@ func (s QueueSettings) write(o *object) {
 	limit("maxWaiting", int64(s.MaxWaiting))
 	limit("maxBytes", s.MaxBytes)
 	o.maybeDuration("pauseFor", s.PauseFor)
+	if s.Expires == None {
+		limit("expires", None)
+	} else {
+		o.maybeDuration("expires", s.Expires)
+	}
+	if s.OnFailure != nil && *s.OnFailure == (FailureTarget{}) {
+		limit("onFailure", None)
+	} else {
+		o.maybeTarget("onFailure", s.OnFailure)
+	}
 }
 
 // Queues returns all queues as they were at one moment.

@@ -4,6 +4,7 @@
 import { types } from 'node:util'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
+import type { FailureTarget } from '../protocol/failure-target.ts'
 import {
   byPublicName,
   type JobOption,
@@ -24,6 +25,7 @@ type Check = (option: string, value: unknown, nowMs: number) => unknown
 const checkOfKind: Readonly<Record<KindOf<JobSettingName>, (row: JobOption) => Check>> = {
   count: (row) => (option, value) => integerOf(option, value, row.least ?? 1),
   duration: (row) => (option, value) => `${durationOf(option, value, row.least ?? 0)}ms`,
+  target: () => targetOf,
 }
 
 const checks: Readonly<Record<keyof MachineJobOptions, Check>> = {
@@ -40,13 +42,12 @@ const checks: Readonly<Record<keyof MachineJobOptions, Check>> = {
 
 /** Throws TypeError or RangeError. */
 export function jobTextOf(queue: unknown, data: unknown, given: MachineJobOptions | undefined, nowMs: number): string {
-  if (typeof queue !== 'string' || !/^\w[\w.:-]{0,99}$/.test(queue) || queue === 'finish')
-    throw wrong('queue', queue, 'give 1 to 100 ASCII letters, digits and _ . : -, other than "finish"')
+  const addJob = queueOf('queue', queue)
   refuseNonJson(data, 'add the job', 'data')
   const options = refuseUnknown('addJob', given, checks)
   if (options.delay !== undefined && options.at !== undefined)
     throw new TypeError('Cannot add the job with both `delay` and `at`: give one of them.')
-  const change: Record<string, unknown> = { addJob: queue, data: data ?? null }
+  const change: Record<string, unknown> = { addJob, data: data ?? null }
   for (const [option, value] of Object.entries(options)) {
     if (value === undefined) continue
     change[option === 'delay' ? 'at' : option] = checks[option as keyof MachineJobOptions](option, value, nowMs)
@@ -57,6 +58,18 @@ export function jobTextOf(queue: unknown, data: unknown, given: MachineJobOption
   throw new RangeError(
     `Cannot add a job of ${sizeBytes} bytes: the limit is 256 KiB. Give it an id instead of the data.`,
   )
+}
+
+function queueOf(option: string, value: unknown): string {
+  if (typeof value === 'string' && /^\w[\w.:-]{0,99}$/.test(value) && value !== 'finish') return value
+  throw wrong(option, value, 'give 1 to 100 ASCII letters, digits and _ . : -, other than "finish"')
+}
+
+function targetOf(option: string, value: unknown): FailureTarget {
+  const { queue, name, ...others } = Object(value)
+  if (queue === undefined || Object.keys(others).length > 0)
+    throw wrong(option, value, 'give { queue } or { queue, name }')
+  return { queue: queueOf(`${option}.queue`, queue), name: name === undefined ? name : nameOf(`${option}.name`, name) }
 }
 
 function nameOf(option: string, value: unknown): string {

@@ -419,7 +419,7 @@ export interface QueueStatus {
   readonly childrenStuckIn: string | null
   /** The queue of a parent that still needs one of the oldest failed jobs. Absent without one. */
   readonly failedChildrenOf?: string
-  readonly totals: Readonly<Record<'added' | 'done' | 'failed' | 'retried', number>>
+  readonly totals: Readonly<Record<'added' | 'done' | 'failed' | 'retried' | 'expired', number>>
   /** Failed jobs that were deleted because of `maxFailed`, and the age of the last deletion. Absent without any. */
   readonly droppedFailed?: { readonly count: number; readonly ageMs: number }
 }

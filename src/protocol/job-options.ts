@@ -6,7 +6,7 @@
 
 import { since } from '../base/cluster-version.ts'
 
-export type OptionKind = 'name' | 'count' | 'priority' | 'duration' | 'time' | 'flag'
+export type OptionKind = 'name' | 'count' | 'priority' | 'duration' | 'time' | 'flag' | 'target'
 
 /** The jobs that take only some options: the child of a job, and the job of a schedule. */
 type Taker = 'child' | 'schedule'
@@ -74,6 +74,17 @@ const jobSettings = {
     about: 'The timeout of each attempt; as in its queue by default',
   },
   keepMs: { kind: 'duration', since: since.v9, about: 'How long a done or cancelled job and its chosen id are kept' },
+  expiresMs: {
+    kind: 'duration',
+    least: 1,
+    since: since.v10,
+    about: 'The job is cancelled if it has not had its first start this long after it was due',
+  },
+  onFailure: {
+    kind: 'target',
+    since: since.v10,
+    about: 'When the job fails for good, this queue gets a job with its id, error and data',
+  },
 } as const satisfies Readonly<Record<string, Omit<JobOption, 'notFor'>>>
 
 type Table = typeof addOptions & typeof jobSettings

@@ -174,7 +174,8 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       const schedule = schedules.advance(command)
       if (schedule?.job && command.dueMs !== null) {
         const id = `${schedule.name}@${command.dueMs}`
-        addJob(queues, { ...copyTarget(schedule.job), json: schedule.json, id }, tables.version, now, false)
+        const atMs = Math.min(command.dueMs, now.timestampMs)
+        addJob(queues, { ...copyTarget(schedule.job), json: schedule.json, id, atMs }, tables.version, now, false)
       }
       return done
     }

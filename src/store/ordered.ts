@@ -156,6 +156,26 @@ export class Ordered<Value extends Place, Place = Value> {
     return undefined
   }
 
+  /**
+   * The first value that is not in `part`, which has the same order and only values of this set. Up to that value, both
+   * have the same value at each position. So it compares one value for each chunk, and then searches one chunk.
+   */
+  firstOutside(part: Ordered<Value, Place>): Value | undefined {
+    this.#closeGap()
+    part.#closeGap()
+    const others = part.#chunks
+    let at = 0
+    let within = -1
+    for (const chunk of this.#chunks) {
+      for (within += chunk.length; within >= (others[at]?.length ?? Number.POSITIVE_INFINITY); at++)
+        within -= (others[at] as Value[]).length
+      if (others[at]?.[within] === chunk.at(-1)) continue
+      const rest = part.from(chunk[0] as Value)
+      return chunk.find((value) => value !== rest.next().value)
+    }
+    return undefined
+  }
+
   /** The values from this place on. The set must not change during the iteration. */
   *from(place: Place): Generator<Value, void, undefined> {
     let at = this.#chunkOf(place)

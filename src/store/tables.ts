@@ -8,6 +8,8 @@ import { noBackups } from './backups.ts'
 import { Changes } from './changes.ts'
 import type { Budget, Now } from './entry-context.ts'
 import { IdempotencyTable } from './idempotency-table.ts'
+import type { Added } from './jobs/added.ts'
+import { addJob } from './jobs/adding.ts'
 import type { Job } from './jobs/job.ts'
 import type { Queue } from './jobs/queue.ts'
 import { Queues } from './jobs/queues.ts'
@@ -102,6 +104,11 @@ export class Tables {
 
   hasRoom(growthBytes: number): boolean {
     return growthBytes <= 0 || this.sizeBytes + growthBytes <= this.maxBytes
+  }
+
+  /** Adds a job that no client has asked for, whatever the limits say. */
+  addJob(added: Added): void {
+    addJob(this.queues, added, this.version, this.now)
   }
 
   // Keys. A key whose lifetime is over is absent at once, even if a later entry removes it.

@@ -54,7 +54,7 @@ const keptLabels: Readonly<Record<string, string>> = {
   keptIds: 'kept-id',
   groupStarts: 'group-starts',
 }
-const events = ['added', 'done', 'failed', 'retried'] as const
+const events = ['added', 'done', 'failed', 'retried', 'expired'] as const
 
 export function storeMetrics(store: StoreStatus): string {
   // The name of a queue needs no escapes, because the store accepts only plain names.
@@ -85,7 +85,12 @@ export function storeMetrics(store: StoreStatus): string {
     ),
     family('queue_stuck', '1 for each queue that the status shows as stuck.', stuck),
     family('queue_full', '1 for each queue that refuses jobs because of its maxWaiting or maxBytes.', full),
-    family('queue_events_total', 'Jobs that were added, were done, have failed, or were retried.', totals, 'counter'),
+    family(
+      'queue_events_total',
+      'Jobs that were added, were done, have failed, were retried, or have expired.',
+      totals,
+      'counter',
+    ),
   ].join('')
 }
 

@@ -28,6 +28,7 @@
 //   send          queue id name [value]          → {status}
 //   retry, remove  queue id
 //   configure     queue settings                 settings: [attempts minBackoff maxBackoff maxRun concurrency paused]
+//                                                [expires onFailure]
 //   info          queue                          → {waiting delayed}
 //   events        queue                          streams {type}
 //   work          queue [slots grace names]      Returns when the worker has stopped. With `names`, it has one handler
@@ -50,7 +51,7 @@
 //   propose       command [key wait version timeout]  → {index result}
 //
 //   options    [id name delay at group priority unique replace maxDelay meta]
-//              [attempts minBackoff maxBackoff maxRun keep]
+//              [attempts minBackoff maxBackoff maxRun keep expires onFailure]
 //   filter     [state name group search]
 //   JOB        {id name state data result error attempts progress}
 //   condition  {key modifiedIndex}, {lock fencingToken} or {job queue state}

@@ -115,6 +115,16 @@ const rows = {
     const options = { name: text(8), unique: text(12), group: text(12), settings: { attempts: 3 } }
     add(driven, { ...options, meta: [[text(8), `"${text(20)}"`]] })
   },
+  'jobs that have `expires` and `onFailure`': (driven, text) =>
+    add(driven, { settings: { expiresMs: 1e10, onFailure: { queue: `failures-${driven.index}`, name: text(8) } } }),
+  'jobs that have expired': (driven, text) => {
+    driven.configure({ expiresMs: 1 })
+    add(driven, { json: `"${text(2)}"` })
+  },
+  'jobs that `onFailure` has added': (driven, text) => {
+    driven.configure({ onFailure: { queue: 'dead' } })
+    run(driven, undefined, { ...failure(text(10)), retryInMs: null, deletes: true })
+  },
   'running jobs': (driven, text) => {
     driven.run({ op: 'work', queue: 'busy', session, slots: 10_000 })
     add(driven, { queue: 'busy', id: text(10), group: text(12) })
@@ -300,6 +310,8 @@ const coverageOfSettings: Readonly<Record<SettingName, Coverage | null>> = {
   keepData: { row: 'kept data' },
   fair: { row: 'groups that have had their turn' },
   groupRate: { row: 'groups that remember one start' },
+  expiresMs: { row: 'jobs that have expired' },
+  onFailure: { row: 'jobs that `onFailure` has added' },
   minBackoffMs: null,
   maxBackoffMs: null,
   maxRunMs: null,
@@ -312,7 +324,7 @@ const coverageOfSettings: Readonly<Record<SettingName, Coverage | null>> = {
   maxBytes: null,
 }
 
-const needsWorker = /results|history/
+const needsWorker = /results|history|has added/
 
 function prepared(hasWorker: boolean): DrivenStore {
   const driven = new DrivenStore(session)

@@ -51,6 +51,20 @@ test('the set behaves like a sorted array', () => {
   fc.assert(property, { numRuns: 40 })
 })
 
+test('a set finds its first value that a part of it lacks, wherever their chunks end', () => {
+  const random = new Random(7)
+  const [whole, part] = [new Ordered(ascending), new Ordered(ascending)]
+  for (let value = 0; value < 1500; value++) whole.add(value)
+  for (let value = 1499; value >= 0; value--) if (random.chance(0.7)) part.add(value)
+  for (const lacking of whole.all().filter((value) => part.firstFrom(value) !== value)) {
+    assert.equal(whole.firstOutside(part), lacking)
+    if (random.chance(0.5)) whole.remove(lacking)
+    else part.add(lacking)
+    if (random.chance(0.1)) for (const set of [whole, part]) set.remove(set.first as number)
+  }
+  assert.equal(whole.firstOutside(part), undefined)
+})
+
 test('a set that was thinned out to one value in each chunk is still copied whole', () => {
   const ordered = new Ordered(ascending)
   // Each round fills a chunk, begins the next one, and leaves one value.

@@ -33,6 +33,12 @@ const settings: readonly SomeQueueSettings[] = [
   { groupRate: { jobs: 5, perMs: 20_000 }, groupConcurrency: 3 },
   { fair: false, groupConcurrency: 1, groupRate: null, maxWaiting: null, maxBytes: 5000 },
 ]
+const settingsOfVersion10: readonly SomeQueueSettings[] = [
+  { expiresMs: 1000 },
+  { onFailure: { queue: 'r', name: names[2] }, attempts: 1 },
+  { onFailure: { queue: 'q' }, expiresMs: 100 },
+  { expiresMs: null, onFailure: null },
+]
 
 export function randomCommand(random: Random, store: StoreView): TableCommand {
   const session = sessionOf(random, store)
@@ -68,7 +74,7 @@ export function randomCommand(random: Random, store: StoreView): TableCommand {
     work: { queue, session, slots: random.integer(4) },
     configure: {
       queue,
-      settings: random.pick(settings),
+      settings: settingsOf(random),
       pauseForMs: isAtVersion9(store) ? maybe(random, [0, 100]) : undefined,
     },
     'remove-job': { queue, id },
@@ -115,7 +121,7 @@ export function randomJobCommand(random: Random, store: StoreView): TableCommand
   const queue = random.pick(queues)
   const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
   const only = (change: TransactionChange): TableCommand => ({ op: 'transactions', list: [{ changes: [change] }] })
-  if (random.chance(0.03)) return { op: 'configure', queue, settings: random.pick(settings) }
+  if (random.chance(0.03)) return { op: 'configure', queue, settings: settingsOf(random) }
   if (running.length > 0 && random.chance(0.45)) return only(finishOf(random, store, queue, random.pick(running)))
   if (running.length === 0 && random.chance(0.2))
     return { op: 'work', queue, session: sessionOf(random, store), slots: 3 }
@@ -267,6 +273,8 @@ function optionsOf(random: Random, store: StoreView): Partial<AddJob> {
   const settings = maybe(random, [
     { attempts: 1, keepMs: 0 },
     { maxRunMs: 100, minBackoffMs: 1, keepMs: 5000 },
+    { expiresMs: random.pick(durationsMs) },
+    { attempts: 1, onFailure: { queue, name: maybe(random, names) } },
   ])
   const common = { name: maybe(random, names), settings, meta: metaOf(random) }
   if (running.length === 0 || random.chance(0.4))
@@ -279,6 +287,11 @@ function optionsOf(random: Random, store: StoreView): Partial<AddJob> {
   const { id, runs } = random.pick(running)
   const parent = { queue, id, token: runs.token, step: random.pick(steps), position: random.integer(3) }
   return { ...common, id: undefined, parent }
+}
+
+/** Earlier cluster versions ignore the settings that they do not know. */
+function settingsOf(random: Random): SomeQueueSettings {
+  return random.pick(random.chance(0.2) ? settingsOfVersion10 : settings)
 }
 
 function metaOf(random: Random): AddJob['meta'] {

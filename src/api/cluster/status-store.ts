@@ -64,7 +64,13 @@ export const QueueStatus = Type.Object({
     Type.String({ description: 'The queue of a parent that still needs one of the oldest failed jobs' }),
   ),
   totals: Type.Object(
-    { added: Type.Integer(), done: Type.Integer(), failed: Type.Integer(), retried: Type.Integer() },
+    {
+      added: Type.Integer(),
+      done: Type.Integer(),
+      failed: Type.Integer(),
+      retried: Type.Integer(),
+      expired: Type.Optional(Type.Integer()),
+    },
     { description: 'Jobs since the queue exists. `retried` counts failed attempts after which another one follows' },
   ),
   droppedFailed: Type.Optional(

@@ -87,9 +87,9 @@ export function plainNameOf(name: string, text: string): string {
   throw wrong(name, text, 'give 1 to 100 ASCII letters, digits and _ . : -, and begin with a letter or a digit')
 }
 
-export function queueNameOf(text: string): string {
-  if (text === 'finish') throw wrong('queue', text, 'choose another name, because POST /v1/jobs/finish finishes jobs')
-  return plainNameOf('queue', text)
+export function queueNameOf(text: string, name = 'queue'): string {
+  if (text === 'finish') throw wrong(name, text, 'choose another name, because POST /v1/jobs/finish finishes jobs')
+  return plainNameOf(name, text)
 }
 
 function wrong(name: string, text: string, wanted: string): Refusal {

@@ -28,7 +28,7 @@ export const ChildResponse = Type.Object(
     id: Type.String(),
     state: Type.Enum([...childStates]),
     result: Type.Optional(Type.Unknown({ description: 'When the child is done' })),
-    error: Type.Optional(Type.String({ description: 'When the child has failed' })),
+    error: Type.Optional(Type.String({ description: 'When the child has failed or expired' })),
   },
   { $id: 'Child' },
 )

@@ -15,8 +15,18 @@ const maxValueLength = 64 * 1024
 
 const JobEvent = Type.Object(
   {
-    ...Type.Pick(JobResponse, ['queue', 'id', 'name', 'group', 'state', 'at', 'attempts', 'error', 'failedStep'])
-      .properties,
+    ...Type.Pick(JobResponse, [
+      'queue',
+      'id',
+      'name',
+      'group',
+      'state',
+      'at',
+      'attempts',
+      'error',
+      'expired',
+      'failedStep',
+    ]).properties,
     wait: Type.Optional(
       Type.Object(WaitResponse.properties, {
         description: 'The earliest wait of its handler, while it is delayed or blocked',
@@ -131,6 +141,7 @@ export function jobEventJson(queue: string, job: Job, old: Job | null = null, is
     error: errorOf(job),
     ...(failedStep !== undefined && { failedStep }),
     ...(wait !== undefined && { wait }),
+    ...(runs.hasExpired && { expired: true }),
     ...(old !== null && { previous: old.state }),
     ...(state === 'delayed' && old?.state === state && old.atMs !== atMs && { previousAt: timeText(old.atMs) }),
     ...(last !== undefined && last.token === old?.runs.token && { outcome: last.outcome }),

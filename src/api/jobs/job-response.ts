@@ -11,7 +11,7 @@ import { timeText } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { orNull } from '../http/schemas.ts'
 import { SessionResponse, sessionResponse } from '../sessions/session-response.ts'
-import { ownSettingFields, showOwnSettings } from '../store/job-options.ts'
+import { shownSettingFields, showOwnSettings } from '../store/job-options.ts'
 import { MetaResponse, metaJson, ParentResponse, parentResponse } from './job-parts.ts'
 import {
   MessageResponse,
@@ -41,7 +41,7 @@ export const JobResponse = Type.Object(
     priority: Type.Integer(),
     unique: orNull(Type.String()),
     settings: Type.Optional(
-      Type.Object(ownSettingFields, { description: 'Those that replace the settings of its queue' }),
+      Type.Object(shownSettingFields, { description: 'Those that replace the settings of its queue' }),
     ),
     parent: Type.Optional(ParentResponse),
     openChildren: Type.Optional(Type.Integer({ description: 'For a parent: its children that have not ended' })),
@@ -58,8 +58,9 @@ export const JobResponse = Type.Object(
     worker: orNull(SessionResponse, 'While it runs'),
     error: orNull(
       Type.String(),
-      'Why the last failed attempt has failed. Null when the job is done, or has since got as far as a wait',
+      'Why the last failed attempt has failed, or that the job has expired. Null when it is done, or has since got as far as a wait',
     ),
+    expired: Type.Optional(Type.Literal(true, { description: 'It was cancelled because of `expires`' })),
     failedStep: Type.Optional(Type.String({ description: 'The step in which that error has happened' })),
     history: Type.Array(
       Type.Object({
@@ -143,6 +144,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
     waitsFor: first === undefined || first.id === id ? null : first.id,
     worker: session === undefined ? null : sessionResponse(session),
     error: errorOf(job),
+    ...(runs.hasExpired && { expired: true }),
     ...(failedStep !== undefined && { failedStep }),
     history,
   } satisfies JobResponse)

@@ -3,6 +3,7 @@
 import { type TSchema, Type } from 'typebox'
 import { since } from '../../base/cluster-version.ts'
 import { formatSize } from '../../config/size.ts'
+import type { FailureTarget } from '../../protocol/failure-target.ts'
 import { limits } from '../../store/commands/limits.ts'
 import {
   publicName,
@@ -15,16 +16,17 @@ import {
 } from '../../store/jobs/settings.ts'
 import { Duration, durationOf, durationText, rateOf, sizeOf } from '../http/fields.ts'
 import { closed } from '../http/schemas.ts'
+import { Target, targetOf } from '../store/failure-target.ts'
 
-type Shown<Name extends SettingName, Value = QueueSettings[Name]> = Name extends `${string}Ms`
+type Shown<Name extends SettingName, Value = QueueSettings[Name]> = Value extends Rate
   ? string
-  : Value extends Rate
-    ? string
-    : Value extends number
-      ? Name extends `${string}Bytes`
+  : Value extends number
+    ? Name extends `${string}Ms`
+      ? string
+      : Name extends `${string}Bytes`
         ? string | number
         : number
-      : Value
+    : Value
 export type ShownSettings = { [Name in SettingName as Name extends `${infer Short}Ms` ? Short : Name]: Shown<Name> }
 export type QueueSettingsRequest = Partial<ShownSettings> & { pauseFor?: string }
 
@@ -39,20 +41,23 @@ export const QueueSettingsRequest = Type.Partial(Type.Object({ ...properties, pa
 
 function schemaOf(row: Setting): TSchema {
   const { kind, initial, least = 1, about } = row
-  const description = kind === 'flag' ? about : `${about}; ${shown(row, initial) ?? 'no limit'} by default`
+  const none = kind === 'target' ? 'none' : 'no limit'
+  const description = kind === 'flag' ? about : `${about}; ${shown(row, initial) ?? none} by default`
   const schema = {
     count: () => Type.Integer({ minimum: least, maximum: limits.count, description }),
     duration: () => Duration(description),
     size: () => Type.Union([Type.String(), Type.Integer({ minimum: 1 })], { description, examples: ['200MiB'] }),
     rate: () => Type.String({ description, examples: ['100/1m'] }),
     flag: () => Type.Boolean({ description }),
+    target: () => Target(description),
   }[kind]()
   const { examples } = schema as { readonly examples?: readonly string[] }
   return initial === null ? Type.Union([schema, Type.Null()], { description, ...(examples && { examples }) }) : schema
 }
 
-function shown({ kind }: Setting, value: QueueSettings[SettingName]): string | number | boolean | null {
-  if (typeof value === 'object') return value && `${value.jobs}/${durationText(value.perMs)}`
+function shown({ kind }: Setting, value: QueueSettings[SettingName]): unknown {
+  if (value === null) return null
+  if (kind === 'rate') return `${(value as Rate).jobs}/${durationText((value as Rate).perMs)}`
   if (kind === 'duration') return durationText(value as number)
   return kind === 'size' ? formatSize(value as number) : value
 }
@@ -76,6 +81,7 @@ export function readSettings(request: Readonly<Record<string, unknown>>): readon
 
 function read(name: string, { kind, least = 0 }: Setting, value: unknown): unknown {
   if (value === null || kind === 'count' || kind === 'flag') return value
+  if (kind === 'target') return targetOf(value as FailureTarget)
   if (kind === 'size') return sizeOf(name, String(value))
   // A client that waits for a result needs a moment to read it.
   const leastMs = name === 'keepResults' ? 1000 : least

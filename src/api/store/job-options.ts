@@ -1,6 +1,7 @@
 // The options of a job as requests and answers have them. All of it follows from the table in protocol/job-options.ts.
 
 import { type Static, type TObject, type TOptional, type TSchema, type TString, Type } from 'typebox'
+import { targetOfText } from '../../protocol/failure-target.ts'
 import {
   addOptionRows,
   byName,
@@ -19,7 +20,8 @@ import { compileHasAny } from '../../store/commands/field-lists.ts'
 import type { JobSettings } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { Duration, durationOf, durationText, integerOf, Time } from '../http/fields.ts'
-import { flag } from '../http/schemas.ts'
+import { flag, orNull } from '../http/schemas.ts'
+import { Target, targetOf } from './failure-target.ts'
 
 const schemaOfKind = {
   name: ({ about }) => Type.String({ description: about }),
@@ -28,6 +30,7 @@ const schemaOfKind = {
   duration: ({ about }) => Duration(about),
   time: ({ about }) => Time(about),
   flag: ({ about }) => Type.Boolean({ description: about }),
+  target: ({ about }) => Target(about),
 } satisfies Readonly<Record<OptionKind, (row: OptionRow) => TSchema>>
 
 function fieldsOf<Name extends OptionName>(rows: readonly OptionRow<Name>[]) {
@@ -38,12 +41,19 @@ function fieldsOf<Name extends OptionName>(rows: readonly OptionRow<Name>[]) {
 
 export const jobFields = fieldsOf(optionRows)
 /** Each replaces the setting of the queue for one job. */
-export const ownSettingFields = fieldsOf(jobSettingRows)
+const ownSettingFields = fieldsOf(jobSettingRows)
+export const shownSettingFields = {
+  ...ownSettingFields,
+  onFailure: Type.Optional(
+    orNull(Target(), 'Null for a job that `onFailure` has added, because that never adds another'),
+  ),
+}
 /** What the job of a schedule takes. */
 export const targetFields = { ...fieldsOf(rowsFor('schedule', addOptionRows)), ...ownSettingFields }
 
 type JobOptions = Static<TObject<typeof jobFields>>
 type OwnSettings = Static<TObject<typeof ownSettingFields>>
+type ShownSettings = Static<TObject<typeof shownSettingFields>>
 
 interface Conversion {
   /** Takes a value that fits its schema, and returns what the store keeps. Throws Refusal. */
@@ -54,6 +64,7 @@ interface Conversion {
 const conversions: Readonly<Record<KindOf<JobSettingName>, Conversion>> = {
   count: { read: (count) => count, show: (count) => count },
   duration: { read: (text: string, { publicName, least }) => durationOf(publicName, text, least), show: durationText },
+  target: { read: targetOf, show: (target) => target },
 }
 
 const hasOwnSettings = compileHasAny(Object.keys(ownSettingFields))
@@ -66,9 +77,9 @@ export function ownSettingsOf(options: OwnSettings): JobSettings | undefined {
   }) as JobSettings
 }
 
-export function showOwnSettings(settings: JobSettings): OwnSettings {
+export function showOwnSettings(settings: JobSettings): ShownSettings {
   const given = jobSettingRows.filter(({ name }) => settings[name] !== undefined)
-  return byPublicName(given, ({ name, kind }) => conversions[kind].show(settings[name])) as OwnSettings
+  return byPublicName(given, ({ name, kind }) => conversions[kind].show(settings[name])) as ShownSettings
 }
 
 /** A query has only texts. These return what the body of a transaction would have. */
@@ -79,13 +90,16 @@ const queryReaders: Readonly<Record<OptionKind, ((text: string, row: OptionRow) 
   duration: null,
   time: null,
   flag: (text) => text === 'true',
+  target: targetOfText,
 }
 const rowsToRead = optionRows.filter(({ kind }) => queryReaders[kind] !== null)
 
 export const jobQueryFields = {
   ...jobFields,
   ...byPublicName(rowsToRead, ({ kind, about }) =>
-    kind === 'flag' ? flag(about) : Type.Optional(Type.String({ description: about })),
+    kind === 'flag'
+      ? flag(about)
+      : Type.Optional(Type.String({ description: kind === 'target' ? `${about}: QUEUE or QUEUE/NAME` : about })),
   ),
 } as Record<PublicName<OptionName>, TOptional<TString>>
 

@@ -123,7 +123,7 @@ function eventLine(queue: string, event: Exclude<JobEvent, { type: 'missing' }>)
   const { type, data } = event
   const kind = type === 'state' ? data.state : type
   const value = kind === 'done' ? data.result : type === 'progress' || type === 'state' ? data.progress : undefined
-  const error = (kind === 'failed' || kind === 'attempt-failed') && errorText(data)
+  const error = (kind === 'failed' || kind === 'attempt-failed' || data.expired) && errorText(data)
   const wait = kind !== 'progress' && data.wait && waitText(data.wait, Date.now())
   const detail = error || wait || (value === undefined ? null : jsonOf(value))
   const cells = [kind.padEnd('attempt-failed'.length), data.id, data.name, detail]

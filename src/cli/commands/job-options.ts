@@ -2,6 +2,7 @@
 
 import { type Command, Option } from 'commander'
 import type { JobOptions } from '../../client/client.ts'
+import { targetOfText } from '../../protocol/failure-target.ts'
 import {
   byPublicName,
   type OptionKind,
@@ -33,6 +34,7 @@ const argumentOfKind: Readonly<Record<OptionKind, Argument | null>> = {
   duration: { placeholder: 'duration' },
   time: { placeholder: 'time', hint: timeHelp },
   flag: null,
+  target: { placeholder: 'queue[/name]', parse: targetOfText },
 }
 const ownArguments: Readonly<Partial<Record<OptionName, Argument>>> = {
   id: { placeholder: 'id' },

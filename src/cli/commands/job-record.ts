@@ -2,6 +2,7 @@
 
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 import type { Client } from '../../client/client.ts'
+import { targetText } from '../../protocol/failure-target.ts'
 import { prefixes } from '../../protocol/workflow.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
@@ -72,15 +73,13 @@ function recordOf(job: JobResponse): string {
     State: `${state} ${state === 'delayed' ? 'until' : 'since'} ${job.at}`,
     Now: waitsText(job, Date.now()),
     'Failed step': job.failedStep ?? null,
+    Reason: job.expired ? job.error : null,
     Added: job.addedAt ?? null,
     Group: job.group,
     Unique: job.unique ?? null,
     After: job.waitsFor === null ? null : `the job ${job.waitsFor}`,
     Priority: job.priority || null,
-    Settings:
-      Object.entries(settings)
-        .flatMap(([name, value]) => [flagOf(name), value])
-        .join(' ') || null,
+    Settings: settingFlags(settings) || null,
     Parent: parent ? `${parent.id} of ${parent.queue}, step ${parent.step}, position ${parent.position}` : null,
     Children: openChildren === undefined ? null : `${openChildren} open; --children lists them`,
     Worker: worker && `${worker.label ?? `session ${worker.session}`} on ${worker.member}`,
@@ -99,6 +98,13 @@ function metaRows({ meta = {}, timeline, messages }: JobResponse): readonly (rea
   return Object.entries(meta)
     .filter(([name]) => name !== 'progress' && !hidden.some((prefix) => name.startsWith(prefix)))
     .map(([name, value]) => ['Meta', name, jsonOf(value)])
+}
+
+function settingFlags({ onFailure, ...others }: NonNullable<JobResponse['settings']>): string {
+  const shown = { ...others, ...(onFailure && { onFailure: targetText(onFailure) }) }
+  return Object.entries(shown)
+    .flatMap(([name, value]) => [flagOf(name), value])
+    .join(' ')
 }
 
 function shortLines(rows: readonly (readonly string[])[]): readonly string[] {

@@ -1,13 +1,20 @@
 // The flags for the settings of a queue. They follow from the store's table.
 
 import type { Command } from 'commander'
+import { type FailureTarget, targetOfText, targetText } from '../../protocol/failure-target.ts'
 import { publicName, settingRows } from '../../store/jobs/settings.ts'
 import { parseCount, parseLimit } from '../input.ts'
-import { columns } from '../terminal.ts'
+import { columns, oneLine } from '../terminal.ts'
 
 /** `--pause` and `--resume` stand for this one. */
 const rows = settingRows.filter(([name]) => name !== 'paused')
-const placeholders = { count: 'count', duration: 'duration', size: 'size', rate: 'count/period' }
+const placeholders = {
+  count: 'count',
+  duration: 'duration',
+  size: 'size',
+  rate: 'count/period',
+  target: 'queue[/name]',
+}
 
 export function flagOf(setting: string): string {
   return `--${setting.replace(/[A-Z]/g, '-$&').toLowerCase()}`
@@ -16,8 +23,10 @@ export function flagOf(setting: string): string {
 export function withSettings(command: Command): Command {
   for (const [name, { kind, initial, least, about }] of rows) {
     const flag = flagOf(publicName(name))
-    const help = `${about[0]?.toLowerCase()}${about.slice(1)}${initial === null ? '; none means no limit' : ''}`
+    const none = kind === 'target' ? '; none turns it off' : '; none means no limit'
+    const help = `${about[0]?.toLowerCase()}${about.slice(1)}${initial === null ? none : ''}`
     const parse = (text: string) => {
+      if (kind === 'target' && text !== 'none') return targetOfText(text)
       if (kind !== 'count') return text
       if (initial === null) return parseLimit(text)
       return least === 0 && text.trim() === '0' ? 0 : parseCount(text)
@@ -37,11 +46,12 @@ export function givenSettings(options: object): Record<string, unknown> {
 
 /** One line for each setting that the node knows, as the flag that sets it. */
 export function settingLines(settings: Readonly<Record<string, unknown>>): readonly string[] {
-  const flags = rows.flatMap(([name]) => {
+  const flags = rows.flatMap(([name, { kind }]) => {
     const flag = flagOf(publicName(name))
     const value = settings[publicName(name)]
     if (value === undefined) return []
     if (typeof value === 'boolean') return [[value ? flag : flag.replace('--', '--no-')]]
+    if (kind === 'target' && value !== null) return [[flag, oneLine(targetText(value as FailureTarget))]]
     return [[flag, String(value ?? 'none')]]
   })
   return columns(flags)

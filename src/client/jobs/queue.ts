@@ -27,7 +27,9 @@ import type { Worker, Workers, WorkOptions } from './workers.ts'
 export type { JobInfo, JobState }
 
 type DurationSetting = 'minBackoff' | 'maxBackoff' | 'maxRun' | 'keepResults' | 'pauseFor'
-export type QueueSettings = Omit<QueueSettingsRequest, DurationSetting> & { [Name in DurationSetting]?: Duration }
+export type QueueSettings = Omit<QueueSettingsRequest, DurationSetting | 'expires'> & {
+  [Name in DurationSetting]?: Duration
+} & { expires?: Duration | null }
 
 export interface AddOptions extends JobOptions, CallOptions {}
 
@@ -163,6 +165,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
         answer === 'unknown' ? await caller.repeat({ ...options, timeoutMs: deadlineMs - nowMs() }, ask) : answer
       if (job.state === 'done') return job.result
       if (job.state === 'failed') throw ownError('job-failed', `${subject} has failed: ${job.error}`)
+      if (job.expired) throw ownError('job-cancelled', `${subject} expired before its first start`)
       if (job.state === 'cancelled') throw ownError('job-cancelled', `${subject} was cancelled`)
       if (!(await retries.again(null))) throw ownError('job-pending', `${subject} is still ${job.state}: wait longer`)
     }

@@ -57,6 +57,7 @@ class JobInfo(Answer):
     waits: list[Answer] | None
     messages: list[Answer] | None
     timeline: list[Answer] | None
+    expired: bool | None
     history: list[Answer]
     progress: Any
     meta: dict[str, Any] | None

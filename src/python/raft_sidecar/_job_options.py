@@ -12,6 +12,8 @@ JOB_OPTIONS = {
     "max_backoff": "duration",
     "max_run": "duration",
     "keep": "duration",
+    "expires": "duration",
+    "on_failure": "target",
     "meta": "object",
     "unique": "name",
     "replace": "flag",

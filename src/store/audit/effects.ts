@@ -1,13 +1,22 @@
 // What a signed command has changed. A command that changes nothing leaves no line, so an application can set the same
 // settings and schedules at each start.
 
+import { type FailureTarget, targetText } from '../../protocol/failure-target.ts'
 import type { StoreCommand } from '../command.ts'
 import type { Queues } from '../jobs/queues.ts'
-import { defaultSettings, settingRows } from '../jobs/settings.ts'
+import {
+  defaultSettings,
+  knownSettings,
+  type Rate,
+  type SettingName,
+  type SomeQueueSettings,
+  settingRows,
+} from '../jobs/settings.ts'
 import type { Schedule, Schedules } from '../schedules.ts'
 import type { Effect } from './audit.ts'
 
 interface Watched {
+  readonly version: number
   readonly queues: Pick<Queues, 'get'>
   readonly schedules: Pick<Schedules, 'get'>
 }
@@ -29,16 +38,15 @@ export function watchEffect(store: Watched, command: StoreCommand): (result: Res
   return (result) => (result.ok ? effectOf(result) : null)
 }
 
-function watch({ queues, schedules }: Watched, command: StoreCommand): (result: Result) => Effect {
+function watch({ version, queues, schedules }: Watched, command: StoreCommand): (result: Result) => Effect {
   switch (command.op) {
     case 'note':
       return () => (command.isAction ? uncounted : null)
     case 'configure': {
       const before = queues.get(command.queue)?.settings ?? defaultSettings
-      const changed = settingRows.flatMap(([name, { kind }]) => {
-        const [old, next] = [before[name], command.settings[name]].map((value) =>
-          kind === 'rate' && typeof value === 'object' && value !== null ? `${value.jobs}/${value.perMs}ms` : value,
-        )
+      const given = knownSettings(command.settings, version)
+      const changed = settingRows.flatMap(([name]) => {
+        const [old, next] = [before[name], given[name]].map((value) => shown(value, name))
         return next === undefined || next === old ? [] : [`${name}=${next}`]
       })
       return () => (changed.length === 0 ? null : { count: null, detail: changed.join(' ') })
@@ -59,6 +67,13 @@ function watch({ queues, schedules }: Watched, command: StoreCommand): (result: 
         return count === 0 ? null : { count }
       }
   }
+}
+
+function shown(value: SomeQueueSettings[SettingName], name: SettingName) {
+  if (typeof value !== 'object' || value === null) return value
+  return name === 'onFailure'
+    ? targetText(value as FailureTarget)
+    : `${(value as Rate).jobs}/${(value as Rate).perMs}ms`
 }
 
 function definitionOf(schedule: Schedule | undefined): string {

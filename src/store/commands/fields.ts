@@ -2,7 +2,7 @@
 
 import { isWellFormed } from '../../json/json.ts'
 import { maxStepNameLength } from '../../protocol/workflow.ts'
-import { integer, text } from '../shape.ts'
+import { integer, object, optional, text } from '../shape.ts'
 import { limits } from './limits.ts'
 
 export const name = text(1, limits.nameLength)
@@ -22,6 +22,8 @@ export const maxPlainNameLength = 100
 export function isPlainName(value: unknown): value is string {
   return typeof value === 'string' && value.length <= maxPlainNameLength && /^\w[\w.:-]*$/.test(value)
 }
+
+export const failureTarget = object({ queue: isPlainName, name: optional(name) })
 
 /** A snapshot and a stream of events hold each text on one line. Its syntax is checked where it enters the cluster. */
 export function jsonText(value: unknown): value is string {

@@ -15,7 +15,18 @@ import {
 } from '../../protocol/job-options.ts'
 import { maxWaits, waitKinds } from '../../protocol/workflow.ts'
 import { flag, integer, listOf, object, oneOf, optional, orNull, type Shape, tuple, type ValueOf } from '../shape.ts'
-import { durationMs, errorText, isPlainName, jsonText, name, priority, stackText, stepName, unixMs } from './fields.ts'
+import {
+  durationMs,
+  errorText,
+  failureTarget,
+  isPlainName,
+  jsonText,
+  name,
+  priority,
+  stackText,
+  stepName,
+  unixMs,
+} from './fields.ts'
 import { limits } from './limits.ts'
 
 export const jobStates = ['waiting', 'delayed', 'running', 'failed', 'done', 'cancelled', 'blocked'] as const
@@ -51,6 +62,8 @@ const shapeOfKind = {
   duration: ({ least = 0 }) => integer(least, limits.durationMs),
   time: () => unixMs,
   flag: () => flag,
+  /** Null: none, whatever the queue has. See jobs/on-failure.ts. */
+  target: () => orNull(failureTarget),
 } satisfies Readonly<Record<OptionKind, (option: JobOption) => Shape<unknown>>>
 
 type OptionValue<Name extends OptionName> = ValueOf<ReturnType<(typeof shapeOfKind)[KindOf<Name>]>>

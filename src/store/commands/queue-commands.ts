@@ -2,7 +2,7 @@
 
 import { type Setting, type SomeQueueSettings, settingRows } from '../jobs/settings.ts'
 import { either, flag, integer, object, oneOf, optional, orNull, type Shape } from '../shape.ts'
-import { durationMs, isPlainName, name } from './fields.ts'
+import { durationMs, failureTarget, isPlainName, name } from './fields.ts'
 import { jobStates } from './job-changes.ts'
 import { limits } from './limits.ts'
 
@@ -13,6 +13,7 @@ function shapeOf({ kind, initial, least }: Setting): Shape<unknown> {
     size: integer(1, Number.MAX_SAFE_INTEGER),
     rate: object({ jobs: integer(1, limits.rate), perMs: integer(1, limits.durationMs) }),
     flag,
+    target: failureTarget,
   }[kind] as Shape<unknown>
   return optional(initial === null ? orNull(shape) : shape)
 }

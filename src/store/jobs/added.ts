@@ -3,6 +3,7 @@
 import { jobSettingRows } from '../../protocol/job-options.ts'
 import { type Added, compileHasMoreThan } from '../commands/add-fields.ts'
 import { compileCopy } from '../commands/field-lists.ts'
+import type { JobSettings } from '../commands/job-changes.ts'
 import { type Details, noDetails } from './job.ts'
 import { patched } from './meta.ts'
 import { withRequestedPlace } from './places.ts'
@@ -26,8 +27,13 @@ export function isPlain(added: Added): boolean {
   return !needsDetails(added)
 }
 
-/** This takes only numbers. A text or an object also needs its bytes in `detailsBytes`, and an object its own copy. */
-const copySettings = compileCopy<Readonly<Record<string, number | undefined>>>(jobSettingRows.map(({ name }) => name))
+const copyFields = compileCopy<JobSettings>(jobSettingRows.map(({ name }) => name))
+
+/** A setting that is a text or an object needs its bytes in `detailsBytes`, and an object its own copy here. */
+function copySettings(given: JobSettings): JobSettings {
+  const { onFailure } = given
+  return copyFields(onFailure ? { ...given, onFailure: { queue: onFailure.queue, name: onFailure.name } } : given)
+}
 
 /** It copies the known fields, because a command may have any others. */
 export function detailsOf(added: Added, family: number | null, addedMs?: number, isAway?: true): Details {

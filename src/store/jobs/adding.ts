@@ -8,6 +8,7 @@ import { memoryOf } from '../size.ts'
 import { type Added, asKnown, detailsOf, isPlain } from './added.ts'
 import { withRoot } from './begun.ts'
 import { dueMsOf } from './editing.ts'
+import { expiresFromMs } from './expiry.ts'
 import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
 import { blockedWith } from './life.ts'
 import { hasSignals, isTooLarge, patched, receivedOf } from './meta.ts'
@@ -69,10 +70,11 @@ export function addJob(
   let id = added.id ?? [now.timestampMs, sequence].join('-')
   while (queue.jobs.getStored(id) !== undefined || queue.keptIds.stateOf(id) !== undefined)
     id = [now.timestampMs, ++queues.sequence].join('-')
-  const atMs = Math.min(dueMsOf(added, now), now.timestampMs + (added.maxDelayMs ?? Number.POSITIVE_INFINITY))
+  const dueMs = Math.min(dueMsOf(added, now), now.timestampMs + (added.maxDelayMs ?? Number.POSITIVE_INFINITY))
+  const atMs = dueMs > now.timestampMs ? dueMs : (expiresFromMs(added, queue.settings, now) ?? dueMs)
   const state = atMs > now.timestampMs ? 'delayed' : 'waiting'
   // `addedMsOf` reads the time of adding from an id of the store, or from the `atMs` of a named job that waits.
-  const needsTime = added.id !== undefined && (state === 'delayed' || !isNamed) && version >= since.v9
+  const needsTime = added.id !== undefined && (atMs !== now.timestampMs || !isNamed) && version >= since.v9
   let details = noDetails
   if (needsTime || !isPlain(added)) {
     const isAway = unique !== undefined && queue.jobs.uniqueKeys.isHeld(unique)
@@ -121,7 +123,7 @@ function growthOfReplace(job: Job, added: Added, version: number): Growth | Refu
  * its signals and its messages. Before `since.v10`, it gets only the data and the due time.
  */
 function replace(queues: Queues, job: Job, { added, version, now }: { added: Added; version: number; now: Now }): void {
-  const { life } = queues.change(added.queue)
+  const { life, settings } = queues.change(added.queue)
   const { timestampMs } = now
   const latestMs = (addedMsOf(job) ?? timestampMs) + (added.maxDelayMs ?? Number.POSITIVE_INFINITY)
   const dueMs = Math.min(dueMsOf(added, now), latestMs)
@@ -129,10 +131,12 @@ function replace(queues: Queues, job: Job, { added, version, now }: { added: Add
   // In another group, a later job may be running.
   const sequence = group === job.group ? job.sequence : ++queues.sequence
   const edit = { json: added.json, group, priority, sequence, details: replacedDetails(job, added, version) }
+  const fromMs = expiresFromMs({ ...added, settings: edit.details.settings }, settings, now)
   const getsSignal = (edit.details.meta?.signals ?? 0) > (job.details.meta?.signals ?? 0)
   if (job.state === 'blocked' || getsSignal) life.awaitSignals(job, { atMs: dueMs }, edit)
-  // A job that is due already keeps the time since which it waits.
-  else life.reschedule(job, dueMs > timestampMs ? dueMs : Math.min(job.atMs, timestampMs), edit)
+  else if (dueMs > timestampMs) life.reschedule(job, dueMs, edit)
+  // A job that is due already keeps the time since which it waits, unless its new data would then expire too early.
+  else life.reschedule(job, fromMs ?? Math.min(job.atMs, timestampMs), edit)
 }
 
 function replacedDetails({ group, details }: Job, added: Added, version: number): Details {

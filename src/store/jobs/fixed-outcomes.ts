@@ -25,8 +25,12 @@ export function isFixed({ details }: Job, step: string): boolean {
 export function outcomeOfChild({ ended, error, result }: Link, child: Job | undefined): ChildOutcome {
   if (ended !== undefined) return { state: ended, error, result }
   if (child === undefined) return { state: 'deleted' }
-  const { state } = child
-  return { state, error: state === 'failed' ? (errorOf(child) ?? '') : undefined, result: resultOf(child) }
+  const { state, runs } = child
+  return {
+    state,
+    error: state === 'failed' || runs.hasExpired ? (errorOf(child) ?? '') : undefined,
+    result: resultOf(child),
+  }
 }
 
 /** `child` had ended, and has just been retried or deleted. */

@@ -16,13 +16,15 @@ export function failedAttemptOf({ state, runs }: Job): Attempt | undefined {
   return last === undefined || isPast(last) ? undefined : last
 }
 
-/** Why its last failed attempt has failed. */
+/** Why its last failed attempt has failed, or that it has expired. */
 export function errorOf(job: Job): string | null {
+  if (job.runs.hasExpired) return 'The job expired before its first start'
   const failed = failedAttemptOf(job)
   if (failed !== undefined) return causeOf(failed)
   return job.state === 'failed' && job.runs.unrecorded !== undefined ? 'The store was too full to keep the error' : null
 }
 
+/** The step in which its error has happened. */
 export function failedStepOf(job: Job): string | undefined {
   return failedAttemptOf(job)?.step ?? job.details.failedStep
 }

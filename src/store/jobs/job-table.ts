@@ -6,6 +6,7 @@ import { shardOf } from '../key-values.ts'
 import { Ordered } from '../ordered.ts'
 import type { Size } from '../size.ts'
 import { Begun } from './begun.ts'
+import { expiryMsOf, hasOwnExpiry, isExempt } from './expiry.ts'
 import { Groups, type Turn } from './groups.ts'
 import { countJob, isPausing, isSuspect, type Job } from './job.ts'
 import { KeptData } from './kept-data.ts'
@@ -25,6 +26,9 @@ export class JobTable {
   readonly pausing = new Ordered<Job, JobPlace>(byTime)
   /** Other delayed jobs with a step that pauses between its tries. Only the status reads them. */
   readonly backingOff = new Ordered<Job, JobPlace>(byTime)
+  /** Waiting jobs for which the `expires` of the queue does not hold, and those that expire by their own. */
+  readonly exempt = new Ordered<Job, JobPlace>(byTime)
+  readonly ownExpiring = new Ordered<Job>((a, b) => expiryMsOf(a) - expiryMsOf(b) || a.sequence - b.sequence)
   /** Running jobs, in the order in which their time is over: by the queue's `maxRun`, or by their own. */
   readonly timed = new Ordered<Job>(byClusterTime)
   readonly ownTimed = new Ordered<Job>(
@@ -116,6 +120,7 @@ export class JobTable {
     if (old !== null) {
       this.byState[old.state].remove(old)
       this.#clockOf(old)?.remove(old)
+      if (hasOwnExpiry(old)) this.ownExpiring.remove(old)
       this.#waitingLineOf(old)?.remove(old)
       this.begun.count(old, -1)
       this.bytesByState[old.state] -= countJob(this.#total, old, -1)
@@ -126,6 +131,7 @@ export class JobTable {
     if (next !== null) {
       this.byState[next.state].add(next)
       this.#clockOf(next)?.add(next)
+      if (hasOwnExpiry(next)) this.ownExpiring.add(next)
       this.#waitingLineOf(next)?.add(next)
       this.begun.count(next, 1)
       this.bytesByState[next.state] += countJob(this.#total, next, 1)
@@ -174,7 +180,8 @@ export class JobTable {
 
   #clockOf(job: Job): Pick<Ordered<Job>, 'add' | 'remove'> | null {
     const { state, details } = job
-    if (state === 'waiting' || state === 'blocked') return null
+    if (state === 'waiting') return isExempt(job) ? this.exempt : null
+    if (state === 'blocked') return null
     if (state === 'running') return details.settings?.maxRunMs === undefined ? this.timed : this.ownTimed
     if (state === 'delayed' && isPausing(job)) return this.pausing
     if (state === 'delayed') return details.waits?.open.some(({ kind }) => kind === 'backoff') ? this.backingOff : null

@@ -43,6 +43,8 @@ export const Runs = object({
   history: listOf(Attempt, maxHistory),
   /** The last attempt, if the store was too full to put it into the history. From cluster version 10 on. */
   unrecorded: optional(object({ token: isIndex, outcome: oneOf(...outcomes) })),
+  /** It was cancelled because of `expires`. From cluster version 10 on. */
+  hasExpired: optional(oneOf(true)),
 })
 export type Runs = ValueOf<typeof Runs>
 
@@ -229,7 +231,7 @@ export const jobOverheadBytes = 256
 const attemptOverheadBytes = 192
 const runningOverheadBytes = 128
 const detailsOverheadBytes = 128
-const partOverheadBytes = { settings: 96, unique: 64, parent: 256, waits: 256, wait: 224 }
+const partOverheadBytes = { settings: 96, onFailure: 96, unique: 64, parent: 256, waits: 256, wait: 224 }
 
 /** Counts the job in `size`, and returns its bytes. `sign` is 1 to add it, and -1 to take it away. */
 export function countJob(size: Size, { id, isNamed, group, state, runs, json, details }: Job, sign: number): number {
@@ -257,6 +259,8 @@ export function detailsBytes({ name, settings, unique, parent, place, waits, met
   let bytes = detailsOverheadBytes + (meta?.bytes ?? 0)
   if (name !== undefined) bytes += memoryOf(name)
   if (settings !== undefined) bytes += partOverheadBytes.settings
+  const target = settings?.onFailure
+  if (target) bytes += partOverheadBytes.onFailure + target.queue.length + memoryOf(target.name ?? '')
   if (unique !== undefined) bytes += partOverheadBytes.unique + memoryOf(unique)
   if (parent !== undefined) bytes += partOverheadBytes.parent + memoryOf(parent.step)
   if (waits !== undefined) bytes += waitsBytes(waits)

@@ -27,7 +27,7 @@ export const phases = {
   running: { states: ['running'], about: 'A worker runs its handler.' },
   done: { states: ['done'], about: 'Its handler has returned.' },
   failed: { states: ['failed'], about: 'It has no attempt left.' },
-  cancelled: { states: ['cancelled'], about: 'It was cancelled before it ended.' },
+  cancelled: { states: ['cancelled'], about: 'It was cancelled before it ended, or has expired.' },
 } as const satisfies Record<string, { readonly states: readonly JobState[]; readonly about: string }>
 export type Phase = keyof typeof phases
 
@@ -132,6 +132,11 @@ export const transitions = {
     from: [...queued, ...blocked, 'running'],
     to: ['cancelled'],
     about: 'A client cancels it, or its parent is cancelled or deleted.',
+  },
+  expire: {
+    from: ['waiting', 'successor'],
+    to: ['cancelled'],
+    about: 'It has not had its first start within `expires` after it was due.',
   },
   keepId: {
     from: ['failed'],
@@ -267,6 +272,11 @@ export class Life {
   cancel(job: Job): Job {
     const runs = job.state === 'running' ? this.#queue.attempts.stop(job, 'cancelled') : this.#endedRuns(job)
     return this.#move('cancel', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null' })
+  }
+
+  expire(job: Job): Job {
+    const runs = { ...this.#endedRuns(job), hasExpired: true } as const
+    return this.#move('expire', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null' })
   }
 
   keepId(job: Job): Job {

@@ -3,6 +3,7 @@
 import type { Now } from '../entry-context.ts'
 import type { Sessions } from '../sessions.ts'
 import type { Size } from '../size.ts'
+import type { Added } from './added.ts'
 import type { Job } from './job.ts'
 import type { JobTable } from './job-table.ts'
 import type { KeptIds } from './kept-ids.ts'
@@ -23,6 +24,8 @@ export interface StoreState {
   readonly isCrowded: boolean
   readonly isBeyondReserve: boolean
   readonly runsCountFromMs: number
+  hasRoom(growthBytes: number): boolean
+  addJob(added: Added): void
 }
 
 /** What all queues share. queues.ts describes it. */

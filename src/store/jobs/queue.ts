@@ -11,6 +11,7 @@ import type { Budget, Now } from '../entry-context.ts'
 import { flag, listOf, object, optional, text, type ValueOf } from '../shape.ts'
 import { type Assignment, isAtConcurrency, nextAssignment } from './assignment.ts'
 import { Attempts } from './attempts.ts'
+import { expiryMsOf, nextExpired } from './expiry.ts'
 import type { GroupRecord } from './groups.ts'
 import { hasEnded, type Job } from './job.ts'
 import { JobTable, ownEndMs } from './job-table.ts'
@@ -29,7 +30,7 @@ import { doubled, SavedWorker, Workers } from './workers.ts'
 export const QueueHead = object({
   name: isPlainName,
   settings: SettingsShape,
-  totals: object({ added: isIndex, done: isIndex, failed: isIndex, retried: isIndex }),
+  totals: object({ added: isIndex, done: isIndex, failed: isIndex, retried: isIndex, expired: optional(isIndex) }),
   startsMs: listOf(isIndex, 2 * limits.rate),
   workers: listOf(SavedWorker, 2 * limits.sessions),
   turnOfUngrouped: optional(isIndex),
@@ -65,7 +66,7 @@ export class Queue implements OpenQueue {
   readonly workers = new Workers()
   readonly takes = new Takes(this.workers)
   /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
-  readonly totals = { added: 0, done: 0, failed: 0, retried: 0 }
+  readonly totals = { added: 0, done: 0, failed: 0, retried: 0, expired: 0 }
   keptIds: KeptIds
   /** `restore --paused` has paused it, so resuming all queues resumes this one. */
   isPausedByRestore = false
@@ -218,6 +219,7 @@ export class Queue implements OpenQueue {
       keptData.size > this.#settings.keepData ||
       this.#nextDelayed(timestampMs) !== undefined ||
       this.#nextOverdue(clusterTimeMs) !== undefined ||
+      nextExpired(this.jobs, this.#settings, timestampMs) !== undefined ||
       nextOutdated(this, this.#store.version, clusterTimeMs - lazyMs) !== undefined ||
       nextFreeId(this, clusterTimeMs - lazyMs) !== undefined ||
       this.#nextAssignment(clusterTimeMs) !== null
@@ -292,7 +294,10 @@ export class Queue implements OpenQueue {
     const { version, now } = this.#store
     const { clusterTimeMs, timestampMs } = now
     const job =
-      this.#nextOverdue(clusterTimeMs) ?? this.#nextDelayed(timestampMs) ?? nextOutdated(this, version, clusterTimeMs)
+      this.#nextOverdue(clusterTimeMs) ??
+      this.#nextDelayed(timestampMs) ??
+      nextExpired(this.jobs, this.#settings, timestampMs) ??
+      nextOutdated(this, version, clusterTimeMs)
     if (job === undefined) {
       const id = nextFreeId(this, clusterTimeMs)
       return id !== undefined && this.keptIds.delete(id)
@@ -301,6 +306,7 @@ export class Queue implements OpenQueue {
       this.droppedFailed = { count: (this.droppedFailed?.count ?? 0) + 1, lastMs: timestampMs }
     if (job.state === 'running') this.attempts.timeOut(job)
     else if (job.state === 'delayed') this.life.becomeDue(job)
+    else if (job.state === 'waiting') this.#expire(job)
     else drop(this, job, version, now)
     return true
   }
@@ -318,6 +324,7 @@ export class Queue implements OpenQueue {
       const { job, session } = next
       if (!sessions.isOpen(session)) this.workers.dismiss(session)
       else if (this.#shared.isDoomed(job)) this.life.cancel(job)
+      else if (expiryMsOf(job, this.#settings.expiresMs) <= now.timestampMs) this.#expire(job)
       else {
         this.attempts.start(job, session)
         // The start may have ended thousands of waits.
@@ -327,6 +334,11 @@ export class Queue implements OpenQueue {
         this.#noteStart(job, now.clusterTimeMs)
       }
     }
+  }
+
+  #expire(job: Job): void {
+    this.totals.expired++
+    this.life.expire(job)
   }
 
   #noteStart({ group }: Job, clusterTimeMs: number): void {
@@ -376,7 +388,7 @@ export class Queue implements OpenQueue {
     const head = {
       name: this.name,
       settings: knownSettings(this.#settings, this.#store.version),
-      totals: { ...this.totals },
+      totals: { ...this.totals, expired: this.totals.expired || undefined },
       startsMs: [...this.#startsMs],
       workers: this.workers.save(),
       turnOfUngrouped: turnOfUngrouped || undefined,
@@ -398,9 +410,10 @@ export class Queue implements OpenQueue {
     }
   }
 
-  loadHead({ settings, totals: { added, done, failed, retried }, startsMs, workers, ...more }: QueueHead): void {
+  loadHead({ settings, totals, startsMs, workers, ...more }: QueueHead): void {
     this.configure(settings)
-    Object.assign(this.totals, { added, done, failed, retried })
+    const { added, done, failed, retried, expired = 0 } = totals
+    Object.assign(this.totals, { added, done, failed, retried, expired })
     this.#startsMs = [...startsMs]
     this.#reviewedThrough = more.reviewedThrough ?? null
     this.isPausedByRestore = more.isPausedByRestore ?? false

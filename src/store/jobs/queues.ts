@@ -13,6 +13,7 @@ import { Families, type Link } from './families.ts'
 import { keepOutcome } from './fixed-outcomes.ts'
 import { type Details, hasEnded, type Job, outcomeOf } from './job.ts'
 import type { Transition } from './life.ts'
+import { addFailureJob } from './on-failure.ts'
 import type { Shared, StoreState } from './open-queue.ts'
 import { Queue } from './queue.ts'
 import { Room } from './room.ts'
@@ -127,6 +128,7 @@ export class Queues implements Shared {
     })
     if (old !== null && next !== null && (old.state === 'running') !== (next.state === 'running'))
       this.observer?.attempted(queue, old, next, this.#store.now.timestampMs)
+    if (transition === 'fail') addFailureJob(this.#store, this.get(queue) as Queue, next as Job)
   }
 
   /** Whether a cancel is on its way to the job, from its parent or from further up. Such a job must not start. */

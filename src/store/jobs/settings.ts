@@ -2,6 +2,7 @@
 // from this table. Users see each name without `Ms`. A default decides what `apply` does, so it never changes.
 
 import { since } from '../../base/cluster-version.ts'
+import type { FailureTarget } from '../../protocol/failure-target.ts'
 
 const hourMs = 60 * 60 * 1000
 
@@ -11,8 +12,8 @@ export interface Rate {
 }
 
 export interface Setting {
-  readonly kind: 'count' | 'duration' | 'size' | 'rate' | 'flag'
-  /** Null: no limit. Such a setting also takes null. */
+  readonly kind: 'count' | 'duration' | 'size' | 'rate' | 'flag' | 'target'
+  /** Null: no limit, or none. Such a setting also takes null. */
   readonly initial: number | boolean | null
   /** The least value of a count or a duration, if it is not 1 for a count and 0 for a duration. */
   readonly least?: number
@@ -73,12 +74,24 @@ export const queueSettings = {
     about: 'How much memory unfinished jobs may use before adds are refused',
     since: since.v9,
   },
+  expiresMs: {
+    kind: 'duration',
+    initial: null,
+    least: 1,
+    about: 'How long a due job may wait for its first start before it is cancelled',
+    since: since.v10,
+  },
+  onFailure: {
+    kind: 'target',
+    initial: null,
+    about: 'The queue that gets a job with the id, error and data of each job that fails for good',
+    since: since.v10,
+  },
 } as const satisfies Readonly<Record<string, Setting>>
 
 export type SettingName = keyof typeof queueSettings
-type ValueOf<Row extends Setting> =
-  | (Row['kind'] extends 'flag' ? boolean : Row['kind'] extends 'rate' ? Rate : number)
-  | (Row['initial'] extends null ? null : never)
+type ValueOfKind = { count: number; duration: number; size: number; rate: Rate; flag: boolean; target: FailureTarget }
+type ValueOf<Row extends Setting> = ValueOfKind[Row['kind']] | (Row['initial'] extends null ? null : never)
 export type QueueSettings = { readonly [Name in SettingName]: ValueOf<(typeof queueSettings)[Name]> }
 /** A missing setting stays as it is. */
 export type SomeQueueSettings = { readonly [Name in SettingName]?: QueueSettings[Name] | undefined }

@@ -22,7 +22,7 @@ from raft_sidecar import AsyncSidecar, ChildrenError, JobError, JobSuspended, Si
 
 IS_ASYNC = sys.argv[1] == "asyncio"
 DURATIONS = {"timeout", "delay", "max_delay", "min_backoff", "max_backoff", "max_run", "keep", "grace", "wait", "every"}
-DURATIONS |= {"ttl", "duration", "retry_in"}
+DURATIONS |= {"ttl", "duration", "retry_in", "expires"}
 
 raft = None
 workers, inboxes, tasks = {}, {}, set()

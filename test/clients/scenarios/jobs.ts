@@ -104,6 +104,29 @@ export const jobs: Scenarios = {
     assert.equal(await s.queue('result', { id: 'a' }), null)
   },
 
+  async 'a job expires by its own time or by that of its queue, and result says so'(s) {
+    await s.add('a', { expires: 1 })
+    await assert.rejects(s.queue('result', { id: 'a' }), { code: 'job-cancelled', message: /expired before/ })
+    await s.add('b')
+    await s.queue('configure', { settings: { expires: 1 } })
+    await assert.rejects(s.queue('result', { id: 'b' }), { code: 'job-cancelled', message: /expired before/ })
+    assertHas(await s.job('b'), { state: 'cancelled', expired: true })
+  },
+
+  async 'a job that fails for good adds the job that its own onFailure names, or that of its queue'(s) {
+    await s.queue('configure', { settings: { onFailure: { queue: s.name, name: 'of-queue' } } })
+    const { worker, attempt } = await s.running({ onFailure: { queue: s.name, name: 'own' } })
+    attempt.end('fail', { message: 'no such account', retryIn: 'never' })
+    ;(await worker.next()).end('return')
+    await s.add('b', { name: 'mail' }, { to: 1 })
+    ;(await worker.next()).end('fail', { message: 'no such account', retryIn: 'never' })
+    ;(await worker.next()).end('return')
+    const [own] = await s.queue<Fields[]>('list', { filter: { name: 'own' } })
+    const [ofQueue] = await s.queue<Fields[]>('list', { filter: { name: 'of-queue' } })
+    assertHas(own?.data, { queue: s.name, id: 'a', error: (await s.job('a')).error })
+    assertHas(ofQueue?.data, { queue: s.name, id: 'b', name: 'mail', data: { to: 1 } })
+  },
+
   async 'configure changes only the settings that it names'(s) {
     const settings = {
       attempts: 4,

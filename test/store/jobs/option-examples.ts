@@ -9,4 +9,5 @@ export const examples: Readonly<Record<OptionKind, { readonly given: unknown; re
   duration: { given: '7m', stored: 420_000 },
   time: { given: '1970-01-02T00:00:00Z', stored: 86_400_000 },
   flag: { given: true, stored: true },
+  target: { given: { queue: 'a', name: 'b/c' }, stored: { queue: 'a', name: 'b/c' } },
 }

@@ -69,6 +69,8 @@ class AsyncQueue:
         max_backoff: Duration | None = None,
         max_run: Duration | None = None,
         keep: Duration | None = None,
+        expires: Duration | None = None,
+        on_failure: Mapping[str, str] | None = None,
         meta: Fields | None = None,
         timeout: Duration = TIMEOUT,
     ) -> AddedJob:
@@ -88,6 +90,8 @@ class AsyncQueue:
             "max_backoff": max_backoff,
             "max_run": max_run,
             "keep": keep,
+            "expires": expires,
+            "on_failure": on_failure,
             "meta": meta,
         }
         given = {option: value for option, value in options.items() if value is not None}

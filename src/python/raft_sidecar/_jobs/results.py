@@ -74,6 +74,8 @@ class Results:
                 return job.get("result")
             if job["state"] == "failed":
                 raise SidecarError(f'The job "{job_id}" has failed: {job["error"]}', "job-failed")
+            if job.get("expired"):
+                raise SidecarError(f'The job "{job_id}" expired before its first start', "job-cancelled")
             if job["state"] == "cancelled":
                 raise SidecarError(f'The job "{job_id}" was cancelled', "job-cancelled")
             if monotonic() >= deadline:

@@ -51,15 +51,16 @@ type args struct {
 // options has those of a job, and the settings of a queue.
 type options struct {
 	raftsidecar.JobOptions
-	Delay, MaxDelay, MinBackoff, MaxBackoff, MaxRun, Keep duration
-	Concurrency                                           int
-	Paused                                                *bool
+	Delay, MaxDelay, MinBackoff, MaxBackoff, MaxRun, Keep, Expires duration
+	Concurrency                                                    int
+	Paused                                                         *bool
 }
 
 func (o options) ofJob() raftsidecar.JobOptions {
 	job := o.JobOptions
 	job.Delay, job.MaxDelay, job.Keep = time.Duration(o.Delay), time.Duration(o.MaxDelay), time.Duration(o.Keep)
 	job.MinBackoff, job.MaxBackoff, job.MaxRun = time.Duration(o.MinBackoff), time.Duration(o.MaxBackoff), time.Duration(o.MaxRun)
+	job.Expires = time.Duration(o.Expires)
 	return job
 }
 
@@ -67,7 +68,7 @@ func (o options) ofQueue() raftsidecar.QueueSettings {
 	job := o.ofJob()
 	return raftsidecar.QueueSettings{
 		Attempts: job.Attempts, MinBackoff: job.MinBackoff, MaxBackoff: job.MaxBackoff, MaxRun: job.MaxRun,
-		Concurrency: o.Concurrency, Paused: o.Paused,
+		Concurrency: o.Concurrency, Paused: o.Paused, Expires: job.Expires, OnFailure: job.OnFailure,
 	}
 }
 

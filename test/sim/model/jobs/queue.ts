@@ -61,6 +61,8 @@ const initialSettings: QueueSettings = {
   groupRate: null,
   maxWaiting: null,
   maxBytes: null,
+  expiresMs: null,
+  onFailure: null,
 }
 
 export class ModelQueue {

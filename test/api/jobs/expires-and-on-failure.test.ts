@@ -1,0 +1,76 @@
+// `expires` and `onFailure` in requests and answers. The rules themselves are tested in test/store/jobs/.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { since } from '../../../src/base/cluster-version.ts'
+import { startStoreApi } from '../store-api.ts'
+
+const reason = 'The job expired before its first start'
+
+test('an expired child shows the reason in its record and to its parent, and its queue counts it', async (t) => {
+  const { ok, open } = await startStoreApi(t)
+  const worker = await open()
+  await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
+  await ok('POST /v1/jobs/q?id=p', '1')
+  const parent = { job: 'p', queue: 'q', token: (await worker.next('job')).token, step: 's', position: 0 }
+  const { results } = await ok('POST /v1/transactions', { then: [{ addJob: 'c', data: 1, expires: '1ms', parent }] })
+  const child = await ok(`GET /v1/jobs/c/${results[0].id}?wait=60s`)
+  assert.deepEqual(
+    [child.state, child.expired, child.error, child.settings],
+    ['cancelled', true, reason, { expires: '1ms' }],
+  )
+  const [{ state, error }] = (await ok('GET /v1/jobs/q/p/children')).children
+  assert.deepEqual([state, error], ['cancelled', reason])
+  const { queues } = (await ok('GET /v1/status')).store
+  assert.equal(queues.find(({ name }: { name: string }) => name === 'c').totals.expired, 1)
+})
+
+test('a query names the queue and the job of `onFailure` with a slash, and the added job has none', async (t) => {
+  const { ok, open } = await startStoreApi(t)
+  const worker = await open()
+  await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
+  await ok('POST /v1/jobs/q?id=a&onFailure=dead/mail/failed', '1')
+  assert.deepEqual((await ok('GET /v1/jobs/q/a')).settings, { onFailure: { queue: 'dead', name: 'mail/failed' } })
+  await ok('POST /v1/jobs/finish', { id: 'a', token: (await worker.next('job')).token, error: 'no', retryIn: 'never' })
+  const [{ name, settings, data }] = (await ok('GET /v1/jobs/dead?state=waiting')).jobs
+  assert.deepEqual(
+    [name, settings, data],
+    ['mail/failed', { onFailure: null }, { queue: 'q', id: 'a', name: null, error: 'no', data: 1 }],
+  )
+})
+
+test('a queue and a schedule show both as they were given, and null removes them from a queue', async (t) => {
+  const { ok } = await startStoreApi(t)
+  const both = { expires: '5m', onFailure: { queue: 'dead', name: 'n' } }
+  for (const given of [both, { expires: null, onFailure: null }]) {
+    const { expires, onFailure } = (await ok('PUT /v1/queues/q', given)).settings
+    assert.deepEqual({ expires, onFailure }, given)
+  }
+  await ok('PUT /v1/schedules/s', { every: '1h', job: { queue: 'q', ...both } })
+  assert.deepEqual((await ok('GET /v1/schedules/s')).job, { queue: 'q', data: null, ...both })
+})
+
+test('a wrong `expires` or `onFailure` is refused with its cause, and changes nothing', async (t) => {
+  const { refuses, kit } = await startStoreApi(t)
+  const { lastIndex } = kit
+  const adding = (option: object) => ({ then: [{ addJob: 'q', data: 1, ...option }] })
+  for (const [request, body, cause] of [
+    ['POST /v1/jobs/q?expires=0s', '1', /`expires` is "0s"/],
+    ['POST /v1/jobs/q?onFailure=', '1', /`onFailure.queue` is ""/],
+    ['POST /v1/jobs/q?onFailure=dead/', '1', /`onFailure.name` is ""/],
+    ['POST /v1/transactions', adding({ onFailure: 'dead' }), /onFailure/],
+    ['POST /v1/transactions', adding({ onFailure: null }), /onFailure/],
+    ['POST /v1/transactions', adding({ onFailure: { queue: 'dead', delay: '1s' } }), /delay/],
+    ['PUT /v1/queues/q', { expires: '0s' }, /`expires` is "0s"/],
+    ['PUT /v1/queues/q', { onFailure: { queue: 'finish' } }, /`onFailure.queue` is "finish"/],
+    ['PUT /v1/queues/q', { onFailure: { name: 'n' } }, /onFailure/],
+  ] as const)
+    await refuses(cause, request, body)
+  assert.equal(kit.lastIndex, lastIndex)
+})
+
+test('a queue takes neither before cluster version 10', async (t) => {
+  const { refuses } = await startStoreApi(t, { version: since.v10 - 1 })
+  for (const settings of [{ expires: '1m' }, { onFailure: { queue: 'dead' } }])
+    await refuses(/^503 upgrade-pending: .*needs cluster version 10/, 'PUT /v1/queues/q', settings)
+})
