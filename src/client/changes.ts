@@ -47,8 +47,8 @@ export interface JobSettings {
    */
   readonly keep?: Duration
   /**
-   * The job is cancelled if it has not had its first start this long after it was due. A retry or a sleep never expires.
-   * Default: the setting of the queue.
+   * The job is cancelled if it has not had its first start this long after it was due. A retry or a sleep never
+   * expires. Default: the setting of the queue.
    */
   readonly expires?: Duration
   /**

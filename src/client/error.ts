@@ -201,8 +201,8 @@ export class ConditionFailedError extends SidecarError {
 }
 
 /**
- * A handler or a step throws it to choose the pause before the next attempt. A step that has failed finally rejects with
- * it, too. It then has the `name`, `message` and `code` of the error that the work threw.
+ * A handler or a step throws it to choose the pause before the next attempt. A step that has failed finally rejects
+ * with it, too. It then has the `name`, `message` and `code` of the error that the work threw.
  */
 export class JobError extends Error {
   /** Milliseconds, a text such as `10m`, or `never`. Default: the back-off of the queue. */

@@ -56,6 +56,11 @@ export interface Records {
   readonly message: { readonly sentMs: number; readonly value: unknown }
 }
 
+/** Release 0.5 reads the end of a sleep from `until`. */
+export function sleepRecord(n: number, ms: readonly [startMs: number, endMs: number]): Records['success'] {
+  return { n, ms, until: new Date(ms[1]).toISOString() }
+}
+
 /** `duplicate`: an earlier message has the name. `late`: the wait has timed out, or the job has ended. */
 export const messageStatuses = ['accepted', 'duplicate', 'late'] as const
 export type MessageStatus = (typeof messageStatuses)[number]

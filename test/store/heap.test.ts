@@ -1,5 +1,6 @@
 // The store counts its memory well enough to be full before the heap is: for every kind of row and of text, as the log
-// builds it and as a snapshot restores it. `coverage` lists every command, so that a new one cannot keep data unnoticed.
+// builds it and as a snapshot restores it. `coverage` lists every command, so that a new one cannot keep data
+// unnoticed.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -84,8 +84,8 @@ async function compareLog(seed: number, released: ReleasedKit, reached: Reached)
 }
 
 /**
- * Each log leaves out some kinds of command. With all of them, a deletion or a pause would end most lives of jobs before
- * they reach a rare state.
+ * Each log leaves out some kinds of command. With all of them, a deletion or a pause would end most lives of jobs
+ * before they reach a rare state.
  */
 function someCommands(random: Random): (store: StoreView) => TableCommand {
   const chances = new Map<TableCommand['op'], number>([['transactions', 1]])

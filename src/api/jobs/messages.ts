@@ -13,8 +13,7 @@ import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { changeProblems, keyReused, refusalOf, transactOne } from '../store/store-calls.ts'
-import { MessageStatus } from '../store/transactions.ts'
-import { messageOf } from '../store/workflow-changes.ts'
+import { MessageStatus, messageOf } from '../store/workflow-changes.ts'
 import { queueParams } from './job-response.ts'
 
 export const SentMessage = Type.Object(

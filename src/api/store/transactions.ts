@@ -3,7 +3,6 @@
 
 import { type Static, Type } from 'typebox'
 import { stringJson } from '../../json/json.ts'
-import { messageStatuses } from '../../protocol/workflow.ts'
 import type { ChangeResult } from '../../store/transactions.ts'
 import { linesAdvice, readOne } from '../bodies/several-values.ts'
 import { answerWrite } from '../http/answer.ts'
@@ -24,11 +23,7 @@ import {
   transactOne,
 } from './store-calls.ts'
 import { TransactionRequest, transactionOf } from './transaction-body.ts'
-
-export const MessageStatus = Type.Enum([...messageStatuses], {
-  description:
-    'Only an accepted message is kept. `duplicate`: an earlier message has the name. `late`: the wait has timed out, or the job is done or cancelled',
-})
+import { MessageStatus } from './workflow-changes.ts'
 
 const ChangeResponse = Type.Object({
   createdIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),

@@ -1,13 +1,18 @@
 // The parts of a transaction that belong to workflows: the waits of a finish, and a message.
 
 import { type Static, Type } from 'typebox'
-import { maxStepNameLength, maxWaits, waitKinds } from '../../protocol/workflow.ts'
+import { maxStepNameLength, maxWaits, messageStatuses, waitKinds } from '../../protocol/workflow.ts'
 import type { AskedWait, SendMessage } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { Duration, durationOf, nameOf, queueNameOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { closed } from '../http/schemas.ts'
+
+export const MessageStatus = Type.Enum([...messageStatuses], {
+  description:
+    'Only an accepted message is kept. `duplicate`: an earlier message has the name. `late`: the wait has timed out, or the job is done or cancelled',
+})
 
 const Wait = Type.Object(
   {

@@ -31,7 +31,9 @@ export interface StepOptions {
    * waits as in a sleep. Give at least 1 whenever you catch the step's error, so that every run takes the same path.
    */
   readonly attempts?: number
-  /** The pause after the first failed attempt. It doubles each time. `retryIn` of a JobError overrides it. Default: 1s. */
+  /**
+   * The pause after the first failed attempt. It doubles each time. `retryIn` of a JobError overrides it. Default: 1s.
+   */
   readonly minBackoff?: Duration
   /** The longest pause between two attempts. Default: 1h. */
   readonly maxBackoff?: Duration
@@ -62,7 +64,8 @@ export interface JobContext {
    *
    * A step fails finally when its own `attempts` are used up, or when its work throws a JobError with
    * `retryIn: 'never'`. That failure is saved, and every run gets a JobError with its `name`, `message` and `code`. If
-   * this error ends the handler, the job fails at once. Any other error is not saved, and the next run repeats the work.
+   * this error ends the handler, the job fails at once. Any other error is not saved, and the next run repeats the
+   * work.
    */
   readonly step: <Value>(
     name: string,

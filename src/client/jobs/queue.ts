@@ -49,8 +49,8 @@ export interface AddedJob {
 
 export interface SentMessage {
   /**
-   * `accepted`: the job has the message. `duplicate`: an earlier message with this name counts instead. `late`: the wait
-   * has timed out, or the job is done or cancelled.
+   * `accepted`: the job has the message. `duplicate`: an earlier message with this name counts instead. `late`: the
+   * wait has timed out, or the job is done or cancelled.
    */
   readonly status: MessageStatus
 }

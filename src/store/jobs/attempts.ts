@@ -229,7 +229,9 @@ export class Attempts {
     this.#queue.life.tryAgain(job, pauseMs, { runs: this.#withinRoom(job, runs), details })
   }
 
-  /** Retention bounds the other ended jobs, but a child stays as long as its parent. It must leave the lead its room. */
+  /**
+   * Retention bounds the other ended jobs, but a child stays as long as its parent. It must leave the lead its room.
+   */
   #ofLastAttempt(job: Job, runs: Runs): Runs {
     return job.details.parent?.isPinned && this.#store.isTight ? unrecorded(job, runs) : runs
   }

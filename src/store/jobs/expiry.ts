@@ -1,6 +1,6 @@
-// `expires`: a job that has not had its first start this long after it was due is cancelled. The `atMs` of such a job is
-// its due time, so `byState.waiting` is also the order in which the setting of the queue expires jobs. A change of that
-// setting therefore visits no job.
+// `expires`: a job that has not had its first start this long after it was due is cancelled. The `atMs` of such a job
+// is its due time, so `byState.waiting` is also the order in which the setting of the queue expires jobs. A change of
+// that setting therefore visits no job.
 
 import type { Now } from '../entry-context.ts'
 import type { Ordered } from '../ordered.ts'

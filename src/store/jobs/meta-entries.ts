@@ -21,7 +21,9 @@ const layerRatio = 4
 /** Approximate memory of an entry without its texts. */
 export const entryOverheadBytes = 96
 
-/** Replaced and deleted entries stay in lower layers, where the store does not count them. `maxStaleBytes` limits them. */
+/**
+ * Replaced and deleted entries stay in lower layers, where the store does not count them. `maxStaleBytes` limits them.
+ */
 export function withPatch(entries: MetaEntries | undefined, patch: MetaPatch, maxStaleBytes: number): MetaEntries {
   if (entries === undefined || entries.size <= maxCopiedSize) return copyWith(entries, patch)
   let top: MetaEntries = new Layer(entries, patch)

@@ -1,5 +1,5 @@
-// `onFailure`: the job that the store adds when another job fails for good. No limit refuses it, because the store never
-// refuses a failure. It has no `onFailure` itself, so a failure cannot start an endless chain.
+// `onFailure`: the job that the store adds when another job fails for good. No limit refuses it, because the store
+// never refuses a failure. It has no `onFailure` itself, so a failure cannot start an endless chain.
 
 import { depthProblem, maxJsonDepth } from '../../json/json.ts'
 import { memoryOf } from '../size.ts'

@@ -1,6 +1,6 @@
-// The cluster times of the starts of one group that still count for `groupRate`, oldest first. A value never changes, so
-// a snapshot can read it later. It is a range of a list that only grows at its end. So the next value shares the list,
-// and a start takes the same time with 5 earlier starts as with 100,000.
+// The cluster times of the starts of one group that still count for `groupRate`, oldest first. A value never changes,
+// so a snapshot can read it later. It is a range of a list that only grows at its end. So the next value shares the
+// list, and a start takes the same time with 5 earlier starts as with 100,000.
 
 import { firstFrom } from '../ordered.ts'
 

@@ -8,7 +8,7 @@
 // For example, a handler races a sleep of an hour against a message. No worker runs for a day, and the message comes
 // after two hours. At the next start the sleep gets the lower number, so every run of the handler sees it win.
 
-import { maxWaits, prefixes, type Records } from '../../protocol/workflow.ts'
+import { maxWaits, prefixes, type Records, sleepRecord } from '../../protocol/workflow.ts'
 import type { AskedWait, FinishJob } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
@@ -77,7 +77,7 @@ function recordOf({ kind, name, startedMs, untilMs }: Wait & { untilMs: number }
   // A message may have come before its wait began.
   const ms = [startedMs, Math.max(startedMs, untilMs)] as const
   if (kind === 'children') return entryOf('childrenEnd', name, { n, ms })
-  if (kind === 'sleep') return entryOf('success', name, { n, ms, until: new Date(ms[1]).toISOString() })
+  if (kind === 'sleep') return entryOf('success', name, sleepRecord(n, ms))
   return entryOf('waitEnd', name, { n, ms, received: sentMsOf(meta, name) !== undefined })
 }
 

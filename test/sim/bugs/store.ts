@@ -166,13 +166,13 @@ export const storeBugs: readonly PlantedBug[] = [
     bug('job exceeds the rate', 'store/jobs/queue.ts', 'this.#startsMs.slice(-rate.jobs)', '[]'),
     bug('job rate not taken from the snapshot', 'store/jobs/queue.ts', 'this.#startsMs = [...startsMs]', ''),
     // Blame
-    bug('blame: finishes have no reserve', 'store/transactions.ts', 'isOfBegunJob ? fitsReserve(', 'false ? fitsReserve('),
     bug(
-      'blame: failures fill a full store',
-      'store/jobs/attempts.ts',
-      'isTight : isFull)',
-      'isTight : false)',
+      'blame: finishes have no reserve',
+      'store/transactions.ts',
+      'isOfBegunJob ? fitsReserve(',
+      'false ? fitsReserve(',
     ),
+    bug('blame: failures fill a full store', 'store/jobs/attempts.ts', 'isTight : isFull)', 'isTight : false)'),
     bug(
       'blame: maxRun counts beyond the reserve',
       'store/jobs/queue.ts',

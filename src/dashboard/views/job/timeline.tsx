@@ -1,4 +1,5 @@
-// The steps and waits of a job on a time axis. A long workflow is shown a page at a time, and each page has its own axis.
+// The steps and waits of a job on a time axis. A long workflow is shown a page at a time, and each page has its own
+// axis.
 
 import { go, jobLink, type Query } from '../../address.ts'
 import type { Job } from '../../node/answers.ts'

@@ -1,8 +1,8 @@
 // Random handlers with a crash around every save: each run sees a beginning of what the last run sees.
 //
 // A seed determines a handler. The first job of a seed has no crash, and counts the saves. Then one job crashes before
-// each save arrives, and one before its answer does. The seed does not determine the timing of the connection, so a rare
-// failure may need several runs. `REPLAY_SEEDS=1-300 npm test -- same-past` runs more seeds.
+// each save arrives, and one before its answer does. The seed does not determine the timing of the connection, so a
+// rare failure may need several runs. `REPLAY_SEEDS=1-300 npm test -- same-past` runs more seeds.
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
