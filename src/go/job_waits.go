@@ -22,9 +22,10 @@ const (
 )
 
 type jobEnd struct {
-	State  JobState
-	Error  string
-	Result json.RawMessage
+	State   JobState
+	Expired bool
+	Error   string
+	Result  json.RawMessage
 }
 
 type jobWait struct {
