@@ -7,6 +7,7 @@ import type { ChangeResult, TransactionResult } from '../../../src/store/transac
 import { add, exceededLimit, type Growth, growthOfAdd, nextNumber } from './jobs/adding.ts'
 import { growthOfUpdate, refusalOfUpdate, update, withData } from './jobs/editing.ts'
 import { extraBytes, isOpen, type Job } from './jobs/job.ts'
+import { growthOfSend, send } from './jobs/messages.ts'
 import type { Write } from './jobs/room.ts'
 import { signalsOf } from './jobs/signals.ts'
 import type { Model } from './model.ts'
@@ -176,6 +177,10 @@ function obstacleOf(model: Model, change: TransactionChange, attempts: readonly 
     const { queue, id, token } = change.parent
     return model.queue(queue).jobs.get(id)?.run?.token === token ? null : 'job-passed-on'
   }
+  if (change.op === 'send') {
+    const { jobs, keptIds } = model.queue(change.queue)
+    return jobs.has(change.id) || keptIds.has(change.id) ? null : 'job-not-found'
+  }
   if (change.op === 'take' && !model.sessions.has(change.session)) return 'session-ended'
   if (change.op === 'extend' && model.values.get(change.key) === undefined) return 'key-not-found'
   return change.op === 'set' && change.session && !model.sessions.has(change.session) ? 'session-ended' : null
@@ -185,6 +190,7 @@ function growthOf(model: Model, change: TransactionChange): number {
   if (change.op === 'set') return model.values.growthOf(change.key, change.json)
   if (change.op === 'delete') return model.values.growthOf(change.key)
   if (change.op === 'finish') return model.queue(change.queue ?? '').growthOf(change)
+  if (change.op === 'send') return growthOfSend(model.queue(change.queue), change)
   return change.op === 'update-job' ? growthOfUpdate(model.queue(change.queue), change) : 0
 }
 
@@ -208,6 +214,8 @@ function carryOut(model: Model, change: TransactionChange, found: ChangeResult |
     case 'update-job':
       update(model.queue(change.queue), model.families, change)
       return { id: change.id }
+    case 'send':
+      return send(model.queue(change.queue), change)
     case 'publish':
       model.findings.reached('event published')
       return { event: change.event }
