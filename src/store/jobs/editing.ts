@@ -71,7 +71,10 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
   else {
     // The due time of a suspended job belongs to its earliest wait. The other waits keep their times.
     const moved = withEnd(details, details.waits?.open[0] as Wait, dueMsOf(change, queue.store.now))
-    applyEdit(queue, job, { ...change, delayMs: undefined, atMs: wakeMsOf(moved) }, { json, priority, details: moved })
+    const atMs = wakeMsOf(moved) as number
+    // A job that was due has returned to its group, which it must not hold up while it waits again.
+    const waiting = atMs > queue.store.now.timestampMs ? { ...moved, isAway: true } : moved
+    applyEdit(queue, job, { ...change, delayMs: undefined, atMs }, { json, priority, details: waiting })
   }
 }
 

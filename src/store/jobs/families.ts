@@ -193,8 +193,8 @@ export class Families {
   }
 }
 
-function awaitedBy({ state, details: { awaiting, waits } }: Job): Entry['awaited'] {
-  if ((state !== 'blocked' && state !== 'delayed') || awaiting !== undefined) return noSteps
+function awaitedBy({ state, details: { isAway, awaiting, waits } }: Job): Entry['awaited'] {
+  if ((state !== 'blocked' && !(state === 'delayed' && isAway)) || awaiting !== undefined) return noSteps
   if (waits?.nextOutcome === undefined) return state === 'blocked' ? 'all' : noSteps
   return waits.open.flatMap(({ kind, name }) => (kind === 'children' ? [name] : []))
 }

@@ -22,6 +22,8 @@ export function addsSignal(job: Job, { meta: patch = [] }: UpdateJob, { meta }: 
 /** How a job that is waiting, delayed or blocked continues after the update, when its signals have come. */
 export function awaitingAfter({ state, atMs, details }: Job, update: UpdateJob): Awaiting {
   if ((update.delayMs ?? update.atMs) !== undefined) return awaitingWith(update)
+  // New data ends the waits. No message could wake the job before the time of a wait that is gone.
+  if (restarts(update) && details.waits?.nextOutcome !== undefined) return atOnce
   if (state !== 'blocked') return state === 'delayed' ? { atMs } : atOnce
   const awaiting = details.awaiting ?? { forChildren: true }
   // New data cancels the children.

@@ -164,6 +164,37 @@ test('a due time moves only the earliest wait', () => {
   assert.deepEqual([Object.keys(records(kit)), records(kit)['wait!paid'].received], [['wait!paid'], false])
 })
 
+test('a job whose wait gets more time after it was over leaves its group again', () => {
+  const kit = running()
+  suspend(kit, message('paid', hourMs))
+  kit.work('s', 0)
+  kit.pass(hourMs)
+  kit.add('next', { group: 'g' })
+  update(kit, { delayMs: hourMs })
+  kit.work('s', 10)
+  assert.deepEqual([kit.job('w').state, kit.job('next').state], ['delayed', 'running'])
+})
+
+test('a due time holds for a parent whose children have ended', () => {
+  const kit = running()
+  const child = addChild(kit, 'encode')
+  suspend(kit, children('encode'))
+  kit.work('s', 0)
+  kit.finish(child)
+  update(kit, { delayMs: hourMs })
+  assert.deepEqual([kit.job('w').state, kit.job('w').atMs], ['delayed', kit.timestampMs + hourMs])
+})
+
+test('new data also ends the waits of a job that a signal blocks', () => {
+  const kit = running()
+  suspend(kit, message('paid', hourMs))
+  update(kit, { meta: [['awaits:approval', 'true']] })
+  update(kit, { json: '2' })
+  assert.equal(kit.job('w').state, 'blocked')
+  update(kit, { meta: [['awaits:approval', null]] })
+  assert.equal(kit.job('w').state, 'running')
+})
+
 test('new data ends the waits and deletes the records, unless the update keeps the steps', () => {
   const kit = running()
   const names = ['step:a', 'step!b', 'step#c', 'wait!d', 'kids#e', 'kids!e', 'own']
