@@ -159,7 +159,7 @@ export const storeBugs: readonly PlantedBug[] = [
     ),
     bug(
       'job exceeds the concurrency',
-      'store/jobs/queue.ts',
+      'store/jobs/assignment.ts',
       'stopping.size >= concurrency',
       'stopping.size > concurrency',
     ),
