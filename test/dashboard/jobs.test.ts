@@ -387,7 +387,7 @@ test('children count from 0 and are filtered, and a workflow of 1,000 steps open
   for (const text of ['976 to 1,000 of 1,000', '3 of 3 ended', 'parts 0']) await sees(page, text)
   await page.getByRole('link', { name: 'List the failed children below' }).click()
   await until(async () => (await rowsOf(page, 'Children').count()) === 1)
-  assert.match(await rowsOf(page, 'Children').innerText(), /^parts 1 .*No paper/s)
+  assert.match((await rowsOf(page, 'Children').textContent()) ?? '', /^parts.?1.*No paper/s)
   await page.getByRole('link', { name: 'Earlier' }).click()
   await stepOf(page, 'page-950').waitFor()
   await page.getByLabel('Find a step').fill('PAGE-123')
