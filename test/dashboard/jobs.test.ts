@@ -86,7 +86,7 @@ async function fillEveryView(): Promise<void> {
   parents.work(
     async (_job, { step, progress, children, waitFor }) => {
       await progress({ done: 1, total: 2, note: markup })
-      await step(markup, () => markup)
+      await step(`step ${markup}`, () => markup)
       await Promise.all([children('parts', [{ queue: 'parts', data: 1 }]), waitFor(markup, { timeout: '1d' })])
     },
     { stopOnSignals: false },
