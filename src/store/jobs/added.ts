@@ -30,7 +30,7 @@ export function isPlain(added: Added): boolean {
 const copyFields = compileCopy<JobSettings>(jobSettingRows.map(({ name }) => name))
 
 /** A setting that is a text or an object needs its bytes in `detailsBytes`, and an object its own copy here. */
-function copySettings(given: JobSettings): JobSettings {
+export function copySettings(given: JobSettings): JobSettings {
   const { onFailure } = given
   return copyFields(onFailure ? { ...given, onFailure: { queue: onFailure.queue, name: onFailure.name } } : given)
 }

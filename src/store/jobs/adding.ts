@@ -5,7 +5,7 @@ import { since } from '../../base/cluster-version.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
 import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
-import { type Added, asKnown, detailsOf, isPlain } from './added.ts'
+import { type Added, asKnown, copySettings, detailsOf, isPlain } from './added.ts'
 import { withRoot } from './begun.ts'
 import { dueMsOf } from './editing.ts'
 import { expiresFromMs } from './expiry.ts'
@@ -148,8 +148,8 @@ function replacedDetails({ group, details }: Job, added: Added, version: number)
     ...details,
     edits,
     name: given.name ?? details.name,
-    settings:
-      details.settings === undefined ? given.settings : { ...details.settings, ...Object.fromEntries(settings) },
+    // The copy has a fixed order of fields. Otherwise a node that has loaded a snapshot would write another row.
+    settings: details.settings ? copySettings({ ...details.settings, ...Object.fromEntries(settings) }) : given.settings,
     // The jobs of a group keep their order.
     place: (added.group ?? group) === null ? (given.place ?? details.place) : undefined,
     meta: added.meta === undefined ? details.meta : patched(given.meta, receivedOf(details.meta)),

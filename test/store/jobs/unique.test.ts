@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { addedMsOf } from '../../../src/store/jobs/job.ts'
 import { type DrivenStore, newest } from '../driven-store.ts'
+import { storeFrom, textOf } from '../store-kit.ts'
 
 const unique = 'key'
 
@@ -146,6 +147,16 @@ test('an add with replace gives the job its options, and leaves the other option
     ['2', 'remove', 'b', 3, 4, 5, 'blocked'],
   )
   assert.deepEqual(Object.keys(Object.fromEntries(details.meta?.entries ?? [])), ['new', 'awaits:go'])
+})
+
+test('an add with replace writes the same row on a node that has loaded a snapshot', async () => {
+  const kit = newest()
+  kit.add(undefined, { unique, settings: { keepMs: 0 } })
+  const loaded = await storeFrom(await textOf(kit.store), kit.index)
+  const { index } = kit
+  kit.add(undefined, { unique, replace: true, settings: { attempts: 2 } })
+  for (const entry of kit.log.slice(index)) loaded.apply(entry)
+  assert.equal(await textOf(loaded), await textOf(kit.store))
 })
 
 test('a replaced job leaves its old group, and joins the new one at its end', () => {
