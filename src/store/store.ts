@@ -66,7 +66,7 @@ export interface StoreView {
   readonly sessions: Pick<Sessions, 'size' | 'get' | 'all' | 'runsSuspect'>
   readonly locks: Pick<Locks, 'size' | 'heldCount' | 'holderOf' | 'from'>
   readonly queues: Pick<Queues, 'get' | 'all' | 'childOf'> & {
-    readonly room: Pick<Queues['room'], 'isShort' | 'lead' | 'refused' | 'evictions' | 'holds' | 'isOfLead'>
+    readonly room: Pick<Queues['room'], 'inheritedBytes' | 'lead' | 'refused' | 'evictions'>
     readonly families: Pick<Queues['families'], 'get' | 'openIn' | 'openAt' | 'countAt' | 'linksFrom'>
   }
   readonly schedules: Pick<Schedules, 'size' | 'get' | 'all'>
@@ -353,7 +353,7 @@ export class Store implements StoreView {
       case 'compare':
         return tables.version < since.v9 ? invalid : { ok: true, comparedIndex: entry.index }
       case 'version':
-        tables.version = Math.max(tables.version, command.version)
+        tables.raiseVersion(command.version)
         return done
       case 'application-version':
       case 'instances':

@@ -79,12 +79,12 @@ export class Tables {
 
   /** Only the lead may grow. */
   get isTight(): boolean {
-    return this.sizeBytes > this.maxBytes * roomLevels.tight && this.version >= since.v10
+    return this.sizeBytes > this.queues.room.bytesAt('tight') && this.version >= since.v10
   }
 
   /** Finishes that need room are refused now. The last one that was accepted may have passed the reserve. */
   get isBeyondReserve(): boolean {
-    return this.sizeBytes > this.maxBytes * (1 + reserveShare)
+    return this.sizeBytes > this.queues.room.bytesAt('reserve')
   }
 
   /** No attempt counts as started before this cluster time. Its worker may be waiting for room for the outcome. */
@@ -95,6 +95,12 @@ export class Tables {
   get #mayRefuseFinishes(): boolean {
     if (this.version < since.v10) return this.version >= since.v9 && (this.isDiskFull || this.isBeyondReserve)
     return this.isDiskFull || this.isTight || this.queues.room.refused.size > 0
+  }
+
+  raiseVersion(version: number): void {
+    const getsRules = this.version < since.v10 && version >= since.v10
+    this.version = Math.max(this.version, version)
+    if (getsRules) this.queues.room.inherit()
   }
 
   /** Call it before each entry, because the entry may make room. */

@@ -7,7 +7,7 @@ import { errorText, isPlainName, name } from '../commands/fields.ts'
 import { compareTexts, Ordered } from '../ordered.ts'
 import { either, object, oneOf, optional, type ValueOf } from '../shape.ts'
 import { memoryOf, type Size } from '../size.ts'
-import { hasEnded, type Job } from './job.ts'
+import { hasEnded, type Job, type Parent } from './job.ts'
 
 export const Family = object({
   /** A sequence number. The parent's id would not do, because a new job may get it. */
@@ -63,6 +63,8 @@ export class Families {
   readonly #due = new Ordered<Entry>(byNumber)
   readonly #links = new Ordered<Link, LinkPlace>(byPlace)
   readonly #openByStep = new Ordered<OpenChildren, Omit<OpenChildren, 'count'>>(byStep)
+  /** Children that wait for their own children. */
+  readonly #blockedChildren = new Ordered<Job, ChildPlace>(byParent)
   readonly #total: Size
 
   constructor(total: Size) {
@@ -141,6 +143,8 @@ export class Families {
 
   /** Call it for each change of a job. See JobTable.replace. */
   follow(old: Job | null, next: Job | null): void {
+    if (isBlockedChild(old)) this.#blockedChildren.remove(old as Job)
+    if (isBlockedChild(next)) this.#blockedChildren.add(next as Job)
     if (this.#all.size === 0) return
     if (old?.details.parent?.isPinned) this.#countLink(old.details.parent.step, 1)
     if (next?.details.parent?.isPinned) this.#countLink(next.details.parent.step, -1)
@@ -157,6 +161,12 @@ export class Families {
     if (isOver || next.state === 'done') this.set({ ...own.family, task: { kind: isOver ? 'cancel' : 'release' } })
     own.awaited = next === null ? noSteps : awaitedBy(next)
     this.#refresh(own)
+  }
+
+  /** The oldest child that waits for its own children. */
+  firstBlockedChildOf(family: number | undefined): Job | undefined {
+    const child = family === undefined ? undefined : this.#blockedChildren.firstFrom({ family, sequence: 0 })
+    return child?.details.parent?.family === family ? child : undefined
   }
 
   copy(): { readonly families: Iterable<Family>; readonly links: Iterable<Link> } {
@@ -217,4 +227,18 @@ function byNumber(a: Pick<Entry, 'number'>, b: Pick<Entry, 'number'>): number {
 
 function byPlace(a: LinkPlace, b: LinkPlace): number {
   return byStep(a, b) || a.position - b.position
+}
+
+function isBlockedChild(job: Job | null): boolean {
+  return job?.state === 'blocked' && job.details.parent?.isPinned === true && job.details.awaiting === undefined
+}
+
+type ChildPlace = Job | { readonly family: number; readonly sequence: number }
+
+function byParent(a: ChildPlace, b: ChildPlace): number {
+  return familyAt(a) - familyAt(b) || a.sequence - b.sequence
+}
+
+function familyAt(place: ChildPlace): number {
+  return 'family' in place ? place.family : (place.details.parent as Parent).family
 }

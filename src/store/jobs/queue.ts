@@ -101,6 +101,10 @@ export class Queue implements OpenQueue {
     return this.#store
   }
 
+  get room(): Room {
+    return this.#shared.room
+  }
+
   get settings(): QueueSettings {
     return this.#settings
   }
@@ -318,7 +322,7 @@ export class Queue implements OpenQueue {
       if (next === null) return
       if ('evicted' in next) {
         this.attempts.evict(next.evicted)
-        this.#shared.room.evictions++
+        this.room.evictions++
         continue
       }
       const { job, session } = next
@@ -354,7 +358,7 @@ export class Queue implements OpenQueue {
   #nextAssignment(clusterTimeMs: number): Assignment | Eviction | null {
     if (this.#settings.paused || this.isBeingDeleted || this.#reviewedThrough !== null) return null
     if (this.limitedUntilMs > clusterTimeMs) return null
-    if (this.#store.isShort) return nextWhenShort(this, this.#shared.room, this.#store)
+    if (this.#store.isShort) return nextWhenShort(this, this.room, this.#store)
     if (isAtConcurrency(this)) return null
     return nextAssignment(this.jobs, this.workers, this.#store.sessions, this.#store.version)
   }

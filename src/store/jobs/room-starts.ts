@@ -1,7 +1,6 @@
 // Which job of a queue starts next while room is short, and which attempt gives way to the lead. See room.ts.
 
 import { type Assignment, assignmentOf, isAtConcurrency, nextAssignment } from './assignment.ts'
-import { rootOf } from './begun.ts'
 import { isSuspect, type Job } from './job.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import type { Room } from './room.ts'
@@ -12,6 +11,7 @@ export interface Eviction {
 
 /** Null when nothing can happen now. The caller has checked that the queue is neither paused nor at its rate. */
 export function nextWhenShort(queue: OpenQueue, room: Room, store: StoreState): Assignment | Eviction | null {
+  if (room.waitsForFailureJobs(queue)) return null
   const { jobs, workers } = queue
   const hasSlot = hasFreeSlot(queue)
   const lead = waitingOfLead(queue, room)
@@ -43,10 +43,11 @@ function hasFreeSlot(queue: OpenQueue): boolean {
  * The oldest job of the lead that waits in this queue, so that siblings keep the order of their group. It passes the
  * other waiting jobs of its group.
  */
-function waitingOfLead({ name, jobs }: OpenQueue, { lead }: Room): Job | undefined {
+function waitingOfLead({ name, jobs }: OpenQueue, room: Room): Job | undefined {
+  const { lead } = room
   if (lead === undefined) return undefined
-  const root = rootOf(lead.job)
-  const child = root === undefined ? undefined : jobs.begun.firstChildOf(root)
+  let child: Job | undefined
+  for (const root of room.rootsOfLead()) child ??= jobs.begun.firstChildOf(root)
   const isHeadWaiting = lead.queue === name && lead.job.state === 'waiting' && !lead.job.details.isAway
   const job = isHeadWaiting && (child === undefined || lead.job.sequence < child.sequence) ? lead.job : child
   return job === undefined || jobs.stopping.get(job.id) || jobs.begun.isBehindDelayed(job) ? undefined : job

@@ -21,6 +21,7 @@ import { isIndex } from '../../json/json.ts'
 import { isPlainName, name } from '../commands/fields.ts'
 import { object, optional, type ValueOf } from '../shape.ts'
 import { hasBegun, rootOf } from './begun.ts'
+import type { Families } from './families.ts'
 import { hasEnded, type Job } from './job.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import { type RefusedAttempt, RefusedAttempts } from './refused.ts'
@@ -31,7 +32,7 @@ export const roomLevels = { short: 17 / 16, tight: 18 / 16, reserve: 20 / 16 } a
 const JobName = object({ queue: isPlainName, id: name })
 type JobName = ValueOf<typeof JobName>
 
-export const RoomHead = object({ lead: optional(JobName), evictions: isIndex })
+export const RoomHead = object({ lead: optional(JobName), evictions: isIndex, inheritedBytes: optional(isIndex) })
 export type RoomHead = ValueOf<typeof RoomHead>
 
 export interface QueuedJob {
@@ -54,6 +55,7 @@ export interface Write {
 }
 
 interface AllQueues {
+  readonly families: Pick<Families, 'firstBlockedChildOf'>
   get(name: string): Pick<OpenQueue, 'jobs'> | undefined
   change(name: string): unknown
 }
@@ -64,6 +66,11 @@ const maxDepth = 100
 export class Room {
   /** Counts the attempts that have given way to a lead. */
   evictions = 0
+  /**
+   * How far the store was above 18/16 when it got these rules. Cluster version 9 may have used up the reserve, so that
+   * no lead could grow. The two upper levels are therefore higher by this much, until room is no longer short.
+   */
+  inheritedBytes = 0
   #lead: JobName | null = null
   #refused = new RefusedAttempts()
   readonly #store: StoreState
@@ -74,9 +81,13 @@ export class Room {
     this.#queues = queues
   }
 
-  /** Whether the rules apply now. */
-  get isShort(): boolean {
-    return this.#store.isShort
+  /** Call it when the cluster version has risen to 10. */
+  inherit(): void {
+    this.inheritedBytes = Math.max(Math.ceil(this.#store.sizeBytes - this.bytesAt('tight')), 0)
+  }
+
+  bytesAt(level: 'tight' | 'reserve'): number {
+    return roomLevels[level] * this.#store.maxBytes + this.inheritedBytes
   }
 
   /** The head of the lead. */
@@ -90,7 +101,30 @@ export class Room {
 
   /** Whether the queue starts only jobs that have begun. */
   holds({ jobs }: Pick<OpenQueue, 'jobs'>): boolean {
-    return jobs.begun.holding > 0 && this.isShort
+    return jobs.begun.holding > 0 && this.#store.isShort
+  }
+
+  /**
+   * Whether the queue starts no job until the jobs of its `onFailure` are taken. The store never refuses those, and
+   * each may be three times as large as the job that has failed. So an outage could otherwise exhaust the heap.
+   */
+  waitsForFailureJobs({ name, settings: { onFailure } }: Pick<OpenQueue, 'name' | 'settings'>): boolean {
+    if (onFailure === null || onFailure.queue === name || !this.#store.isBeyondReserve) return false
+    return this.#queues.get(onFailure.queue)?.jobs.byState.waiting.first !== undefined
+  }
+
+  /**
+   * The roots under which descendants of the lead may wait. A grandchild from before cluster version 10 takes the
+   * family of its parent for its root. One line of blocked descendants is enough, because the next follows its end.
+   */
+  *rootsOfLead(): Generator<number, void, undefined> {
+    const head = this.lead?.job
+    let root = head && rootOf(head)
+    for (let parent = head, depth = 0; root !== undefined && depth < maxDepth; depth++) {
+      yield root
+      parent = this.#queues.families.firstBlockedChildOf(parent?.details.family)
+      root = parent?.details.family
+    }
   }
 
   isOfLead(member: QueuedJob): boolean {
@@ -103,7 +137,7 @@ export class Room {
 
   /** Whether a write that adds so many bytes passes without `admits`, which takes longer. */
   hasPlentyFor(growthBytes: number): boolean {
-    return !this.isShort && this.#fits(growthBytes, roomLevels.tight) && this.#refused.size === 0
+    return !this.#store.isShort && this.#fits(growthBytes, 'tight') && this.#refused.size === 0
   }
 
   /** Decides whether the store takes the write, and notes who waits for room. */
@@ -123,9 +157,10 @@ export class Room {
 
   /** When room is no longer short, the next lead has its eighth again. So a lead that sleeps for long can go. */
   settle(): void {
-    if (this.#lead === null && this.#refused.size === 0) return
-    if (this.isShort) this.#chooseLead()
+    if (this.#lead === null && this.#refused.size === 0 && this.inheritedBytes === 0) return
+    if (this.#store.isShort) this.#chooseLead()
     else {
+      this.inheritedBytes = 0
       this.#lead = null
       this.#refused = new RefusedAttempts()
     }
@@ -143,12 +178,12 @@ export class Room {
   #passes({ growthBytes, lastingBytes }: Write): boolean {
     // The lead cannot grow either, so only ends can help.
     if (this.#store.isBeyondReserve) return growthBytes <= 0
-    if (lastingBytes <= 0) return this.#fits(growthBytes, roomLevels.reserve)
-    return this.#fits(Math.max(growthBytes, lastingBytes), roomLevels.tight)
+    if (lastingBytes <= 0) return this.#fits(growthBytes, 'reserve')
+    return this.#fits(Math.max(growthBytes, lastingBytes), 'tight')
   }
 
-  #fits(growthBytes: number, level: number): boolean {
-    return this.#store.sizeBytes + growthBytes <= level * this.#store.maxBytes
+  #fits(growthBytes: number, level: 'tight' | 'reserve'): boolean {
+    return this.#store.sizeBytes + growthBytes <= this.bytesAt(level)
   }
 
   #noteRefusal(writer: QueuedJob): void {
@@ -189,12 +224,15 @@ export class Room {
 
   /** `room` is undefined until there is something to save. */
   copy(): { readonly room: RoomHead | undefined; readonly refused: Iterable<RefusedAttempt> } {
-    const head = { lead: this.#lead ?? undefined, evictions: this.evictions }
-    return { room: this.#lead === null && this.evictions === 0 ? undefined : head, refused: this.#refused.copy() }
+    const { evictions, inheritedBytes } = this
+    const head = { lead: this.#lead ?? undefined, evictions, inheritedBytes: inheritedBytes || undefined }
+    const isUnused = this.#lead === null && evictions + inheritedBytes === 0
+    return { room: isUnused ? undefined : head, refused: this.#refused.copy() }
   }
 
   /** Call these two after all jobs are loaded. They return whether the row agrees with the jobs. */
-  loadHead({ lead, evictions }: RoomHead): boolean {
+  loadHead({ lead, evictions, inheritedBytes = 0 }: RoomHead): boolean {
+    this.inheritedBytes = inheritedBytes
     this.evictions = evictions
     this.#lead = lead === undefined ? null : { queue: lead.queue, id: lead.id }
     return lead === undefined || (this.lead !== undefined && mayLead(this.lead.job))

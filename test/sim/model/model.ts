@@ -251,7 +251,7 @@ export class Model {
     if (store.sizeBytes !== sizeBytes)
       this.findings.violated('the store knows its size', `${store.sizeBytes} bytes instead of ${sizeBytes}`)
     room.compare(store)
-    this.#wasRefusing = this.isFair && (this.isDiskFull || !this.hasReserve || room.mayRefuse)
+    this.#wasRefusing = this.isFair && (this.isDiskFull || (this.isV10 ? room.mayRefuse : !this.hasReserve))
   }
 
   /** Whether the session is open, and no later run of its node has continued it. */

@@ -1,12 +1,13 @@
 // Random backlogs of families on a small store, and workers that run them as the clients do.
 
 import assert from 'node:assert/strict'
+import { newestVersion } from '../../../src/base/cluster-version.ts'
 import type { Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
 import type { Job } from '../../../src/store/jobs/job.ts'
 import type { Queue } from '../../../src/store/jobs/queue.ts'
 import type { Store } from '../../../src/store/store.ts'
 import type { Random } from '../../random.ts'
-import { newest } from '../driven-store.ts'
+import { DrivenStore } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 
 export const maxBytes = 256_000
@@ -29,7 +30,7 @@ interface Kind {
 }
 
 export class Backlog {
-  readonly kit = newest(...queues)
+  readonly kit = new DrivenStore(...queues)
   peakBytes = 0
   readonly #random: Random
   readonly #kinds: Kind[] = []
@@ -39,7 +40,8 @@ export class Backlog {
   #restored: Store | null = null
   #jobs = 0
 
-  constructor(random: Random) {
+  constructor(random: Random, version: number = newestVersion) {
+    this.kit.run({ op: 'version', version })
     this.#random = random
     this.#workers = queues.map((queue) => ({ queue, slots: random.pick([1, 4, 16]), takes: random.chance(0.3) }))
     this.kit.run({ op: 'limit-bytes', maxBytes })
@@ -65,6 +67,10 @@ export class Backlog {
     }
     await this.#restore()
     return this.#queues.reduce((sum, { totals }) => sum + totals.done, 0) === this.#jobs
+  }
+
+  upgrade(): void {
+    this.#follow(() => this.kit.run({ op: 'version', version: newestVersion }))
   }
 
   get #queues(): readonly Queue[] {

@@ -4,107 +4,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
 import { InvalidSnapshotError } from '../../../src/base/errors.ts'
-import type { AddJob } from '../../../src/store/commands/job-changes.ts'
 import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
 import { stopWithinMs } from '../../../src/store/jobs/stopping.ts'
 import { Random } from '../../random.ts'
-import { DrivenStore, hourMs, newest, set } from '../driven-store.ts'
+import { DrivenStore, hourMs } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 import { Backlog, maxBytes } from './backlogs.ts'
-
-const full = { code: 'store-full', at: 0 }
-const monthMs = 30 * 24 * hourMs
-const levels = { roomy: 0.9, full: 1.03, short: 1.1, tight: 1.15, beyond: 1.3 }
-
-/** A store with a large key, so that small jobs do not change how full it is. The session `s` works for `q`. */
-class SmallStore {
-  readonly kit: DrivenStore
-
-  constructor(slots: number, kit = newest('s')) {
-    this.kit = kit
-    kit.transact([set('ballast', { json: textWith(200_000) })])
-    kit.work('s', slots)
-  }
-
-  get room() {
-    return this.kit.store.queues.room
-  }
-
-  get lead(): string | undefined {
-    return this.room.lead?.job.id
-  }
-
-  get running(): readonly string[] {
-    return this.kit.ids('running').toSorted()
-  }
-
-  /** Changes the limit, so that the store is at this level. */
-  becomes(level: keyof typeof levels): void {
-    this.kit.run({ op: 'limit-bytes', maxBytes: Math.floor(this.kit.store.sizeBytes / levels[level]) })
-    this.kit.pass(0)
-  }
-
-  add(ids: string, options?: Partial<AddJob>): void {
-    for (const id of ids.split(' ')) this.kit.add(id, options)
-  }
-
-  job(id: string, queue = 'q') {
-    return this.kit.store.queues.get(queue)?.jobs.get(id) ?? assert.fail(`The job ${id} does not exist`)
-  }
-
-  /** Returns whether the store has taken the change. */
-  write(id: string, change: TransactionChange, queue = 'q'): boolean {
-    return isAccepted(this.kit.transact([change], [{ op: 'job', queue, id, token: this.job(id, queue).runs.token }]))
-  }
-
-  save(id: string, name = 'step:a', queue = 'q'): boolean {
-    return this.write(id, { op: 'update-job', queue, id, meta: [[name, textWith(100)]] }, queue)
-  }
-
-  sleep(id: string, ms = monthMs): void {
-    assert.ok(isAccepted(this.kit.finish(id, 'snoozed', { retryInMs: ms, leavesGroup: true })))
-  }
-
-  /** Returns the ids of the children. */
-  addChildren(id: string, ...children: readonly Partial<AddJob>[]): readonly string[] {
-    const { token } = this.job(id).runs
-    const parent = (position: number) => ({ queue: 'q', id, token, step: 'c', position })
-    const result = this.kit.transact(
-      children.map((child, at) => ({ op: 'add', queue: 'q', json: '1', parent: parent(at), ...child })),
-    )
-    assert.ok(Array.isArray(result), JSON.stringify(result))
-    return result.map((added) => added.id)
-  }
-
-  /** The worker tells that the handler of the evicted attempt has returned. Returns the id of its job. */
-  stopEvicted(): string {
-    const { id, token } = this.kit.store.queues.get('q')?.jobs.stopping.evicted ?? assert.fail('No attempt is evicted')
-    assert.deepEqual(this.kit.finish(id, 'done', { token }), { code: 'job-passed-on', at: 0 })
-    return id
-  }
-}
-
-function textWith(bytes: number): string {
-  return `"${'x'.repeat(bytes)}"`
-}
-
-function isAccepted(result: object): boolean {
-  if (!Array.isArray(result)) assert.deepEqual(result, full)
-  return Array.isArray(result)
-}
-
-/** `lead` sleeps for a second, and the refused `a` and `b` hold both slots. */
-function withSleepingLead(options?: Partial<AddJob>): SmallStore {
-  const store = new SmallStore(2)
-  store.add('lead', options)
-  store.sleep('lead', 1000)
-  store.add('a', options)
-  store.add('b')
-  store.becomes('tight')
-  assert.ok(isAccepted(store.kit.transact([{ op: 'send', queue: 'q', id: 'lead', name: 'm', json: '1' }])))
-  assert.deepEqual([store.save('a'), store.save('b'), store.lead], [false, false, 'lead'])
-  return store
-}
+import { full, isAccepted, monthMs, SmallStore, textWith, withSleepingLead } from './small-store.ts'
 
 test('random backlogs of families on a small store all drain, within the bound', async () => {
   const from = Number(process.env.SEED ?? 1)
@@ -116,6 +22,22 @@ test('random backlogs of families on a small store all drain, within the bound',
     evictions += backlog.kit.store.queues.room.evictions
   }
   assert.ok(evictions > 0 || process.env.RUNS !== undefined, 'No backlog has needed all rules')
+})
+
+test('backlogs that cluster version 9 has jammed drain after the upgrade, and take an eighth more at most', async () => {
+  const from = Number(process.env.SEED ?? 1)
+  let jams = 0
+  for (let seed = from; seed < from + Number(process.env.RUNS ?? 10); seed++) {
+    const backlog = new Backlog(new Random(seed), since.v9)
+    if (await backlog.drain()) continue
+    jams++
+    backlog.upgrade()
+    const boundBytes = backlog.peakBytes + maxBytes / 8
+    assert.ok(await backlog.drain(), `The backlog stands still. To repeat it, set SEED=${seed} RUNS=1`)
+    assert.ok(backlog.peakBytes <= boundBytes, `The store took ${backlog.peakBytes} bytes with SEED=${seed}`)
+    assert.equal(backlog.kit.store.queues.room.inheritedBytes, 0)
+  }
+  assert.ok(jams > 0 || process.env.RUNS !== undefined, 'No backlog has jammed')
 })
 
 // Held queues
@@ -175,6 +97,24 @@ test('cluster version 9 holds no queue, and lets every attempt use the whole res
   store.becomes('tight')
   store.sleep('sleeper')
   assert.deepEqual([store.save('a'), store.save('b'), store.lead], [true, true, undefined])
+})
+
+test('beyond the reserve, a queue starts no job while the jobs of its onFailure wait', () => {
+  const store = new SmallStore(1)
+  store.kit.configure({ onFailure: { queue: 'dead' } })
+  store.add('a b c d')
+  store.becomes('tight')
+  store.kit.finish('a', 'failed', { retryInMs: null })
+  assert.deepEqual(store.running, ['b'])
+  store.becomes('beyond')
+  store.kit.finish('b', 'failed', { retryInMs: null })
+  assert.deepEqual([store.running, store.kit.isDue], [[], false])
+  store.kit.run({ op: 'work', queue: 'dead', session: 's', slots: 2 })
+  store.kit.pass(0)
+  assert.deepEqual(store.running, ['c'])
+  store.kit.configure({ onFailure: { queue: 'q' } })
+  store.kit.finish('c', 'failed', { retryInMs: null })
+  assert.deepEqual(store.running, ['d'])
 })
 
 // Refused writes and the lead
@@ -338,6 +278,24 @@ test('a grandchild of the lead starts first in another queue that is held, and m
   store.kit.run({ op: 'work', queue: 'r', session: 's', slots: 1 })
   assert.deepEqual([store.lead, store.job(older as string, 'r').state], ['lead', 'waiting'])
   assert.ok(store.save(grandchild, 'step:a', 'r'))
+})
+
+test('a grandchild from before cluster version 10 takes a slot for its lead', () => {
+  const kit = new DrivenStore('s')
+  kit.run({ op: 'version', version: since.v9 })
+  const store = new SmallStore(3, kit)
+  store.add('lead other')
+  const [child = '', sibling = ''] = store.addChildren('lead', {}, {})
+  kit.finish('lead', 'blocked')
+  const [grandchild] = store.addChildren(child, {})
+  kit.work('s', 1)
+  kit.finish(child, 'blocked')
+  kit.run({ op: 'version', version: since.v10 })
+  store.becomes('tight')
+  assert.deepEqual([store.save(sibling), store.save('other'), store.lead], [true, false, 'lead'])
+  assert.equal(store.stopEvicted(), 'other')
+  kit.finish(sibling)
+  assert.deepEqual(store.running, [grandchild])
 })
 
 // Snapshots

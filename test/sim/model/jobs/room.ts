@@ -36,6 +36,8 @@ export class ModelRoom {
   #isSurelyShort = false
   /** The sizes that the store has had in the current entry, the one before its command first. */
   #sizes: number[] = []
+  /** How far the store was above 18/16 when it got version 10. Undefined before. */
+  #inheritedBytes: number | undefined
   #lead: Job | null = null
   readonly #refused = new Map<Job, { readonly run: Run; readonly age: number }>()
   readonly #around: Surroundings
@@ -62,15 +64,16 @@ export class ModelRoom {
   // Commands
 
   begin(): void {
+    this.#followUpgrade()
     this.#sizes = this.#isInUse ? [this.#around.sizeBytes] : []
   }
 
   admits({ writers, bytes, lastingBytes, isProgress }: Write): boolean {
-    const { sizeBytes, maxBytes, findings } = this.#around
+    const { sizeBytes, findings } = this.#around
     if (this.#isAbove(17)) this.#chooseLead()
-    else if (bytes + sizeBytes > (18 / 16) * maxBytes || this.#refused.size > 0) this.#clear()
+    else if (bytes + sizeBytes > this.#bytesAt(18) || this.#refused.size > 0) this.#clear()
     const [needed, sixteenths] = lastingBytes > 0 ? [Math.max(bytes, lastingBytes), 18] : [bytes, 20]
-    let isAdmitted = this.#isAbove(20) ? bytes <= 0 : sizeBytes + needed <= (sixteenths / 16) * maxBytes
+    let isAdmitted = this.#isAbove(20) ? bytes <= 0 : sizeBytes + needed <= this.#bytesAt(sixteenths)
     const waiting = isProgress ? [] : writers
     if (!isAdmitted) {
       for (const job of waiting)
@@ -107,6 +110,7 @@ export class ModelRoom {
 
   /** Call it when the ends of the entry are followed. */
   beforeStarts(store: StoreView): void {
+    this.#followUpgrade()
     this.mayBeShort = this.#isSurelyShort = false
     if (!this.#isInUse) return
     const { sizeBytes, maxBytes, now, queues } = this.#around
@@ -117,8 +121,8 @@ export class ModelRoom {
     const sizes = [...this.#sizes, sizeBytes, store.sizeBytes]
     this.mayBeShort = Math.max(...sizes) + doubtBytes > (17 / 16) * maxBytes
     this.#isSurelyShort = Math.min(...sizes.slice(1)) - doubtBytes > (17 / 16) * maxBytes
-    const { lead, refused } = store.queues.room
-    if (!this.#isSurelyShort && lead === undefined && refused.size === 0) this.#clear()
+    const { lead, refused, inheritedBytes } = store.queues.room
+    if (!this.#isSurelyShort && lead === undefined && refused.size + inheritedBytes === 0) this.#clear()
   }
 
   /** Call it before the jobs get their new state. */
@@ -139,6 +143,7 @@ export class ModelRoom {
   /** Whether other rules than the ordinary ones may have decided which jobs of the queue start. */
   mayChangeOrder(queue: ModelQueue, starting: readonly Job[]): boolean {
     if (!this.mayBeShort) return false
+    if (queue.settings.onFailure !== null) return true
     const hasEvicted = queue.places.some(({ run }) => run.isEvicted)
     return hasEvicted || [...starting, ...queue.open].some((job) => job.isPinned || job.hasStarted)
   }
@@ -153,15 +158,24 @@ export class ModelRoom {
 
   /** Most histories have a store that is never full, and adding up its size takes time. */
   get #isInUse(): boolean {
-    return (this.#around.isV10 && this.#around.maxBytes < 2 ** 30) || this.#lead !== null || this.#refused.size > 0
+    const hasState = this.#lead !== null || this.#refused.size > 0 || Boolean(this.#inheritedBytes)
+    return (this.#around.isV10 && this.#around.maxBytes < 2 ** 30) || hasState
   }
 
   #isAbove(sixteenths: number): boolean {
-    const { isV10, sizeBytes, maxBytes } = this.#around
-    return isV10 && sizeBytes > (sixteenths / 16) * maxBytes
+    return this.#around.isV10 && this.#around.sizeBytes > this.#bytesAt(sixteenths)
+  }
+
+  #bytesAt(sixteenths: number): number {
+    return (sixteenths / 16) * this.#around.maxBytes + (sixteenths > 17 ? (this.#inheritedBytes ?? 0) : 0)
+  }
+
+  #followUpgrade(): void {
+    if (this.#around.isV10) this.#inheritedBytes ??= Math.max(Math.ceil(this.#around.sizeBytes - this.#bytesAt(18)), 0)
   }
 
   #clear(): void {
+    this.#inheritedBytes &&= 0
     this.#lead = null
     this.#refused.clear()
   }
