@@ -39,6 +39,7 @@ export const store: StoreStatus = {
   maxBytes: GiB,
   bytes: { keys: 4096, schedules: 0 },
   isBeyondReserve: false,
+  evictedAttempts: 0,
   shortKeyWindowMs: null,
   backups: { newest: null, lastFailure: null, failing: [], maxAgeMs: null },
   pausedByRestore: { queues: 0, schedules: 0 },

@@ -352,8 +352,12 @@ export interface StoreStatus {
   readonly maxBytes: number | null
   /** The parts of `sizeBytes` that belong to no queue. */
   readonly bytes: { readonly keys: number; readonly schedules: number }
-  /** The store refuses the outcomes of jobs that need room. */
+  /** The store refuses the outcomes of jobs that need room, even those of the lead. */
   readonly isBeyondReserve: boolean
+  /** The job that alone may use the rest of the reserve, with its descendants. Absent without one. */
+  readonly lead?: { readonly queue: string; readonly state: JobState; readonly dueInMs: number | null }
+  /** Counts the attempts that have given their slot to a lead. */
+  readonly evictedAttempts: number
   /** For how long idempotency keys are kept, while their limit makes that less than a day. Otherwise null. */
   readonly shortKeyWindowMs: number | null
   /** How far the newest timestamp of the log is ahead of the quorum's clock. */
@@ -415,6 +419,8 @@ export interface QueueStatus {
   readonly isFailing: boolean
   /** The setting that leaves no room for another job of the average size. */
   readonly fullAt: 'maxWaiting' | 'maxBytes' | null
+  /** Running jobs whose worker keeps a step or an outcome until there is room. Absent without any. */
+  readonly refusedAttempts?: number
   /** A stuck queue in which children of this queue's jobs wait. */
   readonly childrenStuckIn: string | null
   /** The queue of a parent that still needs one of the oldest failed jobs. Absent without one. */

@@ -77,6 +77,8 @@ export type ProblemName = (typeof problemNames)[number]
  * is not due. `attempt-stopping`: an attempt that was cancelled or has timed out still keeps the place. `lost-twice`:
  * the job was lost twice, and every session with a free slot runs another such job. `unique-key`: the holder of its key
  * has not ended. `workers-busy`: workers ask for their jobs, and none asks now. `timed-pause`: see `pauseFor`.
+ * `no-room`: the store is full, so the job is held, or its place has an attempt that waits for room.
+ * `unhandled-failures`: the reserve is used up, and the jobs of the queue's `onFailure` must be taken first.
  * `group-rate`, `fair-turns` and `being-deleted` never make a queue stuck.
  */
 export const waitReasons = [
@@ -97,6 +99,8 @@ export const waitReasons = [
   'being-deleted',
   'workers-busy',
   'timed-pause',
+  'no-room',
+  'unhandled-failures',
 ] as const
 export type WaitReason = (typeof waitReasons)[number]
 

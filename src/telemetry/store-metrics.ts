@@ -45,6 +45,11 @@ const queueGauges: Readings<QueueStatus> = [
     'Failed jobs that were deleted because of maxFailed.',
     (queue) => queue.droppedFailed?.count ?? 0,
   ],
+  [
+    'queue_refused_attempts',
+    'Running jobs whose worker keeps a step or an outcome until the store has room.',
+    (queue) => queue.refusedAttempts ?? 0,
+  ],
   ['queue_paused', '1 while the queue is paused.', (queue) => Number(queue.paused)],
 ]
 
@@ -75,6 +80,12 @@ export function storeMetrics(store: StoreStatus): string {
         help,
         perQueue((queue, label) => [`{${label}} ${read(queue)}`]),
       ),
+    ),
+    family(
+      'store_evicted_attempts_total',
+      'Attempts that gave their slot to another job, because the store was full.',
+      [` ${store.evictedAttempts}`],
+      'counter',
     ),
     ...backupFamilies(store),
     family('queue_jobs', 'Jobs of the queue by state.', jobs),

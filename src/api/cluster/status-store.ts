@@ -3,6 +3,7 @@
 import { Type } from 'typebox'
 import type { StoreComparison } from '../../node/contract.ts'
 import { waitReasons } from '../../node/status/diagnosis.ts'
+import { jobStates } from '../../store/commands/job-changes.ts'
 import { orNull } from '../http/schemas.ts'
 
 export const KeptIdCount = Type.Integer({ description: 'Chosen ids that stay in use after their jobs are gone' })
@@ -58,6 +59,9 @@ export const QueueStatus = Type.Object({
       Type.Enum(['maxWaiting', 'maxBytes']),
       'The setting that leaves no room for another job of the average size',
     ),
+  ),
+  refusedAttempts: Type.Optional(
+    Type.Integer({ description: 'Running jobs whose worker keeps a step or an outcome until the store has room' }),
   ),
   childrenStuckIn: Type.Optional(orNull(Type.String(), 'A stuck queue in which children of its jobs wait')),
   failedChildrenOf: Type.Optional(
@@ -138,6 +142,17 @@ export const StoreResponse = Type.Object(
     isBeyondReserve: Type.Optional(
       Type.Boolean({ description: 'The store refuses outcomes of jobs that need room, so the workers keep them' }),
     ),
+    lead: Type.Optional(
+      Type.Object(
+        {
+          queue: Type.String(),
+          state: Type.Enum(jobStates),
+          dueInMs: orNull(Type.Integer(), 'While it is delayed'),
+        },
+        { description: 'On a full store: the job that alone may use the rest of the reserve, with its descendants' },
+      ),
+    ),
+    evictedAttempts: Type.Optional(Type.Integer({ description: 'Attempts that have given their slot to a lead' })),
     shortKeyWindowMs: Type.Optional(
       orNull(
         Type.Integer(),

@@ -34,7 +34,10 @@ const QueueDiagnosis = Type.Object({
 export type QueueDiagnosis = Static<typeof QueueDiagnosis>
 
 const JobDiagnosis = Type.Object({
-  reason: orNull(Type.Enum(jobWaitReasons), 'Null when the job runs, or has ended. Later releases may add others'),
+  reason: orNull(
+    Type.Enum(jobWaitReasons),
+    'Null when the job has ended, or runs and does not wait for room. Later releases may add others',
+  ),
   isStuck: Type.Boolean({ description: 'As for a queue in the status' }),
   why: orNull(Type.String(), 'The reason as a sentence'),
   errorKind: orNull(Type.String(), 'For a job with an error: the filter `error` that finds it and those like it'),

@@ -153,6 +153,7 @@ function queueState(queue: Queue): string {
   const reason = paused ? 'paused' : (waitReason?.replace('-', ' ') ?? 'ok')
   if (isStuck) return reason.toUpperCase()
   if (waitReason === 'being-deleted') return reason
+  if (waitReason === 'no-room' || queue.refusedAttempts) return 'NO ROOM'
   if (fullAt) return 'FULL'
   if (childrenStuckIn) return 'CHILDREN STUCK'
   if (hasBlockedGroup) return 'GROUP FAILING'

@@ -21,6 +21,8 @@ export const waitWords: Readonly<Record<NonNullable<QueueStatus['waitReason']>, 
   'fair-turns': 'groups take turns',
   'unique-key': 'a job waits for its unique key',
   'being-deleted': 'being deleted',
+  'no-room': 'jobs wait for room in the store',
+  'unhandled-failures': 'the jobs of onFailure must be taken first',
 }
 
 export function QueueState({ queue }: { readonly queue: QueueStatus }) {
@@ -33,6 +35,7 @@ function stateOf(queue: QueueStatus): readonly [tone: string, words: string] {
   const wait = waitReason === null ? null : (waitWords[waitReason] ?? waitReason)
   if (isStuck) return ['warning', `stuck: ${wait}`]
   if (waitReason === 'being-deleted') return ['quiet', waitWords[waitReason]]
+  if (waitReason === 'no-room' || queue.refusedAttempts) return ['warning', waitWords['no-room']]
   if (fullAt) return ['warning', `full: at its ${fullAt}`]
   if (queue.childrenStuckIn) return ['warning', `children are stuck in ${queue.childrenStuckIn}`]
   if (hasBlockedGroup) return ['warning', waitWords['group-failing']]

@@ -5,6 +5,7 @@ import { isSuspect, type Job, lastEndOf } from '../../store/jobs/job.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import type { WaitReason } from '../problem.ts'
+import { roomReason } from './room-status.ts'
 
 /** A shorter wait is the ordinary work of a queue. */
 export const stuckAfterMs = 60_000
@@ -60,6 +61,12 @@ export function failedAttempts(job: Job | undefined): number {
 
 /** For a waiting job of a queue that has workers. */
 export function waitOf(queue: Queue, sessions: StoreView['sessions'], job: Job, unixMs: number): Wait {
+  const usual = usualWaitOf(queue, sessions, job, unixMs)
+  const reason = roomReason(queue, job, usual.reason)
+  return reason === null ? usual : { reason, isStuck: unixMs - job.atMs >= stuckAfterMs }
+}
+
+function usualWaitOf(queue: Queue, sessions: StoreView['sessions'], job: Job, unixMs: number): Wait {
   const { jobs, settings } = queue
   const { group, details } = job
   const since = (reason: WaitReason | null, sinceMs = job.atMs): Wait => ({

@@ -14,6 +14,7 @@ import { type Problem, plural, type WaitReason, waitReasons } from '../problem.t
 import { waitForWorkers, waitOf } from './job-waits.ts'
 import { queueProblems } from './problems/queues.ts'
 import { describeQueues } from './queue-status.ts'
+import { roomSentence } from './room-status.ts'
 import { triesOf } from './step-tries.ts'
 
 export const jobWaitReasons = [
@@ -29,13 +30,13 @@ export const jobWaitReasons = [
 type JobWaitReason = (typeof jobWaitReasons)[number]
 
 export interface JobWait {
-  /** Null when the job runs, or has ended. */
+  /** Null when the job has ended, or runs and does not wait for room. */
   readonly reason: JobWaitReason | null
   readonly isStuck: boolean
   readonly why: string | null
 }
 
-const sentences: Readonly<Record<Exclude<JobWaitReason, 'message' | 'children' | 'signals'>, string>> = {
+const sentences: Readonly<Record<Exclude<JobWaitReason, 'message' | 'children' | 'signals' | 'no-room'>, string>> = {
   paused: 'Its queue is paused.',
   'no-workers': 'No worker takes the jobs of its queue.',
   'workers-silent': 'None of the workers of its queue answers.',
@@ -53,6 +54,7 @@ const sentences: Readonly<Record<Exclude<JobWaitReason, 'message' | 'children' |
   'fair-turns': 'Groups take turns, and its turn has not come yet.',
   'unique-key': 'An earlier job with its unique key must end first.',
   'being-deleted': 'Its queue is being deleted.',
+  'unhandled-failures': 'The store has used up its reserve, so the jobs that onFailure has added must be taken first.',
   'not-due': 'It is not due yet.',
   backoff: 'It pauses after a failed attempt, and is then tried again.',
   sleeping: 'Its handler has asked to wait.',
@@ -74,6 +76,8 @@ export function diagnoseQueue(
 
 /** Why the job does not run now. */
 export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: Job, unixMs: number): JobWait {
+  if (queue.room.refused.get({ queue: queue.name, id: job.id }) !== undefined)
+    return { reason: 'no-room', isStuck: false, why: roomSentence(queue, job) }
   if (job.state === 'running' || hasEnded(job)) return { reason: null, isStuck: false, why: null }
   if (phaseOf(job) === 'awaiting-signals')
     return { reason: 'signals', isStuck: false, why: signalsSentence(job.details.meta) }
@@ -90,6 +94,7 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
     return { reason, isStuck: false, why: sentences[reason] }
   }
   const { reason, isStuck } = waitForWorkers(queue) ?? waitOf(queue, sessions, job, unixMs)
+  if (reason === 'no-room') return { reason, isStuck, why: roomSentence(queue, job) }
   return { reason: reason ?? 'turn', isStuck, why: sentences[reason ?? 'turn'] }
 }
 

@@ -35,7 +35,7 @@ export function describeQueues(
 
 function rankOf(queue: QueueStatus): number {
   const { isStuck, hasBlockedGroup, isFailing, failed, fullAt, childrenStuckIn, waiting, running, blocked } = queue
-  if (isStuck) return 0
+  if (isStuck || queue.refusedAttempts !== undefined) return 0
   if (hasBlockedGroup || isFailing || failed > 0 || fullAt !== null || childrenStuckIn !== null) return 1
   return waiting + running + blocked > 0 ? 2 : 3
 }
@@ -51,6 +51,7 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
     ...[...firstJobs(jobs.backingOff), running.first].map(mostTries),
   )
   const parent = firstJobs(failed).find(({ details }) => details.parent?.isPinned)?.details.parent
+  const refusedAttempts = queue.room.refused.countIn(name)
   return {
     name,
     waiting: waiting.size,
@@ -74,6 +75,7 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
     hasBlockedGroup: !isBeingDeleted && (reason === 'group-failing' || pauseBlocksGroup(queue)),
     isFailing: !isBeingDeleted && failures >= failingAfterAttempts,
     fullAt: reachedLimit(queue),
+    ...(refusedAttempts > 0 && { refusedAttempts }),
     childrenStuckIn: null,
     ...(parent && { failedChildrenOf: parent.queue }),
     totals: { ...totals },

@@ -34,6 +34,7 @@ import type { Fetcher } from '../standby/fetcher.ts'
 import type { Proposals } from '../writes/proposals.ts'
 import { describeBackups } from './backup-status.ts'
 import { describeQueues } from './queue-status.ts'
+import { describeRoom } from './room-status.ts'
 import type { ScheduleWatch } from './schedule-watch.ts'
 
 /** A member reports within a moment after it has connected. */
@@ -141,6 +142,7 @@ export class Status {
       maxBytes: maxBytes === Number.MAX_SAFE_INTEGER ? null : maxBytes,
       bytes: store.bytesOf,
       isBeyondReserve: store.version >= since.v9 && store.isBeyondReserve,
+      ...describeRoom(queues.room, unixMs),
       shortKeyWindowMs: shortKeyWindowMs(store, unixMs),
       timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),
       sessions: sessions.size,

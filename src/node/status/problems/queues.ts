@@ -16,6 +16,7 @@ import {
 import { stuckAfterMs } from '../job-waits.ts'
 import { failingAfterAttempts } from '../queue-status.ts'
 import { remediesOf } from './remedies.ts'
+import { roomAdvice, waitsForRoom } from './room.ts'
 
 type Describe = (queue: QueueStatus) => FoundProblem
 
@@ -113,6 +114,14 @@ const whenStuck: Readonly<Record<StuckReason, Describe>> = {
       'its rate allows no more starts',
       `To see the limit, run \`raft-sidecar queue ${name}\`.`,
     ),
+  'no-room': ({ name }) => longWait('queue-behind', name, 'the store has no room for them to work', roomAdvice),
+  'unhandled-failures': ({ name }) =>
+    longWait(
+      'queue-behind',
+      name,
+      'the store has used up its reserve, and the jobs that its onFailure has added still wait',
+      `Start workers for those jobs: \`raft-sidecar queue ${name}\` names their queue. Or raise MAX_STORE_BYTES on every member.`,
+    ),
 }
 
 export function queueProblems(queues: readonly QueueStatus[]): readonly FoundProblem[] {
@@ -155,13 +164,16 @@ function longWait(name: ProblemName, queue: string, cause: string, next: string)
   return { ...warning(name, what, next), ageMs: stuckAfterMs }
 }
 
-function fullQueue({ name, fullAt }: QueueStatus): FoundProblem {
+function fullQueue(queue: QueueStatus): FoundProblem {
+  const { name, fullAt } = queue
   const [refused, flag] =
     fullAt === 'maxBytes' ? ['new jobs that do not fit', '--max-bytes SIZE'] : ['new jobs', '--max-waiting COUNT']
   return warning(
     'queue-full',
     `The queue ${name} is at its ${fullAt}, so it refuses ${refused}. Follow-up jobs and children are still added.`,
-    `Start more workers, or raise the limit: \`raft-sidecar queue ${name} ${flag}\`.`,
+    waitsForRoom(queue)
+      ? roomAdvice
+      : `Start more workers, or raise the limit: \`raft-sidecar queue ${name} ${flag}\`.`,
   )
 }
 

@@ -15,6 +15,6 @@ export function remediesOf(problem: ProblemName, status: QueueStatus): readonly 
   if (problem === 'jobs-failing' || problem === 'group-blocked') return [show('delayed')]
   if (problem !== 'queue-behind') return []
   if (waitReason === 'concurrency' || waitReason === 'group-concurrency') return [show('running'), settings]
-  if (waitReason === 'rate-limit') return [settings]
+  if (waitReason === 'rate-limit' || waitReason === 'unhandled-failures') return [settings]
   return [show(waitReason === 'slots-busy' || waitReason === 'workers-busy' ? 'running' : 'waiting')]
 }

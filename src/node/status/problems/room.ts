@@ -3,8 +3,8 @@
 import { since } from '../../../base/cluster-version.ts'
 import { jobStates } from '../../../store/commands/job-changes.ts'
 import { reserveShare } from '../../../store/tables.ts'
-import type { NodeStatus, QueueBytes, StoreStatus } from '../../contract.ts'
-import { critical, type FoundProblem, list, some, warning } from '../../problem.ts'
+import type { NodeStatus, QueueBytes, QueueStatus, StoreStatus } from '../../contract.ts'
+import { critical, type FoundProblem, list, plural, some, warning } from '../../problem.ts'
 
 const nearlyFull = 0.9
 /** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
@@ -15,6 +15,10 @@ const keptParts: Partial<Record<keyof QueueBytes, string>> = {
   keptIds: 'the ids of ended jobs',
   groupStarts: 'the recent starts of groups',
 }
+
+export const roomAdvice =
+  'Keep the workers running: the jobs continue as others end. More workers would wait, too. ' +
+  'To end the wait now, raise MAX_STORE_BYTES on every member.'
 
 interface Part {
   readonly name: string
@@ -27,6 +31,10 @@ export function isFull({ sizeBytes, maxBytes }: StoreStatus): boolean {
   return maxBytes - sizeBytes < Math.min(Math.max(maxBytes / 100, leftoverBytes.least), leftoverBytes.most)
 }
 
+export function waitsForRoom({ waitReason, refusedAttempts }: QueueStatus): boolean {
+  return waitReason === 'no-room' || refusedAttempts !== undefined
+}
+
 /** None fails a check of /readyz: the remedies need a node that serves, or a restart of one node after the other. */
 export function roomProblems({ store, clusterVersion }: NodeStatus): readonly FoundProblem[] {
   const { sizeBytes, maxBytes, isBeyondReserve } = store
@@ -35,22 +43,45 @@ export function roomProblems({ store, clusterVersion }: NodeStatus): readonly Fo
   const shares = parts.map(({ name, bytes }) => `${name} (${Math.round((100 * bytes) / sizeBytes)} %)`)
   const room = parts.length === 0 ? '' : ` Its largest ${parts.length === 1 ? 'part' : 'parts'}: ${list(shares)}.`
   const remedy = parts.length === 0 ? '' : `${parts[0]?.remedy} `
-  const next = `${remedy}For more room, raise MAX_STORE_BYTES on every member.`
+  const waits = waitSentences(store)
+  const next =
+    waits === '' ? `${remedy}For more room, raise MAX_STORE_BYTES on every member.` : `${roomAdvice} ${remedy}`.trim()
   if (isBeyondReserve) {
     const what =
       `The store is full, and its reserve of ${100 * reserveShare} % is used up. ` +
       'Workers keep each outcome that needs room, and send it again until it fits.'
     const first = `Keep the workers running, and raise MAX_STORE_BYTES on every member, or make room. ${remedy}`
-    return [critical('store-full', what + room, first.trim(), [])]
+    return [critical('store-full', what + waits + room, first.trim(), [])]
   }
   if (isFull(store)) {
     const records =
       clusterVersion < since.v9 ? '' : ' Above the limit, a failed attempt leaves no record if another follows.'
     const what = `The store is full: new keys, jobs and schedules are refused. Deletes and workers continue.${records}`
-    return [warning('store-full', what + room, next)]
+    return [warning('store-full', what + waits + room, next)]
   }
   const what = `The store is ${Math.floor((100 * sizeBytes) / maxBytes)} % full. When it is full, new keys and jobs are refused.`
   return [warning('store-nearly-full', what + room, next)]
+}
+
+/** Which jobs wait for room, and for which job. Each sentence follows a space. Empty when no job waits for room. */
+function waitSentences({ queues, lead }: StoreStatus): string {
+  const waiting = queues.filter(({ waitReason }) => waitReason === 'no-room').map(({ name }) => name)
+  const refusing = queues.filter(({ refusedAttempts }) => refusedAttempts !== undefined)
+  const refused = refusing.reduce((sum, { refusedAttempts = 0 }) => sum + refusedAttempts, 0)
+  if (waiting.length + refused === 0) return ''
+  const where = some(refusing.map(({ name }) => name))
+  return [
+    waiting.length > 0 ? ` Waiting jobs of ${some(waiting)} start when the jobs that have begun have made room.` : '',
+    refused > 0 ? ` ${plural(refused, 'running job', 'running jobs')} of ${where} cannot save a step or a result.` : '',
+    lead === undefined ? '' : ` The rest of the reserve is for one job of ${lead.queue}, which ${activityOf(lead)}.`,
+  ].join('')
+}
+
+function activityOf({ state, dueInMs }: NonNullable<StoreStatus['lead']>): string {
+  if (state === 'blocked') return 'waits for its children'
+  if (dueInMs === null) return state === 'running' ? 'runs' : 'waits for its start'
+  const minutes = Math.max(Math.ceil(dueInMs / 60_000), 1)
+  return `continues within ${minutes < 120 ? plural(minutes, 'minute', 'minutes') : `${Math.ceil(minutes / 60)} hours`}`
 }
 
 /** The largest one comes first. A part below a twentieth of the store is not worth its words. */
@@ -65,7 +96,7 @@ function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[
     const where = others.length === 0 ? first.name : `${holders.length} queues, most in ${first.name}`
     const sum = holders.reduce((total, queue) => total + queue.bytes[kind], 0)
     const what = keptParts[kind] ?? `${kind} jobs`
-    return [{ name: `${what} of ${where}`, bytes: sum, remedy: remedyFor(kind, first.name, parents) }]
+    return [{ name: `${what} of ${where}`, bytes: sum, remedy: remedyFor(kind, first, parents) }]
   })
   const parts = [
     { name: 'keys', bytes: bytes.keys, remedy: 'Delete keys that you no longer need: `raft-sidecar list` shows them.' },
@@ -83,7 +114,8 @@ function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[
 }
 
 /** `parents` are the queues with blocked jobs. The status does not know in which queues their children are. */
-function remedyFor(kind: keyof QueueBytes, queue: string, parents: readonly string[]): string {
+function remedyFor(kind: keyof QueueBytes, status: QueueStatus, parents: readonly string[]): string {
+  const queue = status.name
   const deleteAll = (state: string) => `\`raft-sidecar cancel ${queue} --state ${state}\``
   const reuse = 'a job with such an id can then be added and run again'
   const children =
@@ -92,6 +124,8 @@ function remedyFor(kind: keyof QueueBytes, queue: string, parents: readonly stri
       : ` Results of children stay until their parents in ${some(parents)} are done or cancelled.`
   switch (kind) {
     case 'waiting':
+      if (waitsForRoom(status) || status.waitReason === 'unhandled-failures')
+        return `${deleteAll(kind)} cancels the waiting jobs, also those that have begun, and their data is lost.`
       return `Jobs free their room when they are done, so start more workers for ${queue}.`
     case 'delayed':
     case 'blocked':
