@@ -106,6 +106,8 @@ func (a *attempt) finish(result *outcome) {
 }
 
 func (a *attempt) send(result *outcome) (isOver bool) {
+	// An attempt that waits for room may have to give up its slot. That is no further error.
+	lacksRoom := false
 	for wait, isReported := firstPause, false; ; {
 		_, err := a.all.transactions.send(context.Background(), result.transactionOf(a.key), sending{isOfAttempt: true})
 		replacement := (*outcome)(nil)
@@ -123,7 +125,7 @@ func (a *attempt) send(result *outcome) (isOver bool) {
 			}
 			return true
 		case err.has(ErrJobPassedOn, ErrClosed):
-			if err.has(ErrJobPassedOn) && result.kind != outcomeReleased {
+			if err.has(ErrJobPassedOn) && result.kind != outcomeReleased && !lacksRoom {
 				a.report(err)
 			}
 			return true
@@ -136,6 +138,7 @@ func (a *attempt) send(result *outcome) (isOver bool) {
 			if !isReported {
 				a.report(keptBecause("the outcome", err))
 			}
+			lacksRoom = lacksRoom || err.has(ErrStoreFull)
 			time.Sleep(wait)
 			wait, isReported = clamp(2*wait, 0, longestPause), true
 		}

@@ -98,8 +98,11 @@ func (ws *workers) cancelled(key attemptKey, why string) {
 		return
 	}
 	reason := newError(ErrJobCancelled, "The job was cancelled")
-	if why == "timed-out" {
+	switch why {
+	case "timed-out":
 		reason = newError(ErrJobTimedOut, "The job has run longer than maxRun allows")
+	case "passed-on":
+		reason = newError(ErrJobPassedOn, "The job gives up its slot because the store is full, and runs again later")
 	}
 	a.drop(attemptCancelled, reason)
 	time.AfterFunc(hangsAfter, func() {

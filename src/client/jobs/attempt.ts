@@ -144,6 +144,8 @@ export class Attempt implements JobContext {
   async finish(transactions: Transactions, report: OnError, outcome: Outcome = { kind: 'released' }): Promise<void> {
     this.state = 'finishing'
     const resends = new Resends('the outcome', (error) => report(error, this.job))
+    // An attempt that waits for room may have to give up its slot. That is no further error.
+    let lacksRoom = false
     while (this.state === 'finishing') {
       try {
         await transactions.sendFinish(this.#transactionOf(outcome))
@@ -157,7 +159,7 @@ export class Attempt implements JobContext {
         // An earlier copy has arrived.
         if (hasCode(error, 'job-finished')) return this.#accepted(outcome, report)
         if (hasCode(error, 'job-passed-on') || hasCode(error, 'client-closed')) {
-          if (hasCode(error, 'job-passed-on') && outcome.kind !== 'released') report(error, this.job)
+          if (hasCode(error, 'job-passed-on') && outcome.kind !== 'released' && !lacksRoom) report(error, this.job)
           this.state = 'over'
           return
         }
@@ -173,6 +175,7 @@ export class Attempt implements JobContext {
           outcome = replacement
           continue
         }
+        lacksRoom ||= hasCode(error, 'store-full')
         await resends.pauseAfter(error)
       }
     }

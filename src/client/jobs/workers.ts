@@ -85,6 +85,11 @@ const releasePatienceMs = 5000
 const hangsAfterMs = 3000
 const offerAgainMs = 5000
 const renewAfterJobs = 500
+const endWords: Readonly<Record<SessionEvents['cancelled']['reason'], string>> = {
+  cancelled: 'was cancelled',
+  'timed-out': 'has run longer than maxRun allows',
+  'passed-on': 'gives up its slot because the store is full, and runs again later',
+}
 
 export class Workers {
   readonly #session: Session
@@ -107,10 +112,9 @@ export class Workers {
     session.listen({
       job: (job, text) => this.#take(job, text),
       cancelled: (job) => {
-        const what = job.reason === 'timed-out' ? 'has run longer than maxRun allows' : 'was cancelled'
         const attempt = this.#attempts.get(keyOf(job))
         if (attempt === undefined) return void freePlace(transactions, job)
-        const reason = ownError(`job-${job.reason}`, `The job ${what}`)
+        const reason = ownError(`job-${job.reason}`, `The job ${endWords[job.reason]}`)
         drop(attempt, 'cancelled', reason)
         inBackgroundAfter(hangsAfterMs, () => {
           // The cluster sees only that the worker offers fewer slots, so nothing else can name the cause.

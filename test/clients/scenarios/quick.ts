@@ -6,11 +6,12 @@ import { jobs } from './jobs.ts'
 import { locks } from './locks.ts'
 import { messages } from './messages.ts'
 import { replays } from './replays.ts'
+import { room } from './room.ts'
 import { steps } from './steps.ts'
 import { store } from './store.ts'
 import { workers } from './workers.ts'
 
 export const quick = [
-  { ...connections, ...commands, ...store, ...workers, ...steps, ...replays, ...messages, ...locks, ...jobs },
+  { ...connections, ...room, ...commands, ...store, ...workers, ...steps, ...replays, ...messages, ...locks, ...jobs },
   restarts,
 ]

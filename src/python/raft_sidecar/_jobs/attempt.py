@@ -116,6 +116,8 @@ class Attempt:
         """Sends the outcome until the cluster has it, or no longer wants it."""
         self.state = "finishing"
         pause = FIRST_PAUSE
+        # An attempt that waits for room may have to give up its slot. That is no further error.
+        lacks_room = False
         while self.state == "finishing":
             try:
                 await self.transactions.send(outcome.line or self._line_of(outcome.fields))
@@ -129,7 +131,7 @@ class Attempt:
             elif error.code == "job-finished":  # An earlier copy has arrived.
                 self._accepted(outcome)
             elif error.code in ("job-passed-on", "client-closed"):
-                if error.code == "job-passed-on" and outcome.kind != "released":
+                if error.code == "job-passed-on" and outcome.kind != "released" and not lacks_room:
                     self.report(error)
                 self.state = "over"
             elif is_too_new(error) and outcome.before_version_10 is not None:
@@ -140,6 +142,7 @@ class Attempt:
             else:
                 if pause == FIRST_PAUSE:
                     self.report(kept_because("the outcome", error))
+                lacks_room = lacks_room or error.code == "store-full"
                 await asyncio.sleep(pause)
                 pause = min(2 * pause, LONGEST_PAUSE)
 

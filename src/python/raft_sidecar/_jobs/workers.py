@@ -27,6 +27,11 @@ from .outcomes import released
 GRACE = 20
 _ABORT_PATIENCE = 1
 _RELEASE_PATIENCE = 5
+
+_END_WORDS = {
+    "timed-out": "has run longer than max_run allows",
+    "passed-on": "gives up its slot because the store is full, and runs again later",
+}
 _HANGS_AFTER = 3
 _OFFER_AGAIN = 5
 _MAX_SLOTS = 10_000
@@ -126,7 +131,7 @@ class Workers:
         if attempt is None:
             spawn(Attempt(job, self._caller, self._transactions).free_place())
             return
-        what = "has run longer than max_run allows" if job["reason"] == "timed-out" else "was cancelled"
+        what = _END_WORDS.get(job["reason"], "was cancelled")
         reason = SidecarError(f"The job {what}", f"job-{job['reason']}")
         _drop(attempt, "cancelled", reason)
         asyncio.get_running_loop().call_later(_HANGS_AFTER, self._report_hang, attempt, reason)
