@@ -1,5 +1,7 @@
 // Numbers, sizes and times as people read them. Times are in the viewer's zone.
 
+import { type FailureTarget, targetText } from '../protocol/failure-target.ts'
+
 const numbers = new Intl.NumberFormat('en')
 const shortNumbers = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 })
 const lists = new Intl.ListFormat('en-GB')
@@ -69,6 +71,16 @@ export function size(bytes: number): string {
   const at = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1)
   const value = bytes / 1024 ** at
   return `${value >= 100 ? Math.round(value) : Math.round(value * 10) / 10} ${units[at]}`
+}
+
+/** The value of a setting. Only that of `onFailure` is an object. */
+export function settingText(value: string | number | boolean | FailureTarget): string {
+  return typeof value === 'object' ? targetText(value) : String(value)
+}
+
+/** What it means that the setting has no value. */
+export function unsetText(setting: string): string {
+  return setting === 'onFailure' ? 'none' : 'no limit'
 }
 
 export function capital(text: string): string {

@@ -65,6 +65,7 @@ function LastError({ job }: { readonly job: Job }) {
   const { state } = job
   const { error, step } = lastErrorOf(job) ?? {}
   if (error === undefined) return null
+  if (job.expired) return <span class="preview">{error}</span>
   const place = step === undefined ? '' : ` in ${step}`
   if (state !== 'failed' && state !== 'delayed') return <span class="preview">{`earlier error${place}: ${error}`}</span>
   return <span class="preview error">{place === '' ? error : `failed${place}: ${error}`}</span>

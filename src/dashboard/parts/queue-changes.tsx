@@ -1,9 +1,10 @@
 // Changes of a queue: pausing, settings and deleting.
 
+import { type FailureTarget, targetOfText } from '../../protocol/failure-target.ts'
 import { go } from '../address.ts'
 import type { QueueResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'
-import { plural, sum } from '../words.ts'
+import { plural, settingText, sum, unsetText } from '../words.ts'
 import type { Question } from './action.tsx'
 
 interface SettingSchema {
@@ -55,8 +56,8 @@ export async function editSettings(queue: string): Promise<Question> {
               <input
                 id={`setting-${name}`}
                 name={name}
-                defaultValue={String(value ?? '')}
-                placeholder={value === null ? 'no limit' : ''}
+                defaultValue={settingText(value ?? '')}
+                placeholder={value === null ? unsetText(name) : ''}
               />
             )}
           </label>
@@ -68,7 +69,7 @@ export async function editSettings(queue: string): Promise<Question> {
       const changes = rows.flatMap(([name, old]): [string, unknown][] => {
         if (typeof old === 'boolean') return fields.has(name) === old ? [] : [[name, !old]]
         const text = String(fields.get(name)).trim()
-        return text === String(old ?? '') ? [] : [[name, settingOf(text, schemas[name] ?? {})]]
+        return text === settingText(old ?? '') ? [] : [[name, settingOf(name, text, schemas[name] ?? {})]]
       })
       if (changes.length === 0) return 'No setting was changed.'
       await call('PUT', path, { body: JSON.stringify(Object.fromEntries(changes)) })
@@ -78,8 +79,9 @@ export async function editSettings(queue: string): Promise<Question> {
 }
 
 /** The node refuses what does not fit, and says why. */
-function settingOf(text: string, schema: SettingSchema): string | number | null {
+function settingOf(name: string, text: string, schema: SettingSchema): string | number | FailureTarget | null {
   if (text === '') return null
+  if (name === 'onFailure') return targetOfText(text)
   return /^\d+$/.test(text) && [schema, ...(schema.anyOf ?? [])].some(({ type }) => type === 'integer')
     ? Number(text)
     : text

@@ -10,7 +10,7 @@ import { Badge, Card, Empty, type Fact, Facts, Loaded, Time, Title } from '../..
 import { JobActions } from '../../parts/job-table.tsx'
 import { Json } from '../../parts/json.tsx'
 import { awaitedMessages } from '../../waits.ts'
-import { capital } from '../../words.ts'
+import { capital, settingText, unsetText } from '../../words.ts'
 import { Attempts } from './attempts.tsx'
 import { Children } from './children.tsx'
 import { editData } from './edit-data.tsx'
@@ -108,6 +108,8 @@ const settingNames: Readonly<Record<string, string>> = {
   maxBackoff: 'Longest wait to retry',
   maxRun: 'Time limit of an attempt',
   keep: 'Kept if done or cancelled',
+  expires: 'Expires unless started within',
+  onFailure: 'Failure is reported to',
 }
 
 function factsOf(job: Job): readonly Fact[] {
@@ -136,7 +138,7 @@ function factsOf(job: Job): readonly Fact[] {
     ['Attempts made', job.attempts],
     ['Priority', job.priority],
     ...Object.entries(job.settings ?? {}).map(
-      ([setting, value]): Fact => [settingNames[setting] ?? setting, String(value)],
+      ([setting, value]): Fact => [settingNames[setting] ?? setting, settingText(value ?? unsetText(setting))],
     ),
   ]
 }

@@ -1,4 +1,4 @@
-// The first line of a job's page: why the job has failed, or why it does not run now.
+// The first line of a job's page: why the job has failed or expired, or why it does not run now.
 
 import { jobLink, jobsLink } from '../../address.ts'
 import type { Job, JobDiagnosis } from '../../node/answers.ts'
@@ -12,11 +12,9 @@ import { capital, dateTime, plural, relative } from '../../words.ts'
 
 export function Why({ job }: { readonly job: Job }) {
   const { queue, id, state, waitsFor } = job
-  const isWaiting = state === 'waiting' || state === 'delayed' || state === 'blocked'
-  const wait = useLive<JobDiagnosis>(
-    isWaiting || state === 'failed' ? localPath(['jobs', queue, id, 'diagnosis']) : null,
-  ).value
-  const [what, next] = state === 'failed' ? failureOf(job) : wait?.why ? delayOf(job, wait) : []
+  const isOver = state === 'done' || state === 'cancelled'
+  const wait = useLive<JobDiagnosis>(isOver ? null : localPath(['jobs', queue, id, 'diagnosis'])).value
+  const [what, next] = sentencesOf(job, wait) ?? []
   if (what === undefined) return null
   const tone = state === 'failed' ? 'critical' : wait?.isStuck || lastErrorOf(job) !== null ? 'warning' : 'waiting'
   return (
@@ -50,6 +48,13 @@ export function Why({ job }: { readonly job: Job }) {
 }
 
 type Sentences = readonly [what: string, next: string]
+
+function sentencesOf(job: Job, wait: JobDiagnosis | undefined): Sentences | null {
+  if (job.state === 'failed') return failureOf(job)
+  if (job.expired) return [job.error ?? '', `It was cancelled ${relative(job.at)}, and its data is gone.`]
+  // The diagnosis may be older than the job, and a running job can wait only for room.
+  return wait?.why && (job.state !== 'running' || wait.reason === 'no-room') ? delayOf(job, wait) : null
+}
 
 function failureOf({ at, error, attempts, failedStep }: Job): Sentences {
   if (failedStep === undefined)

@@ -8,7 +8,18 @@ import { Badge, Card, Empty, Facts, Loaded, Switch } from '../../parts/card.tsx'
 import { Chart, type Line, unknownSteps } from '../../parts/chart.tsx'
 import { waitWords } from '../../parts/queue-state.tsx'
 import { Count, Table } from '../../parts/table.tsx'
-import { capital, count, dateTime, duration, plural, shortCount, size, sum } from '../../words.ts'
+import {
+  capital,
+  count,
+  dateTime,
+  duration,
+  plural,
+  settingText,
+  shortCount,
+  size,
+  sum,
+  unsetText,
+} from '../../words.ts'
 
 type Range = 'hour' | 'day'
 
@@ -19,7 +30,9 @@ interface SummaryProps {
 }
 
 export function Summary({ queue, workers, range }: SummaryProps) {
-  const settings = Object.entries(queue.settings).map(([name, value]) => [name, String(value ?? 'no limit')] as const)
+  const settings = Object.entries(queue.settings).map(
+    ([name, value]) => [name, settingText(value ?? unsetText(name))] as const,
+  )
   return (
     <>
       <History queue={queue.name} range={range} />
