@@ -67,7 +67,7 @@ export class Attempts {
     else if (outcome === 'lost') this.#lose(job, details)
     else if (outcome === 'released') this.#tryAgain(job, this.#stopUnspent(job, outcome), 0, details)
     else if (finish.leavesGroup) this.#sleep(job, finish.retryInMs ?? 0, details)
-    else this.#tryAgain(job, this.#stopUnspent(job, outcome), finish.retryInMs ?? 0, details)
+    else this.#snooze(job, finish.retryInMs ?? 0, details)
   }
 
   timeOut(job: Job): void {
@@ -190,6 +190,12 @@ export class Attempts {
     const wakeMs = wakeMsOf(details)
     if (wakeMs === undefined) this.#block(job, details)
     else this.#sleep(job, Math.max(wakeMs - this.#store.now.timestampMs, 0), details)
+  }
+
+  /** Release 0.5 gives the job its own details, and its snapshots show that. */
+  #snooze(job: Job, durationMs: number, details: Details): void {
+    const kept = this.#store.version >= since.v10 ? details : { ...details }
+    this.#tryAgain(job, this.#stopUnspent(job, 'snoozed'), durationMs, kept)
   }
 
   /** The job leaves its group. Signals that were set while it ran block it now. */
