@@ -90,7 +90,11 @@ test('from version 8 on, a job leaves out what it shares with the job before it'
       `j ["c",true,3,null,0${shared}]\t1`,
       'j ["d",true,4,null,0,"waiting",1000001,null]\t"data"',
     ])
-    assert.deepEqual((await storeFrom(text, index)).queues.get('q')?.copy(), store.queues.get('q')?.copy())
+    const [loaded, saved] = [await storeFrom(text, index), store].map(({ queues }) => {
+      const copy = queues.get('q')?.copy() ?? assert.fail('The queue is missing')
+      return { ...copy, groups: [...copy.groups] }
+    })
+    assert.deepEqual(loaded, saved)
   }
 })
 
