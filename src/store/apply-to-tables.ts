@@ -69,8 +69,9 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       sessions.resume(command.session, command.run)
       return done
     case 'end-session': {
+      const isDead = command.isDead === true && tables.version >= since.v10
       const existed =
-        !sessions.isOutdated(command) && sessions.end(command.session, command.isOrderly ? 'closed' : 'lost')
+        !sessions.isOutdated(command) && sessions.end(command.session, command.isOrderly ? 'closed' : 'lost', isDead)
       tables.freeEnded(budget)
       return { ok: true, existed }
     }

@@ -22,6 +22,8 @@ export const Session = object({
   state: oneOf('open', 'closed', 'lost'),
   /** Its client or its node has not been heard for some seconds, or it belongs to an earlier cluster. */
   isSilent: optional(oneOf(true)),
+  /** It is lost because its process has certainly ended. Only from `since.v10` on. */
+  isDead: optional(oneOf(true)),
 })
 export type Session = ValueOf<typeof Session>
 
@@ -61,6 +63,12 @@ export class Sessions {
 
   isOpen(id: string): boolean {
     return this.#byId.get(id)?.state === 'open'
+  }
+
+  /** Whether it is lost, and its process may still run. */
+  isOutOfReach(id: string): boolean {
+    const session = this.#byId.get(id)
+    return session?.state === 'lost' && !session.isDead
   }
 
   isSilent(id: string): boolean {
@@ -113,13 +121,13 @@ export class Sessions {
   }
 
   /** Returns whether the session was open. */
-  end(id: string, state: 'closed' | 'lost'): boolean {
+  end(id: string, state: 'closed' | 'lost', isDead = false): boolean {
     const session = this.#byId.get(id)
     if (session?.state !== 'open') return false
     const ids = this.#byMember.get(session.member)
     ids?.delete(id)
     if (ids?.size === 0) this.#byMember.delete(session.member)
-    this.add({ ...session, state })
+    this.add({ ...session, state, ...(isDead && { isDead }) })
     this.notify({ about: 'session', session: id })
     return true
   }

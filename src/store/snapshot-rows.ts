@@ -302,7 +302,7 @@ export class RowReader {
     else if (kind === 'g ' && GroupRecord(head)) queue.jobs.groups.load(head)
     else if (kind === 'd ' && KeptId(head) && !queue.jobs.getStored(head[0]) && !queue.usesId(head[0]))
       queue.keptIds.add(head)
-    else if (kind === 'p ' && StoppingAttempt(head) && this.#hasSession(head.session)) {
+    else if (kind === 'p ' && StoppingAttempt(head) && (head.isLocked || this.#hasSession(head.session))) {
       if (queue.jobs.stopping.get(head.id) || queue.jobs.getStored(head.id)?.state === 'running') return false
       if (head.isEvicted && queue.jobs.stopping.evicted !== undefined) return false
       queue.jobs.setStopping(head, true)

@@ -66,7 +66,7 @@ export function randomCommand(random: Random, store: StoreView): TableCommand {
     'limit-bytes': { maxBytes: random.pick([3000, 1e6, 1e9]) },
     'open-session': { session: `s${random.integer(5)}`, member, run, beginning: 0, label: random.pick([null, id]) },
     'resume-session': { session, run },
-    'end-session': { session, isOrderly: random.chance(0.5), run: maybe(random, [run]) },
+    'end-session': { session, isOrderly: random.chance(0.5), run: maybe(random, [run]), isDead: maybe(random, [true]) },
     'end-member': { member },
     lock: { ...claim, waits: random.chance(0.8) },
     unlock: { ...claim, run: maybe(random, [run]), token: maybe(random, [store.locks.holderOf(id)?.token ?? 1]) },
@@ -183,7 +183,14 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
   const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
   if (running.length > 0 && random.chance(0.4)) return finishOf(random, store, queue, random.pick(running))
   if (isAtVersion9(store) && random.chance(0.1))
-    return { op: 'take', queue, session: sessionOf(random, store), count: random.integer(3), waits: random.chance(0.5) }
+    return {
+      op: 'take',
+      queue,
+      session: sessionOf(random, store),
+      count: random.integer(3),
+      waits: random.chance(0.5),
+      lockMs: maybe(random, [3000]),
+    }
   if (isAtVersion9(store) && random.chance(0.15)) {
     if (random.chance(0.3)) return removalOf(random, store)
     if (random.chance(0.05)) return { op: 'publish', queue, event: key, json }

@@ -135,6 +135,9 @@ export const TakeChange = Type.Object(
       description: '0 withdraws all credit that waits. Without `wait`, it also says that the worker stops',
     }),
     wait: yes('Credit that starts no job now waits for later jobs, and adds to the credit that waits already'),
+    lock: Type.Optional(
+      Duration('How long its jobs start nowhere else after they were taken from a process that may still run them'),
+    ),
   },
   { ...closed, description: forBullMq('Starts up to `count` jobs in the session, once, without slots') },
 )
@@ -287,8 +290,9 @@ export function finishOf(
 }
 
 export function takeOf(value: unknown, what: string): TakeJobs {
-  const { takeJobs, session, count, wait } = checked(TakeChange, value, what)
-  return { op: 'take', queue: queueNameOf(takeJobs), session: nameOf('session', session), count, waits: wait }
+  const { takeJobs, session, count, wait, lock } = checked(TakeChange, value, what)
+  const lockMs = lock === undefined ? undefined : durationOf('lock', lock, 0)
+  return { op: 'take', queue: queueNameOf(takeJobs), session: nameOf('session', session), count, waits: wait, lockMs }
 }
 
 export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob {

@@ -41,6 +41,8 @@ export class LocalSession {
   #confirmedMs = Number.NEGATIVE_INFINITY
   /** The session ends at this time, unless a stream or a ping arrives before it. */
   #endMs: number
+  /** Its process has closed the stream, which only its end does. */
+  #isDead: true | undefined
   /** Locks that are lost, each with the time at which this node frees it. */
   readonly #lost = new Map<string, HeldLock & { readonly reason: LostReason; readonly freeMs: number }>()
   /** Payloads of the proposals in progress. */
@@ -82,6 +84,7 @@ export class LocalSession {
     // A client on another machine may not know that its connection broke, so its time runs out as usual.
     if (this.#endMs !== Number.POSITIVE_INFINITY) return
     this.#endMs = this.#nowMs
+    this.#isDead = true
     this.tick(this.#endMs)
   }
 
@@ -112,7 +115,7 @@ export class LocalSession {
     const own = { session: this.#id, run: this.#core.options.run.number }
     if (nowMs >= this.#endMs) {
       this.#endStream()
-      if (this.isOpenHere) this.#propose({ op: 'end-session', ...own, isOrderly: false })
+      if (this.isOpenHere) this.#propose({ op: 'end-session', ...own, isOrderly: false, isDead: this.#isDead })
       return
     }
     if (this.#stream !== null) this.#doubtIfLate(this.#stream)

@@ -42,7 +42,7 @@ const sentences: Readonly<Record<Exclude<JobWaitReason, 'message' | 'children' |
   'workers-silent': 'None of the workers of its queue answers.',
   'group-failing': 'An earlier job of its group has failed an attempt, and must end first.',
   'group-order': 'An earlier job of its group must end first.',
-  'attempt-stopping': 'An attempt that was cancelled or has timed out keeps its place until it has stopped.',
+  'attempt-stopping': 'An attempt that was cancelled, lost or has timed out keeps its place until it has stopped.',
   concurrency: 'As many jobs run as the concurrency of its queue allows.',
   'slots-busy': 'All slots of the workers are busy.',
   'workers-busy': 'None of the workers asks for another job now.',

@@ -16,8 +16,11 @@ export const SessionCommand = either(
     label: orNull(name),
   }),
   object({ op: oneOf('resume-session'), session: name, run: isIndex }),
-  /** `isOrderly`: its jobs are released, so they lose no attempt. A node that decides this itself names its run. */
-  object({ op: oneOf('end-session'), session: name, isOrderly: flag, run: optional(isIndex) }),
+  /**
+   * `isOrderly`: its jobs are released, so they lose no attempt. A node that decides this itself names its run. See
+   * Session for `isDead`.
+   */
+  object({ op: oneOf('end-session'), session: name, isOrderly: flag, run: optional(isIndex), isDead: optional(flag) }),
   /** Ends all sessions of a member that the leader does not hear. */
   object({ op: oneOf('end-member'), member: name }),
   /** A silent session keeps what it has, and gets no further jobs. */

@@ -60,13 +60,14 @@ export function isInAttempt({ conditions, changes }: Transaction): boolean {
 /** The first cluster version that ignores none of the fields of the change. */
 export function versionOfFields(change: TransactionChange): number {
   if (change.op === 'add') return versionOfAdd(change)
-  if (change.op === 'send' || withoutWorkflowFields(change) !== change) return since.v10
+  if (change.op === 'send' || withoutVersion10Fields(change) !== change) return since.v10
   return change.op === 'finish' && hasLaterFields(change) ? since.v9 : since.v6
 }
 
 /** The change as releases before `since.v10` read it. */
-export function withoutWorkflowFields(change: TransactionChange): TransactionChange {
+export function withoutVersion10Fields(change: TransactionChange): TransactionChange {
   if (change.op === 'update-job' && change.keepsSteps !== undefined) return { ...change, keepsSteps: undefined }
+  if (change.op === 'take' && change.lockMs !== undefined) return { ...change, lockMs: undefined }
   if (change.op !== 'finish' || (change.step ?? change.waits) === undefined) return change
   return { ...change, step: undefined, waits: undefined }
 }

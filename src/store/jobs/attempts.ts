@@ -76,16 +76,19 @@ export class Attempts {
 
   /** The attempt gives way to the lead. See room.ts. */
   evict(job: Job): void {
+    const lockMs = this.#queue.workers.lockMsOf(job.runs.session as string)
     const runs = this.#withinRoom(job, this.#stopUnspent(job, 'released'))
-    this.#keepPlace(job, true)
+    this.#keepPlace(job, lockMs, true)
     this.#queue.life.evict(job, runs)
   }
 
   /** The session has ended. Takes its jobs back, as far as the budget allows. */
   dismiss(session: string, isOrderly: boolean, budget: Budget): void {
     const { workers, jobs } = this.#queue
+    const mayRun = this.#store.sessions.isOutOfReach(session)
     workers.dismiss(session)
-    for (const attempt of jobs.stopping.all()) if (attempt.session === session) jobs.setStopping(attempt, false)
+    for (const attempt of jobs.stopping.all())
+      if (attempt.session === session && !(mayRun && attempt.isLocked)) jobs.setStopping(attempt, false)
     for (const id of workers.jobIdsOf(session).slice(0, budget.left)) {
       budget.left--
       const job = jobs.getStored(id) as Job
@@ -108,10 +111,13 @@ export class Attempts {
     const { name, workers } = this.#queue
     const session = runs.session as string
     const { clusterTimeMs, timestampMs: endedMs } = now
+    // A cancelled job never starts again, so it needs no lock.
+    const lockMs = outcome === 'timed-out' || outcome === 'lost' ? workers.lockMsOf(session) : 0
     workers.stop(session, id, pausesSlot ? clusterTimeMs : null)
     if (isSuspect(job)) sessions.countSuspect(session, -1)
     sessions.notify({ about: 'job', session, queue: name, id })
-    if ((outcome === 'cancelled' || outcome === 'timed-out') && this.#isV9) this.#keepPlace(job)
+    const mayGoOn = outcome === 'cancelled' || outcome === 'timed-out' || (lockMs > 0 && !sessions.isOpen(session))
+    if (mayGoOn && this.#isV9) this.#keepPlace(job, lockMs)
     const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
     const same = last?.history.at(-1)
     if (same?.outcome === outcome && same.error === error && same.stack === stack && same.step === step)
@@ -136,19 +142,22 @@ export class Attempts {
   }
 
   /** The handler of the running job may go on for a while. */
-  #keepPlace({ id, group, runs, details: { unique } }: Job, isEvicted?: true): void {
+  #keepPlace({ id, group, runs, details: { unique } }: Job, lockMs: number, isEvicted?: true): void {
     const { sessions, now } = this.#store
     const session = runs.session as string
+    const isOpen = sessions.isOpen(session)
     const attempt = {
       id,
       token: runs.token,
       session,
       group,
       unique,
-      untilMs: now.clusterTimeMs + stopWithinMs,
+      // A session is lost only after its process has had the time to notice.
+      untilMs: isOpen ? now.clusterTimeMs + stopWithinMs + lockMs : now.clusterTimeMs + lockMs,
       isEvicted,
+      isLocked: lockMs > 0 || undefined,
     }
-    if (sessions.isOpen(session)) this.#queue.jobs.setStopping(attempt, true)
+    if (isOpen || (lockMs > 0 && sessions.isOutOfReach(session))) this.#queue.jobs.setStopping(attempt, true)
   }
 
   #stopUnspent(job: Job, outcome: Attempt['outcome']): Runs {

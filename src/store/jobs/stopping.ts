@@ -1,6 +1,9 @@
 // Attempts that were cancelled, evicted or have timed out, and whose handlers may still run. Each keeps its place: in
 // its group, under the queue's concurrency, and before the next attempt of its job or the successor of its unique key.
 // The place is free when the worker finishes with the old token, when its session ends, or after `stopWithinMs`.
+//
+// A worker of BullMQ names a lock in its takes, and its places last longer by that time. If its session is lost and its
+// process may still run, its places stay, and each lost attempt gets one for the time of the lock.
 
 import { isIndex } from '../../json/json.ts'
 import { name } from '../commands/fields.ts'
@@ -20,6 +23,8 @@ export const StoppingAttempt = object({
   untilMs: isIndex,
   /** It has given way to the lead. See room.ts. */
   isEvicted: optional(flag),
+  /** Its worker has a lock, so the place may outlast the session. */
+  isLocked: optional(flag),
 })
 export type StoppingAttempt = ValueOf<typeof StoppingAttempt>
 

@@ -36,7 +36,7 @@ export class Takes {
     return this.#bySession.size === 0
   }
 
-  add({ session, count, waits = false }: TakeJobs, isSilent: boolean): TakeResult {
+  add({ session, count, waits = false, lockMs = 0 }: TakeJobs, isSilent: boolean): TakeResult {
     const open = this.#bySession.get(session) ?? []
     const credit = this.#workers.creditOf(session)
     if (count === 0) {
@@ -44,12 +44,14 @@ export class Takes {
       const kept = lapsing.reduce((sum, { left }) => sum + left, 0)
       this.#bySession.set(session, lapsing)
       this.#workers.setCredit(session, kept, waits, isSilent)
+      this.#workers.raiseLock(session, lockMs)
       return { ids: [], withdrawn: credit - kept }
     }
     const take = { left: count, waits, result: { ids: [] } }
     open.push(take)
     this.#bySession.set(session, open)
     this.#workers.setCredit(session, credit + count, true, isSilent)
+    this.#workers.raiseLock(session, lockMs)
     return take.result
   }
 

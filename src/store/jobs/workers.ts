@@ -20,6 +20,8 @@ export const SavedWorker = object({
   credit: optional(isIndex),
   /** It asks for its jobs, and has not said that it stops. So it is a worker even without credit or jobs. */
   takes: optional(flag),
+  /** The longest lock that its takes have named. See stopping.ts. */
+  lockMs: optional(isIndex),
 })
 export type SavedWorker = ValueOf<typeof SavedWorker>
 
@@ -124,6 +126,14 @@ export class Workers {
     this.#put(Object.assign(this.#take(session), { credit, takes, isSilent }))
   }
 
+  lockMsOf(session: string): number {
+    return this.#bySession.get(session)?.lockMs ?? 0
+  }
+
+  raiseLock(session: string, lockMs: number): void {
+    if (lockMs > this.lockMsOf(session)) this.#put(Object.assign(this.#take(session), { lockMs }))
+  }
+
   useCredit(session: string): void {
     if (this.creditOf(session) === 0) return
     const worker = this.#take(session)
@@ -180,16 +190,18 @@ export class Workers {
   }
 
   save(): readonly SavedWorker[] {
-    return [...this.#bySession.values()].map(({ jobIds: _, isSilent: __, credit, takes, ...saved }) =>
-      takes ? { ...saved, credit, takes } : saved,
-    )
+    return [...this.#bySession.values()].map(({ jobIds: _, isSilent: __, credit, takes, lockMs, ...saved }) => ({
+      ...saved,
+      ...(takes && { credit, takes }),
+      ...(lockMs > 0 && { lockMs }),
+    }))
   }
 
   /** Adds a worker from a snapshot. Its running jobs follow, so it stays even without slots. */
   load(saved: SavedWorker, isSilent: boolean): void {
-    const { session, slots, lastToken, failures, paused, pausedUntilMs, takes = false } = saved
+    const { session, slots, lastToken, failures, paused, pausedUntilMs, takes = false, lockMs = 0 } = saved
     const credit = takes ? (saved.credit ?? 0) : 0
-    const known = { slots, lastToken, failures, paused, pausedUntilMs, credit, takes, isSilent }
+    const known = { slots, lastToken, failures, paused, pausedUntilMs, credit, takes, lockMs, isSilent }
     this.#insert(Object.assign(this.#take(session), known))
   }
 
@@ -206,6 +218,7 @@ export class Workers {
         pausedUntilMs: 0,
         credit: 0,
         takes: false,
+        lockMs: 0,
         jobIds: new Set(),
         isSilent: false,
       }

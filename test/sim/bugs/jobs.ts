@@ -85,6 +85,12 @@ export const jobBugs: readonly PlantedBug[] = withSessions([
   bug('takes: first take names all jobs', 'store/jobs/takes.ts', 'open?.shift()', 'void 0'),
   bug('takes: timed pause ignored', 'store/jobs/queue.ts', 'Math.max(byRateMs, this.#pausedUntilMs)', 'byRateMs'),
   bug('takes: number forgotten with a snapshot', 'store/jobs/queue.ts', 'more.lastNumber ?? 0', '0'),
+  bug(
+    'takes: lock ends with its session',
+    'store/jobs/attempts.ts',
+    '(lockMs > 0 && !sessions.isOpen(session))',
+    'false',
+  ),
   bug('takes: front ignored', 'store/jobs/places.ts', '? -place : sequence', '? sequence : sequence'),
   bug('takes: trim keeps one job too many', 'store/jobs/trimming.ts', '>= surplus', '>= surplus - 1'),
 ])

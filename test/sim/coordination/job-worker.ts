@@ -27,7 +27,7 @@ export class JobWorker {
   constructor(session: Session) {
     const way = session.stage.hasTakers ? session.process.random.pick(['slots', 'takes', 'takes', 'both']) : 'slots'
     this.#session = session
-    this.#taker = way === 'slots' ? null : new Taker(session)
+    this.#taker = way === 'slots' ? null : new Taker(session, way === 'both')
     this.#hasSlots = way !== 'takes'
   }
 

@@ -10,13 +10,17 @@ import { storeCommand } from './stage.ts'
 
 /** It asks for no more while it runs or awaits so many jobs of a queue. */
 const capacity = 3
+const lockMs = 4000
 
 export class Taker {
   readonly #session: Session
   readonly #client: NumberedClient
+  /** Only a worker without slots that begins at cluster version 10 names a lock, so that all its jobs have it. */
+  readonly #lockMs: number | undefined
 
-  constructor(session: Session) {
+  constructor(session: Session, hasSlots: boolean) {
     this.#session = session
+    this.#lockMs = session.stage.model.isV10 && !hasSlots ? lockMs : undefined
     this.#client = new NumberedClient(session.stage, session.process.random)
   }
 
@@ -60,7 +64,7 @@ export class Taker {
 
   #take(queue: string, count: number): TakeJobs {
     const { id, process } = this.#session
-    return { op: 'take', queue, session: id, count, waits: process.random.chance(0.4) }
+    return { op: 'take', queue, session: id, count, waits: process.random.chance(0.4), lockMs: this.#lockMs }
   }
 }
 

@@ -53,6 +53,7 @@ export const sessionSituations = [
   'retry avoided the worker that failed it',
   'job waited for a handler to stop',
   'place freed by its worker',
+  'lock outlasted its session',
   'kept id added again',
   'kept ids freed',
   'pauses of a queue ended',

@@ -145,12 +145,12 @@ export class Model {
       case 'end-session':
         if (!this.#isCurrent(command.session, command.run)) return existed(false)
         if (command.run !== undefined) this.findings.reached('session ended by its node')
-        this.#end([command.session], command.isOrderly)
+        this.#end([command.session], command.isOrderly, !command.isOrderly && !command.isDead)
         return existed(true)
       case 'end-member': {
         const ids = [...this.sessions].flatMap(([id, { member }]) => (member === command.member ? id : []))
         if (ids.length > 0) this.findings.reached('silent member lost its sessions')
-        this.#end(ids, false)
+        this.#end(ids, false, true)
         return done
       }
       case 'silence':
@@ -260,13 +260,13 @@ export class Model {
     return session !== undefined && session.run <= run
   }
 
-  #end(ids: readonly string[], isOrderly: boolean): void {
+  #end(ids: readonly string[], isOrderly: boolean, mayRun: boolean): void {
     this.locks.remove(({ session }) => ids.includes(session))
     for (const id of ids) {
       this.sessions.delete(id)
       this.values.dismiss(id)
       // The order matters, because the record of one release can fill the store before the next.
-      for (const name of [...this.queues.keys()].sort()) this.queue(name).dismiss(id, isOrderly)
+      for (const name of [...this.queues.keys()].sort()) this.queue(name).dismiss(id, isOrderly, mayRun)
     }
   }
 }

@@ -272,3 +272,50 @@ test('earlier cluster versions refuse a take, and ignore the new fields', () => 
   kit.finish('a', 'done', { deletes: true })
   assert.deepEqual(kit.ids('done'), ['a'])
 })
+
+/** The session `s` runs the job `a` under a lock of a minute. */
+function locked(): DrivenStore {
+  const kit = withJobs('a')
+  kit.transact([{ ...take(1), lockMs: 60_000 }])
+  return kit
+}
+
+function takeElsewhere(kit: DrivenStore): unknown {
+  return Object(kit.transact([take(1, undefined, 't')]))[0].ids
+}
+
+test('a job whose worker is out of reach starts elsewhere only after its lock, also after a snapshot', async () => {
+  const kit = locked()
+  const loaded = async () => (await storeFrom(await textOf(kit.store), kit.index)).queues.get('q')
+  assert.equal((await loaded())?.workers.lockMsOf('s'), 60_000)
+  kit.end('s')
+  assert.equal((await loaded())?.jobs.stopping.get('a')?.untilMs, 60_000)
+  kit.pass(59_999)
+  assert.deepEqual(takeElsewhere(kit), [])
+  kit.pass(1)
+  assert.deepEqual(takeElsewhere(kit), ['a'])
+})
+
+test('the lock of a job ends when its process is dead, has closed its session, or says that the job has stopped', () => {
+  const ends: readonly ((kit: DrivenStore, token: number) => unknown)[] = [
+    (kit) => kit.run({ op: 'end-session', session: 's', isOrderly: false, isDead: true }),
+    (kit) => kit.end('s', true),
+    (kit, token) => [kit.end('s'), kit.transact([{ op: 'finish', queue: 'q', id: 'a', token, outcome: 'released' }])],
+  ]
+  for (const end of ends) {
+    const kit = locked()
+    end(kit, kit.index)
+    assert.deepEqual(takeElsewhere(kit), ['a'])
+  }
+})
+
+test('the lock of a job that has timed out outlasts the session', () => {
+  const kit = locked()
+  kit.configure({ maxRunMs: 1000, minBackoffMs: 0 })
+  kit.pass(1000)
+  kit.end('s')
+  kit.pass(69_999)
+  assert.deepEqual(takeElsewhere(kit), [])
+  kit.pass(1)
+  assert.deepEqual(takeElsewhere(kit), ['a'])
+})

@@ -138,7 +138,7 @@ test('a closed stream ends its session at once, unless another stream has replac
   await kit.settle()
   assert.deepEqual([client.news(), second.news(), proposed(kit)], [['replaced'], ['synced', 'held', 'job'], []])
   kit.node.sessions.detach('s', second)
-  assert.deepEqual([(await connect(kit)).news(), proposed(kit)], [['ended'], [ownEnd]])
+  assert.deepEqual([(await connect(kit)).news(), proposed(kit)], [['ended'], [{ ...ownEnd, isDead: true }]])
 })
 
 test('the client hears what the log has ended', async () => {

@@ -48,8 +48,8 @@ const whenStuck: Readonly<Record<StuckReason, Describe>> = {
     longWait(
       'queue-behind',
       name,
-      'an attempt that was cancelled or has timed out keeps their place until it has stopped',
-      `That takes at most ${stopWithinMs / 1000} s. To see the jobs, run \`raft-sidecar jobs ${name}\`.`,
+      'an attempt that was cancelled, lost or has timed out keeps their place until it has stopped',
+      `That takes at most ${stopWithinMs / 1000} s, plus the \`lockDuration\` of a BullMQ worker. To see the jobs, run \`raft-sidecar jobs ${name}\`.`,
     ),
   'lost-twice': ({ name }) =>
     longWait(

@@ -89,7 +89,7 @@ export class ModelQueue {
   /** Cluster times of the starts under the current rate. */
   startsMs: number[] = []
   /** Attempts that were taken from a worker whose handler may still run. */
-  places: { readonly run: Run; readonly untilMs: number }[] = []
+  places: { readonly run: Run; readonly untilMs: number; readonly isLocked: boolean }[] = []
   keptIds: ModelKeptIds
   settings = initialSettings
   /** Whether the production store had the queue after the last entry. It forgets a queue that holds nothing. */
@@ -183,13 +183,21 @@ export class ModelQueue {
     this.isDeleted = false
   }
 
-  dismiss(session: string, isOrderly: boolean): void {
+  /** `mayRun`: its process is not known to have stopped. */
+  dismiss(session: string, isOrderly: boolean, mayRun: boolean): void {
+    const lockMs = mayRun ? this.takes.lockMsOf(session) : 0
     this.slots.delete(session)
     this.takes.dismiss(session)
-    this.places = this.places.filter(({ run }) => run.session !== session)
+    this.places = this.places.filter(({ run, isLocked }) => run.session !== session || (mayRun && isLocked))
     // The store decides the pause after a lost attempt.
-    for (const job of this.runningOn(session).sort((a, b) => (a.id < b.id ? -1 : 1)))
+    for (const job of this.runningOn(session).sort((a, b) => (a.id < b.id ? -1 : 1))) {
+      const run = job.run as Run
+      if (lockMs > 0) {
+        this.places.push({ run, untilMs: this.around.now.clusterTimeMs + lockMs, isLocked: true })
+        this.findings.reached('lock outlasted its session')
+      }
       this.endAttempt(job, isOrderly ? 'released' : 'lost', isOrderly ? noPause : [0, this.backoffOf(job)[1]])
+    }
   }
 
   /** Returns the number of jobs. Those whose pauses end first are the first. */
@@ -355,8 +363,9 @@ export class ModelQueue {
     run.end = { index, clusterTimeMs, outcome }
     this.ended.push(run)
     if (outcome === 'failed' || outcome === 'timed-out') this.failedMs.set(session, clusterTimeMs)
+    const lockMs = outcome === 'cancelled' ? 0 : this.takes.lockMsOf(session)
     if (isFair && (outcome === 'cancelled' || outcome === 'timed-out' || run.isEvicted))
-      this.places.push({ run, untilMs: clusterTimeMs + placeMs })
+      this.places.push({ run, untilMs: clusterTimeMs + placeMs + lockMs, isLocked: lockMs > 0 })
     const isSpent = outcome !== 'released' && outcome !== 'snoozed' && outcome !== 'blocked'
     const isLast = isSpent && (pause === null || job.attempts >= (job.settings?.attempts ?? this.settings.attempts))
     const isHandedBack = outcome === 'released' || (outcome === 'failed' && !isLast)

@@ -28,6 +28,8 @@ export class ModelTakes {
   readonly #findings: Findings
   /** The credit that waits, for each session that has not stopped taking. */
   readonly #waiting = new Map<string, number>()
+  /** The lock of each session. A simulated worker names the same one in all its takes. */
+  readonly #locksMs = new Map<string, number>()
   #ofEntry: Take[] = []
 
   constructor(findings: Findings) {
@@ -46,13 +48,18 @@ export class ModelTakes {
     return this.#waiting.get(session) ?? 0
   }
 
+  lockMsOf(session: string): number {
+    return this.#locksMs.get(session) ?? 0
+  }
+
   /** All jobs that the session may get in this entry without a slot. */
   creditOf(session: string): number {
     return this.#of(session).reduce((sum, { count }) => sum + count, this.waitingOf(session))
   }
 
   /** Returns the expected result, as far as it is known yet. */
-  add({ session, count, waits = false }: TakeJobs, found: TakeResult): object {
+  add({ session, count, waits = false, lockMs = 0 }: TakeJobs, found: TakeResult): object {
+    this.#locksMs.set(session, lockMs)
     if (count > 0) {
       if (this.#of(session).length > 0) this.#findings.reached('takes of one session shared an entry')
       this.#ofEntry.push({ session, waits, found, count })
