@@ -2,12 +2,13 @@
 // other when one is repeated. So the adds of a queue have one request in progress, and the next ones gather meanwhile.
 
 import type { Caller, CallOptions } from '../client/calls/caller.ts'
-import { nowMs } from '../client/clock.ts'
+import { isTransient } from '../client/calls/retries.ts'
+import { inBackgroundAfter, nowMs } from '../client/clock.ts'
 import { SidecarError } from '../client/error.ts'
 import type { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
 import { maxChanges } from '../protocol/transaction-limits.ts'
-import { patiently } from './options.ts'
+import { forProducers, patiently } from './options.ts'
 import type { Answer } from './plan.ts'
 
 interface Parts {
@@ -55,7 +56,7 @@ export class AddingOrder {
 
   /** For an add that reads first. Later adds wait until it has ended. */
   alone<Result>(act: () => Promise<Result>): Promise<Result> {
-    return this.#enter(Number.POSITIVE_INFINITY, {}, act, undefined)
+    return this.#enter(Number.POSITIVE_INFINITY, forProducers, act, undefined)
   }
 
   /** The function of the newest turn, unless that has begun. */
@@ -87,31 +88,45 @@ export class AddingOrder {
       const options = { timeoutMs: Math.max(Math.ceil(last.deadlineMs - nowMs()), 1000) }
       try {
         await last.prepare?.(options)
-        if (await this.#sendJointly(turns)) continue
-        await Promise.all(turns.map(({ act, resolve, reject }) => act(options).then(resolve as () => void, reject)))
+        if (await this.#sendJointly(turns, options.timeoutMs)) continue
+        await Promise.all(
+          turns.map((turn) => turn.act(options).then(turn.resolve as () => void, (error) => this.#fail([turn], error))),
+        )
       } catch (error) {
-        for (const { reject } of turns) reject(error)
+        this.#fail(turns, error)
       }
     }
     this.#isRunning = false
+  }
+
+  /** In an outage, each waiting turn would otherwise try for its whole time, one after the other. */
+  #fail(turns: readonly Turn[], error: unknown): void {
+    for (const { reject } of turns) reject(error)
+    if (!(error instanceof SidecarError && isTransient(error))) return
+    while ((this.#waiting[0]?.deadlineMs ?? Number.POSITIVE_INFINITY) <= nowMs()) this.#waiting.shift()?.reject(error)
   }
 
   /**
    * In a process with workers, adds share the request of the finishes, which saves entries in the log. As one
    * transaction they cannot be split between two requests. False if they had no effect.
    */
-  async #sendJointly(turns: readonly Turn[]): Promise<boolean> {
+  async #sendJointly(turns: readonly Turn[], timeoutMs: number): Promise<boolean> {
     const changes = turns.flatMap((turn) => turn.changes)
     const length = turns.reduce((sum, turn) => sum + turn.length, 0)
-    if (this.#parts.session.isIdle || changes.length > maxChanges || length > maxJointLength) return false
+    if (!this.#parts.session.isValid || changes.length > maxChanges || length > maxJointLength) return false
+    // The request of the finishes never gives up, so a signal ends the wait.
+    const abort = new AbortController()
+    const cancel = inBackgroundAfter(timeoutMs, () => abort.abort(noAnswer()))
     try {
-      const answer = await this.#parts.transactions.send(jsonOfChanges(changes), patiently)
+      const answer = await this.#parts.transactions.send(jsonOfChanges(changes), { ...patiently, signal: abort.signal })
       const results = [...answer.results]
       for (const turn of turns) turn.resolve({ ...answer, results: results.splice(0, turn.changes.length) } as never)
       return true
     } catch (error) {
       if (error instanceof SidecarError && isRefusal(error)) return false
       throw error
+    } finally {
+      cancel()
     }
   }
 
@@ -123,6 +138,11 @@ export class AddingOrder {
     })
     return this.#waiting.splice(0, end === -1 ? this.#waiting.length : Math.max(end, 1))
   }
+}
+
+function noAnswer(): SidecarError {
+  const message = 'The cluster did not confirm the add in time. The job may still be added.'
+  return new SidecarError(message, { code: 'no-answer', outcome: 'unknown', status: 0 })
 }
 
 function jsonOfChanges(changes: readonly string[]): string {
