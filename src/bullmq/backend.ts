@@ -17,6 +17,7 @@ import { flows } from './flows/flows.ts'
 import { waitingChildren } from './flows/waiting-children.ts'
 import { jobLogs } from './job-logs.ts'
 import { parseJobKey } from './names.ts'
+import { argumentsOf } from './parameters.ts'
 import { queueMetadata } from './queue-metadata.ts'
 import { rateLimits } from './rate-limits.ts'
 import { announce, clients } from './reading/clients.ts'
@@ -68,7 +69,7 @@ class Core extends EventEmitter {
   static {
     for (const [name, method] of Object.entries<(queue: SidecarQueue, ...all: never) => Promise<unknown>>(subjects)) {
       const value = function (this: Core, ...all: never) {
-        return this.#call(method, all)
+        return this.#call(method, argumentsOf(name, all) as never)
       }
       Object.defineProperty(Core.prototype, name, { value, writable: true, configurable: true })
     }

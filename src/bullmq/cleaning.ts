@@ -5,7 +5,7 @@ import { pause } from '../client/calls/waiting.ts'
 import { planRemovalOfDeduplicated } from './deduplication.ts'
 import { unsupported } from './errors.ts'
 import { deleteChildren } from './flows/flow-removal.ts'
-import type { Fields, Plan } from './plan.ts'
+import { type Fields, type Plan, timeTextOf } from './plan.ts'
 import { metadataWritten } from './queue-metadata.ts'
 import { pagesOf, type Section, sectionsOf } from './reading/sections.ts'
 import { countsAfterRetry, type JobRecord, jobJsonOf } from './records.ts'
@@ -85,8 +85,7 @@ export const cleaning = {
 } satisfies Methods
 
 function until(section: Section, latestMs: number): Section {
-  const year9999Ms = Date.UTC(9999, 0)
-  return { ...section, to: new Date(Math.min(Math.max(Math.floor(latestMs) + 1, 0), year9999Ms)).toISOString() }
+  return { ...section, to: timeTextOf(Math.floor(latestMs) + 1) }
 }
 
 function usedUntil(latestMs: number): (record: JobRecord) => boolean {

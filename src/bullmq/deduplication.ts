@@ -4,6 +4,7 @@
 
 import type { DeduplicationOptions, JobsOptions } from 'bullmq'
 
+import { hashOf, isStorableKey } from './names.ts'
 import { durationOf, type Plan } from './plan.ts'
 import { additionOf, dueTimeOf, type Ending, type JobRecord, type NewJob } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
@@ -31,7 +32,9 @@ class Keys {
   readonly claim: Claim | undefined
 
   static async read(queue: SidecarQueue, id: string): Promise<Keys> {
-    const names = [queue.key(`deduplication/${id}`), queue.key(`deduplication-time/${id}`)] as const
+    const fits = isStorableKey(queue.key(`deduplication-time/${id}`))
+    const end = fits ? `/${id}` : `-hash/${hashOf(id)}`
+    const names = [queue.key(`deduplication${end}`), queue.key(`deduplication-time${end}`)] as const
     const [item, time] = await Promise.all(names.map((name) => queue.connection.kv.get<Claim>(name, queue.callOptions)))
     return new Keys(names, item?.modifiedIndex ?? 0, time !== null, item?.value)
   }

@@ -35,7 +35,7 @@ export function unsupported(what: string, remedy: string): Error {
 export function refuseUnknownFields(option: string, value: unknown, known: readonly string[]): void {
   if (typeof value !== 'object' || value === null) return
   for (const [field, given] of Object.entries(value)) {
-    if (given !== undefined && !known.includes(field))
+    if (given !== undefined && given !== null && !known.includes(field))
       throw unsupported(`the option ${option}.${field}`, 'remove it, or upgrade raft-sidecar')
   }
 }

@@ -12,6 +12,15 @@ export function storeNameOf(qualifiedName: string): string {
   return `${readable.slice(0, 79)}.${createHash('sha256').update(qualifiedName).digest('hex').slice(0, 20)}`
 }
 
+export function isStorableKey(key: string): boolean {
+  return Buffer.byteLength(key) <= 1024 && !/\p{Surrogate}/u.test(key)
+}
+
+/** As JSON, texts that differ only in an unpaired surrogate stay different. */
+export function hashOf(text: string): string {
+  return createHash('sha256').update(JSON.stringify(text)).digest('hex')
+}
+
 /** Splits at the last colon: a job's key into queue and id, or a queue's name into prefix and name. */
 export function splitLast(text: string): readonly [string, string] {
   const at = text.lastIndexOf(':')

@@ -32,6 +32,11 @@ export function durationOf(durationMs: number): string {
   return `${Math.min(Math.max(Math.ceil(durationMs) || 0, 0), maxDurationMs)}ms`
 }
 
+/** For a filter of a list, which takes only the years from 1970 to 9999. */
+export function timeTextOf(unixMs: number): string {
+  return new Date(Math.min(Math.max(unixMs, 0), Date.UTC(9999, 0))).toISOString()
+}
+
 export function transactionJson({ if: conditions, changes }: Partial<Plan>): string {
   return JSON.stringify(conditions?.length ? { if: conditions, then: changes } : { then: changes })
 }

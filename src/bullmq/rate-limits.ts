@@ -3,9 +3,12 @@
 import { inBackgroundAfter } from '../client/clock.ts'
 import { hasCode } from '../client/error.ts'
 import { refuseUnknownFields } from './errors.ts'
+import { limiterFields } from './option-uses.ts'
+import { withoutNulls } from './parameters.ts'
 import { durationOf, type Fields } from './plan.ts'
 import { queueMetadata } from './queue-metadata.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
+import { warnOfIgnored } from './warnings.ts'
 
 const checkEveryMs = 30_000
 
@@ -14,7 +17,7 @@ const checkEveryMs = 30_000
  * runs. When it has expired, any other worker removes the rate. So a deployment can also remove a limiter.
  */
 export async function followLimiter(queue: SidecarQueue): Promise<void> {
-  refuseUnknownFields('limiter', queue.options.limiter, ['max', 'duration'])
+  refuseUnknownFields('limiter', queue.options.limiter, limiterFields)
   await applyLimiter(queue)
   const check = () => {
     cancel = inBackgroundAfter(checkEveryMs, check)
@@ -26,9 +29,9 @@ export async function followLimiter(queue: SidecarQueue): Promise<void> {
 }
 
 async function applyLimiter(queue: SidecarQueue): Promise<void> {
-  const { limiter } = queue.options
+  const limiter = withoutNulls(queue.options.limiter)
   const [key, rateKey] = [queue.key('limiter'), queue.key('limiter-rate')]
-  const rate = limiter ? `${limiter.max}/${durationOf(Math.abs(limiter.duration))}` : null
+  const rate = limiter?.max !== undefined ? `${limiter.max}/${durationOf(Math.abs(limiter.duration))}` : null
   const current = (await queue.info()).settings.rate
   if (rate === null && current === null) return
   if ((await queueMetadata.getQueueMetaField(queue, 'max')) !== null) return
@@ -66,6 +69,11 @@ export const rateLimits = {
     await queue.configure({ pauseFor: '0s' })
     return Number(wasLimited)
   },
-  // Without a number of jobs, Redis answers with the time to live of a key, which is -2 for a missing one.
-  getRateLimitTtl: async (queue, maxJobs) => (await limitedForMs(queue)) || (maxJobs ? 0 : -2),
+  async getRateLimitTtl(queue, maxJobs) {
+    const { limitedForMs: leftMs, settings } = await queue.info()
+    if (maxJobs && settings.rate && maxJobs !== Number.parseInt(settings.rate, 10))
+      warnOfIgnored('The argument of getRateLimitTtl', "the cluster only knows when the queue's own max is reached")
+    // Without a number of jobs, Redis answers with the time to live of a key, which is -2 for a missing one.
+    return leftMs || (maxJobs ? 0 : -2)
+  },
 } satisfies Methods

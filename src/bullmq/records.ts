@@ -2,7 +2,7 @@
 
 import type { JobJson, JobsOptions, ParentKeys } from 'bullmq'
 import type { JobResponse } from '../api/jobs/job-response.ts'
-import { refuseUnknownFields, unsupported } from './errors.ts'
+import { checkJobOptions } from './option-uses.ts'
 import { durationOf, type Fields, maxDurationMs } from './plan.ts'
 
 /** The entries of a job's meta. Flows and logs have further ones. */
@@ -72,7 +72,7 @@ const storableName = /^[^\p{Surrogate}\r\n\uFEFF]{1,100}$/u
 export function additionOf(storeName: string, job: NewJob, id?: string, moreMeta?: Fields): Fields {
   const { name, opts, timestamp, parent, repeatJobKey } = job
   const { delay = 0, priority, lifo } = opts
-  refuseUnknownOptions(opts)
+  checkJobOptions(opts)
   const hasName = typeof name === 'string' && storableName.test(name)
   const meta = {
     opts: arePlain(opts) ? undefined : opts,
@@ -108,22 +108,6 @@ function arePlain(opts: JobsOptions): boolean {
     if (value !== undefined && !(name === 'attempts' && value === 0)) return false
   }
   return true
-}
-
-export const keepFields = ['count', 'age', 'limit']
-
-function refuseUnknownOptions(opts: JobsOptions): void {
-  if ('group' in opts && opts.group) throw unsupported('the groups of BullMQ Pro', 'use those of raft-sidecar/client')
-  refuseUnknownFields('removeOnComplete', opts.removeOnComplete, keepFields)
-  refuseUnknownFields('removeOnFail', opts.removeOnFail, keepFields)
-  refuseUnknownFields('deduplication', opts.deduplication, [
-    'id',
-    'ttl',
-    'extend',
-    'replace',
-    'keepLastIfActive',
-    'reschedule',
-  ])
 }
 
 export function jobJsonOf(record: JobRecord): JobJson {

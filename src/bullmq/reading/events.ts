@@ -4,7 +4,9 @@
 import type { IQueueBackend } from 'bullmq'
 import { type JobEvent, jobEvents } from '../../client/jobs/job-events.ts'
 import { unsupported } from '../errors.ts'
+import { noEvents } from '../option-uses.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
+import { warnOfIgnored } from '../warnings.ts'
 import { type EventFields, endOf, eventsOf, textsOf } from './event-fields.ts'
 import { readAll } from './reading-together.ts'
 
@@ -25,8 +27,10 @@ export const events = {
     return newId()
   },
 
-  /** The store keeps no events. */
-  trimEvents: async () => 0,
+  async trimEvents() {
+    warnOfIgnored('trimEvents', noEvents)
+    return 0
+  },
 } satisfies Methods
 
 const listeners = new Map<SidecarQueue, Listener>()

@@ -2,6 +2,7 @@
 
 import type { JobType } from 'bullmq'
 import type { QueueResponse } from '../../api/jobs/queues.ts'
+import { timeTextOf } from '../plan.ts'
 import { jobJsonOf, stateOf } from '../records.ts'
 import { schedulers } from '../schedulers.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
@@ -77,14 +78,14 @@ async function endOf(queue: SidecarQueue, id: string): Promise<readonly [number,
   return stateOf(record) === 'failed' ? [failed, jobJsonOf(record).failedReason ?? 'The job was cancelled'] : [open]
 }
 
-async function getCounts(queue: SidecarQueue, types: JobType[]): Promise<number[]> {
+async function getCounts(queue: SidecarQueue, types: JobType[], dueBeforeMs?: number): Promise<number[]> {
   const info = await infoWith(queue, [0])
   const plain = info.waitingByPriority?.[0] ?? 0
   const counts: Partial<Record<JobType, number | undefined>> = {
     wait: plain,
     waiting: plain,
     prioritized: info.waiting - plain,
-    delayed: info.delayed,
+    delayed: dueBeforeMs === undefined ? info.delayed : await countDelayed(queue, dueBeforeMs),
     'waiting-children': info.blocked,
     active: info.running,
     completed: info.done,
@@ -92,6 +93,11 @@ async function getCounts(queue: SidecarQueue, types: JobType[]): Promise<number[
     repeat: types.includes('repeat') ? await (schedulers as Methods).getJobSchedulersCount?.(queue) : 0,
   }
   return types.map((type) => counts[type] ?? 0)
+}
+
+async function countDelayed(queue: SidecarQueue, dueBeforeMs: number): Promise<number> {
+  const query = { state: 'delayed', to: timeTextOf(dueBeforeMs), limit: '1', count: 'true' }
+  return (await readPage(queue, query)).count ?? 0
 }
 
 function infoWith(queue: SidecarQueue, priorities: readonly number[]): Promise<QueueResponse> {
