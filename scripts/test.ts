@@ -55,6 +55,7 @@ const slow = [
   'test/cluster/instances/',
   'test/cluster/machine/faults',
   'test/clients/slow/',
+  'test/bullmq/outages',
 ]
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */

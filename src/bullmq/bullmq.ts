@@ -9,6 +9,7 @@ import { checkObjectOptions } from './option-uses.ts'
 import type { SidecarOptions } from './options.ts'
 import { passToSandboxes } from './sandboxes.ts'
 import { SidecarQueue } from './sidecar-queue.ts'
+import { passSignals } from './workers/signals.ts'
 
 export type { SidecarOptions }
 
@@ -28,6 +29,7 @@ export function useSidecar(options: SidecarOptions = {}): void {
     if (isWorker) passToSandboxes(queueOptions, options)
     const { prefix = 'bull' } = queueOptions as { readonly prefix?: string }
     const queue = new SidecarQueue(shared.enter(), prefix, name, queueOptions, isWorker)
+    if (isWorker) passSignals(this, queue)
     return new Backend(queue, shared)
   })
 }

@@ -1,7 +1,7 @@
 // The one client that all queues and workers of a process share. It closes with the last of them.
 
 import { Caller, type CallOptions } from '../client/calls/caller.ts'
-import { nextTurn } from '../client/clock.ts'
+import { inBackgroundAfter, nextTurn } from '../client/clock.ts'
 import { createKeyValue, type KeyValue } from '../client/key-value.ts'
 import { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
@@ -61,7 +61,15 @@ export class Connection {
     this.#wasReached = true
   }
 
+  /** After `worker.close(true)`, processors may still run. Their jobs then stay here until their locks are over. */
   async close(): Promise<void> {
+    const { lockedForMs } = this.holds
+    if (lockedForMs > 0) inBackgroundAfter(lockedForMs, () => void this.#closeNow())
+    else await this.#closeNow()
+  }
+
+  async #closeNow(): Promise<void> {
+    this.holds.abortAll()
     await this.session.close()
     this.caller.close()
   }

@@ -1,12 +1,14 @@
 // How jobs reach the workers of BullMQ, and when they go back.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { type Processor, Queue, Worker, type WorkerOptions } from 'bullmq'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { useSidecar } from '../../src/bullmq/bullmq.ts'
 import { type Client, createClient } from '../../src/client/client.ts'
+import { Transactions } from '../../src/client/transactions.ts'
 
 const options = { connection: {} }
 const shortLocks = { lockDuration: 200, stalledInterval: 20 }
@@ -53,6 +55,56 @@ test('a job that BullMQ abandons because of an unknown back-off goes back, and c
   await until('the stall is reported', () => stalled.length > 0)
   assert.deepEqual(stalled, ['1'])
   assert.equal((await queue.getJob('1'))?.stalledCounter, 1)
+})
+
+test('the signal of an attempt that times out aborts, and its job starts again when the processor has ended', async (t) => {
+  const { queue, work, untilCount, stored } = setUp(t)
+  const reasons: unknown[] = []
+  await queue.add('n', {})
+  await stored.configure({ maxRun: '1s' })
+  const worker = work(
+    async ({ attemptsStarted }, _token, signal) => {
+      if (attemptsStarted === 1) await once(signal as AbortSignal, 'abort')
+      reasons.push(signal?.reason)
+    },
+    { lockDuration: 3_600_000 },
+  )
+  worker.on('error', () => {})
+  await untilCount('completed', 1)
+  assert.deepEqual(reasons, ['The worker has lost the lock of its job', undefined])
+})
+
+test('after a forced close of the last worker, its job starts elsewhere only after its lock and its signal', async (t) => {
+  const { queue, work, untilCount } = setUp(t)
+  const events: string[] = []
+  await queue.add('n', {})
+  // This worker gets a connection of its own.
+  useSidecar({ url: cluster.sidecars[0]?.apiUrl as string })
+  const sinceMs = performance.now()
+  const first = work(
+    (_job, _token, signal) => {
+      events.push('started')
+      return new Promise(() => signal?.addEventListener('abort', () => events.push('aborted')))
+    },
+    { lockDuration: 2000 },
+  )
+  await until('the start', () => events.length > 0)
+  await first.close(true)
+  work(async () => void events.push(performance.now() - sinceMs < 2000 ? 'started early' : 'started elsewhere'))
+  await untilCount('completed', 1)
+  assert.deepEqual(events, ['started', 'aborted', 'started elsewhere'])
+})
+
+test('a lock that a program extends also holds in the cluster', async (t) => {
+  const { queue, work, stored } = setUp(t)
+  await queue.add('n', {})
+  const worker = work(null, { lockDuration: 1000 })
+  const job = await worker.getNextJob('token')
+  const { mock } = t.mock.method(Transactions.prototype, 'send')
+  assert.equal(await job?.extendLock('token', 3_600_000), 1)
+  assert.ok(mock.calls.some((call) => call.arguments[0].includes('"lock":"3600000ms"')))
+  await job?.moveToCompleted('result', 'token', false)
+  assert.equal((await stored.get('1'))?.state, 'done')
 })
 
 test('a processor that blocks the event loop for longer than its lock keeps its job', async (t) => {

@@ -10,12 +10,13 @@ import { lastEditOf } from '../edit-order.ts'
 import { refusals, unsupported } from '../errors.ts'
 import { planEndInFlow } from '../flows/flows.ts'
 import { patiently } from '../options.ts'
+import { withoutNulls } from '../parameters.ts'
 import { type Answer, durationOf, type Fields, maxCount, type Plan, transactionJson } from '../plan.ts'
 import { limitedForMs } from '../rate-limits.ts'
 import { countEnd } from '../reading/metrics.ts'
 import type { Ending, Meta } from '../records.ts'
 import { type Methods, type SidecarQueue, yieldToRivals } from '../sidecar-queue.ts'
-import type { Hold } from './holds.ts'
+import { type Hold, lockLost } from './holds.ts'
 import { fetcherOf, type Next, nextOf } from './working.ts'
 
 /** Adds to the plan, and returns the fields of `finishJob`. Null leaves the job running. */
@@ -28,7 +29,7 @@ const anyLock = '0'
 
 export const finishing = {
   async moveToCompleted(queue, { id = '' }, value, keep, lock, fetchesNext) {
-    const retention = retentionOf(keep ?? queue.options.removeOnComplete)
+    const retention = retentionOf(keep ?? withoutNulls(queue.options.removeOnComplete))
     const decide: Decide = async (plan, meta, round) => {
       await planEnd(queue, { id, meta, round, state: 'completed', value, isRemoved: 'delete' in retention }, plan)
       return { result: value, ...retention }
@@ -39,7 +40,7 @@ export const finishing = {
   },
 
   async moveToFailed(queue, { id = '', opts }, reason, keep, lock, fetchesNext, updates) {
-    const retention = retentionOf(keep ?? queue.options.removeOnFail)
+    const retention = retentionOf(keep ?? withoutNulls(queue.options.removeOnFail))
     const decide: Decide = async (plan, meta, round) => {
       const failure = failureOf(meta, { ...updates, failedReason: reason })
       const { attemptsMade = 0 } = failure.meta
@@ -132,6 +133,7 @@ export async function endAttempt(
 ): Promise<Next | undefined | false> {
   const { holds, session } = queue.connection
   const hold = holds.find(queue.storeName, id)
+  if (hold?.lock !== lock) holds.confirmStop(queue.storeName, id, lock)
   if (hold?.state !== 'locked') throw await whyNotHeld(queue, id, lock, command, hold === undefined)
   if (lock !== hold.lock && lock !== anyLock) throw refusals.otherLock(id, command)
   const takes = queue.connection.takesOf(queue.storeName)
@@ -144,6 +146,11 @@ export async function endAttempt(
       const plan: Plan = { if: [], changes: [] }
       const finish = await decide(plan, meta, round)
       if (finish === null) return false
+      if (hold.abort?.signal.reason === lockLost && 'error' in finish) {
+        // The abort has most likely caused this failure, so it must not use up an attempt.
+        await holds.giveBack(hold)
+        throw refusals.missingLock(id, command)
+      }
       // The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed.
       plan.changes.unshift(finishOf(queue, hold, finish))
       const sessionId = fetchesNext && queue.isWorker ? session.currentId : undefined

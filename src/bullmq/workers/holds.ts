@@ -1,9 +1,10 @@
-// The attempts that the session of this process holds. BullMQ's locks exist only here: the cluster knows the session.
+// The attempts that the session of this process holds. BullMQ's locks are renewed only here: the cluster knows the
+// session, and how long its locks last (take-lock.ts). A processor's signal aborts before its job can start elsewhere.
 //
 // BullMQ sometimes abandons a job, and counts on its lock to expire. So a job is given back when two checks in a row
 // find its lock expired. A blocked event loop keeps its job: the overdue renewal runs before the second check.
 
-import { afterTurn, inBackgroundAfter, nowMs } from '../../client/clock.ts'
+import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
 import { hasCode } from '../../client/error.ts'
 import type { Session } from '../../client/session/session.ts'
 import type { Transactions } from '../../client/transactions.ts'
@@ -18,10 +19,21 @@ export interface Hold {
   /** BullMQ's token. */
   lock: string
   lockedUntilMs: number
+  lockMs: number
   isOverdue: boolean
+  /** Null unless its processor takes a signal. */
+  abort: AbortController | null
   /** The worker that has fetched it. */
   worker: object | null
 }
+
+/** The reason with which a signal aborts. It is a text, like that of `cancelJob`, so that it reaches a sandbox. */
+export const lockLost = 'The worker has lost the lock of its job'
+/** Clocks may run 10 % wrong, so this share of a lock ends here before the whole lock ends in the cluster. */
+const safeShare = 0.8
+const checkOutageMs = 100
+/** The cluster keeps the place of a lost attempt for at most this time beyond its lock. */
+const keepsPlaceMs = 20_000
 
 /** For a process in which no worker of the queue checks for stalled jobs. */
 const checkEveryMs = 15_000
@@ -47,6 +59,9 @@ export class Holds {
   /** The newest jobs that this process has abandoned itself. It does not report them again when they return. */
   #abandoned: string[] = []
   #isCheckPlanned = false
+  /** Attempts that were taken from this process, and whose processors have not ended. */
+  readonly #lost = new Set<Hold>()
+  #stopOutageChecks: Cancel | undefined
 
   constructor(connection: Parts, onArrival: (hold: Hold) => void) {
     this.#connection = connection
@@ -55,17 +70,20 @@ export class Holds {
       job: (job, text) => this.#arrive(longNumber.test(text) ? JSON.parse(text) : job),
       cancelled: ({ queue, id, token }) => {
         const hold = this.find(queue, id)
-        if (hold?.job.token === token) this.drop(hold)
+        if (hold?.job.token === token) this.#lose(hold)
       },
       interrupted: () => {
         for (const { job } of this.#all.values()) this.#known.add(attemptKeyOf(job))
       },
       synced: ({ jobs }) => {
         this.#known = new Set(jobs.map(attemptKeyOf).filter((key) => this.#known.has(key)))
-        for (const hold of this.#all.values()) if (!this.#known.has(attemptKeyOf(hold.job))) this.drop(hold)
+        for (const hold of this.#all.values()) if (!this.#known.has(attemptKeyOf(hold.job))) this.#lose(hold)
       },
+      expired: () => this.#followOutage(nowMs()),
+      valid: () => this.#stopOutageChecks?.(),
       ended: () => {
-        for (const hold of this.#all.values()) this.drop(hold)
+        this.#stopOutageChecks?.()
+        for (const hold of this.#all.values()) this.#lose(hold)
       },
     })
   }
@@ -87,9 +105,40 @@ export class Holds {
     return count
   }
 
+  /** The time until the last lock expires. */
+  get lockedForMs(): number {
+    let lastMs = 0
+    for (const hold of this.#all.values()) if (hold.state === 'locked') lastMs = Math.max(lastMs, hold.lockedUntilMs)
+    return Math.max(lastMs - nowMs(), 0)
+  }
+
+  /** For a processor that starts. */
+  abortOf(storeName: string, id: string, lock: string): AbortController {
+    const hold = this.find(storeName, id)
+    const abort = new AbortController()
+    if (hold?.lock === lock) hold.abort = abort
+    else abort.abort(lockLost)
+    return abort
+  }
+
+  abortAll(): void {
+    for (const hold of this.#all.values()) abortProcessor(hold)
+  }
+
+  /** A processor has ended. If its attempt was lost, the job need not wait for the end of the lock any more. */
+  confirmStop(storeName: string, id: string, lock: string): void {
+    for (const hold of this.#lost) {
+      if (hold.job.queue !== storeName || hold.job.id !== id || hold.lock !== lock) continue
+      this.#lost.delete(hold)
+      // The cluster refuses this finish, but it frees the place.
+      this.#release(hold).catch(() => {})
+    }
+  }
+
   lock(hold: Hold, lock: string, durationMs: number): void {
     if (hold.state === 'arrived') hold.state = 'locked'
     hold.lock = lock
+    hold.lockMs = durationMs
     hold.lockedUntilMs = nowMs() + durationMs
     hold.isOverdue = false
   }
@@ -103,11 +152,10 @@ export class Holds {
   /** The job waits again, before the others. Never rejects. */
   async giveBack(hold: Hold, fields?: Fields): Promise<boolean> {
     if (hold.state === 'over') return false
-    const { queue, id, token } = hold.job
-    const changes = [{ finishJob: id, queue, token, release: true, toFront: true, ...fields }]
+    abortProcessor(hold)
     hold.state = 'finishing'
     try {
-      await this.#connection.transactions.sendForAttempt(transactionJson({ changes }), patiently)
+      await this.#release(hold, fields)
       this.drop(hold)
       return true
     } catch (error) {
@@ -126,6 +174,27 @@ export class Holds {
     return ids
   }
 
+  #release({ job: { queue, id, token } }: Hold, fields?: Fields): Promise<unknown> {
+    const changes = [{ finishJob: id, queue, token, release: true, toFront: true, ...fields }]
+    return this.#connection.transactions.sendForAttempt(transactionJson({ changes }), patiently)
+  }
+
+  #lose(hold: Hold): void {
+    if (hold.state === 'locked') {
+      this.#lost.add(hold)
+      inBackgroundAfter(hold.lockMs + keepsPlaceMs, () => this.#lost.delete(hold))
+    }
+    abortProcessor(hold)
+    this.drop(hold)
+  }
+
+  /** The session may have ended unnoticed. The cluster then lets each job start again when its lock is over. */
+  #followOutage(sinceMs: number): void {
+    this.#stopOutageChecks?.()
+    for (const hold of this.#all.values()) if (nowMs() - sinceMs >= hold.lockMs * safeShare) abortProcessor(hold)
+    this.#stopOutageChecks = inBackgroundAfter(checkOutageMs, () => this.#followOutage(sinceMs))
+  }
+
   #noteStalled({ queue, id }: StartedJob): void {
     const ids = this.#stalled.get(queue) ?? []
     if (ids.length < maxStalledIds) ids.push(id)
@@ -135,10 +204,19 @@ export class Holds {
   #arrive(job: StartedJob): void {
     const earlier = this.find(job.queue, job.id)
     if (earlier?.job.token === job.token || (this.#known.size > 0 && this.#known.has(attemptKeyOf(job)))) return
-    if (earlier !== undefined) this.drop(earlier)
+    if (earlier !== undefined) this.#lose(earlier)
     // An old Map keeps deleted attempts alive until a full garbage collection. See node/writes/pending.ts.
     if (++this.#arrived > renewAfterJobs + this.#all.size) [this.#all, this.#arrived] = [new Map(this.#all), 0]
-    const hold: Hold = { job, state: 'arrived', lock: '', lockedUntilMs: 0, isOverdue: false, worker: null }
+    const hold: Hold = {
+      job,
+      state: 'arrived',
+      lock: '',
+      lockedUntilMs: 0,
+      lockMs: 0,
+      isOverdue: false,
+      abort: null,
+      worker: null,
+    }
     this.#all.set(`${job.queue} ${job.id}`, hold)
     if ((job.lost ?? 0) > (job.meta?.stalls ?? 0) && !this.#abandoned.includes(`${job.queue} ${job.id}`))
       this.#noteStalled(job)
@@ -177,6 +255,11 @@ export class Holds {
       }),
     )
   }
+}
+
+/** A processor whose outcome is on its way has ended. */
+function abortProcessor({ state, abort }: Hold): void {
+  if (state === 'locked') abort?.abort(lockLost)
 }
 
 function hasExpired({ state, lockedUntilMs }: Hold): boolean {

@@ -4,16 +4,18 @@
 //
 // Idle workers share one waiting take. A job that no answer claims goes to one of them, or back to its queue.
 
+import type { Caller } from '../../client/calls/caller.ts'
 import { type Deferred, deferred } from '../../client/calls/waiting.ts'
 import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
 import { hasCode } from '../../client/error.ts'
 import type { Session } from '../../client/session/session.ts'
 import type { Transactions } from '../../client/transactions.ts'
-import { patiently } from '../options.ts'
-import { type ChangeResult, type Fields, transactionJson } from '../plan.ts'
+import type { ChangeResult, Fields } from '../plan.ts'
 import type { Hold, Holds } from './holds.ts'
+import { TakeLock } from './take-lock.ts'
 
 interface Parts {
+  readonly caller: Caller
   readonly session: Session
   readonly transactions: Transactions
   readonly holds: Holds
@@ -36,6 +38,7 @@ const renewWaitingAfterMs = 14_000
 const lateAfterMs = 1000
 
 export class Takes {
+  readonly lock: TakeLock
   readonly #parts: Parts
   readonly #storeName: string
   /** In the order of sending, each with its number. */
@@ -58,6 +61,7 @@ export class Takes {
   constructor(parts: Parts, storeName: string) {
     this.#parts = parts
     this.#storeName = storeName
+    this.lock = new TakeLock(parts)
     parts.session.listen({
       cancelled: ({ queue }) => {
         if (queue === storeName) this.#renewWaiting()
@@ -78,7 +82,7 @@ export class Takes {
 
   /** Call `end` for each take, whatever becomes of it. */
   begin(session: string, fields?: Fields): Take {
-    const take = { change: { takeJobs: this.#storeName, session, count: 1, ...fields }, session }
+    const take = { change: { takeJobs: this.#storeName, session, count: 1, lock: this.lock.field, ...fields }, session }
     this.#open.set(take, ++this.#sent)
     if (take.change.count > 0) this.#isWorker = true
     return take
@@ -100,13 +104,22 @@ export class Takes {
     let result: ChangeResult | undefined
     try {
       await this.#parts.endOfTurn()
-      result = (await this.#parts.transactions.send(transactionJson({ changes }), patiently)).results.at(-1)
+      result = (await this.lock.send(changes)).results.at(-1)
     } catch (error) {
       this.end(take)
       if (hasCode(error, 'session-ended')) return [[], undefined]
       throw error
     }
     return [(await Promise.all(this.end(take, result))).filter((hold) => hold !== null), result]
+  }
+
+  /** Resolves when the cluster knows that a running job has a longer lock than its worker. */
+  async extendLock(durationMs: number): Promise<void> {
+    const session = this.#parts.session.currentId
+    if (session === undefined || !this.lock.raise(durationMs)) return
+    await this.take(session, { count: 0, ...(this.#isWorker && { wait: true }) })
+    // That has withdrawn the take that waits.
+    this.#renewWaiting()
   }
 
   arrive(hold: Hold): void {

@@ -49,6 +49,7 @@ class Fetcher {
     const { session } = queue.connection
     this.#queue = queue
     this.#slots = Math.ceil(queue.options.concurrency ?? 1)
+    queue.connection.takesOf(queue.storeName).lock.raise(lockDurationOf(queue))
     session.enter()
     queue.atClose.push(async () => {
       await this.interrupt()
@@ -206,15 +207,19 @@ export function fetcherOf(queue: SidecarQueue): Fetcher {
 /** Hands a started job to BullMQ, under its lock. */
 export function nextOf(queue: SidecarQueue, hold: Hold | null, lock: string, result?: ChangeResult): Next {
   if (hold === null) return [0, 0, result?.limited ? (result.nextInMs ?? 0) : 0, 0]
-  const { name, lockDuration = 30_000, maxStalledCount = 1 } = queue.options
+  const { name, maxStalledCount = 1 } = queue.options
   const { id, lost = 0, meta } = hold.job
   const job = jobJsonOfStarted(hold.job)
-  queue.connection.holds.lock(hold, lock, lockDuration)
+  queue.connection.holds.lock(hold, lock, lockDurationOf(queue))
   hold.worker = queue
   if (name) job.processedBy = name
   if (lost > maxStalledCount && lost > (meta?.stalls ?? 0) && job.repeatJobKey === undefined)
     job.deferredFailure = 'job stalled more than allowable limit'
   return [job, id, 0, 0]
+}
+
+function lockDurationOf({ options }: SidecarQueue): number {
+  return options.lockDuration ?? 30_000
 }
 
 function renew({ connection: { holds }, storeName }: SidecarQueue, id: string, lock: unknown, durationMs: number) {
@@ -229,7 +234,11 @@ export const working = {
   waitForJob: (queue, seconds) => fetcherOf(queue).wait(seconds * 1000),
   disconnectBlocking: async (queue) => await fetchers.get(queue)?.interrupt(),
   reconnectBlocking: async () => {},
-  extendLock: async (queue, id, lock, durationMs) => Number(renew(queue, id, lock, durationMs)),
+  async extendLock(queue, id, lock, durationMs) {
+    const { connection, storeName } = queue
+    if (connection.holds.find(storeName, id)?.lock === lock) await connection.takesOf(storeName).extendLock(durationMs)
+    return Number(renew(queue, id, lock, durationMs))
+  },
   extendLocks: async (queue, ids, locks, durationMs) =>
     ids.filter((id, at) => !renew(queue, id, locks[at], durationMs)),
   moveStalledJobsToWait: async ({ connection, storeName }) =>

@@ -1,0 +1,64 @@
+// The `lockDuration` that the takes of one queue name. The cluster keeps a job from starting elsewhere for that time,
+// after it has taken the job from a process that may still run it.
+
+import type { Caller } from '../../client/calls/caller.ts'
+import { call, requestOf } from '../../client/calls/request.ts'
+import { nowMs } from '../../client/clock.ts'
+import { hasCode } from '../../client/error.ts'
+import type { Transactions } from '../../client/transactions.ts'
+import { patiently } from '../options.ts'
+import { type Answer, durationOf, type Fields, transactionJson } from '../plan.ts'
+import { warnOfIgnored } from '../warnings.ts'
+
+interface Parts {
+  readonly caller: Caller
+  readonly transactions: Transactions
+}
+
+const tryAgainMs = 10_000
+
+export class TakeLock {
+  readonly #parts: Parts
+  #durationMs = 0
+  #isSupported = false
+  #nextTryMs = 0
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** The field `lock` of a take. Undefined until the cluster has accepted it once. */
+  get field(): string | undefined {
+    return this.#isSupported ? durationOf(this.#durationMs) : undefined
+  }
+
+  /** Returns whether the lock has become longer. */
+  raise(durationMs: number): boolean {
+    if (!(durationMs > this.#durationMs)) return false
+    this.#durationMs = durationMs
+    return true
+  }
+
+  /** Sends a transaction of takes. */
+  async send(takes: readonly Fields[]): Promise<Answer> {
+    const answer = this.#isSupported || nowMs() < this.#nextTryMs ? null : await this.#try(takes)
+    return answer ?? (await this.#parts.transactions.send(transactionJson({ changes: takes as Fields[] }), patiently))
+  }
+
+  /** Null when the cluster does not know locks yet. It would refuse a shared request as a whole. */
+  async #try(takes: readonly Fields[]): Promise<Answer | null> {
+    const line = transactionJson({ changes: takes.map((take) => ({ ...take, lock: durationOf(this.#durationMs) })) })
+    const request = requestOf('transaction', 'POST /v1/transactions', patiently, call, line)
+    try {
+      const answer = await this.#parts.caller.writeRequest<Answer>(request, { ...patiently, awaitsUpgrade: false })
+      this.#isSupported = true
+      return answer
+    } catch (error) {
+      // A node of release 0.5 does not know the field.
+      if (!hasCode(error, 'upgrade-pending') && !hasCode(error, 'invalid-command')) throw error
+      warnOfIgnored('lockDuration', 'the cluster has not been upgraded to release 0.6')
+      this.#nextTryMs = nowMs() + tryAgainMs
+      return null
+    }
+  }
+}
