@@ -42,8 +42,8 @@ const queueGauges: Readings<QueueStatus> = [
   ['queue_kept_ids', 'Ids of deleted jobs that still deduplicate adds.', (queue) => queue.keptIds],
   [
     'queue_dropped_failed_jobs',
-    'Failed jobs that were deleted because of maxFailed.',
-    (queue) => queue.droppedFailed?.count ?? 0,
+    'The same as raft_sidecar_queue_dropped_failed_jobs_total, which new queries should use.',
+    droppedFailedOf,
   ],
   [
     'queue_refused_attempts',
@@ -70,6 +70,7 @@ export function storeMetrics(store: StoreStatus): string {
     Object.entries(queue.bytes).map(([kind, taken]) => `{${label},state="${keptLabels[kind] ?? kind}"} ${taken}`),
   )
   const totals = perQueue((queue, label) => events.map((event) => `{${label},event="${event}"} ${queue.totals[event]}`))
+  const dropped = perQueue((queue, label) => [`{${label}} ${droppedFailedOf(queue)}`])
   const stuck = perQueue(({ isStuck, waitReason }, label) => (isStuck ? [`{${label},reason="${waitReason}"} 1`] : []))
   const full = perQueue(({ fullAt }, label) => (fullAt === null ? [] : [`{${label},limit="${fullAt}"} 1`]))
   return [
@@ -102,7 +103,17 @@ export function storeMetrics(store: StoreStatus): string {
       totals,
       'counter',
     ),
+    family(
+      'queue_dropped_failed_jobs_total',
+      'Failed jobs that were deleted because of maxFailed.',
+      dropped,
+      'counter',
+    ),
   ].join('')
+}
+
+function droppedFailedOf({ droppedFailed }: QueueStatus): number {
+  return droppedFailed?.count ?? 0
 }
 
 /** A value that does not exist has no sample, because 0 would look like a fresh backup. */

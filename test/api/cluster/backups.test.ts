@@ -95,4 +95,5 @@ test('the status counts the jobs that fall out of maxFailed, and names their que
   await wait(25)
   assert.deepEqual(said(), [])
   assert.match(storeMetrics(store()), /^raft_sidecar_queue_dropped_failed_jobs\{queue="mails"\} 2$/m)
+  assert.match(storeMetrics(store()), / counter\nraft_sidecar_queue_dropped_failed_jobs_total\{queue="mails"\} 2$/m)
 })
