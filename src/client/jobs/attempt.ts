@@ -9,7 +9,7 @@ import { hasCode, ownError, type SidecarError } from '../error.ts'
 import { exactJson } from '../exact-json.ts'
 import type { Transactions } from '../transactions.ts'
 import type { JobContext, JobHandler } from './context.ts'
-import { errorTextOf } from './error-text.ts'
+import { errorTextOf, stepErrorOf } from './error-text.ts'
 import {
   beforeVersion10,
   Changes,
@@ -23,7 +23,7 @@ import {
   unstorable,
 } from './outcomes.ts'
 import { Resends } from './resends.ts'
-import { inTrace } from './trace.ts'
+import { hasTracer, inTrace, type SpanError } from './trace.ts'
 import type { WorkerParts } from './workflow/owner.ts'
 import { Workflow } from './workflow/workflow.ts'
 
@@ -41,6 +41,8 @@ export class Attempt implements JobContext {
   readonly #text: string
   #parts: WorkerParts | undefined
   #hasReturned = false
+  /** The error that has failed the attempt. */
+  #error: unknown
   #changes: Changes | undefined
   #workflow: Workflow | undefined
   #abort: AbortController | undefined
@@ -97,9 +99,18 @@ export class Attempt implements JobContext {
   /** Resolves with null when the handler gives the job back. Never rejects. */
   run(handler: JobHandler, parts: WorkerParts): Promise<Outcome | null> {
     this.#parts = parts
-    if (this.job.meta?.traceparent === undefined) return this.#run(handler, parts)
-    const errorOf = (outcome: Outcome | null) => (outcome?.kind === 'failed' ? outcome.error : undefined)
+    if (!hasTracer()) return this.#run(handler, parts)
+    const errorOf = (outcome: Outcome | null) => this.#spanErrorOf(outcome)
     return inTrace(this.job, () => this.#run(handler, parts), errorOf)
+  }
+
+  /** A timeout fails the attempt too, although the handler's outcome no longer counts. */
+  #spanErrorOf(outcome: Outcome | null): SpanError | undefined {
+    const reason: SidecarError | undefined = this.#abort?.signal.reason
+    if (reason?.code === 'job-timed-out') return { type: reason.code, message: reason.message }
+    if (outcome?.kind !== 'failed') return undefined
+    const { code, name } = stepErrorOf(this.#error)
+    return { type: String(code ?? name), message: outcome.error }
   }
 
   async #run(handler: JobHandler, { caller: { json }, report }: WorkerParts): Promise<Outcome | null> {
@@ -120,6 +131,7 @@ export class Attempt implements JobContext {
     if (this.#workflow?.suspension) return this.#workflow.suspension
     if (thrown !== undefined) {
       if (thrown.error instanceof GiveBack) return null
+      this.#error = thrown.error
       report(thrown.error, this.job)
       return this.#workflow?.failureOf(thrown.error) ?? failureOf(thrown.error)
     }
@@ -128,7 +140,8 @@ export class Attempt implements JobContext {
       return { kind: 'done', line: finishJson(this.job, fields, this.#changes?.text(json)) }
     } catch (error) {
       const failure = unstorable(`its result or a change of onFinish is not JSON: ${errorTextOf(error).error}`)
-      report(new TypeError(failure.error, { cause: error }), this.job)
+      this.#error = new TypeError(failure.error, { cause: error })
+      report(this.#error, this.job)
       return failure
     }
   }

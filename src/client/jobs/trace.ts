@@ -1,5 +1,5 @@
-// Continues a trace from the add of a job to each of its attempts. The application's OpenTelemetry registers itself
-// under a global symbol, so the client needs no package. Without it, nothing happens here.
+// Gives each attempt a span, which continues the trace of the job's add. The application's OpenTelemetry registers
+// itself under a global symbol, so the client needs no package. Without it, nothing happens here.
 
 import type { Job } from '../answers.ts'
 
@@ -9,11 +9,19 @@ export interface Trace {
   readonly tracestate?: string | undefined
 }
 
+/** Why an attempt has failed. `type` has few values, such as the codes or names of errors. */
+export interface SpanError {
+  readonly type: string
+  readonly message: string
+}
+
 interface Context {
+  deleteValue(key: symbol): Context
   setValue(key: symbol, value: unknown): Context
 }
 
 interface Span {
+  setAttribute(name: string, value: string): void
   setStatus(status: { readonly code: number; readonly message: string }): void
   end(): void
 }
@@ -53,28 +61,37 @@ export function currentTrace(): Trace | undefined {
   return traceparent === undefined ? undefined : { traceparent, tracestate: tracestate || undefined }
 }
 
-/** Runs the attempt in a span of the job's trace. `errorOf` gives the message of an outcome that is a failure. */
+export function hasTracer(): boolean {
+  return globals[apiKey]?.trace !== undefined
+}
+
+/** Runs the attempt in a span of the job's trace, or of a new one. */
 export async function inTrace<Outcome>(
   { queue, id, name, attempt, meta }: Job,
   run: () => Promise<Outcome>,
-  errorOf: (outcome: Outcome) => string | undefined,
+  errorOf: (outcome: Outcome) => SpanError | undefined,
 ): Promise<Outcome> {
   const { context, propagation, trace } = globals[apiKey] ?? {}
   if (context === undefined || propagation === undefined || trace === undefined) return await run()
   const carrier = { traceparent: meta?.traceparent, tracestate: meta?.tracestate }
-  const parent = propagation.extract(context.active(), carrier, access)
+  // A span around the call of `work` would otherwise become the parent of every job that has none.
+  const parent = propagation.extract(context.active().deleteValue(spanKey), carrier, access)
   const attributes = {
     'messaging.system': 'raft-sidecar',
+    'messaging.operation.name': 'process',
     'messaging.operation.type': 'process',
     'messaging.destination.name': queue,
     'messaging.message.id': id,
-    'raft_sidecar.job.name': name,
+    ...(name !== undefined && { 'raft_sidecar.job.name': name }),
     'raft_sidecar.job.attempt': attempt,
   }
   const span = trace.getTracer('raft-sidecar').startSpan(`process ${queue}`, { kind: consumerKind, attributes }, parent)
   const outcome = await context.with(parent.setValue(spanKey, span), run)
-  const message = errorOf(outcome)
-  if (message !== undefined) span.setStatus({ code: errorStatus, message })
+  const error = errorOf(outcome)
+  if (error !== undefined) {
+    span.setAttribute('error.type', error.type)
+    span.setStatus({ code: errorStatus, message: error.message })
+  }
   span.end()
   return outcome
 }

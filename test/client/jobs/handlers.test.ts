@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
@@ -208,4 +209,33 @@ test('a trace continues from the add to each attempt, to children and to follow-
   ])
   assert.equal(new Set(ended.map(({ traceId }) => traceId)).size, 1)
   assert.deepEqual(Object.keys((await orders.get('a'))?.meta ?? {}), ['own', 'traceparent', 'kids#parts', 'kids!parts'])
+})
+
+test('a job without a trace begins its own, and the span of a failed attempt has the type of the error', async (t) => {
+  const { ended, inSpan } = startTracing(t)
+  const queue = start(t).queue<string>('untraced')
+  await inSpan('startup', async () => {
+    queue.work(async ({ data }, { signal }) => {
+      if (data === 'throws') throw new RangeError('too far')
+      if (data === 'coded') throw Object.assign(new Error('reset'), { code: 'ECONNRESET' })
+      if (data === 'hangs' && !signal.aborted) await once(signal, 'abort')
+      return data === 'unstorable' ? { toJSON: assert.fail } : null
+    })
+  })
+  for (const id of ['done', 'throws', 'coded', 'unstorable']) await queue.add(id, { id, attempts: 1 })
+  await queue.add('hangs', { id: 'hangs', attempts: 1, maxRun: 500 })
+  await until(() => ended.length === 6)
+  const spans = ended.slice(1)
+  assert.deepEqual(
+    spans.map(({ parentId, attributes }) => [parentId, attributes['error.type']]),
+    [undefined, 'RangeError', 'ECONNRESET', 'TypeError', 'job-timed-out'].map((type) => [undefined, type]),
+  )
+  assert.deepEqual(spans[0]?.attributes, {
+    'messaging.system': 'raft-sidecar',
+    'messaging.operation.name': 'process',
+    'messaging.operation.type': 'process',
+    'messaging.destination.name': 'untraced',
+    'messaging.message.id': 'done',
+    'raft_sidecar.job.attempt': 1,
+  })
 })

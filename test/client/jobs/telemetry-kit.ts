@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomBytes } from 'node:crypto'
 import type { TestContext } from 'node:test'
 import {
+  type Attributes,
   type Context,
   context,
   propagation,
@@ -19,6 +20,7 @@ export interface EndedSpan {
   readonly spanId: string
   readonly parentId: string | undefined
   readonly error: string | undefined
+  readonly attributes: Attributes
 }
 
 /** Returns the spans that have ended, and a function that runs another in a new span. */
@@ -40,19 +42,21 @@ export function startTracing(t: TestContext) {
       setter.set(carrier, 'baggage', 'user=ada')
     },
     extract(active, carrier, getter) {
-      const [, traceId = '', spanId = ''] = String(getter.get(carrier, 'traceparent')).split('-')
-      return trace.setSpanContext(active, { traceId, spanId, traceFlags: 1 })
+      const [, traceId, spanId = ''] = String(getter.get(carrier, 'traceparent')).split('-')
+      return traceId === undefined ? active : trace.setSpanContext(active, { traceId, spanId, traceFlags: 1 })
     },
   })
-  const startSpan: Tracer['startSpan'] = (name, _, active = context.active()) => {
+  const startSpan: Tracer['startSpan'] = (name, options, active = context.active()) => {
     const parent = trace.getSpanContext(active)
     const ids = { traceId: parent?.traceId ?? randomBytes(16).toString('hex'), spanId: randomBytes(8).toString('hex') }
+    const attributes = { ...options?.attributes }
     let error: string | undefined
     return Object.assign(trace.wrapSpanContext({ ...ids, traceFlags: 1 }), {
+      setAttribute: (key: string, value: string) => Object.assign(attributes, { [key]: value }),
       setStatus({ message }: SpanStatus) {
         error = message
       },
-      end: () => ended.push({ name, ...ids, parentId: parent?.spanId, error }),
+      end: () => ended.push({ name, ...ids, parentId: parent?.spanId, error, attributes }),
     })
   }
   trace.setGlobalTracerProvider({ getTracer: () => ({ startSpan }) as Tracer })
