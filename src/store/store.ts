@@ -13,10 +13,11 @@ import type { Backups } from './backups.ts'
 import type { Change } from './changes.ts'
 import { maxDeletedKeys, parseStoreCommand, type StoreCommand } from './command.ts'
 import { limits } from './commands/limits.ts'
-import { needsVersion9, needsVersion10, versionOf } from './commands/table-command.ts'
+import { needsVersion9, needsVersion10, type TableCommand, versionOf } from './commands/table-command.ts'
 import type { Now } from './entry-context.ts'
 import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
 import type { Queues } from './jobs/queues.ts'
+import { withTrace } from './jobs/traces.ts'
 import type { KeyValue } from './key-values.ts'
 import type { Locks } from './locks.ts'
 import { dueOf, type Schedules } from './schedules.ts'
@@ -367,8 +368,14 @@ export class Store implements StoreView {
       default:
         if (tables.version < since.v9 && needsVersion9(command)) return invalid
         if (tables.version < since.v10 && needsVersion10(command)) return invalid
-        return tables.version < versionOf(command) ? invalid : applyToTables(tables, command)
+        return tables.version < versionOf(command) ? invalid : applyToTables(tables, this.#traced(command, entry))
     }
+  }
+
+  /** A client with numbered keys gathers the calls of several traces in one request, and writes the meta itself. */
+  #traced(command: TableCommand, { key, traceparent }: Entry): TableCommand {
+    if (traceparent === null || this.version < since.v10 || (key !== null && this.isNumbered(key))) return command
+    return withTrace(command, traceparent)
   }
 
   #deletePrefix(prefix: string): StoreResult {

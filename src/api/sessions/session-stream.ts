@@ -67,6 +67,12 @@ export const SessionEvents = Type.Object({
     addedAt: Type.Optional(
       Type.String({ format: 'date-time', description: 'Missing for some jobs that an earlier release has added' }),
     ),
+    runLeftMs: Type.Optional(
+      Type.Integer({
+        description:
+          'The time until the attempt times out. Only if the job or its queue replaces the default of `maxRun`',
+      }),
+    ),
     priority: Type.Optional(Type.Integer({ description: 'After a take' })),
     startedAt: Type.Optional(Type.String({ format: 'date-time', description: 'After a take' })),
     lost: Type.Optional(Type.Integer({ description: `After a take: lost attempts among its last ${maxHistory}` })),
@@ -273,10 +279,12 @@ function dataOf(event: SessionEvent): string {
   return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)}${detailsText(event)},"data":${dataJson}}`
 }
 
-function detailsText({ details, addedMs, taken, waits }: Extract<SessionEvent, { readonly type: 'job' }>): string {
+function detailsText(event: Extract<SessionEvent, { readonly type: 'job' }>): string {
+  const { details, addedMs, runLeftMs, taken, waits } = event
   const { name, parent, meta } = details
   let text = name === undefined ? '' : `,"name":${stringJson(name)}`
   if (addedMs !== null) text += `,"addedAt":"${timeText(addedMs)}"`
+  if (runLeftMs !== undefined) text += `,"runLeftMs":${runLeftMs}`
   if (taken !== undefined)
     text += `,"priority":${taken.priority},"startedAt":"${timeText(taken.startedMs)}","lost":${taken.lost}`
   if (parent !== undefined) text += `,"parent":${JSON.stringify(parentResponse(parent))}`

@@ -5,7 +5,9 @@
 import { since } from '../../base/cluster-version.ts'
 import { encodeStoreCommand } from '../../store/command.ts'
 import type { TableCommand } from '../../store/commands/table-command.ts'
+import type { Now } from '../../store/entry-context.ts'
 import { addedMsOf, type Job, outcomeOf } from '../../store/jobs/job.ts'
+import { defaultSettings, type QueueSettings } from '../../store/jobs/settings.ts'
 import type { Claim } from '../../store/locks.ts'
 import type { Notice } from '../../store/sessions.ts'
 import type { HeldLock, JobAttempt, LostReason, SessionListener } from '../contract.ts'
@@ -290,6 +292,7 @@ export class LocalSession {
       details,
       addedMs,
       waits,
+      runLeftMs: isTaken || found === undefined ? undefined : runLeftMsOf(job, found.settings, this.#core.store.now),
     } as const
     listener.event(isTaken ? { ...event, taken: takenOf(job) } : event)
   }
@@ -314,6 +317,13 @@ export class LocalSession {
   get #nowMs(): number {
     return this.#core.options.clock.monotonicMs()
   }
+}
+
+/** Most jobs have the default, and their events and workers are spared the deadline. */
+function runLeftMsOf({ details, runs }: Job, settings: QueueSettings, now: Now): number | undefined {
+  const ownMs = details.settings?.maxRunMs
+  if (ownMs === undefined && settings.maxRunMs === defaultSettings.maxRunMs) return undefined
+  return Math.max(runs.clusterTimeMs + (ownMs ?? settings.maxRunMs) - now.clusterTimeMs, 0)
 }
 
 function takenOf({ priority, atMs, runs }: Job) {

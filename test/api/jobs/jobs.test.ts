@@ -200,3 +200,37 @@ test('plain curl adds an object as JSON and a word as text, and a name with a Wi
   await refuses(/^400 invalid-command/, 'POST /v1/jobs/q', '{to:1}', formType)
   await refuses(/^400 invalid-parameter.*line end/, 'DELETE /v1/locks/k%0D')
 })
+
+test('every route that adds jobs gives them its traceparent, and a repeat may have another one', async (t) => {
+  const { ok } = await startStoreApi(t)
+  const [first, second] = ['1', '2'].map((digit) => `00-${'a'.repeat(32)}-${digit.repeat(16)}-01`) as [string, string]
+  await ok('PUT /v1/schedules/nightly', { every: '1h', job: { queue: 'scheduled' } })
+  const adding = (addJob: string, more = {}) => ({ then: [{ addJob, data: 1, ...more }] })
+  const numbered = { 'idempotency-key': '~0123456789abcdef.1.1' }
+  for (const [queue, request, body, headers, expected] of [
+    ['one', 'POST /v1/jobs/one', 1, {}, { traceparent: first }],
+    ['lines', 'POST /v1/jobs/lines', '1\n', linesType, { traceparent: first }],
+    ['scheduled', 'POST /v1/schedules/nightly/run', undefined, {}, { traceparent: first }],
+    ['batch', 'POST /v1/transactions/batch', JSON.stringify(adding('batch')), linesType, { traceparent: first }],
+    ['meta', 'POST /v1/transactions', adding('meta', { meta: { a: 1 } }), {}, { a: 1, traceparent: first }],
+    ['own', 'POST /v1/transactions', adding('own', { meta: { traceparent: 'own' } }), {}, { traceparent: 'own' }],
+    ['numbered', 'POST /v1/jobs/numbered', 1, numbered, undefined],
+  ] as const) {
+    for (const traceparent of [first, second])
+      await ok(request, body, { 'idempotency-key': queue, traceparent, ...headers })
+    const { jobs } = await ok(`GET /v1/jobs/${queue}`)
+    assert.equal(jobs.length, 1, queue)
+    assert.deepEqual((await ok(`GET /v1/jobs/${queue}/${jobs[0].id}`)).meta, expected, queue)
+  }
+})
+
+test('a worker learns when its attempt times out, unless the default of maxRun applies', async (t) => {
+  const { ok, open } = await startStoreApi(t)
+  const worker = await open('/v1/jobs/q/work?slots=3')
+  const runLeftMs = (query = '') =>
+    ok(`POST /v1/jobs/q${query}`, 1).then(async () => (await worker.next('job')).runLeftMs)
+  assert.equal(await runLeftMs(), undefined)
+  await ok('PUT /v1/queues/q', { maxRun: '2h' })
+  assert.equal(await runLeftMs(), 7_200_000)
+  assert.equal(await runLeftMs('?maxRun=1h'), 3_600_000)
+})
