@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// The deadline of a handler's context and the timeout in the cluster normally come within this time of each other.
+const timeoutLag = time.Second
+
 type attemptKey struct {
 	Queue, ID string
 	Token     int64
@@ -34,6 +37,8 @@ type attempt struct {
 	job *RawJob
 	// openWaits is nil before cluster version 10, and for a job without meta and children.
 	openWaits []wait
+	// runEnd is when maxRun is over. It is zero if the sidecar has not said so.
+	runEnd time.Time
 	// worker and ctx are nil while the job has no slot.
 	worker *Worker
 	ctx    *abortable
@@ -53,10 +58,24 @@ func (a *attempt) drop(state attemptState, reason *Error) {
 	if a.state == attemptCancelled || a.state == attemptOver {
 		return
 	}
-	if a.state == attemptOpen && a.ctx != nil {
+	// The error of a context that times out should be DeadlineExceeded, and not Canceled.
+	isLeftToDeadline := reason.has(ErrJobTimedOut) && a.endsWithin(timeoutLag)
+	if a.state == attemptOpen && a.ctx != nil && !isLeftToDeadline {
 		a.ctx.abort(reason)
 	}
 	a.state = state
+}
+
+func (a *attempt) endsWithin(limit time.Duration) bool {
+	return !a.runEnd.IsZero() && time.Until(a.runEnd) <= limit
+}
+
+// awaitTimeout lets the cluster record the timeout. It does not if the queue's maxRun was raised meanwhile.
+func (a *attempt) awaitTimeout() {
+	session := a.all.session
+	session.mutex.Lock()
+	defer session.mutex.Unlock()
+	session.waitUntil(context.Background(), time.Now().Add(timeoutLag), func() bool { return a.state != attemptOpen })
 }
 
 func (a *attempt) report(err error) {
@@ -69,7 +88,13 @@ func (a *attempt) report(err error) {
 
 // outcomeOf returns nil when what the handler has returned does not count.
 func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
+	isOverdue := a.endsWithin(0)
 	suspension := own.closeAttempt(err)
+	// A handler may return no error when its context ends, although its work is incomplete.
+	if isOverdue && suspension == nil {
+		a.awaitTimeout()
+		err = timedOutError()
+	}
 	if !a.is(attemptOpen) {
 		return nil
 	}

@@ -26,6 +26,7 @@ type caller struct {
 	timeout          time.Duration
 	failsUnreachable bool
 	report           OnError
+	logger           Logger
 	isOutageReported atomic.Bool
 	hasMetProxy      atomic.Bool
 
@@ -51,7 +52,8 @@ func newCaller(options Options) (*caller, error) {
 		return nil, err
 	}
 	c := &caller{nodes: nodes, timeout: options.Timeout, failsUnreachable: options.FailUnreachable}
-	c.report, c.exchanges = reporterOf(options.OnError), map[*exchange]struct{}{}
+	c.logger = options.Logger
+	c.report, c.exchanges = reporterOf(options.OnError, c.logger), map[*exchange]struct{}{}
 	if c.timeout <= 0 {
 		c.timeout = defaultTimeout
 	}

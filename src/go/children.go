@@ -107,8 +107,8 @@ func (s *scope) completeChildren(ctx context.Context, step string, jobs []AddJob
 	if len(jobs) == 0 {
 		return nil, nil
 	}
-	// An outage must not cost the job an attempt.
-	patient, cancel := context.WithDeadline(withoutCallOptions{a.ctx}, never())
+	// An outage must not cost the job an attempt. So the deadline of maxRun counts as that of this call.
+	patient, cancel := context.WithDeadline(context.WithValue(withoutCallOptions{a.ctx}, runEndKey{}, time.Time{}), never())
 	defer cancel()
 	found, err := listChildren(patient, a.all.session.caller, a.key.Queue, a.key.ID, step).All()
 	if err != nil {

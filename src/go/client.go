@@ -32,8 +32,10 @@ type Options struct {
 	FailUnreachable bool
 	// Transport replaces the client's own connections. The session then always pings.
 	Transport http.RoundTripper
-	// OnError gets the errors that no call can return. By default, they go to the standard logger.
+	// OnError gets the errors that no call can return. By default, they go to Logger.
 	OnError OnError
+	// Logger takes a *slog.Logger. The default is the standard logger of package log.
+	Logger Logger
 	// Trace returns the W3C trace context of a call, or empty texts. Jobs carry it in their meta.
 	Trace func(context.Context) (traceparent, tracestate string)
 }

@@ -10,12 +10,13 @@ import (
 
 type (
 	reasonKey   struct{}
+	runEndKey   struct{}
 	localKey    struct{}
 	minIndexKey struct{}
 )
 
 // Reason says why the context of a handler, a lock or a session has ended, such as ErrJobCancelled or ErrLockLost.
-// For any other end it is ctx.Err(), and before the end it is nil.
+// For any other end it is ctx.Err(), and before the end it is nil. From Go 1.21 on, context.Cause gives these reasons too.
 func Reason(ctx context.Context) error {
 	if ctx.Err() == nil {
 		return nil
@@ -23,6 +24,9 @@ func Reason(ctx context.Context) error {
 	for own, _ := ctx.Value(reasonKey{}).(*abortable); own != nil; own, _ = own.Context.Value(reasonKey{}).(*abortable) {
 		if reason := own.reason.Load(); reason != nil {
 			return reason
+		}
+		if own.timeout != nil && own.Err() == context.DeadlineExceeded {
+			return own.timeout
 		}
 	}
 	return ctx.Err()
@@ -55,16 +59,33 @@ func (w withoutCallOptions) Value(key any) any {
 	return w.Context.Value(key)
 }
 
-// abortable keeps the first reason for its end. Go 1.19 has no context.WithCancelCause.
+// callDeadlineOf leaves out the deadline of maxRun. A call in a handler would otherwise wait hours for a sidecar.
+func callDeadlineOf(ctx context.Context) (time.Time, bool) {
+	deadline, has := ctx.Deadline()
+	runEnd, _ := ctx.Value(runEndKey{}).(time.Time)
+	return deadline, has && !deadline.Equal(runEnd)
+}
+
+// abortable keeps the first reason for its end, because contexts have no cause in Go 1.19.
 type abortable struct {
 	context.Context
-	cancel context.CancelFunc
+	end    func(cause error)
 	reason atomic.Pointer[Error]
+	// timeout is the reason at its own deadline, or nil.
+	timeout *Error
 }
 
 func newAbortable(parent context.Context) *abortable {
-	ctx, cancel := context.WithCancel(parent)
-	return &abortable{Context: ctx, cancel: cancel}
+	ctx, end := withCancelCause(parent)
+	return &abortable{Context: ctx, end: end}
+}
+
+// newRunContext is for an attempt that maxRun ends at this time.
+func newRunContext(values context.Context, runEnd time.Time) *abortable {
+	timeout := timedOutError()
+	timed, stopTimer := withDeadlineCause(context.WithValue(values, runEndKey{}, runEnd), runEnd, timeout)
+	ctx, end := withCancelCause(timed)
+	return &abortable{Context: ctx, timeout: timeout, end: func(cause error) { end(cause); stopTimer() }}
 }
 
 func (a *abortable) Value(key any) any {
@@ -81,6 +102,9 @@ func (a *abortable) abort(reason *Error) {
 	a.cancel()
 }
 
+// cancel ends the context without a reason, unless it has one already.
+func (a *abortable) cancel() { a.end(a.reason.Load().orNil()) }
+
 // valuesOf has the values of a context, but not its end.
 type valuesOf struct{ context.Context }
 
@@ -89,7 +113,7 @@ func (valuesOf) Done() <-chan struct{}       { return nil }
 func (valuesOf) Err() error                  { return nil }
 
 func (v valuesOf) Value(key any) any {
-	if key == (reasonKey{}) {
+	if key == (reasonKey{}) || key == (runEndKey{}) {
 		return nil
 	}
 	return v.Context.Value(key)

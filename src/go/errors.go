@@ -50,6 +50,7 @@ const (
 	ErrLockLost         Code = "lock-lost"
 	ErrMalformedAnswer  Code = "malformed-answer"
 	ErrNoAnswer         Code = "no-answer"
+	ErrOuterContext     Code = "outer-context" // A warning: OnFinish may have got the wrong context.
 	ErrStepErrorUnsaved Code = "step-error-unsaved"
 	ErrUnreachable      Code = "unreachable"
 	ErrWorkerStopped    Code = "worker-stopped"

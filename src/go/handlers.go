@@ -42,6 +42,7 @@ type Parent struct {
 
 // Handler returns the result of a job. An error or a panic fails the attempt.
 // The context ends when the outcome no longer counts, and Reason says why. Give it to Step, OnFinish and Progress.
+// It has a deadline if the job or its queue replaces the default of MaxRun.
 type Handler[Data, Result any] func(ctx context.Context, job *Job[Data]) (Result, error)
 
 // RawHandler takes the data of any job, and returns any result.

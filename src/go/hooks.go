@@ -55,8 +55,10 @@ type HooksOptions struct {
 	Secret string
 	// MaxBodyBytes is 32 MiB by default.
 	MaxBodyBytes int64
-	// OnError gets the errors and panics of these functions. By default, they go to the standard logger.
+	// OnError gets the errors and panics of these functions. By default, they go to Logger.
 	OnError func(error)
+	// Logger takes a *slog.Logger. The default is the standard logger of package log.
+	Logger Logger
 }
 
 // LeadershipChange has the event "acquired" when this node leads and its application has all earlier commands,
@@ -101,7 +103,7 @@ func NewHooks(options HooksOptions) (*Hooks, error) {
 	if options.MaxBodyBytes <= 0 {
 		options.MaxBodyBytes = defaultMaxBodyBytes
 	}
-	h := &Hooks{options: options, secrets: secrets, report: reporterOf(nil)}
+	h := &Hooks{options: options, secrets: secrets, report: reporterOf(nil, options.Logger)}
 	if options.Version == 0 {
 		h.options.Version = 1
 	}
@@ -109,7 +111,7 @@ func NewHooks(options HooksOptions) (*Hooks, error) {
 		h.machine = map[string]any{"version": h.options.Version, "deterministic": options.Deterministic, "digest": hasDigest}
 	}
 	if options.OnError != nil {
-		h.report = reporterOf(func(err error, _ *RawJob) { options.OnError(err) })
+		h.report = reporterOf(func(err error, _ *RawJob) { options.OnError(err) }, options.Logger)
 	}
 	h.delivery = delivery{options: &h.options, report: h.report}
 	return h, nil

@@ -25,6 +25,8 @@ type JobEvent[Result any] struct {
 	Result   Result          `json:"result"`
 	// TooLarge says that the progress or the result was left out. Get has it.
 	TooLarge bool `json:"tooLarge,omitempty"`
+	// WrongType says that the result was left out, because it does not fit the type of the queue.
+	WrongType bool `json:"-"`
 }
 
 // Events passes on the events of all jobs, also after restarts, until the context ends or the function returns an error.
@@ -43,10 +45,19 @@ func (q Queue[Data, Result]) EventsOf(ctx context.Context, id string, take func(
 
 func (q Queue[Data, Result]) follow(ctx context.Context, r *request, take func(JobEvent[Result]) error) error {
 	return endOfWatch(q.client.caller.subscribe(ctx, r, func(name string, data []byte) error {
-		event := JobEvent[Result]{Type: name}
+		var event struct {
+			JobEvent[Result]
+			Result json.RawMessage `json:"result"`
+		}
 		if err := decode("an event of a job", data, &event); err != nil {
 			return err
 		}
-		return take(event)
+		// One job of another producer must not end the events of all.
+		var result Result
+		event.Type, event.WrongType = name, decode("the result", event.Result, &result) != nil
+		if !event.WrongType {
+			event.JobEvent.Result = result
+		}
+		return take(event.JobEvent)
 	}))
 }

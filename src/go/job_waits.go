@@ -68,7 +68,7 @@ func newJobWaits(c *caller) *jobWaits {
 
 func (ws *jobWaits) untilEnded(ctx context.Context, queue, id string) (*jobEnd, *Error) {
 	deadline, route := never(), newRequest("GET", "/v1/jobs/*/*", queue, id)
-	if _, has := ctx.Deadline(); has {
+	if _, has := callDeadlineOf(ctx); has {
 		deadline = ws.caller.deadlineOf(ctx)
 	}
 	if route.err != nil {

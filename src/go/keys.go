@@ -252,6 +252,7 @@ const StopWatching Code = "stop-watching"
 
 // Watch passes on the current items with this prefix, then "synced", and then every change. It continues after any
 // interruption, until the context ends or the function returns an error.
+// A value that does not fit the type ends it with ErrWrongType, because a copy of the items would otherwise be wrong.
 func (k Keys[Value]) Watch(ctx context.Context, prefix string, take func(KeyEvent[Value]) error) error {
 	r := newRequest("GET", "/v1/kv").with("prefix", prefix)
 	return endOfWatch(k.client.caller.subscribe(ctx, r, func(name string, data []byte) error {

@@ -5,10 +5,15 @@ package raftsidecar
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strconv"
+	"strings"
 )
 
+const maxNamedItems = 10
+
 // Iterator reads a listing page by page. Each page is a separate read. It holds nothing that must be closed.
+// It skips an item that does not fit its type, and Err names such items at the end.
 //
 //	for jobs.Next() { use(jobs.Value()) }
 //	return jobs.Err()
@@ -18,6 +23,9 @@ type Iterator[Item any] struct {
 	isLast   bool
 	value    Item
 	err      *Error
+	// misfit is the error of the first skipped item.
+	misfit  *Error
+	skipped []string
 }
 
 // newIterator yields the items in this field of each page.
@@ -41,25 +49,50 @@ func newIterator[Item any](ctx context.Context, c *caller, r *request, field str
 
 // Next returns false at the end, and after an error.
 func (it *Iterator[Item]) Next() bool {
-	for len(it.page) == 0 && !it.isLast && it.err == nil {
-		it.page, it.isLast, it.err = it.readPage()
+	for it.err == nil && (len(it.page) > 0 || !it.isLast) {
+		if len(it.page) == 0 {
+			it.page, it.isLast, it.err = it.readPage()
+			continue
+		}
+		var value Item
+		text := it.page[0]
+		it.page = it.page[1:]
+		misfit := decode("an item of the listing", text, &value)
+		if misfit == nil {
+			it.value = value
+			return true
+		}
+		it.skip(text, misfit)
 	}
-	if len(it.page) == 0 || it.err != nil {
-		return false
+	return false
+}
+
+func (it *Iterator[Item]) skip(text []byte, misfit *Error) {
+	if it.misfit == nil {
+		it.misfit = misfit
 	}
-	var value Item
-	it.err = decode("an item of the listing", it.page[0], &value)
-	it.value, it.page = value, it.page[1:]
-	return it.err == nil
+	// A job has an id, and a key has its name.
+	var names struct{ ID, Key string }
+	_ = json.Unmarshal(text, &names)
+	it.skipped = append(it.skipped, strconv.Quote(names.ID+names.Key))
 }
 
 // Value returns the item that Next has found.
 func (it *Iterator[Item]) Value() Item { return it.value }
 
-// Err returns the error that has ended the listing, or nil.
-func (it *Iterator[Item]) Err() error { return it.err.orNil() }
+// Err returns the error that has ended the listing. Otherwise it is ErrWrongType if items were skipped, or nil.
+func (it *Iterator[Item]) Err() error {
+	if it.err != nil || it.misfit == nil {
+		return it.err.orNil()
+	}
+	named := strings.Join(it.skipped, ", ")
+	if more := len(it.skipped) - maxNamedItems; more > 0 {
+		named = fmt.Sprintf("%s and %d more", strings.Join(it.skipped[:maxNamedItems], ", "), more)
+	}
+	return it.misfit.after("The listing lacks " + named + ": use the type json.RawMessage to get every item. ")
+}
 
-// All returns the remaining items.
+// All returns the remaining items, also with an error.
 func (it *Iterator[Item]) All() ([]Item, error) {
 	items := []Item{}
 	for it.Next() {

@@ -15,6 +15,12 @@ import (
 // The job is nil when the error is not about one. Several goroutines may call it at once.
 type OnError func(err error, job *RawJob)
 
+// Logger is the part of *slog.Logger that this package needs. An entry has the attribute `error`, and as far as they
+// apply `code`, `stack`, and the `queue`, `job`, `name` and `attempt` of its job.
+type Logger interface {
+	Error(message string, attributes ...any)
+}
+
 // PanicError is a panic of a handler or a hook.
 type PanicError struct {
 	Value any
@@ -56,15 +62,37 @@ func isolate(act func() error) error {
 	return <-done
 }
 
-func reporterOf(onError OnError) OnError {
+// reporterOf takes nil for either.
+func reporterOf(onError OnError, logger Logger) OnError {
+	fallback := printError
+	if logger != nil {
+		fallback = reporterOf(func(err error, job *RawJob) { logError(logger, err, job) }, nil)
+	}
 	if onError == nil {
-		onError = printError
+		onError = fallback
 	}
 	return func(err error, job *RawJob) {
 		if failure := isolate(func() error { onError(err, job); return nil }); failure != nil {
-			printError(failure, job)
+			fallback(failure, job)
 		}
 	}
+}
+
+func logError(logger Logger, err error, job *RawJob) {
+	message, attributes := "raft-sidecar: error", []any{"error", err}
+	if own, _ := as[*Error](err); own != nil {
+		attributes = append(attributes, "code", string(own.Code))
+	}
+	if job != nil {
+		message, attributes = "raft-sidecar: error in a job", append(attributes, "queue", job.Queue, "job", job.ID, "attempt", job.Attempt)
+		if job.Name != "" {
+			attributes = append(attributes, "name", job.Name)
+		}
+	}
+	if panicked, _ := as[*PanicError](err); panicked != nil {
+		attributes = append(attributes, "stack", panicked.Stack)
+	}
+	logger.Error(message, attributes...)
 }
 
 func printError(err error, job *RawJob) {

@@ -26,7 +26,7 @@ const (
 
 // deadlineOf is a little before that of the context, so that the sidecar's own answer arrives first.
 func (c *caller) deadlineOf(ctx context.Context) time.Time {
-	if deadline, has := ctx.Deadline(); has {
+	if deadline, has := callDeadlineOf(ctx); has {
 		return deadline.Add(-clamp(time.Until(deadline)/10, 0, 250*time.Millisecond))
 	}
 	return time.Now().Add(c.timeout)

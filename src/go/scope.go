@@ -35,9 +35,10 @@ type scope struct {
 
 // steps is what the scopes of one attempt share.
 type steps struct {
-	mutex sync.Mutex
-	names map[string]bool
-	waits []wait
+	mutex   sync.Mutex
+	names   map[string]bool
+	waits   []wait
+	running []runningWork
 	// lastNumber is 0 until the first outcome needs a number.
 	lastNumber int64
 	unsaved    []unsavedError
@@ -180,39 +181,6 @@ func (s *scope) closeAttempt(err error) *outcome {
 		progress.close()
 	}
 	return suspension
-}
-
-// OnFinish adds changes that take effect in one step with the result of the job, and not at all if the attempt ends in
-// another way. With the context of a step, they are saved with that step. A change that is not JSON fails the job.
-// It panics outside a handler, and after the handler or the step has returned, because the changes would be lost.
-func OnFinish(ctx context.Context, changes ...Change) {
-	own := scopeOf(ctx)
-	if own == nil {
-		panic(invalid("Cannot call OnFinish outside a job: give it the context of the handler"))
-	}
-	a := own.attempt
-	var list changeList
-	list.add(a.all.transactions.traceOf(ctx), changes...)
-	a.steps.mutex.Lock()
-	defer a.steps.mutex.Unlock()
-	if own.changes.isClosed {
-		// The outcome of an attempt that was told to stop does not count anyway.
-		if a.ctx.reason.Load() != nil {
-			return
-		}
-		panic(invalid("Cannot call OnFinish after the handler or the step has returned: wait for its goroutines"))
-	}
-	own.changes.list.addList(&list)
-	for _, change := range changes {
-		switch one := change.(type) {
-		case AddJob:
-			own.changes.addsOwnID = own.changes.addsOwnID || one.Queue == a.key.Queue && one.Options.ID == a.key.ID
-		case *AddJob:
-			own.changes.addsOwnID = own.changes.addsOwnID || one.Queue == a.key.Queue && one.Options.ID == a.key.ID
-		case FinishJob, *FinishJob:
-			own.changes.finishesOtherJob = true
-		}
-	}
 }
 
 // Snooze ends the attempt without spending it. The job keeps its place in its group, and runs again after the time.

@@ -141,7 +141,7 @@ func (s *scope) warnIfUnsaved() {
 	step := s.unsavedStep
 	s.unsavedStep = ""
 	a.steps.mutex.Unlock()
-	if step != "" && a.worker.isFirstWarning(step) {
+	if step != "" && a.worker.isFirstWarning(ErrStepErrorUnsaved, step) {
 		const format = "The handler continues after an error of the step %q that is not saved. A later run repeats the step, " +
 			"and may take another path: give the step attempts with StepWith (1 will do), so that its failure is saved"
 		a.report(newError(ErrStepErrorUnsaved, format, step))
@@ -149,8 +149,8 @@ func (s *scope) warnIfUnsaved() {
 }
 
 // isFirstWarning keeps every job from repeating a warning. The steps of a loop differ only in their numbers.
-func (w *Worker) isFirstWarning(step string) bool {
-	key := strings.Join(strings.FieldsFunc(step, unicode.IsDigit), "")
+func (w *Worker) isFirstWarning(code Code, step string) bool {
+	key := string(code) + strings.Join(strings.FieldsFunc(step, unicode.IsDigit), "")
 	w.all.session.mutex.Lock()
 	defer w.all.session.mutex.Unlock()
 	if len(w.warned) == maxWarnings || contains(w.warned, key) {

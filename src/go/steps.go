@@ -48,7 +48,7 @@ func (o StepOptions) pauseAfter(tries int, err error) time.Duration {
 
 // Step runs the work at least once, and saves its result. Later attempts get the saved result instead.
 // The result takes its way through JSON, also the first time. An error of the work is saved only if it is Permanent.
-// Give the context of the work to OnFinish: those changes happen exactly once, when the step is saved.
+// The changes that the work gives to OnFinish happen exactly once, when the step is saved.
 func Step[Value any](ctx context.Context, name string, work func(context.Context) (Value, error)) (Value, error) {
 	return StepWith(ctx, name, StepOptions{}, work)
 }
@@ -127,7 +127,8 @@ func (s *scope) try(ctx context.Context, name string, options StepOptions, work 
 		}
 		return own.Result, s.saveStep(successPrefix, name, &own, &inner.changes.list)
 	// The end of the attempt or of the call may be the cause of the error, and says nothing about the step.
-	case a.ctx.Err() != nil || ctx.Err() == context.Canceled || is(err, ErrJobSuspended) || isMistake(err):
+	// A connection may notice the deadline of maxRun before the context does.
+	case a.ctx.Err() != nil || a.endsWithin(0) || ctx.Err() == context.Canceled || is(err, ErrJobSuspended) || isMistake(err):
 		return nil, err
 	case options.Attempts == 0 && !isPermanent:
 		return nil, s.noteUnsaved(name, err)
@@ -179,15 +180,6 @@ func (s *scope) saveStep(prefix, name string, own *record, further *changeList) 
 		a.steps.unsavable, a.steps.unsaved = err, append(a.steps.unsaved, unsavedError{name, err})
 	}
 	return err
-}
-
-func (s *scope) runWork(ctx context.Context, work func(context.Context) (any, error)) (any, error) {
-	defer func() {
-		s.attempt.steps.mutex.Lock()
-		defer s.attempt.steps.mutex.Unlock()
-		s.changes.isClosed = true
-	}()
-	return work(context.WithValue(ctx, scopeKey{}, s))
 }
 
 func (s *scope) claim(call, name string) error {

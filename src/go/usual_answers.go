@@ -103,9 +103,17 @@ func parseTransaction(text []byte) (TransactionResult, *Error) {
 	return result, err
 }
 
+// assignment is the event `job` of a session.
+type assignment struct {
+	RawJob
+	Waits []wait
+	// RunLeftMs is nil while the default of maxRun applies.
+	RunLeftMs *int64
+}
+
 // parseJob has a quick way for a job without a name, a parent and meta.
-func parseJob(text []byte) (*RawJob, []wait, *Error) {
-	c, job := cursor{rest: text}, &RawJob{}
+func parseJob(text []byte) (*assignment, *Error) {
+	c, job := cursor{rest: text}, &assignment{}
 	job.Queue, job.ID = c.stringAfter(`{"queue":`), c.stringAfter(`,"id":`)
 	job.Token, job.Attempt = c.numberAfter(`,"token":`), int(c.numberAfter(`,"attempt":`))
 	if !c.accept(`,"group":null`) {
@@ -115,15 +123,14 @@ func parseJob(text []byte) (*RawJob, []wait, *Error) {
 		addedAt, err := time.Parse(time.RFC3339, c.stringAfter(""))
 		job.AddedAt, c.isUnusual = &addedAt, c.isUnusual || err != nil
 	}
+	if c.accept(`,"runLeftMs":`) {
+		job.RunLeftMs = Ptr(c.numberAfter(""))
+	}
 	if c.expect(`,"data":`); !c.isUnusual {
 		if job.Data = c.value(); c.endsWith("}") {
-			return job, nil, nil
+			return job, nil
 		}
 	}
-	var event struct {
-		RawJob
-		Waits []wait
-	}
-	err := parse(text, &event, false)
-	return &event.RawJob, event.Waits, err
+	job = &assignment{}
+	return job, parse(text, job, false)
 }

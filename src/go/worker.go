@@ -52,7 +52,7 @@ type Worker struct {
 	stopped chan struct{}
 	// running has the attempts whose handlers run, and unfinished those that the worker still waits for.
 	running, unfinished map[*attempt]bool
-	// warned has the steps whose unsaved errors it has warned of.
+	// warned has the code and the step of each warning that it has given.
 	warned []string
 }
 
@@ -69,7 +69,7 @@ func (q Queue[Data, Result]) Start(ctx context.Context, options WorkOptions, han
 	w.handler, w.stopped = options.Around.wrap(Raw(handler)), make(chan struct{})
 	w.running, w.unfinished = map[*attempt]bool{}, map[*attempt]bool{}
 	if options.OnError != nil {
-		w.report = reporterOf(options.OnError)
+		w.report = reporterOf(options.OnError, q.client.caller.logger)
 	}
 	if w.slots == 0 {
 		w.slots = 1

@@ -75,11 +75,14 @@ func (ws *workers) queueOf(name string) *localQueue {
 // Events of the session
 
 func (ws *workers) take(text []byte) *Error {
-	job, waits, err := parseJob(text)
+	job, err := parseJob(text)
 	if err != nil {
 		return err
 	}
-	a := &attempt{all: ws, job: job, openWaits: waits, key: attemptKey{job.Queue, job.ID, job.Token}}
+	a := &attempt{all: ws, job: &job.RawJob, openWaits: job.Waits, key: attemptKey{job.Queue, job.ID, job.Token}}
+	if job.RunLeftMs != nil {
+		a.runEnd = time.Now().Add(time.Duration(*job.RunLeftMs) * time.Millisecond)
+	}
 	if ws.attempts[a.key] != nil || ws.known[a.key] {
 		return nil
 	}
@@ -100,11 +103,12 @@ func (ws *workers) cancelled(key attemptKey, why string) {
 	reason := newError(ErrJobCancelled, "The job was cancelled")
 	switch why {
 	case "timed-out":
-		reason = newError(ErrJobTimedOut, "The job has run longer than maxRun allows")
+		reason = timedOutError()
 	case "passed-on":
 		reason = newError(ErrJobPassedOn, "The job gives up its slot because the store is full, and runs again later")
 	}
 	a.drop(attemptCancelled, reason)
+	ws.session.notify()
 	time.AfterFunc(hangsAfter, func() {
 		ws.session.mutex.Lock()
 		hangs := a.worker != nil && a.worker.running[a]
@@ -165,6 +169,10 @@ func (ws *workers) refused(err *Error) {
 	}
 }
 
+func timedOutError() *Error {
+	return &Error{Code: ErrJobTimedOut, Message: "The job has run longer than maxRun allows", isTimeUp: true}
+}
+
 func passedOnError() *Error { return newError(ErrJobPassedOn, "The job was cancelled or passed on") }
 
 // Jobs
@@ -180,7 +188,11 @@ func (ws *workers) start(queue *localQueue, a *attempt) bool {
 	if a.worker == nil {
 		return false
 	}
-	a.ctx = newAbortable(a.worker.values)
+	if a.runEnd.IsZero() {
+		a.ctx = newAbortable(a.worker.values)
+	} else {
+		a.ctx = newRunContext(a.worker.values, a.runEnd)
+	}
 	a.worker.running[a], a.worker.unfinished[a] = true, true
 	go ws.run(a)
 	return true

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -16,6 +17,10 @@ import (
 )
 
 type job = rs.Job[int]
+
+type logger chan []any
+
+func (l logger) Error(_ string, attributes ...any) { l <- attributes }
 
 func TestJobs(t *testing.T) {
 	t.Parallel()
@@ -119,6 +124,83 @@ func TestJobs(t *testing.T) {
 		equal(t, strings.Contains(drained(t, queue, rs.JobOptions{Name: "text", Attempts: 1}).Error, "type string"), true)
 		id := must(texts.Add(ctx, []byte(`"seven"`), rs.JobOptions{Name: "text"})).ID
 		is(t, errorOf(queue.Result(ctx, id)), rs.ErrWrongType)
+	})
+
+	run("listings and events continue after an item of another type, and say so", func(t *testing.T, queue rs.Queue[int, int]) {
+		untyped, ids := rs.NewQueue[any, any](sidecar.Client, queue.Name()), []string{"a", "b", "c", "d"}
+		must(untyped.AddEach(ctx, []any{1, "two", 3.5, 4}, func(at int) rs.JobOptions { return rs.JobOptions{ID: ids[at]} }))
+		jobs, err := queue.List(ctx, rs.JobListing{PageSize: 1}).All()
+		is(t, err, rs.ErrWrongType)
+		equal(t, []any{len(jobs), jobs[1].Data, strings.Contains(err.Error(), `lacks "b", "c":`)}, []any{2, 4, true})
+
+		for key, value := range map[string]any{"/a": "one", "/b": 2} {
+			must(rs.NewKeys[any](sidecar.Client).Set(ctx, queue.Name()+key, value, rs.SetOptions{}))
+		}
+		items, err := rs.NewKeys[int](sidecar.Client).List(ctx, rs.ListOptions{Prefix: queue.Name() + "/"}).All()
+		equal(t, []any{len(items), strings.Contains(err.Error(), `/a":`)}, []any{1, true})
+
+		var results []any
+		is(t, queue.Events(ctx, func(event rs.JobEvent[int]) error {
+			if event.Type == "synced" {
+				untyped.Start(ctx, rs.WorkOptions{}, func(_ context.Context, job *rs.Job[any]) (any, error) { return job.Data, nil })
+			} else if event.Type == "done" {
+				results = append(results, event.Result, event.WrongType)
+			}
+			if len(results) == 8 {
+				return rs.StopWatching
+			}
+			return nil
+		}), nil)
+		equal(t, results, []any{1, false, 0, true, 0, true, 4, false})
+	})
+
+	run("the context has the deadline of MaxRun, after which no result counts", func(t *testing.T, queue rs.Queue[int, int]) {
+		ends := make(chan error, 9)
+		queue.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, job *job) (int, error) {
+			if job.Name == "hangs" {
+				<-ctx.Done()
+				ends <- rs.Reason(ctx)
+			}
+			if deadline, has := ctx.Deadline(); has {
+				return int(time.Until(deadline).Round(time.Hour).Hours()), nil
+			}
+			return rs.None, nil
+		})
+		equal(t, drained(t, queue, rs.JobOptions{}).Result, rs.None)
+		must(queue.Configure(ctx, rs.QueueSettings{MaxRun: 5 * time.Hour}))
+		equal(t, drained(t, queue, rs.JobOptions{}).Result, 5)
+		equal(t, drained(t, queue, rs.JobOptions{Name: "own", MaxRun: 9 * time.Hour}).Result, 9)
+		equal(t, drained(t, queue, rs.JobOptions{Name: "hangs", MaxRun: time.Second, Attempts: 1}).State, rs.Failed)
+		is(t, <-ends, rs.ErrJobTimedOut, context.DeadlineExceeded)
+	})
+
+	run("the deadline stays when MaxRun is raised, and is not the timeout of calls", func(t *testing.T, queue rs.Queue[int, int]) {
+		away := must(rs.New(rs.Options{URL: "unix:" + t.TempDir() + "/none", Timeout: time.Millisecond}))
+		defer away.Close()
+		ends := make(chan error, 9)
+		must(queue.Configure(ctx, rs.QueueSettings{MaxRun: 3 * time.Second}))
+		queue.Start(ctx, rs.WorkOptions{}, func(own context.Context, job *job) (int, error) {
+			if job.Data == 0 {
+				return 0, errorOf(rs.NewKeys[int](away).Get(own, "key"))
+			}
+			must(queue.Configure(ctx, rs.QueueSettings{MaxRun: time.Hour + 1}))
+			<-own.Done()
+			ends <- own.Err()
+			return 0, nil
+		})
+		equal(t, strings.Contains(drained(t, queue, rs.JobOptions{Attempts: 1}).Error, "maxRun"), true)
+		is(t, <-ends, context.DeadlineExceeded)
+		failure := errorOf(queue.Result(ctx, must(queue.Add(ctx, 0, rs.JobOptions{Attempts: 1})).ID))
+		equal(t, strings.Contains(failure.Error(), "Cannot connect"), true)
+	})
+
+	run("a Logger gets each error with the attributes of its job", func(t *testing.T, queue rs.Queue[int, int]) {
+		entries := make(logger, 9)
+		client := must(rs.New(rs.Options{URL: sidecar.URL, Logger: entries}))
+		defer client.Close()
+		rs.NewQueue[int, int](client, queue.Name()).Start(ctx, rs.WorkOptions{}, func(context.Context, *job) (int, error) { return 0, io.EOF })
+		drained(t, queue, rs.JobOptions{ID: "a", Name: "mail", Attempts: 1})
+		equal(t, <-entries, []any{"error", io.EOF, "queue", queue.Name(), "job", "a", "attempt", 1, "name", "mail"})
 	})
 
 	run("Around passes on values and the trace, and sees no sleep as a failure", func(t *testing.T, queue rs.Queue[int, int]) {

@@ -118,6 +118,57 @@ func TestWorkflows(t *testing.T) {
 		equal(t, []any{job.FailedStep, len(job.Timeline), job.Timeline[0].Attempts}, []any{"outer", 1, 1})
 	})
 
+	run("the changes of a step's work are saved with the step, also with an outer context", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		keys := rs.NewKeys[int](sidecar.Client)
+		set := func(ctx context.Context, name string) error {
+			rs.OnFinish(ctx, rs.SetKey{Key: "outer/" + name, Value: 1})
+			return nil
+		}
+		inStep := func(outer context.Context, name string) workflow {
+			return func(ctx context.Context) error {
+				return step(ctx, name, 0, func(context.Context) error { return set(outer, name) })
+			}
+		}
+		ended(func(outer context.Context) error {
+			set(outer, "handler")
+			inStep(outer, "plain")(outer)
+			rs.Together(outer, inStep(outer, "left"), inStep(outer, "right"))
+			return step(outer, "failing", 0, func(ctx context.Context) error {
+				inStep(ctx, "nested")(ctx)
+				set(outer, "failing")
+				return io.EOF
+			})
+		})
+		var names []string
+		for _, item := range must(keys.List(ctx, rs.ListOptions{Prefix: "outer/"}).All()) {
+			names = append(names, item.Key)
+		}
+		equal(t, names, []string{"outer/left", "outer/nested", "outer/plain", "outer/right"})
+	})
+
+	t.Run("a worker warns once of an outer context in a goroutine of a step, but not of a branch beside it", func(t *testing.T) {
+		queue, warnings := rs.NewQueue[int, int](sidecar.Client, "warnings"), make(chan error, 9)
+		options := rs.WorkOptions{OnError: func(err error, _ *rs.RawJob) { warnings <- err }}
+		queue.Start(ctx, options, func(outer context.Context, job *job) (int, error) {
+			begun, added := make(chan bool), make(chan bool)
+			work := func(ctx context.Context) error {
+				return step(ctx, []string{"beside", "doubted"}[job.Data], 0, func(context.Context) error { close(begun); <-added; return nil })
+			}
+			return 0, rs.Together(outer, work, func(own context.Context) error {
+				<-begun
+				defer close(added)
+				rs.OnFinish([]context.Context{own, outer}[job.Data], rs.DeleteKey{Key: "none"})
+				return nil
+			})
+		})
+		must(queue.AddMany(ctx, []int{0, 1, 1}, rs.JobOptions{}))
+		is(t, sidecar.TryDrain(ctx, queue.Name()), nil)
+		equal(t, len(warnings), 1)
+		warning := <-warnings
+		is(t, warning, rs.ErrOuterContext)
+		equal(t, strings.Contains(warning.Error(), `"doubted"`), true)
+	})
+
 	run("a mistake fails the job at once", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
 		for text, mistake := range map[string]workflow{
 			"at most 100000": func(ctx context.Context) error {
