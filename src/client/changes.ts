@@ -201,8 +201,9 @@ export const childOptions = { ...byPublicName(rowsFor('child', optionRows), () =
 
 const durations: ReadonlySet<string> = new Set([
   ...optionRows.filter(({ kind }) => kind === 'duration').map(({ publicName }) => publicName),
-  ...['ttl', 'retryIn', 'snooze', 'keepResults', 'age', 'pauseFor'],
+  ...['ttl', 'keepResults', 'age', 'pauseFor'],
 ])
+const pauses: ReadonlySet<string> = new Set(['delay', 'retryIn', 'snooze'])
 /** Applications often have numbers for these, such as the id of a row. */
 const names: ReadonlySet<string> = new Set(['id', 'group', 'unique'])
 
@@ -211,6 +212,11 @@ const maxLength = 64 * 1024
 
 export function durationText(duration: Duration): string {
   return typeof duration === 'number' ? `${Math.ceil(duration)}ms` : duration
+}
+
+/** A pause that was calculated from a date may be negative, because that date has passed. */
+export function pauseText(pauseMs: number): string {
+  return durationText(Math.max(pauseMs, 0))
 }
 
 /** Throws TypeError. The caller or the sidecar checks the upper limit. */
@@ -228,7 +234,8 @@ export function withTexts(fields: object): object {
   for (const field in fields) {
     const value: unknown = fields[field as keyof object]
     if (typeof value !== 'number') continue
-    if (durations.has(field)) changed = { ...changed, [field]: durationText(value) }
+    if (pauses.has(field)) changed = { ...changed, [field]: pauseText(value) }
+    else if (durations.has(field)) changed = { ...changed, [field]: durationText(value) }
     else if (names.has(field)) changed = { ...changed, [field]: String(value) }
   }
   return changed

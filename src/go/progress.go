@@ -34,7 +34,7 @@ func Progress(ctx context.Context, value any) {
 	a := own.attempt
 	text, err := encode(value)
 	if err != nil {
-		a.report(err.after("Cannot save the progress: "))
+		a.reportProgressError(err)
 		return
 	}
 	a.steps.mutex.Lock()
@@ -48,6 +48,13 @@ func Progress(ctx context.Context, value any) {
 		go p.writeAll()
 	}
 	a.steps.progress.set(text)
+}
+
+// reportProgressError reports only the first, because a loop would repeat it.
+func (a *attempt) reportProgressError(err *Error) {
+	if !a.steps.hasProgressFailed.Swap(true) {
+		a.report(err.after("Cannot save the progress: "))
+	}
 }
 
 func (p *progress) set(text []byte) {
@@ -69,7 +76,7 @@ func (p *progress) close() {
 func (p *progress) writeAll() {
 	defer close(p.closed)
 	var written []byte
-	for isLast, hasReported := false, false; !isLast; within(p.closing, progressInterval) {
+	for isLast := false; !isLast; within(p.closing, progressInterval) {
 		select {
 		case <-p.changed:
 		case <-p.closing:
@@ -85,9 +92,8 @@ func (p *progress) writeAll() {
 		}
 		if err := p.write(text); err == nil {
 			written = text
-		} else if !hasReported {
-			hasReported = true
-			p.attempt.report(err.after("Cannot save the progress: "))
+		} else {
+			p.attempt.reportProgressError(err)
 		}
 	}
 }

@@ -8,6 +8,7 @@ package raftsidecar
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -50,10 +51,11 @@ type steps struct {
 	// inProgress counts the calls that work or write.
 	inProgress int
 	// idle is set when the handler has returned before them.
-	idle       chan struct{}
-	suspension *outcome
-	warning    *time.Timer
-	progress   *progress
+	idle              chan struct{}
+	suspension        *outcome
+	warning           *time.Timer
+	progress          *progress
+	hasProgressFailed atomic.Bool
 }
 
 func scopeOf(ctx context.Context) *scope {

@@ -79,7 +79,8 @@ func (s *scope) runStep(ctx context.Context, name string, options StepOptions, w
 	if err := s.claim("Step", name); err != nil {
 		return nil, err
 	}
-	if options.Attempts < 0 || options.MinBackoff > longestWait || options.MaxBackoff > longestWait {
+	hasIdlePauses := options.Attempts == 0 && options != StepOptions{}
+	if options.Attempts < 0 || hasIdlePauses || options.MinBackoff > longestWait || options.MaxBackoff > longestWait {
 		return nil, mistake("Cannot run the step %q: give it at least 1 attempt, and pauses of at most ten years", name)
 	}
 	// Its pause and the outer step would wait for each other.

@@ -62,7 +62,7 @@ func (q Queue[Data, Result]) Work(ctx context.Context, options WorkOptions, hand
 	return q.Start(ctx, options, handler).Wait()
 }
 
-// Start is like Work, but returns at once. Ready and Wait return its errors.
+// Start is like Work, but returns at once. Ready and Wait return its errors, and OnError gets a refusal too.
 func (q Queue[Data, Result]) Start(ctx context.Context, options WorkOptions, handler Handler[Data, Result]) *Worker {
 	all := q.client.workers
 	w := &Worker{all: all, values: valuesOf{ctx}, report: q.client.caller.report, slots: options.Slots, grace: options.Grace}
@@ -77,10 +77,19 @@ func (q Queue[Data, Result]) Start(ctx context.Context, options WorkOptions, han
 	if w.grace == 0 {
 		w.grace = defaultGrace
 	}
+	if refusal := w.enter(ctx, q.name, handler != nil); refusal != nil {
+		w.report(refusal, nil)
+	}
+	return w
+}
+
+// enter returns why the worker cannot begin, or nil.
+func (w *Worker) enter(ctx context.Context, queue string, hasHandler bool) *Error {
+	all := w.all
 	all.session.mutex.Lock()
 	defer all.session.mutex.Unlock()
 	switch {
-	case handler == nil:
+	case !hasHandler:
 		w.refusal = invalid("Cannot work without a handler: give a function")
 	case w.slots < 1 || w.slots > maxSlots:
 		w.refusal = invalid("Cannot work with %d slots: give a number from 1 to %d", w.slots, maxSlots)
@@ -89,13 +98,13 @@ func (q Queue[Data, Result]) Start(ctx context.Context, options WorkOptions, han
 	case ctx.Err() == nil:
 		w.refusal = all.session.enter()
 		if w.refusal == nil {
-			w.begin(ctx, q.name)
-			return w
+			w.begin(ctx, queue)
+			return nil
 		}
 	}
 	w.state = workerStopped
 	close(w.stopped)
-	return w
+	return w.refusal
 }
 
 func (w *Worker) begin(ctx context.Context, queue string) {
@@ -147,6 +156,10 @@ func (w *Worker) abandon(reason *Error) {
 	w.refusal, w.state = reason, workerStopping
 	w.all.offer(w.queue)
 	go func() {
+		// The application may never ask a worker from Start for its error.
+		if !reason.has(ErrClosed) {
+			w.report(reason, nil)
+		}
 		w.all.session.mutex.Lock()
 		lost := w.stop(context.Background(), 0)
 		w.all.session.mutex.Unlock()

@@ -69,7 +69,7 @@
 //
 //   aborted                       Waits until the function is told to stop. → the code of the reason
 //   onFinish  changes             In a handler or a step. The calls below are for handlers only.
-//   progress  value
+//   progress  [value invalid]
 //   snooze    duration
 //   step      name [attempts minBackoff maxBackoff]  → its result. Scope: {}
 //   sleep     name duration

@@ -194,6 +194,12 @@ func TestJobs(t *testing.T) {
 		equal(t, strings.Contains(failure.Error(), "Cannot connect"), true)
 	})
 
+	run("a worker that cannot start reports why, although nothing waits for it", func(t *testing.T, queue rs.Queue[int, int]) {
+		var reported error
+		queue.Start(ctx, rs.WorkOptions{OnError: func(err error, _ *rs.RawJob) { reported = err }}, nil)
+		is(t, reported, rs.ErrInvalidArgument)
+	})
+
 	run("a Logger gets each error with the attributes of its job", func(t *testing.T, queue rs.Queue[int, int]) {
 		entries := make(logger, 9)
 		client := must(rs.New(rs.Options{URL: sidecar.URL, Logger: entries}))

@@ -135,6 +135,7 @@ export class Attempt implements JobContext {
       report(thrown.error, this.job)
       return this.#workflow?.failureOf(thrown.error) ?? failureOf(thrown.error)
     }
+    this.#workflow?.handlerSucceeded()
     try {
       const fields = result === undefined ? '' : `,"result":${jsonOf(json, result)}`
       return { kind: 'done', line: finishJson(this.job, fields, this.#changes?.text(json)) }

@@ -146,8 +146,8 @@ class Within:
     def on_finish(self, _, changes):
         self.owner.on_finish(*changes)
 
-    def progress(self, _, value):
-        return self.owner.progress(value)
+    def progress(self, _, value=None, invalid=False):
+        return self.owner.progress(object() if invalid else value)
 
     def snooze(self, _, duration):
         return self.owner.snooze(duration)

@@ -68,7 +68,7 @@ function callsWithin(context: Pick<JobContext, 'signal'>): Calls {
       return signal.reason.code
     },
     onFinish: ({ changes = [] }) => onFinish(...changes),
-    progress: ({ value }) => progress(value),
+    progress: ({ value, invalid }) => progress(invalid ? cycle() : value),
     snooze: ({ duration = 0 }) => snooze(duration),
     step: ({ name, ...options }, id) => step(name, (inner) => runScope(id, {}, callsWithin(inner)), defined(options)),
     sleep: ({ name, duration = 0 }) => sleep(name, duration),

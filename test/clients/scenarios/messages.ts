@@ -77,7 +77,7 @@ export const messages: Scenarios = {
     assertHas((await s.job('a')).messages, [{ name: 'other' }, { name: 'paid' }])
   },
 
-  async 'typescript, python asyncio: several waits have their own times, and the job wakes for the earliest'(s) {
+  async 'typescript, python asyncio, go: several waits have their own times, and the job wakes for the earliest'(s) {
     const { worker, attempt } = await s.running()
     const calls = [
       { call: 'sleep', args: { name: 'expiry', duration: 2 * hour } },

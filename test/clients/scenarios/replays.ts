@@ -84,6 +84,21 @@ export const replays: Scenarios = {
     assertHas(await s.jobWhen('a', 'failed'), { failedStep: 'label' })
   },
 
+  async 'a handler that succeeds after an error that is not saved gets the warning too'(s) {
+    const { attempt } = await s.running()
+    await assert.rejects((await failStep(attempt, { name: 'franking' }, { message: 'no ink' })).value(), /no ink/)
+    attempt.end('return')
+    await s.driver.until('the warning', () => s.driver.reports.find((text) => /franking.*attempts/s.test(text)))
+  },
+
+  async 'typescript, go: a backoff of a step without attempts fails the job at once'(s) {
+    const { attempt } = await s.running({ minBackoff: hour })
+    const step = attempt.begin('step', { name: 'ship', minBackoff: 1 })
+    await assert.rejects(step.next(), /has ended.*ship.*attempt/)
+    attempt.end('rethrow')
+    assertHas(await s.jobWhen('a', 'failed'), { attempts: 1 })
+  },
+
   async 'a name that is used twice fails the job at once'(s) {
     const { attempt } = await s.running({ minBackoff: hour })
     await runStep(attempt, 'paid', 1)

@@ -135,8 +135,28 @@ export const workers: Scenarios = {
     await s.driver.until('the report', () => s.driver.reports.some((text) => /follow-up|own id/.test(text)))
   },
 
-  async 'a worker for an invalid queue ends with the refusal'(s) {
-    await assert.rejects(s.work({ queue: 'not a queue' }).value(), { code: 'invalid-parameter' })
+  async 'a worker for an invalid queue ends with the refusal, and reports it'(s) {
+    await assert.rejects(s.work({ queue: 'no such worker' }).value(), { code: 'invalid-parameter' })
+    await s.driver.until('the report', () => s.driver.reports.some((text) => text.includes('no such worker')))
+  },
+
+  async 'a delay or a pause whose end has passed is none'(s) {
+    const { worker, attempt } = await s.running({ delay: -5000, minBackoff: hour })
+    attempt.end('fail', { message: 'busy', retryIn: -5000 })
+    const second = await worker.next()
+    assert.doesNotMatch(String((await s.job('a')).error), /ignored/)
+    await second.call('onFinish', { changes: [{ addJob: s.name, data: 0, id: 'next', delay: -5000 }] })
+    second.end('return')
+    assertHas((await worker.next()).given, { id: 'next' })
+  },
+
+  async 'progress that is not JSON is reported once, and the job succeeds'(s) {
+    const driver = await s.start()
+    const { attempt } = await s.running()
+    for (const args of [{ invalid: true }, { invalid: true }, { value: 1 }]) await attempt.call('progress', args)
+    attempt.end('return')
+    await s.queue('result', { id: 'a' })
+    assert.match(driver.reports.map((text) => text.replaceAll('\n', ' ')).join('\n'), /^.*Cannot save the progress.*$/)
   },
 
   async 'progress shows the newest value while the job runs, and the last one after it'(s) {

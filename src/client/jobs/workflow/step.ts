@@ -13,7 +13,7 @@ import { numberOf, SaveError } from './records.ts'
 import type { Run } from './run.ts'
 import { backoffMs, type Tries } from './tries.ts'
 import { isOpen, type Next } from './waits.ts'
-import { warnOfLostCollection } from './warnings.ts'
+import { warnOfLostCollection, warnOfUnsavedError } from './warnings.ts'
 import { Work } from './work.ts'
 
 export interface StepCall {
@@ -66,6 +66,7 @@ export class Step {
     } catch (error) {
       return await this.#afterError(error, work, tried())
     }
+    warnOfUnsavedError(this.#run, work)
     return { value: await order.addNew((n) => this.#saveResult(n, result, work, tried())) }
   }
 

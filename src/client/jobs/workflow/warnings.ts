@@ -2,6 +2,7 @@
 
 import { ownError } from '../../error.ts'
 import type { LostCollection } from '../../hooks/lost-collection.ts'
+import type { Scope } from './errors.ts'
 import type { WorkerParts } from './owner.ts'
 import type { Run } from './run.ts'
 
@@ -10,7 +11,11 @@ type Reporter = Pick<Run, 'owner' | 'parts'>
 const maxWarnings = 100
 const given = new WeakMap<WorkerParts, Set<string>>()
 
-export function warnOfUnsavedError(run: Reporter, step: string): void {
+/** Call it when the scope begins a step or a wait, or has succeeded. */
+export function warnOfUnsavedError(run: Reporter, scope: Scope): void {
+  const step = scope.unsaved
+  if (step === undefined) return
+  scope.unsaved = undefined
   const problem = `The handler continues after an error of the step ${JSON.stringify(step)} that is not saved`
   const remedy = 'give the step the option `attempts` (1 will do), so that its failure is saved'
   warn(

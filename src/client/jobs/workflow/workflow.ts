@@ -117,6 +117,10 @@ export class Workflow {
     await this.#progress.set(() => jsonOf(caller.json, value ?? null))
   }
 
+  handlerSucceeded(): void {
+    warnOfUnsavedError(this.#run, this.#handler)
+  }
+
   failureOf(error: unknown): Failure {
     return this.#run.errors.failureOf(error, this.#handler)
   }
@@ -188,8 +192,7 @@ export class Workflow {
       throw new TypeError(`${cannot()} within the step ${JSON.stringify(work.name)}: call it before or after the step`)
     this.#names.add(name)
     const scope = work ?? this.#handler
-    if (scope.unsaved !== undefined) warnOfUnsavedError(this.#run, scope.unsaved)
-    scope.unsaved = undefined
+    warnOfUnsavedError(this.#run, scope)
     if (scope.undoable.size > 0) scope.undoable.clear()
     return scope
   }

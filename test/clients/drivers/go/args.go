@@ -48,6 +48,13 @@ type args struct {
 	Changes                                              []change
 }
 
+func (a args) value() any {
+	if a.Invalid {
+		return make(chan int)
+	}
+	return a.Value
+}
+
 // options has those of a job, and the settings of a queue.
 type options struct {
 	raftsidecar.JobOptions

@@ -107,10 +107,7 @@ func runScope(ctx context.Context, id int, given fields) (any, error) {
 	for {
 		switch r := <-inbox; r.Call {
 		case "return":
-			if r.Args.Invalid {
-				return make(chan int), nil
-			}
-			return r.Args.Value, nil
+			return r.Args.value(), nil
 		case "fail":
 			return nil, &raftsidecar.JobError{Err: errors.New(r.Args.Message), RetryIn: time.Duration(r.Args.RetryIn)}
 		case "throw":
@@ -135,7 +132,7 @@ func callWithin(ctx context.Context, r request) (any, error) {
 		raftsidecar.OnFinish(ctx, each(a.Changes, change.convert)...)
 		return nil, nil
 	case "progress":
-		raftsidecar.Progress(ctx, a.Value)
+		raftsidecar.Progress(ctx, a.value())
 		return nil, nil
 	case "snooze":
 		return nil, raftsidecar.Snooze(ctx, time.Duration(a.Duration))
