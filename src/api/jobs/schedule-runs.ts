@@ -6,14 +6,15 @@ import type { RefusalCode } from '../../store/commands/refusals.ts'
 import type { Schedule } from '../../store/schedules.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { quoted } from '../bodies/exact-body.ts'
-import { timeoutMsOf } from '../http/parameters.ts'
+import { waitForMinIndex } from '../http/min-index.ts'
+import { refuseConditions, timeoutMsOf } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders, proposalHeadersOf } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordEvent } from '../store/recording.ts'
-import { changeProblems, keyReused, readStore, refusalOf, transactOne } from '../store/store-calls.ts'
+import { changeProblems, keyReused, refusalOf, transactOne } from '../store/store-calls.ts'
 
 const ScheduleRun = Type.Object({
   index: Type.Integer({ description: 'The entry with the command or the job' }),
@@ -46,7 +47,10 @@ export function addScheduleRuns(route: AddRoute, context: ApiContext): void {
     async (request): Promise<ScheduleRun> => {
       refuseBody(request.headers)
       const { name } = request.params
-      const schedule = (await readStore(context, request)).schedules.get(name)
+      refuseConditions(request.headers)
+      // `readStore` would refuse the idempotency key.
+      await context.node.readBarrier('store', await waitForMinIndex(context.node, request))
+      const schedule = context.node.store.schedules.get(name)
       if (schedule === undefined) throw new Refusal('not-found', `The schedule ${quoted(name)} does not exist.`)
       const run = await runOnce(context, request, schedule)
       await recordEvent(context, request, ['run-schedule', name])
