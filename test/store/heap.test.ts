@@ -82,6 +82,12 @@ function start(driven: DrivenStore, fields: Partial<AddJob> & { readonly id: str
   return { queue: 'busy', id: fields.id, token: driven.index }
 }
 
+/** Adds a job that waits for these messages. */
+function suspend(driven: DrivenStore, id: string, names: readonly string[]): void {
+  const waits = names.map((name) => ({ kind: 'message', name, durationMs: 1e10 }) as const)
+  change(driven, { op: 'finish', ...start(driven, { id }), outcome: 'snoozed', waits, nextOutcome: 1 })
+}
+
 function addChild(driven: DrivenStore, parent: ReturnType<typeof start>, step: string): string {
   return driven.add(undefined, { parent: { ...parent, step, position: 0 } })
 }
@@ -200,6 +206,18 @@ const rows = {
     add(driven, { queue: 'busy', unique: text(2) })
   },
   'jobs that wait for a signal': (driven) => add(driven, { meta: [['awaits:a', '1']], delayMs: 1e9 }),
+  'jobs that wait for a message': (driven, text) => suspend(driven, text(10), [text(2)]),
+  'jobs that have many waits': (driven, text) =>
+    suspend(
+      driven,
+      text(10),
+      Array.from({ length: 20 }, (_, at) => text(at)),
+    ),
+  'jobs that have received a message': (driven, text) => {
+    const [id, name] = [text(10), text(2)]
+    suspend(driven, id, [name])
+    change(driven, { op: 'send', queue: 'busy', id, name, json: `"${text(2)}"` })
+  },
   'jobs at the front': (driven) => add(driven, { toFront: true }),
   'parents of one child': (driven, text) => {
     const parent = start(driven, { id: text(10) })
@@ -209,6 +227,14 @@ const rows = {
   'children of a parent with a long id': (driven, text) => addChild(driven, commonParent(driven, text(190)), text(2)),
   'links of deleted children': (driven, text) =>
     change(driven, { op: 'delete-job', queue: 'q', id: addChild(driven, commonParent(driven), text(10)) }),
+  'links with a fixed outcome': (driven, text) => {
+    const parent = commonParent(driven)
+    const step = text(2)
+    const id = addChild(driven, parent, step)
+    change(driven, { op: 'cancel-job', queue: 'q', id })
+    change(driven, { op: 'update-job', queue: parent.queue, id: parent.id, meta: [[`kids!${step}`, '{}']] })
+    change(driven, { op: 'delete-job', queue: 'q', id })
+  },
   'jobs with hundreds of steps': (driven) => {
     const id = driven.add()
     for (const count of [257, 40, 8, 1]) addSteps(driven, id, count, '1')
@@ -253,6 +279,7 @@ const coverage: Readonly<Record<StoreCommand['op'] | TransactionChange['op'], Co
   add: { row: 'jobs with all options' },
   finish: { row: 'jobs with a history' },
   'update-job': { row: 'jobs with hundreds of steps' },
+  send: { row: 'jobs that have received a message' },
   'delete-job': { row: 'stopping attempts of deleted jobs' },
   'remove-job': { row: 'short values beside long ones that are deleted' },
   set: { row: 'keys with a lifetime' },

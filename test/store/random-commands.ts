@@ -2,8 +2,15 @@
 // most of them have an effect.
 
 import { since } from '../../src/base/cluster-version.ts'
+import { waitKinds } from '../../src/protocol/workflow.ts'
 import type { Signature } from '../../src/store/audit/signature.ts'
-import { type AddJob, type FinishJob, jobStates, type UpdateJob } from '../../src/store/commands/job-changes.ts'
+import {
+  type AddJob,
+  type FinishJob,
+  jobStates,
+  type SendMessage,
+  type UpdateJob,
+} from '../../src/store/commands/job-changes.ts'
 import type { TableCommand } from '../../src/store/commands/table-command.ts'
 import type { Condition, TransactionChange } from '../../src/store/commands/transaction.ts'
 import { hasEnded, type Job, jobVersion } from '../../src/store/jobs/job.ts'
@@ -125,6 +132,7 @@ export function randomJobCommand(random: Random, store: StoreView): TableCommand
   if (running.length > 0 && random.chance(0.45)) return only(finishOf(random, store, queue, random.pick(running)))
   if (running.length === 0 && random.chance(0.2))
     return { op: 'work', queue, session: sessionOf(random, store), slots: 3 }
+  if (isAtVersion10(store) && random.chance(0.2)) return only(messageOf(random, store))
   if (isAtVersion9(store) && random.chance(0.15)) return only(removalOf(random, store))
   return only(isAtVersion9(store) && random.chance(0.6) ? updateOf(random, store) : addOf(random, store, queue))
 }
@@ -182,6 +190,7 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
   const [key, json, queue] = [random.pick(names), random.pick(texts), random.pick(queues)]
   const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
   if (running.length > 0 && random.chance(0.4)) return finishOf(random, store, queue, random.pick(running))
+  if (isAtVersion10(store) && random.chance(0.1)) return messageOf(random, store)
   if (isAtVersion9(store) && random.chance(0.1))
     return {
       op: 'take',
@@ -239,11 +248,30 @@ function finishOf(random: Random, store: StoreView, queue: string, { id, runs, d
     retryInMs: maybe(random, [null, 0, 100, 5000]),
     ...(isAtVersion9(store) && random.pick([{}, {}, ...places, { deletes: true }, { trim: { count: 1, ageMs: 100 } }])),
   }
+  if (isAtVersion10(store) && random.chance(0.4)) return { ...finish, outcome: 'snoozed', ...waitsOf(random) }
+  if (isAtVersion10(store) && finish.outcome === 'failed') return { ...finish, step: maybe(random, steps) }
   if (finish.outcome === 'snoozed' && random.chance(0.5)) return { ...finish, retryInMs: 60_000 }
   // In a family, a job often fails for good, and a parent often waits for its children.
   if ((details.family ?? details.parent) !== undefined && random.chance(0.3))
     return { ...finish, outcome: 'failed', retryInMs: null, failedStep: random.pick(steps) }
   return details.family !== undefined && random.chance(0.5) ? { ...finish, outcome: 'blocked' } : finish
+}
+
+function waitsOf(random: Random): Partial<FinishJob> {
+  const waits = several(random, () => {
+    const kind = random.pick(waitKinds)
+    return {
+      kind,
+      name: random.pick(steps),
+      durationMs: kind === 'children' ? undefined : random.pick([0, ...durationsMs]),
+    }
+  })
+  return { waits, nextOutcome: maybe(random, [1, 7]) }
+}
+
+function messageOf(random: Random, store: StoreView): SendMessage {
+  const { queue, id } = jobOf(random, store)
+  return { op: 'send', queue, id, name: random.pick(steps), json: random.pick(texts) }
 }
 
 function removalOf(random: Random, store: StoreView): TransactionChange {
@@ -268,6 +296,7 @@ function updateOf(random: Random, store: StoreView): UpdateJob {
     { delayMs: 100 },
     { atMs: store.now.timestampMs + 100 },
     ...retries,
+    ...(isAtVersion10(store) ? [{ json, keepsSteps: true }] : []),
   ]
   const edit = job !== undefined && hasEnded(job) && random.chance(0.5) ? random.pick(retries) : random.pick(edits)
   return { op: 'update-job', queue, id, meta: metaOf(random), ...edit, ...maybe(random, places) }
@@ -321,6 +350,10 @@ function jobOf(random: Random, store: StoreView) {
 
 function isAtVersion9({ version }: StoreView): boolean {
   return version >= since.v9
+}
+
+function isAtVersion10({ version }: StoreView): boolean {
+  return version >= since.v10
 }
 
 function sessionOf(random: Random, { sessions }: StoreView): string {
