@@ -171,6 +171,9 @@ export const tickMs = 3
 /** Every seed that is a multiple of this number gives a history with sessions. */
 export const sessionSeedStep = 4
 
+/** Every seed that is a multiple of this number gives a history whose sessions also run workflows. */
+export const workflowSeedStep = 5 * sessionSeedStep
+
 /** Every seed that is a multiple of this number gives a history of a fleet. */
 export const fleetSeedStep = 25
 

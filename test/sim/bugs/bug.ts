@@ -8,6 +8,8 @@ export interface PlantedBug {
   readonly directed?: string
   /** Only histories with sessions reach the bug. */
   readonly needsSessions?: boolean
+  /** Only those of them that have workflows reach the bug. */
+  readonly needsWorkflows?: boolean
   /** Only histories of fleets reach the bug. All other bugs are hunted in short histories. */
   readonly needsFleet?: boolean
   /** Only histories whose applications are upgraded, or deviate, reach the bug. */
@@ -30,6 +32,15 @@ export function withSessions(planted: readonly PlantedBug[]): readonly PlantedBu
   return planted.map((each) => ({ ...each, needsSessions: true }))
 }
 
+export function withWorkflows(planted: readonly PlantedBug[]): readonly PlantedBug[] {
+  return withSessions(planted).map((each) => ({ ...each, needsWorkflows: true }))
+}
+
 export function inFleets(planted: readonly PlantedBug[]): readonly PlantedBug[] {
   return planted.map((each) => ({ ...each, needsFleet: true }))
+}
+
+/** The test with this title in test/store/jobs/ fails with each of these bugs. */
+export function inStoreTest(file: string, title: string, planted: readonly PlantedBug[]): readonly PlantedBug[] {
+  return planted.map((each) => ({ ...each, directed: `test/store/jobs/${file}.test.ts: ${title}` }))
 }

@@ -5,7 +5,7 @@ import { since } from '../../../src/base/cluster-version.ts'
 import type { TableCommand } from '../../../src/store/commands/table-command.ts'
 import type { Member } from '../member.ts'
 import { exceededLimit } from '../model/jobs/adding.ts'
-import { type Profile, sessionFaultKinds } from '../profile.ts'
+import { type Profile, sessionFaultKinds, workflowSeedStep } from '../profile.ts'
 import { epochMs } from '../world/clock.ts'
 import type { Network } from '../world/network.ts'
 import { Applications } from './applications.ts'
@@ -16,6 +16,7 @@ import { produceLines } from './line-producer.ts'
 import { Producer } from './producer.ts'
 import { lastSignalsOf, Signaller } from './signaller.ts'
 import { lockNames, queueNames, type Stage, storeCommand } from './stage.ts'
+import { WorkflowProducer } from './workflow-producer.ts'
 
 /** Enough for the last fault of a client, an election, a snapshot transfer, and the 10 s of a session. */
 const boundMs = 60_000
@@ -39,12 +40,13 @@ export class Coordination {
     this.#producer = new Producer(stage)
   }
 
-  start({ faults }: Profile): void {
+  start({ seed, faults }: Profile): void {
     void this.#applications.supervise()
     void this.#producer.run()
     void new JobProducer(this.#stage).run()
     if (this.#stage.hasTakers) void produceLines(this.#stage)
     void new Signaller(this.#stage).run()
+    if (seed % workflowSeedStep === 0) void new WorkflowProducer(this.#stage).run()
     for (const kind of sessionFaultKinds) if (faults.has(kind)) void this.faults.inject(kind)
     const { world } = this.#stage
     if (faults.has('mixed-versions'))
@@ -88,7 +90,7 @@ export class Coordination {
       return [...model.schedules.all.values()]
     })
     const openJobs = () => queueNames.flatMap((queue) => model.queue(queue).open)
-    const workMs = openJobs().reduce((sum, { json }) => sum + (json.startsWith('"flow') ? perFlowMs : perJobMs), 0)
+    const workMs = openJobs().reduce((sum, { json }) => sum + (/^"(work)?flow/.test(json) ? perFlowMs : perJobMs), 0)
     this.#await('every job runs', boundMs + workMs, () => {
       for (const queue of queueNames)
         if (model.queue(queue).settings.paused) send({ op: 'configure', queue, settings: { paused: false } })
@@ -103,12 +105,14 @@ export class Coordination {
 
   /**
    * Beyond the reserve, or in a cluster version without one, workers keep their outcomes until an operator makes room.
-   * Returns the job that the operator gives up for that.
+   * A queue with `onFailure` may wait, too. Returns the job that the operator gives up for that.
    */
   #spareJob(): { readonly queue: string; readonly id: string } | undefined {
     const { model } = this.#stage
     const jobs = queueNames.flatMap((queue) => [...model.queue(queue).jobs.values()])
-    if (model.hasReserve || jobs.every(({ run }) => (run?.refusedMs ?? null) === null)) return undefined
+    const isRefused = jobs.some(({ run }) => (run?.refusedMs ?? null) !== null)
+    const hasOnFailure = queueNames.some((queue) => model.queue(queue).settings.onFailure !== null)
+    if (model.hasReserve || !(isRefused || hasOnFailure)) return undefined
     const [spare] = ['failed', 'done', 'cancelled', 'queued', 'blocked', 'running'].flatMap((wanted) =>
       jobs.filter(({ state }) => state === wanted),
     )

@@ -15,7 +15,7 @@ type Attempt = Extract<SessionEvent, { readonly type: 'job' }>
 export const flowParts = ['first', 'children', 'sleep', 'snooze', 'last'] as const
 
 /** The store has refused the token. This finish only tells it that the handler has stopped. */
-const passedOn: Outcome = { outcome: 'released' }
+export const passedOn: Outcome = { outcome: 'released' }
 const childCount = 3
 
 export class Flow {

@@ -4,11 +4,13 @@
 
 import type { SessionEvent } from '../../../src/node/contract.ts'
 import type { Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { Run } from '../model/jobs/job.ts'
 import { kindOf } from './blame.ts'
 import { Flow, type Outcome } from './flow.ts'
 import type { Session } from './session.ts'
 import { type Answer, isRefused, queueNames } from './stage.ts'
 import { Taker } from './taker.ts'
+import { Workflow } from './workflow.ts'
 
 type Event<Type> = Extract<SessionEvent, { readonly type: Type }>
 
@@ -53,10 +55,14 @@ export class JobWorker {
     this.#seen.add(name)
     const kind = stage.isHealed ? 'sound' : kindOf(dataJson)
     const stopped = stage.blame.handlerStarts(queue, run, owner)
-    const isFlow = dataJson.startsWith('"flow')
-    const early = isFlow ? await new Flow(session, attempt, run, (step) => this.#deliver(step)).run() : null
+    const handler = this.#handlerOf(attempt, run)
+    const early = handler === null ? null : await handler.run()
     const workMs =
-      kind === 'crash' ? [100] : isFlow || attempt.details.parent ? [10, 10, 500] : [10, 10, 500, 3000, 12_000]
+      kind === 'crash'
+        ? [100]
+        : handler !== null || attempt.details.parent
+          ? [10, 10, 500]
+          : [10, 10, 500, 3000, 12_000]
     await session.sleep(stage.isHealed ? 10 : random.pick(workMs))
     stopped()
     if (kind === 'crash') return owner.die()
@@ -70,6 +76,13 @@ export class JobWorker {
       ...(outcome.outcome === 'done' ? this.#followUp(attempt) : []),
     ]
     await this.#deliver({ changes: random.chance(0.5) ? changes : changes.toReversed() })
+  }
+
+  /** Null for a job without steps. */
+  #handlerOf(attempt: Event<'job'>, run: Run): Flow | Workflow | null {
+    const send = (transaction: Transaction) => this.#deliver(transaction)
+    if (attempt.dataJson.startsWith('"workflow')) return new Workflow(this.#session, attempt, send)
+    return attempt.dataJson.startsWith('"flow') ? new Flow(this.#session, attempt, run, send) : null
   }
 
   async #deliver(transaction: Transaction): Promise<Answer> {

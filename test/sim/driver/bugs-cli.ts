@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util'
 import { project } from '../../../scripts/build/compile.ts'
 import type { PlantedBug } from '../bugs/bug.ts'
 import { plantedBugs } from '../bugs/planted-bugs.ts'
-import { fleetSeedStep, sessionSeedStep } from '../profile.ts'
+import { fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import type { AnyFaultKind } from '../seed.ts'
 import type { Report } from '../worker.ts'
 import { failsDirected } from './directed-test.ts'
@@ -50,11 +50,16 @@ function writeSeeds(known: Readonly<Record<string, number>>): void {
   writeFileSync(seedsPath, `${JSON.stringify(Object.fromEntries(kept), null, 2)}\n`)
 }
 
-type Prey = Pick<PlantedBug, 'patches' | 'needsSessions' | 'needsFleet' | 'needsInstances'>
+type Prey = Pick<PlantedBug, 'patches' | 'needsSessions' | 'needsWorkflows' | 'needsFleet' | 'needsInstances'>
 
 function leftOutFor({ needsFleet, needsSessions, needsInstances }: Prey): readonly AnyFaultKind[] {
   if (needsInstances) return ['sessions', 'fleets', 'clusters']
   return needsFleet ? ['sessions'] : needsSessions ? ['fleets'] : ['sessions', 'fleets']
+}
+
+function seedStepFor({ needsFleet, needsSessions, needsWorkflows }: Prey): number {
+  if (needsFleet) return fleetSeedStep
+  return needsWorkflows ? workflowSeedStep : needsSessions ? sessionSeedStep : 1
 }
 
 /** Runs seeds, beginning with `from`, until one of them fails. Rejects when the bug cannot be planted. */
@@ -62,11 +67,7 @@ export async function hunt(bug: Prey, from: number, seeds: number): Promise<Catc
   let histories = 0
   let caught: Report | null = null
   await runSeeds({
-    seeds: (bug.needsInstances ? instanceSeedsFrom : seedsFrom)(
-      from,
-      seeds,
-      bug.needsFleet ? fleetSeedStep : bug.needsSessions ? sessionSeedStep : 1,
-    ),
+    seeds: (bug.needsInstances ? instanceSeedsFrom : seedsFrom)(from, seeds, seedStepFor(bug)),
     without: leftOutFor(bug),
     jobs: 1,
     patches: bug.patches,

@@ -3,7 +3,7 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { situations } from '../model/findings.ts'
-import { fleetSeedStep, sessionSeedStep } from '../profile.ts'
+import { fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import { type AnyFaultKind, anyFaultKinds, runSeed } from '../seed.ts'
 import { shrink } from '../shrink.ts'
 import { type Report, reportOf } from '../worker.ts'
@@ -15,6 +15,7 @@ const usage = `Usage: npm run sim -- [options]
   --from N         the first seed (default: random)
   --jobs N         how many processes (default: one per core)
   --sessions       only the seeds with sessions, locks, queues and schedules
+  --workflows      only those of them that also have waits, messages, expires and onFailure
   --fleets         only the seeds with about 20 machines that come and go
   --instances      only the seeds whose applications are upgraded, or deviate
   --traffic        run no histories, but print what the leader sends per command
@@ -34,6 +35,7 @@ export async function main(args: readonly string[]): Promise<number> {
       jobs: { type: 'string', default: String(availableParallelism()) },
       'keep-going': { type: 'boolean', default: false },
       sessions: { type: 'boolean', default: false },
+      workflows: { type: 'boolean', default: false },
       fleets: { type: 'boolean', default: false },
       instances: { type: 'boolean', default: false },
       traffic: { type: 'boolean', default: false },
@@ -57,7 +59,8 @@ export async function main(args: readonly string[]): Promise<number> {
     .filter((kind): kind is AnyFaultKind => anyFaultKinds.some((known) => known === kind))
   if (values.seed === undefined) {
     const from = values.from === undefined ? Math.floor(Math.random() * 1_000_000_000) : whole(values.from)
-    const step = (values.sessions ? sessionSeedStep : 1) * (values.fleets ? fleetSeedStep : 1)
+    const ofSessions = values.workflows ? workflowSeedStep : values.sessions ? sessionSeedStep : 1
+    const step = ofSessions * (values.fleets ? fleetSeedStep : 1)
     const seeds = (values.instances ? instanceSeedsFrom : seedsFrom)(from, whole(values.seeds), step)
     return runMany({ seeds, without, jobs: whole(values.jobs), keepGoing: values['keep-going'] })
   }

@@ -76,7 +76,7 @@ export class ReferenceStore {
       violated: (invariant, message) => findings.violated(invariant, `entry ${this.model.now.index}: ${message}`),
       reached: (situation) => findings.reached(situation),
     }
-    this.model = new Model(this.#findings, jobVersion)
+    this.model = new Model(this.#findings, this.#witness, jobVersion)
     this.#numberedKeys = new ModelNumberedKeys(this.#findings)
   }
 
@@ -96,7 +96,7 @@ export class ReferenceStore {
       model.schedules.due({ name, dueMs: Number(due), throughMs: Number(through) }, Buffer.from(payload).toString())
     } else if (key !== null) this.#remember(key, entry, result === null ? '' : JSON.stringify(result))
     this.#expire()
-    model.compare(this.#witness)
+    model.compare()
     return result
   }
 

@@ -87,6 +87,25 @@ export const sessionSituations = [
   'parent resumed',
   'failed child tried again',
   'child cancelled with its parent',
+  'several waits ended at one start',
+  'wait stayed open at a start',
+  'due time moved one of several waits',
+  'pause of a step ended',
+  'failed step tried again',
+  'edit kept steps',
+  'message came before its wait',
+  'message ended its wait',
+  'message received',
+  'message repeated',
+  'message late before a worker has run',
+  'message survived new data',
+  'message survived replace',
+  'wait timed out',
+  'children ended the sleep of their parent',
+  'job expired',
+  'child expired',
+  'failure added a job',
+  'failure added a job to a full store',
   'take got a job',
   'take was limited',
   'takes of one session shared an entry',
@@ -111,6 +130,13 @@ export const sessionSituations = [
   'numbered batch',
   'late copy refused',
   'snapshot with locks and jobs installed',
+] as const
+
+/** Few random histories reach these, so coordination/backlog.test.ts demands them. */
+export const backlogSituations = [
+  'begun job passed a held one',
+  'attempt gave way to the lead',
+  'child changed after its parent had read it',
 ] as const
 
 export const fleetSituations = [
@@ -139,6 +165,7 @@ export const instanceSituations = [
 
 export const situations = [
   ...sessionSituations,
+  ...backlogSituations,
   ...fleetSituations,
   ...instanceSituations,
   'majority lost its data',

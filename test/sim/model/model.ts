@@ -9,7 +9,9 @@ import { ModelApplication } from './application.ts'
 import type { Findings } from './findings.ts'
 import { add } from './jobs/adding.ts'
 import { followEnds, followStarts } from './jobs/choices.ts'
+import { addFailureJob } from './jobs/failure-jobs.ts'
 import { ModelFamilies } from './jobs/families.ts'
+import type { Job } from './jobs/job.ts'
 import { ModelQueue } from './jobs/queue.ts'
 import { ModelRoom } from './jobs/room.ts'
 import { ModelLocks } from './locks.ts'
@@ -45,13 +47,16 @@ export class Model {
   readonly findings: Findings
   /** The version of a job is opaque, so the production code tells it. */
   readonly versionOf: (job: StoredJob) => string
+  /** The production store, which has applied each entry before the model does. */
+  readonly #store: StoreView
   #isSweep = false
   /** Room was short at the last sweep, so results may be deleted early. */
   #isCrowded = false
   /** Whether finishes could be refused after the last entry. */
   #wasRefusing = false
 
-  constructor(findings: Findings, versionOf: (job: StoredJob) => string) {
+  constructor(findings: Findings, store: StoreView, versionOf: (job: StoredJob) => string) {
+    this.#store = store
     this.versionOf = versionOf
     this.families = new ModelFamilies(findings, (name) => this.queue(name))
     this.findings = findings
@@ -96,6 +101,10 @@ export class Model {
     const queue = this.queues.get(name) ?? new ModelQueue(name, this.findings, this)
     this.queues.set(name, queue)
     return queue
+  }
+
+  noteFailure(job: Job): void {
+    addFailureJob(this, job, (name) => this.#store.queues.get(name))
   }
 
   /** Call it before each entry. */
@@ -220,7 +229,9 @@ export class Model {
       case 'due': {
         const { job, json = '' } = this.schedules.due(command, null) ?? {}
         const id = `${command.name}@${command.dueMs}`
-        if (job && command.dueMs !== null) add(this.queue(job.queue), this.families, { ...job, json, id }, id, false)
+        if (!job || command.dueMs === null) return done
+        const atMs = Math.min(command.dueMs, this.now.timestampMs)
+        add(this.queue(job.queue), this.families, { ...job, json, id, atMs }, id, false)
         return done
       }
       default:
@@ -230,19 +241,21 @@ export class Model {
   }
 
   /** Checks the production store after the current entry. */
-  compare(store: StoreView): void {
+  compare(): void {
+    const store = this.#store
     this.values.compare(store)
     this.locks.compare(store)
-    const queues = [...this.queues]
     const { families, room, versionOf } = this
     const occasion = { families, room, versionOf, isSweep: this.#isSweep, isCrowded: this.#isCrowded }
-    for (const [name, queue] of queues) followEnds(queue, store.queues.get(name), occasion)
+    for (const [name, queue] of this.queues) followEnds(queue, store.queues.get(name), occasion)
+    const queues = [...this.queues]
     room.beforeStarts(store)
     const suspected = queues.flatMap(([name, queue]) => followStarts(queue, store.queues.get(name), occasion))
     for (const session of suspected) {
       const ids = queues.flatMap(([, queue]) => queue.suspectsOf(session))
       if (ids.length > 1) this.findings.violated('jobs that were lost twice run apart', `${session} runs ${ids}`)
     }
+    families.compare(store)
     const found = store.sessions.all().map(({ id, isSilent }) => (isSilent ? `${id} (silent)` : id))
     const expected = [...this.sessions].map(([id, { isSilent }]) => (isSilent ? `${id} (silent)` : id))
     if (found.join() !== expected.join())

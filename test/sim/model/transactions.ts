@@ -1,6 +1,6 @@
 // A transaction takes effect completely or not at all. The production store must give the same result as the model.
 
-import type { JobCondition } from '../../../src/store/commands/job-changes.ts'
+import type { JobCondition, SendMessage } from '../../../src/store/commands/job-changes.ts'
 import type { Condition, Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
 import type { TakeResult } from '../../../src/store/jobs/takes.ts'
 import type { ChangeResult, TransactionResult } from '../../../src/store/transactions.ts'
@@ -65,6 +65,7 @@ function brokenRule(transaction: Transaction, refusal: Refusal | null, found: Tr
     const isRoomDenied = found.code.endsWith('-full') && attemptsOf(transaction).length > 0
     return isRoomDenied ? 'a full store drains' : undefined
   }
+  if (changes.some(({ op }) => op === 'send')) return 'no message is lost or taken twice'
   if (changes.some((change) => change.op === 'add' && change.parent)) return 'no child is added twice'
   return changes.some((change) => change.op === 'add' && change.unique) ? 'no add is missed' : undefined
 }
@@ -121,6 +122,10 @@ function refusedChange(model: Model, transaction: Transaction): Refusal | null {
   const growths = new Map<string, Growth>()
   let bytes = 0
   for (const [at, change] of transaction.changes.entries()) {
+    if (change.op === 'send' && followsItsAdd(transaction, change)) {
+      bytes += 256 + jsonBytes(change.json, model)
+      continue
+    }
     const code = obstacleOf(model, change, attempts)
     if (code !== null) return { code, at }
     if (change.op !== 'add') {
@@ -141,15 +146,22 @@ function refusedChange(model: Model, transaction: Transaction): Refusal | null {
     model.findings.reached(attempts.length > 0 ? 'attempt added to a full queue' : `${limit} refused an add`)
     if (attempts.length === 0) return { code: 'queue-full', at }
   }
+  const mayUseReserve = attempts.length > 0 || transaction.changes.every(({ op }) => op === 'send')
   const isAdmitted =
-    attempts.length > 0 && (model.isV10 ? model.room.admits(writeOf(model, transaction, bytes)) : model.hasReserve)
-  if (model.hasRoom(bytes)) return null
+    mayUseReserve && model.isV10
+      ? model.room.admits(writeOf(model, transaction, bytes))
+      : model.hasRoom(bytes) || (mayUseReserve && model.hasReserve)
   if (isAdmitted) {
-    model.findings.reached('finish used the reserve')
+    if (!model.hasRoom(bytes)) model.findings.reached('finish used the reserve')
     return null
   }
   model.findings.reached(attempts.length > 0 && model.isFair ? 'finish refused beyond the reserve' : 'store full')
   return { code: 'store-full', at: 0 }
+}
+
+function followsItsAdd({ changes }: Transaction, message: SendMessage): boolean {
+  const before = changes.slice(0, changes.indexOf(message))
+  return before.some((one) => one.op === 'add' && one.queue === message.queue && one.id === message.id)
 }
 
 function writeOf(model: Model, transaction: Transaction, bytes: number): Write {
@@ -164,7 +176,10 @@ function writeOf(model: Model, transaction: Transaction, bytes: number): Write {
   const isProgress = transaction.changes.every(
     (one) => one.op === 'update-job' && one.json === undefined && one.meta?.map(([name]) => name).join() === 'progress',
   )
-  return { writers: attemptsOf(transaction).map(jobOf), bytes, lastingBytes, isProgress }
+  const receivers = transaction.changes.flatMap(
+    (one) => (one.op === 'send' && model.queue(one.queue).jobs.get(one.id)) || [],
+  )
+  return { writers: attemptsOf(transaction).map(jobOf), receivers, bytes, lastingBytes, isProgress }
 }
 
 function obstacleOf(model: Model, change: TransactionChange, attempts: readonly Attempt[]): string | null {

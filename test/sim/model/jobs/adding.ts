@@ -3,9 +3,11 @@
 
 import type { AddJob } from '../../../../src/store/commands/job-changes.ts'
 import { jsonBytes } from '../texts.ts'
+import { expiresMsOf } from './expiry.ts'
 import type { ModelFamilies } from './families.ts'
 import { bytesOf, type Extras, extraBytes, isOpen, type Job, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
+import { isMessage } from './records.ts'
 import { awaitingOf, signalsOf } from './signals.ts'
 
 type Added = Omit<AddJob, 'op'>
@@ -60,7 +62,11 @@ export function add(
     if (added.replace && dueMs < wantedMs) findings.reached('maxDelay ended a debounce')
     if (added.replace && queue.around.isV10) replaceOptions(queue, twin, added)
     if (added.replace && twin.state === 'blocked') Object.assign(twin, { json, awaiting: awaitingOf({ atMs: dueMs }) })
-    else if (added.replace) queue.wait(Object.assign(twin, { json }), dueMs)
+    else if (added.replace) {
+      const dueSinceMs = dueSinceMsOf(queue, twin, { dueMs, atMs: added.atMs }, twin.dueSinceMs)
+      queue.wait(twin, dueMs)
+      Object.assign(twin, { json, dueSinceMs })
+    }
     return { id: twin.id, existed: true }
   }
   const id = added.id ?? (added.numbered ? nextNumber(queue, families) : drawnId)
@@ -74,6 +80,8 @@ export function add(
     ...{ queue: queue.name, id, isNamed, group, priority, json, addedMs: timestampMs, dueMs, latestDueMs: dueMs },
     ...{ state: 'queued', away: isSuccessor ? 'succeeds' : null, place: queue.nextPlace(), sinceMs: 0, attempts: 0 },
     ...{ hasStarted: false, isPinned: parent !== undefined, failedStep: undefined, data: undefined },
+    dueSinceMs: dueSinceMsOf(queue, added, { dueMs, atMs: added.atMs }, timestampMs),
+    ...{ isDelayed: dueMs > timestampMs, hasExpired: false, timedIndex: 0, waits: [], nextOutcome: null },
     ...{ pauseEndMs: null, awaiting: null, run: null, history: [], seen: null },
   }
   if (signalsOf(job.meta).length > 0) Object.assign(job, { state: 'blocked', awaiting: awaitingOf(added) })
@@ -81,6 +89,18 @@ export function add(
   queue.grantIfDue(job)
   if (parent !== undefined) families.adopt(parent, job)
   return { id, existed: false }
+}
+
+/** With `expires`, new data gets the whole time, which counts from an `at` in the past. */
+function dueSinceMsOf(
+  queue: ModelQueue,
+  job: Pick<Job, 'settings'>,
+  { dueMs, atMs }: { readonly dueMs: number; readonly atMs: number | undefined },
+  otherwiseMs: number,
+): number {
+  const { timestampMs } = queue.around.now
+  if (dueMs > timestampMs) return dueMs
+  return Math.min(expiresMsOf(queue, job) === null ? otherwiseMs : (atMs ?? timestampMs), timestampMs)
 }
 
 export function nextNumber(queue: ModelQueue, families: ModelFamilies): string {
@@ -97,14 +117,17 @@ function replaceOptions(queue: ModelQueue, twin: Job, added: Added): void {
     twin.place = queue.nextPlace()
     queue.findings.reached('replaced job changed its group')
   }
+  if (added.meta !== undefined && Object.keys(twin.meta).some(isMessage))
+    queue.findings.reached('message survived replace')
   Object.assign(twin, extras, { group, priority })
 }
 
 function replacedExtras(twin: Job, added: Added): Extras {
   const { name = twin.name, group = twin.group } = added
   const settings = (twin.settings ?? added.settings) && { ...twin.settings, ...added.settings }
-  const signals = Object.fromEntries(signalsOf(twin.meta).map((signal) => [signal, twin.meta[signal] as string]))
-  const meta = added.meta === undefined ? twin.meta : { ...patched({}, added.meta), ...signals }
+  const names = [...signalsOf(twin.meta), ...Object.keys(twin.meta).filter(isMessage)]
+  const received = Object.fromEntries(names.map((entry) => [entry, twin.meta[entry] as string]))
+  const meta = added.meta === undefined ? twin.meta : { ...patched({}, added.meta), ...received }
   const place = group === null ? { wish: twin.wish, front: twin.front } : { wish: undefined, front: undefined }
   return { name, unique: twin.unique, settings, meta, ...place, ...wishOf(added, group) }
 }

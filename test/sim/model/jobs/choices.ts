@@ -1,12 +1,14 @@
-// What the production store has done by its own choice in one entry: time-outs, deletions, returns to a group, and
-// starts. The model checks that each choice is allowed, and follows it. After that, all jobs must be equal.
+// What the production store has done by its own choice in one entry: time-outs, expiry, deletions, returns to a
+// group, and starts. The model checks that each choice is allowed, and follows it. After that, all jobs must be equal.
 
 import type { Job as StoredJob } from '../../../../src/store/jobs/job.ts'
 import type { Queue as StoredQueue } from '../../../../src/store/jobs/queue.ts'
 import { nameBytes } from '../texts.ts'
+import { followExpiry } from './expiry.ts'
 import type { ModelFamilies } from './families.ts'
-import { isOpen, isSuspect, type Job, type Run } from './job.ts'
+import { isOpen, isSuspect, type Job, type Run, type Wait } from './job.ts'
 import { hourMs, type ModelQueue } from './queue.ts'
+import { isMessage } from './records.ts'
 import type { ModelRoom } from './room.ts'
 import { checkOrder, checkWorker, isReady, settleTakes, start } from './starts.ts'
 
@@ -37,6 +39,7 @@ export function followEnds(queue: ModelQueue, stored: StoredQueue | undefined, o
     const evicted = stored?.jobs.stopping.evicted
     if (evicted?.id === job.id && evicted.token === job.run?.token) occasion.room.evict(queue, job)
     else if (job.run !== null) followRun(queue, job)
+    else followExpiry(queue, job, occasion.isSweep)
     if (
       found !== undefined &&
       seen !== null &&
@@ -116,7 +119,10 @@ export function followStarts(
   if (starting.length === 0 && !queue.takes.isUsedInEntry) return []
   // The store decides when a pause ends, so its state says which jobs could have started. A doomed job may have been
   // ahead of them.
-  const waiting = queue.where((job) => job.seen?.state === 'waiting' && job.away === null && isReady(queue, job))
+  const mayBeNew = ({ timedIndex, hasStarted }: Job) => timedIndex === queue.around.now.index && !hasStarted
+  const waiting = queue.where(
+    (job) => job.seen?.state === 'waiting' && job.away === null && !mayBeNew(job) && isReady(queue, job),
+  )
   const ready = occasion.room.mayChangeOrder(queue, starting) ? [] : waiting
   checkOrder(queue, starting, doomed.length === 0 ? ready : [])
   if (!queue.around.isFair) return []
@@ -136,9 +142,9 @@ function followWishes(queue: ModelQueue): void {
   for (const job of fronts.sort((a, b) => Number(a.seen?.details.place) - Number(b.seen?.details.place)))
     job.front = queue.nextPlace()
   // A job that is added later in the entry comes after one that has gone to the back.
-  for (const job of queue.hasSentBack ? queue.where(({ place }) => place > queue.placedBefore) : [])
+  for (const job of queue.isOrderOpen ? queue.where(({ place }) => place > queue.placedBefore) : [])
     job.place = Number.POSITIVE_INFINITY
-  queue.hasSentBack = false
+  queue.isOrderOpen = false
 }
 
 function followReturns(queue: ModelQueue, { isSweep }: Occasion): void {
@@ -168,6 +174,7 @@ function compare(queue: ModelQueue, job: Job, { jobs }: StoredQueue, { isCrowded
   const { state, atMs, json, priority, runs, details } = seen
   const isPausing =
     state === 'delayed' && job.attempts > 0 && (job.unrecorded ?? job.history.at(-1))?.outcome !== 'snoozed'
+  job.isDelayed = state === 'delayed'
   job.pauseEndMs = isPausing ? atMs : null
   const isBlocked = job.state === 'blocked'
   const hasSignals = job.awaiting !== null || details.awaiting !== undefined
@@ -178,10 +185,21 @@ function compare(queue: ModelQueue, job: Job, { jobs }: StoredQueue, { isCrowded
   const hasSameRest = job.attempts === runs.attempts && job.priority === priority && job.name === details.name
   queue.demand(isSame && hasSameRest, 'jobs follow their commands', job)
   if (state === 'delayed') queue.demand(job.dueMs <= atMs && atMs <= job.latestDueMs, 'a job is due at its time', job)
-  const meta = Object.entries(job.meta)
-  const hasSameMeta = meta.every(([name, value]) => details.meta?.entries.get(name) === value)
-  queue.demand(hasSameMeta && meta.length === (details.meta?.entries.size ?? 0), 'a job keeps its steps', job)
+  compareRecords(queue, job, seen)
   const data = state === 'done' ? jobs.keptData.of(seen) : undefined
   queue.demand(data === job.data || (data === undefined && isCrowded), 'a done job keeps its data', job)
   job.data = data
+}
+
+function compareRecords(queue: ModelQueue, job: Job, { details: { meta, waits } }: StoredJob): void {
+  const names = Object.keys(job.meta)
+  const different = names.find((name) => meta?.entries.get(name) !== job.meta[name])
+  const isOfMessage = different !== undefined && (isMessage(different) || different.startsWith('wait!'))
+  queue.demand(!isOfMessage, 'no message is lost or taken twice', job)
+  queue.demand(different === undefined && names.length === (meta?.entries.size ?? 0), 'a job keeps its steps', job)
+  const isSame = ({ kind, name, untilMs }: Wait, at: number) => {
+    const found = waits?.open[at]
+    return found?.kind === kind && found.name === name && found.untilMs === untilMs
+  }
+  queue.demand(job.waits.every(isSame) && job.waits.length === (waits?.open.length ?? 0), 'a wait keeps its time', job)
 }

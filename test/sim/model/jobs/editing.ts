@@ -5,8 +5,9 @@ import { jsonBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
 import { type Job, type Meta, metaBytes, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
-import { isStep } from './records.ts'
-import { block, followUpdate, signalsOf } from './signals.ts'
+import { isMessage, isStep, restarts } from './records.ts'
+import { awaitingOf, block, followUpdate, signalsOf } from './signals.ts'
+import { moveWait, wakeMsOf } from './waits.ts'
 
 /** The retry of a done job is one with new data: the data that the job had, if that is still kept. */
 export function withData({ jobs }: ModelQueue, change: UpdateJob): UpdateJob {
@@ -21,6 +22,7 @@ export function refusalOfUpdate(queue: ModelQueue, change: UpdateJob, isOwn: boo
   const { state } = job
   if (retry && state !== 'failed' && !(state === 'done' && json !== undefined)) return 'job-not-failed'
   if (retry && !queue.mayRetry(job)) return 'unique-in-use'
+  if (change.keepsSteps && state === 'done') return 'job-ended'
   if (retry) return null
   if ((state === 'done' || state === 'cancelled') && (json ?? priority) !== undefined) return 'job-ended'
   if (state === 'running' && json !== undefined && !isOwn) return 'job-running'
@@ -34,12 +36,16 @@ export function growthOfUpdate({ jobs, around }: ModelQueue, change: UpdateJob):
   return ofData + metaBytes(metaAfter(job, change)) - metaBytes(job.meta)
 }
 
-export function update(queue: ModelQueue, families: ModelFamilies, change: UpdateJob): void {
+export function update(queue: ModelQueue, families: ModelFamilies, given: UpdateJob): void {
+  const job = queue.jobs.get(given.id) as Job
+  const change = withMovedWait(queue, job, given)
   const { json, priority, retry, delayMs, atMs } = change
-  const job = queue.jobs.get(change.id) as Job
+  if (retry) families.keepOutcome(job)
   const meta = metaAfter(job, change)
   if (Object.keys(job.meta).some((name) => isStep(name) && !(name in meta)))
     queue.findings.reached('edit cleared steps')
+  if (change.keepsSteps && Object.keys(meta).some(isStep)) queue.findings.reached('edit kept steps')
+  if (restarts(change) && Object.keys(meta).some(isMessage)) queue.findings.reached('message survived new data')
   const mayBlock = !change.unblock && (!change.keepsState || job.state === 'blocked')
   const blocks = mayBlock && signalsOf(meta).some((name) => !(name in job.meta))
   if (blocks && (job.state === 'queued' || job.state === 'blocked')) {
@@ -47,15 +53,16 @@ export function update(queue: ModelQueue, families: ModelFamilies, change: Updat
     block(job)
   }
   Object.assign(job, { meta, json: json ?? job.json, priority: priority ?? job.priority }, wishOf(change, job.group))
-  // With new data, the job begins again: without its children, and without the rest of a sleep.
-  if (json !== undefined) {
+  // With new data, the job begins again: without its children, and without the rest of its waits.
+  if (restarts(change)) {
     families.disown(job)
-    job.failedStep = undefined
+    if (job.nextOutcome !== null && job.awaiting !== null) job.awaiting = awaitingOf({})
+    Object.assign(job, { failedStep: undefined, waits: [], nextOutcome: null })
     if (job.state === 'blocked') job.away = 'sleeps'
   }
   if (job.state === 'blocked' && job.awaiting !== null) followUpdate(queue, job, change)
-  else if ((delayMs ?? atMs) !== undefined || (json !== undefined && job.away === 'sleeps'))
-    queue.wait(job, Math.max(atMs ?? 0, queue.around.now.timestampMs + (delayMs ?? 0)))
+  else if ((delayMs ?? atMs) !== undefined || (restarts(change) && job.away === 'sleeps'))
+    queue.reschedule(job, Math.max(atMs ?? 0, queue.around.now.timestampMs + (delayMs ?? 0)))
   if (retry) {
     if (job.state === 'done') queue.findings.reached('done job tried again')
     job.data = undefined
@@ -65,7 +72,19 @@ export function update(queue: ModelQueue, families: ModelFamilies, change: Updat
   queue.grantIfDue(job)
 }
 
+/** The due time of a suspended job moves only its earliest wait. The job then wakes for the one that is earliest. */
+function withMovedWait({ around, findings }: ModelQueue, job: Job, change: UpdateJob): UpdateJob {
+  const { delayMs, atMs } = change
+  const [earliest] = job.waits
+  if ((delayMs ?? atMs) === undefined || restarts(change) || wakeMsOf(job) === null || !earliest) return change
+  if (job.waits.length > 1) findings.reached('due time moved one of several waits')
+  moveWait(job, earliest, Math.max(atMs ?? 0, around.now.timestampMs + (delayMs ?? 0)))
+  const wakeMs = wakeMsOf(job) as number
+  if (wakeMs > around.now.timestampMs) job.away = 'sleeps'
+  return { ...change, delayMs: undefined, atMs: wakeMs }
+}
+
 function metaAfter({ meta }: Job, change: UpdateJob): Meta {
-  const kept = Object.entries(meta).filter(([name]) => change.json === undefined || !isStep(name))
+  const kept = Object.entries(meta).filter(([name]) => !restarts(change) || !isStep(name))
   return patched(Object.fromEntries(kept), change.meta)
 }

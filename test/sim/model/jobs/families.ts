@@ -2,17 +2,26 @@
 // entry. What time does, and the deletion of a queue, reaches them after the next command.
 
 import type { AddJob } from '../../../../src/store/commands/job-changes.ts'
+import type { StoreView } from '../../../../src/store/store.ts'
 import type { Findings } from '../findings.ts'
 import { nameBytes } from '../texts.ts'
-import { isOpen, type Job } from './job.ts'
+import { errorOf, isOpen, type Job } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 
 type Position = Omit<NonNullable<AddJob['parent']>, 'token'>
+
+/** How a child has ended. `text` is its result or its error. */
+interface Outcome {
+  readonly state: Job['state']
+  readonly text: string
+}
 
 interface Family {
   readonly parent: Job
   /** By position and step. A deleted child stays here. */
   readonly children: Map<string, Job>
+  /** The outcomes that the parent has read, of the children that have changed since. */
+  readonly fixed: Map<Job, Outcome>
   /** The step whose failed children must be tried again. */
   retriedStep: string | null
 }
@@ -34,12 +43,14 @@ export class ModelFamilies {
     this.#queue = queue
   }
 
-  /** The places of deleted children. They count from cluster version 10 on. */
+  /** The places of deleted children, and fixed outcomes. They count from cluster version 10 on. */
   get remainsBytes(): number {
     let bytes = 0
-    for (const { children } of this.#all)
+    for (const { children, fixed } of this.#all) {
       for (const { state, step = '' } of children.values())
         if (state === 'gone') bytes += 192 + nameBytes(step, { isFair: true })
+      for (const { text } of fixed.values()) bytes += 64 + nameBytes(text, { isFair: true })
+    }
     return bytes
   }
 
@@ -54,6 +65,45 @@ export class ModelFamilies {
   /** Also the deleted ones. */
   childrenOf(parent: Job, step: string): readonly Job[] {
     return [...(this.#byParent.get(parent)?.children.values() ?? [])].filter((child) => child.step === step)
+  }
+
+  /** The state of the child as its parent sees it. */
+  stateOf(child: Job): Job['state'] {
+    return (this.#byChild.get(child)?.family.fixed.get(child) ?? child).state
+  }
+
+  /** Call it before a job is retried or deleted. */
+  keepOutcome(child: Job): void {
+    const family = child.isPinned ? this.#byChild.get(child)?.family : undefined
+    if (family === undefined || isOpen(child) || family.fixed.has(child)) return
+    const { parent } = family
+    if (parent.state === 'gone' || this.#byParent.get(parent) !== family || !(`kids!${child.step}` in parent.meta))
+      return
+    const { state, json, hasExpired } = child
+    const text = state === 'done' ? json : state === 'failed' || hasExpired ? errorOf(child) : ''
+    family.fixed.set(child, { state, text })
+    this.#findings.reached('child changed after its parent had read it')
+  }
+
+  /** Call it when `seen` of each job is that of the current entry. */
+  compare({ queues }: StoreView): void {
+    for (const { parent, children, fixed } of this.#byParent.values()) {
+      const family = parent.seen?.details.family
+      if (family === undefined) continue
+      for (const [place, child] of children) {
+        const [link] = queues.families.linksFrom({
+          family,
+          step: child.step ?? '',
+          position: Number.parseInt(place, 10),
+        })
+        const { state, text = '' } = fixed.get(child) ?? {}
+        if (link?.ended !== state || (link?.result ?? link?.error ?? '') !== text)
+          this.#findings.violated(
+            'a parent keeps seeing the outcomes that it has read',
+            `${JSON.stringify(link)} instead of ${state} ${text}`,
+          )
+      }
+    }
   }
 
   /** Undefined when the job is no child, or its parent no longer needs it. */
@@ -75,7 +125,7 @@ export class ModelFamilies {
 
   /** Returns the family of the parent, which may be a new one. */
   found(parent: Job): Family {
-    const family = this.#byParent.get(parent) ?? { parent, children: new Map(), retriedStep: null }
+    const family = this.#byParent.get(parent) ?? { parent, children: new Map(), fixed: new Map(), retriedStep: null }
     this.#byParent.set(parent, family)
     this.#all.add(family)
     return family
@@ -102,13 +152,23 @@ export class ModelFamilies {
   /** Call it after each command. */
   settle(): void {
     for (const family of this.#all) {
-      const { parent, children, retriedStep } = family
+      const { parent, retriedStep } = family
       if (retriedStep !== null && !this.#isAbandoned(family)) this.#retryChildren(family, retriedStep)
-      const mayResume = parent.state === 'blocked' && parent.awaiting === null && ![...children.values()].some(isOpen)
+      const mayResume = this.#mayResume(family)
       if (this.#isAbandoned(family) || (mayResume && this.#queue(parent.queue).isDeleted)) this.#dissolve(family, true)
       else if (parent.state === 'done') this.#dissolve(family, false)
       else if (mayResume) this.#resume(family)
     }
+  }
+
+  /** A suspended parent waits for the children of each step on its own. Any other waits for all. */
+  #mayResume({ parent, children }: Family): boolean {
+    const { state, away, awaiting, waits, nextOutcome } = parent
+    if (awaiting !== null) return false
+    const open = [...children.values()].filter(isOpen)
+    if (nextOutcome === null) return state === 'blocked' && open.length === 0
+    if (state !== 'blocked' && !(state === 'queued' && away !== null && parent.isDelayed)) return false
+    return waits.some(({ kind, name }) => kind === 'children' && !open.some(({ step }) => step === name))
   }
 
   #isAbandoned(family: Family): boolean {
@@ -118,6 +178,7 @@ export class ModelFamilies {
 
   #resume({ parent, children }: Family): void {
     const queue = this.#queue(parent.queue)
+    if (parent.state === 'queued') this.#findings.reached('children ended the sleep of their parent')
     queue.rejoin(parent, undecided)
     queue.wait(parent, queue.around.now.timestampMs)
     if (children.size > 1) this.#findings.reached('parent resumed')
@@ -127,7 +188,8 @@ export class ModelFamilies {
   #retryChildren(family: Family, step: string): void {
     family.retriedStep = null
     for (const [position, child] of family.children) {
-      if (child.step !== step) continue
+      if (child.step !== step || family.fixed.get(child)?.state === 'done') continue
+      family.fixed.delete(child)
       if (child.state === 'failed') {
         this.#queue(child.queue).retry(child, undecided)
         this.#findings.reached('failed child tried again')

@@ -1,6 +1,6 @@
 // A job as the model sees it, and the room that it takes.
 
-import type { JobSettings, MetaPatch } from '../../../../src/store/commands/job-changes.ts'
+import type { AskedWait, JobSettings, MetaPatch } from '../../../../src/store/commands/job-changes.ts'
 import type { Now } from '../../../../src/store/entry-context.ts'
 import type { Attempt, Job as StoredJob } from '../../../../src/store/jobs/job.ts'
 import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
@@ -34,6 +34,13 @@ interface Trace extends Pick<Attempt, 'token' | 'outcome'> {
   readonly session: string | null
   readonly error: string
   readonly stack: string
+  readonly step: string | undefined
+}
+
+/** `untilMs` is its deadline, or the time at which its message came. Null for children. */
+export interface Wait extends Pick<AskedWait, 'kind' | 'name'> {
+  readonly startedMs: number
+  readonly untilMs: number | null
 }
 
 /** How a job continues after its last signal. */
@@ -54,6 +61,7 @@ export interface Extras {
   wish?: 'front' | 'back' | undefined
   /** Higher ones have gone to the front later. Infinity until the store has chosen it. */
   front?: number | undefined
+  waits?: readonly Wait[]
   meta: Meta
 }
 
@@ -80,6 +88,17 @@ export interface Job extends Extras {
   /** It is due at a Unix time between these two. */
   dueMs: number
   latestDueMs: number
+  /** Unix time from which `expires` counts. It may be before `dueMs`. */
+  dueSinceMs: number
+  /** Whether the store still counts the queued job as not due. */
+  isDelayed: boolean
+  hasExpired: boolean
+  /** The last entry in which time has ended or added it. The store chooses the order of that and of the starts. */
+  timedIndex: number
+  /** Its open waits, the earliest first. */
+  waits: readonly Wait[]
+  /** Set while it is suspended: the number of its next outcome. */
+  nextOutcome: number | null
   /** Cluster time at which it got its state. */
   sinceMs: number
   /** Unix time at which its last attempt has ended. */
@@ -88,7 +107,7 @@ export interface Job extends Extras {
   hasStarted: boolean
   /** Its parent may still read it. */
   isPinned: boolean
-  /** The step whose children have failed it. */
+  /** The step that has failed it, or whose children have. */
   failedStep: string | undefined
   /** The Unix time until which the store lets it pause after a failed attempt. */
   pauseEndMs: number | null
@@ -125,6 +144,15 @@ export function isSuspect({ history }: Job): boolean {
   return history.filter(({ outcome }) => outcome === 'lost').length >= 2
 }
 
+/** For a job that has failed or expired. */
+export function errorOf({ hasExpired, unrecorded, history }: Job): string {
+  const { outcome, error = '' } = history.at(-1) ?? {}
+  if (hasExpired) return 'The job expired before its first start'
+  if (unrecorded !== undefined) return 'The store was too full to keep the error'
+  if (outcome === 'lost') return 'The worker died, or lost its connection to the cluster'
+  return outcome === 'timed-out' ? 'The attempt took longer than maxRun' : error
+}
+
 export function patched(meta: Meta, patch: MetaPatch = []): Meta {
   if (patch.length === 0) return meta
   const entries = Object.entries({ ...meta, ...Object.fromEntries(patch) })
@@ -137,15 +165,17 @@ export function bytesOf(job: Job, counting: Counting): number {
   if (counting.isFair && state === 'running') bytes += 128
   if (counting.isFair && job.needsTime && (job.hasStarted || state === 'cancelled' || group !== null)) bytes += 128
   if (data !== undefined) bytes += 96 + jsonBytes(data, counting)
-  for (const { error, stack } of history) bytes += 192 + nameBytes(error, counting) + nameBytes(stack, counting)
+  for (const { error, stack, step = '' } of history)
+    bytes += 192 + nameBytes(error, counting) + nameBytes(stack, counting) + nameBytes(step, counting)
   return bytes + extraBytes(job)
 }
 
-export function extraBytes({ name, unique, settings, step, wish, front, meta }: Extras): number {
-  let bytes = metaBytes(meta)
+export function extraBytes({ name, unique, settings, step, wish, front, waits = [], meta }: Extras): number {
+  let bytes = metaBytes(meta) + waitsBytes(waits)
   if (name !== undefined) bytes += textBytes(name)
   if (unique !== undefined) bytes += 64 + textBytes(unique)
   if (settings !== undefined) bytes += 96
+  if (settings?.onFailure) bytes += 96 + settings.onFailure.queue.length + textBytes(settings.onFailure.name ?? '')
   if (step !== undefined) bytes += 256 + textBytes(step)
   return bytes === 0 && (wish ?? front) === undefined ? 0 : 128 + bytes
 }
@@ -154,6 +184,10 @@ export function metaBytes(meta: Meta): number {
   let bytes = 0
   for (const name in meta) bytes += 96 + textBytes(name) + textBytes(meta[name] as string)
   return bytes === 0 ? 0 : 256 + bytes
+}
+
+export function waitsBytes(waits: readonly Wait[]): number {
+  return waits.length === 0 ? 0 : waits.reduce((sum, { name }) => sum + 224 + textBytes(name), 256)
 }
 
 function textBytes(text: string): number {

@@ -1,26 +1,46 @@
-// Messages to jobs. The first one of a name counts, and stays in the meta of its job.
+// Messages to jobs. The first one of a name counts, unless its wait has timed out. It stays in the meta of its job.
 
 import type { SendMessage } from '../../../../src/store/commands/job-changes.ts'
-import { type Job, type Meta, metaBytes } from './job.ts'
+import { type Job, type Meta, metaBytes, type Wait } from './job.ts'
 import type { ModelQueue } from './queue.ts'
+import { awaitingOf } from './signals.ts'
+import { moveWait, wakeMsOf } from './waits.ts'
 
 export function growthOfSend(queue: ModelQueue, message: SendMessage): number {
   const job = queue.jobs.get(message.id)
-  if (job === undefined || statusOf(job, message.name) !== 'accepted') return 0
+  if (job === undefined || statusOf(queue, job, message.name) !== 'accepted') return 0
   return metaBytes(metaWith(queue, job, message)) - metaBytes(job.meta)
 }
 
 export function send(queue: ModelQueue, message: SendMessage): object {
   const { id, name } = message
+  const { findings, around } = queue
   const job = queue.jobs.get(id)
-  const status = job === undefined ? 'late' : statusOf(job, name)
-  if (job !== undefined && status === 'accepted') job.meta = metaWith(queue, job, message)
+  const status = job === undefined ? 'late' : statusOf(queue, job, name)
+  if (status === 'duplicate') findings.reached('message repeated')
+  if (job === undefined || status !== 'accepted') return { id, status }
+  job.meta = metaWith(queue, job, message)
+  const wait = waitFor(job, name)
+  findings.reached(wait === undefined ? 'message came before its wait' : 'message ended its wait')
+  if (wait === undefined) return { id, status }
+  moveWait(job, wait, around.now.timestampMs)
+  const wakeMs = wakeMsOf(job)
+  if (wakeMs !== null && job.awaiting !== null) job.awaiting = awaitingOf({ atMs: wakeMs })
+  else if (wakeMs !== null) queue.reschedule(job, around.now.timestampMs)
   return { id, status }
 }
 
-function statusOf({ state, meta }: Job, name: string): 'accepted' | 'duplicate' | 'late' {
+function statusOf({ around, findings }: ModelQueue, job: Job, name: string): 'accepted' | 'duplicate' | 'late' {
+  const { state, meta } = job
   if (`sent!${name}` in meta) return 'duplicate'
-  return state === 'done' || state === 'cancelled' || `wait!${name}` in meta ? 'late' : 'accepted'
+  if (state === 'done' || state === 'cancelled' || `wait!${name}` in meta) return 'late'
+  if ((waitFor(job, name)?.untilMs ?? Number.POSITIVE_INFINITY) > around.now.timestampMs) return 'accepted'
+  findings.reached('message late before a worker has run')
+  return 'late'
+}
+
+function waitFor({ waits }: Job, name: string): Wait | undefined {
+  return waits.find((wait) => wait.kind === 'message' && wait.name === name)
 }
 
 function metaWith({ around }: ModelQueue, { meta }: Job, { name, json }: SendMessage): Meta {

@@ -7,11 +7,12 @@ import type { Attempt } from '../../../../src/store/jobs/job.ts'
 import type { QueueSettings } from '../../../../src/store/jobs/settings.ts'
 import type { Findings } from '../findings.ts'
 import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
-import { bytesOf, isOpen, isSuspect, type Job, metaBytes, patched, type Run, wishOf } from './job.ts'
+import { bytesOf, extraBytes, isOpen, isSuspect, type Job, metaBytes, patched, type Run, wishOf } from './job.ts'
 import { ModelKeptIds } from './kept-ids.ts'
 import { withoutFailures } from './records.ts'
 import { awaitingOf, signalsOf } from './signals.ts'
 import { ModelTakes } from './takes.ts'
+import { asPlainFinish, waitsAfter } from './waits.ts'
 
 /** What a queue needs to know of the rest of the model. */
 interface Surroundings extends Counting {
@@ -27,7 +28,9 @@ interface Surroundings extends Counting {
     childrenOf(parent: Job, step: string): readonly Job[]
     found(parent: Job): void
     retry(parent: Job, step: string): void
+    keepOutcome(child: Job): void
   }
+  noteFailure(job: Job): void
 }
 
 /** The pause before the next attempt is at least the first of these, and at most the second. */
@@ -100,9 +103,9 @@ export class ModelQueue {
   lastNumber = 0
   /** Cluster time at which a timed pause ends. */
   pausedUntilMs = 0
-  /** The last place from before the current entry, and whether a job has gone to the back since. */
+  /** The last place from before the current entry, and whether the store chooses the order of the later ones. */
   placedBefore = 0
-  hasSentBack = false
+  isOrderOpen = false
   #lastPlace = 0
 
   constructor(name: string, findings: Findings, around: Surroundings) {
@@ -213,9 +216,17 @@ export class ModelQueue {
 
   /** A sleep ends when the job is due. */
   wait(job: Job, dueMs: number, latestDueMs = dueMs): void {
-    Object.assign(job, { state: 'queued', dueMs, latestDueMs })
-    if (job.away === 'sleeps' && dueMs <= this.around.now.timestampMs) this.rejoin(job, this.nextPlace())
+    const isDelayed = dueMs > this.around.now.timestampMs
+    Object.assign(job, { state: 'queued', dueMs, latestDueMs, dueSinceMs: dueMs, isDelayed })
+    if (job.away === 'sleeps' && !isDelayed) this.rejoin(job, this.nextPlace())
     this.grantIfDue(job)
+  }
+
+  /** A job that is due already, and stays so, keeps the time since which it is. */
+  reschedule(job: Job, dueMs: number): void {
+    const { state, isDelayed, dueSinceMs } = job
+    this.wait(job, dueMs)
+    if (state === 'queued' && !isDelayed && !job.isDelayed) job.dueSinceMs = dueSinceMs
   }
 
   grantIfDue(job: Job): void {
@@ -226,7 +237,7 @@ export class ModelQueue {
   grant(job: Job): void {
     if (job.wish === 'front') job.front = Number.POSITIVE_INFINITY
     if (job.wish === 'back') job.place = Number.POSITIVE_INFINITY
-    this.hasSentBack ||= job.wish === 'back'
+    this.isOrderOpen ||= job.wish === 'back'
     job.wish = undefined
   }
 
@@ -248,9 +259,11 @@ export class ModelQueue {
 
   retry(job: Job, place = this.nextPlace()): void {
     const { failedStep } = job
+    this.around.families.keepOutcome(job)
     Object.assign(job, { place, attempts: 0, failedStep: undefined })
     this.findings.reached('job retried by hand')
     const { isV10, families, now } = this.around
+    if (`step!${failedStep}` in job.meta) this.findings.reached('failed step tried again')
     if (isV10) job.meta = withoutFailures(job.meta, failedStep)
     if (failedStep === undefined || (isV10 && families.childrenOf(job, failedStep).length === 0))
       this.wait(job, now.timestampMs)
@@ -267,6 +280,7 @@ export class ModelQueue {
 
   erase(job: Job): void {
     if (job.run !== null) this.cancel(job)
+    this.around.families.keepOutcome(job)
     job.state = 'gone'
     this.jobs.delete(job.id)
   }
@@ -293,10 +307,13 @@ export class ModelQueue {
   }
 
   /** A job that is done will soon leave the store, so only its result counts. */
-  growthOf({ id, outcome, json = '', meta, deletes }: FinishJob): number {
+  growthOf(finish: FinishJob): number {
+    const { id, outcome, json = '', meta, deletes } = finish
     const { around } = this
     const job = this.jobs.get(id) as Job
     const growth = metaBytes(patched(job.meta, meta)) - metaBytes(job.meta)
+    const waits = waitsAfter(job, finish, around.now.timestampMs)
+    if (waits !== null) return growth + extraBytes({ ...job, waits }) - extraBytes(job)
     if (!around.isFair || outcome !== 'done') return growth
     return (deletes && !job.isPinned ? 0 : growth + jsonBytes(json, around)) - 256 - jsonBytes(job.json, around)
   }
@@ -309,8 +326,16 @@ export class ModelQueue {
   }
 
   finish(finish: FinishJob): void {
-    const { id, outcome, json = 'null', error, stack, retryInMs, leavesGroup, failedStep, meta } = finish
-    const job = this.jobs.get(id) as Job
+    const { families, now } = this.around
+    const job = this.jobs.get(finish.id) as Job
+    const waits = waitsAfter(job, finish, now.timestampMs)
+    if (waits?.some(({ kind }) => kind === 'children')) families.found(job)
+    this.#finish(job, waits === null ? finish : asPlainFinish(finish, waits, now.timestampMs))
+    if (waits !== null) Object.assign(job, { waits, nextOutcome: finish.nextOutcome ?? 0 })
+  }
+
+  #finish(job: Job, finish: FinishJob): void {
+    const { outcome, json = 'null', retryInMs, leavesGroup, failedStep, meta } = finish
     const { around } = this
     const keepsData = outcome === 'done' && around.isFair && !around.isCrowded
     const hasSignals = signalsOf(patched(job.meta, meta)).length > 0
@@ -326,7 +351,7 @@ export class ModelQueue {
     const asked: Pause | null = retryInMs === null ? null : [retryInMs ?? 0, retryInMs ?? 0]
     const ordinary = outcome === 'failed' && retryInMs === undefined ? this.backoffOf(job) : asked
     const pause: Pause | null = outcome === 'lost' ? [0, this.backoffOf(job)[1]] : ordinary
-    this.endAttempt(job, outcome, job.failedStep === undefined ? pause : null, error, stack, wishOf(finish, job.group))
+    this.endAttempt(job, outcome, job.failedStep === undefined ? pause : null, finish)
     job.meta = patched(job.meta, meta)
     if (outcome !== 'done') return
     Object.assign(job, { json, data: keepsData ? job.json : undefined })
@@ -354,7 +379,9 @@ export class ModelQueue {
   }
 
   /** `pause` is null when no attempt may follow. */
-  endAttempt(job: Job, outcome: Attempt['outcome'], pause: Pause | null, error = '', stack = '', wish = {}): void {
+  endAttempt(job: Job, outcome: Attempt['outcome'], pause: Pause | null, finish: Partial<FinishJob> = {}): void {
+    const { error = '', stack = '', step } = finish
+    const wish = wishOf(finish, job.group)
     const { isFair, now } = this.around
     const { index, clusterTimeMs, timestampMs } = now
     const run = job.run as Run
@@ -369,7 +396,7 @@ export class ModelQueue {
     const isSpent = outcome !== 'released' && outcome !== 'snoozed' && outcome !== 'blocked'
     const isLast = isSpent && (pause === null || job.attempts >= (job.settings?.attempts ?? this.settings.attempts))
     const isHandedBack = outcome === 'released' || (outcome === 'failed' && !isLast)
-    const trace = { token, outcome, error, session: isFair ? session : null, stack: isFair ? stack : '' }
+    const trace = { token, outcome, error, session: isFair ? session : null, stack: isFair ? stack : '', step }
     const { isV10, isCrowded } = this.around
     // The store chooses the order of the time-outs, deletions and starts in one entry, and each changes its size. So
     // near the limit, only the store knows whether there was room.
@@ -392,6 +419,8 @@ export class ModelQueue {
     else if (isLast) job.state = 'failed'
     else if (job.awaiting !== null && outcome === 'snoozed') job.state = 'blocked'
     else this.wait(job, timestampMs + leastMs, timestampMs + mostMs)
+    if (outcome === 'timed-out') job.timedIndex = index
+    if (job.state === 'failed' && outcome !== 'cancelled') this.around.noteFailure(job)
   }
 
   /** The pause doubles with each attempt. The jitter adds up to a quarter. */

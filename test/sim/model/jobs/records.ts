@@ -1,10 +1,20 @@
 // The records that a workflow keeps in the meta of its job.
 
+import type { UpdateJob } from '../../../../src/store/commands/job-changes.ts'
 import type { Meta } from './job.ts'
 
 /** Whether the entry belongs to the data of its job. Workers write only `step:` before cluster version 10. */
 export function isStep(name: string): boolean {
   return /^(step[:!#]|wait!|kids[#!])/.test(name)
+}
+
+export function isMessage(name: string): boolean {
+  return name.startsWith('sent!')
+}
+
+/** Whether the job begins again, without its steps, waits and children. */
+export function restarts({ json, keepsSteps }: UpdateJob): boolean {
+  return json !== undefined && keepsSteps !== true
 }
 
 /** A retry gives each step all its tries again, and forgets the outcome of the step that has failed the job. */

@@ -5,12 +5,13 @@
 import type { StoreView } from '../../../../src/store/store.ts'
 import type { Findings } from '../findings.ts'
 import type { ModelFamilies } from './families.ts'
-import { hasBegun, isOpen, type Job, type Run } from './job.ts'
+import { hasBegun, isOpen, type Job, type Run, waitsBytes } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 
-/** A transaction of running attempts. */
+/** A transaction of running attempts, or one that only sends messages. */
 export interface Write {
   readonly writers: readonly Job[]
+  readonly receivers: readonly Job[]
   readonly bytes: number
   /** What remains of `bytes` when the jobs that it ends are deleted. */
   readonly lastingBytes: number
@@ -38,6 +39,8 @@ export class ModelRoom {
   #sizes: number[] = []
   /** How far the store was above 18/16 when it got version 10. Undefined before. */
   #inheritedBytes: number | undefined
+  /** What the jobs take that time-outs have added in the current entry. */
+  #chosenBytes = 0
   #lead: Job | null = null
   readonly #refused = new Map<Job, { readonly run: Run; readonly age: number }>()
   readonly #around: Surroundings
@@ -64,11 +67,12 @@ export class ModelRoom {
   // Commands
 
   begin(): void {
+    this.#chosenBytes = 0
     this.#followUpgrade()
     this.#sizes = this.#isInUse ? [this.#around.sizeBytes] : []
   }
 
-  admits({ writers, bytes, lastingBytes, isProgress }: Write): boolean {
+  admits({ writers, receivers, bytes, lastingBytes, isProgress }: Write): boolean {
     const { sizeBytes, findings } = this.#around
     if (this.#isAbove(17)) this.#chooseLead()
     else if (bytes + sizeBytes > this.#bytesAt(18) || this.#refused.size > 0) this.#clear()
@@ -78,8 +82,8 @@ export class ModelRoom {
     if (!isAdmitted) {
       for (const job of waiting)
         this.#refused.set(job, { run: job.run as Run, age: this.#headOf(job).seen?.sequence ?? 0 })
-      this.#chooseLead()
-      isAdmitted = !this.#isAbove(20) && writers.some((job) => this.isOfLead(job))
+      this.#chooseLead(receivers.find((job) => hasBegun(job) && mayLead(job)))
+      isAdmitted = !this.#isAbove(20) && [...writers, ...receivers].some((job) => this.isOfLead(job))
       if (isAdmitted) findings.reached('family became the lead')
     }
     if (isAdmitted) for (const job of waiting) this.#refused.delete(job)
@@ -99,11 +103,15 @@ export class ModelRoom {
 
   // The choices of the store
 
+  noteChoice(bytes: number): void {
+    this.#chosenBytes += bytes
+  }
+
   evict(queue: ModelQueue, job: Job): void {
     queue.demand(this.#refused.has(job) && !this.isOfLead(job), 'only a refused attempt gives way to the lead', job)
     const isNeeded = queue.open.some((other) => this.isOfLead(other) && other.state === 'queued')
     queue.demand(isNeeded, 'an attempt gives way only to a lead that waits', job)
-    queue.findings.reached('attempt gave way to the lead' as never)
+    queue.findings.reached('attempt gave way to the lead')
     ;(job.run as Run).isEvicted = true
     queue.endAttempt(job, 'released', [0, 0])
   }
@@ -117,7 +125,8 @@ export class ModelRoom {
     const all = [...queues.values()]
     const starts = all.flatMap((queue) => queue.where(({ seen }) => seen?.runs.token === now.index))
     const stops = all.flatMap(({ places }) => places.filter(({ run }) => run.end?.index === now.index))
-    const doubtBytes = bytesOfChoice * (starts.length + stops.length)
+    const ofWaits = starts.reduce((sum, { waits }) => sum + waitsBytes(waits), 0)
+    const doubtBytes = bytesOfChoice * (starts.length + stops.length) + ofWaits + this.#chosenBytes
     const sizes = [...this.#sizes, sizeBytes, store.sizeBytes]
     this.mayBeShort = Math.max(...sizes) + doubtBytes > (17 / 16) * maxBytes
     this.#isSurelyShort = Math.min(...sizes.slice(1)) - doubtBytes > (17 / 16) * maxBytes
@@ -134,6 +143,8 @@ export class ModelRoom {
     const isHeld = left.some(holdsQueue)
     const ofLead = queue.open.filter((job) => job.seen?.state === 'waiting' && job.away === null && this.isOfLead(job))
     const isLeadReady = ofLead.length > 0 && ofLead.every((job) => job.group === null && left.includes(job))
+    if (isHeld && starting.length > 0 && left.some((job) => !hasBegun(job) && job.seen?.state === 'waiting'))
+      queue.findings.reached('begun job passed a held one')
     for (const job of starting) {
       queue.demand(hasBegun(job) || !isHeld, 'a queue with begun jobs starts no new job while room is short', job)
       queue.demand(this.isOfLead(job) || !isLeadReady, 'the lead starts first', job)
@@ -180,10 +191,11 @@ export class ModelRoom {
     this.#refused.clear()
   }
 
-  #chooseLead(): void {
+  #chooseLead(receiver?: Job): void {
     const byName = (a: Job, b: Job) => (`${a.queue}\0${a.id}` < `${b.queue}\0${b.id}` ? -1 : 1)
     const [oldest] = [...this.#refused].sort(([a, ofA], [b, ofB]) => ofA.age - ofB.age || byName(a, b))
-    if (oldest !== undefined) this.#lead ??= this.#headOf(oldest[0])
+    const member = oldest?.[0] ?? receiver
+    if (member !== undefined) this.#lead ??= this.#headOf(member)
   }
 
   #headOf(job: Job): Job {

@@ -3,6 +3,7 @@
 import type { UpdateJob } from '../../../../src/store/commands/job-changes.ts'
 import type { Awaiting, Job, Meta } from './job.ts'
 import type { ModelQueue } from './queue.ts'
+import { restarts } from './records.ts'
 
 export function signalsOf(meta: Meta): readonly string[] {
   return Object.keys(meta).filter((name) => name.startsWith('awaits:'))
@@ -24,7 +25,7 @@ export function block(job: Job): void {
 export function followUpdate(queue: ModelQueue, job: Job, change: UpdateJob): void {
   const { findings, around } = queue
   const hasDueTime = (change.delayMs ?? change.atMs) !== undefined
-  if (hasDueTime || (job.awaiting?.forChildren && change.json !== undefined)) job.awaiting = awaitingOf(change)
+  if (hasDueTime || (job.awaiting?.forChildren && restarts(change))) job.awaiting = awaitingOf(change)
   const isOpen = signalsOf(job.meta).length > 0
   if (isOpen && !change.unblock) return
   const { delayMs, atMs, forChildren } = job.awaiting as Awaiting

@@ -2,8 +2,10 @@
 // cannot see the order within the entry, so each check holds for any.
 
 import type { Job as StoredJob } from '../../../../src/store/jobs/job.ts'
+import { isTooLate } from './expiry.ts'
 import { hasBegun, isSuspect, type Job, type Run, rankOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
+import { endWaits } from './waits.ts'
 
 /** After a failure, a slot of the worker rests for at most this long. */
 const restMs = 1000
@@ -15,6 +17,8 @@ export function start(queue: ModelQueue, job: Job): void {
   const { paused, concurrency, rate, groupConcurrency } = queue.settings
   const { token, session: given } = (job.seen as StoredJob).runs
   const session = given ?? ''
+  queue.demand(!isTooLate(queue, job), 'a job does not start after it has expired', job)
+  endWaits(queue, job)
   const { id, group, unique, json, meta } = job
   if (unique !== undefined) {
     const rivals = queue.open.filter((other) => other !== job && other.unique === unique && other.hasStarted)

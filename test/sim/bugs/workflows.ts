@@ -1,0 +1,89 @@
+// The planted bugs of waits, messages, the outcomes of children, `expires` and `onFailure`. See planted-bugs.ts.
+
+import { bug, inStoreTest, type PlantedBug, withWorkflows } from './bug.ts'
+
+const waits = 'store/jobs/waits.ts'
+const messages = 'store/jobs/messages.ts'
+const meta = 'store/jobs/meta.ts'
+const expiry = 'store/jobs/expiry.ts'
+const onFailure = 'store/jobs/on-failure.ts'
+
+export const workflowBugs: readonly PlantedBug[] = withWorkflows([
+  ...inStoreTest('waits', 'a job wakes for its earliest wait', [
+    bug('waits: time begins again with each attempt', waits, 'if (!open.has(keyOf(asked))) open.set', 'open.set'),
+    bug('waits: job wakes for the last one', waits, 'waits.open[0]?.untilMs', 'waits.open.at(-1)?.untilMs'),
+  ]),
+  ...inStoreTest('waits', 'waits that are over when a worker returns', [
+    bug('waits: outcomes share a number', waits, 'first + at, meta', 'first, meta'),
+  ]),
+  ...inStoreTest('waits', 'new data ends the waits and deletes the records', [
+    bug('waits: steps deleted in spite of keepSteps', 'store/commands/transaction.ts', ' && !keepsSteps', ''),
+  ]),
+  ...inStoreTest('waits', 'a retry runs the failed step again', [
+    bug('waits: retry keeps the failed step', meta, 'prefixes.failure + failedStep, ', ''),
+  ]),
+
+  ...inStoreTest('waits', 'survives new data, and ends its wait at once', [
+    bug(
+      'messages: early one does not end its wait',
+      waits,
+      "kind === 'message' ? sentMsOf(meta, name) : undefined",
+      'undefined',
+    ),
+    bug(
+      'messages: repeat replaces the first',
+      messages,
+      "if (entries?.has(prefixes.message + name)) return 'duplicate'",
+      '',
+    ),
+    bug('messages: lost with new data', meta, 'prefix !== prefixes.message', 'true'),
+  ]),
+  ...inStoreTest('waits', 'a signal that is set on a running job', [
+    bug('messages: job is not woken', messages, 'wait === undefined ? undefined : wakeMsOf(details)', 'undefined'),
+  ]),
+  ...inStoreTest('waits', 'a message at or after the deadline is late', [
+    bug('messages: accepted after the deadline', messages, "<= timestampMs ? 'late'", "<= 0 ? 'late'"),
+  ]),
+  ...inStoreTest('waits', 'a message survives an add with replace', [
+    bug('messages: lost with replace', meta, '[signalPrefix, prefixes.message]', '[signalPrefix]'),
+  ]),
+
+  ...inStoreTest('waits', 'the outcomes of children are fixed', [
+    bug(
+      'outcomes: parent sees a later change of a child',
+      'store/jobs/fixed-outcomes.ts',
+      '!isFixed(parent, place.step)',
+      'true',
+    ),
+  ]),
+
+  ...inStoreTest('expiry', 'a job expires by its own time', [
+    bug('expires: job starts after its time', expiry, 'job.atMs + expiresMs\n', 'job.atMs + 2 * expiresMs\n'),
+  ]),
+  ...inStoreTest('expiry', 'a job that has had a start never expires', [
+    bug('expires: job expires after a start', expiry, 'null || hasStarted(job) ? never', 'null ? never'),
+  ]),
+
+  ...inStoreTest('on-failure', 'adds one job in the same entry', [
+    bug(
+      'onFailure: no job after a lost worker or a time-out',
+      'store/jobs/queues.ts',
+      "transition === 'fail'",
+      "transition === 'fail' && next?.runs.history.at(-1)?.outcome === 'failed'",
+    ),
+  ]),
+  ...inStoreTest('on-failure', 'only a failure for good adds a job', [
+    bug(
+      'onFailure: job for every failed attempt',
+      'store/jobs/queues.ts',
+      "transition === 'fail'",
+      "transition === 'fail' || transition === 'tryAgain'",
+    ),
+  ]),
+  ...inStoreTest('on-failure', 'the added job adds no other', [
+    bug('onFailure: added job has one itself', onFailure, '{ onFailure: null }', '{}'),
+  ]),
+  ...inStoreTest('on-failure', 'no limit refuses the added job', [
+    bug('onFailure: data fills a full store', onFailure, 'if (!store.hasRoom(', 'if (false && !store.hasRoom('),
+  ]),
+])
