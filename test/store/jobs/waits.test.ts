@@ -111,7 +111,7 @@ test('a message survives an add with replace', () => {
   const kit = newest()
   kit.add('w', { unique: 'k' })
   send(kit, 'paid')
-  kit.add(undefined, { unique: 'k', replace: true })
+  kit.add(undefined, { unique: 'k', replace: true, meta: [['note', '1']] })
   assert.equal(send(kit, 'paid'), 'duplicate')
 })
 
