@@ -1,7 +1,7 @@
 // Follows docs/django.md in a new project of Django. Its files and its commands run as printed.
 
 import assert from 'node:assert/strict'
-import { execFile, spawn, spawnSync } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { appendFile, mkdir, readdir, readFile, readlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -14,17 +14,12 @@ import { until } from '../../scripts/harness/until.ts'
 import { type Client, createClient } from '../../src/client/client.ts'
 import { pythonEnv } from '../apps/service-process.ts'
 import { examplesOf } from '../cluster/kit/manual-examples.ts'
+import { pythonWith } from './python-with.ts'
 
 const examples = examplesOf('docs/django.md')
 const codeIn = (wanted: string) => examples.filter(({ language }) => language === wanted).map(({ code }) => code)
 const [workerCommand = '', serverCommand = '', testCommand = '', ...otherCommands] = codeIn('sh')
 
-/** Debian installs Django only for its own Python, which need not be the first on the PATH. */
-const pythonWith = (modules: string) =>
-  ['python3', '/usr/bin/python3']
-    .map((name) => spawnSync(name, ['-c', `import sys, ${modules}; print(sys.executable)`], { encoding: 'utf8' }))
-    .find(({ status }) => status === 0)
-    ?.stdout.trim()
 const pythonWithGunicorn = pythonWith('django, gunicorn')
 const python = pythonWithGunicorn ?? pythonWith('django')
 

@@ -7,7 +7,15 @@ from ._aio.lock import AsyncHeldLock
 from ._aio.queue import AsyncQueue
 from ._aio.worker import AsyncWorker
 from ._answers import AddedJob, Answer, Event, Item, JobInfo, Message, TransactionResult
-from ._errors import ChildrenError, CompactedError, ConditionFailedError, JobError, JobSuspended, SidecarError
+from ._errors import (
+    ChildrenError,
+    CompactedError,
+    ConditionFailedError,
+    JobError,
+    JobSuspended,
+    SidecarError,
+    WrongTypeError,
+)
 from ._jobs.work import Step
 from ._threads.client import HeldLock, Keys, Sidecar
 from ._threads.job import Job
@@ -42,4 +50,5 @@ __all__ = [
     "Step",
     "TransactionResult",
     "Worker",
+    "WrongTypeError",
 ]

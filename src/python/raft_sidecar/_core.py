@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import math
 import os
-from collections.abc import Sequence
 
 from ._calls.addresses import Addresses
 from ._calls.batch import write_together
@@ -17,6 +16,7 @@ from ._calls.transactions import Transactions
 from ._errors import SidecarError, changed, closed_error
 from ._jobs.results import Results
 from ._jobs.workers import Workers
+from ._json import Json
 from ._reports import OnError
 from ._session.locks import Locks
 from ._session.session import Session
@@ -89,15 +89,16 @@ class Cores:
 
     def __init__(
         self,
-        url: str | Sequence[str] | None,
-        token: str | None,
+        addresses: Addresses,
+        json: Json,
+        *,
         label: str | None,
         pings: bool,
         on_error: OnError | None,
         retry_unreachable: bool,
     ) -> None:
         self.is_closed = False
-        self._addresses = Addresses(url, token)
+        self._addresses, self.json = addresses, json
         self._label, self._pings, self._on_error, self._retry_unreachable = label, pings, on_error, retry_unreachable
         self._all: dict[tuple[int, asyncio.AbstractEventLoop], Core] = {}
 
@@ -110,7 +111,7 @@ class Cores:
         for pid, loop in list(self._all):
             if pid == key[0] and loop.is_closed() and (old := self._all.pop((pid, loop), None)) is not None:
                 old.caller.close()
-        caller = Caller(self._addresses, self._on_error, self._retry_unreachable)
+        caller = Caller(self._addresses, self.json, on_error=self._on_error, retry_unreachable=self._retry_unreachable)
         return self._all.setdefault(key, Core(caller, self._label, self._pings))
 
     async def close(self) -> None:

@@ -56,6 +56,10 @@ class JobError(Exception):
         self.retry_in = retry_in
 
 
+class WrongTypeError(TypeError):
+    """The JSON of a job does not fit the type that the program declares for it."""
+
+
 class JobSuspended(BaseException):
     """A wait or a snooze ends the attempt with it. Like a cancellation, it passes `except Exception`."""
 

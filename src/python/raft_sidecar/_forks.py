@@ -30,5 +30,18 @@ def _leave_parent() -> None:
     # Without its descriptor, an object can neither shut the parent's connection down nor close an unrelated file.
     for inherited in list(_sockets):
         with contextlib.suppress(OSError):
-            os.close(inherited.detach())
+            _disconnect(inherited.detach())
     _sockets.clear()
+
+
+def _disconnect(descriptor: int) -> None:
+    """The number stays valid, because gevent may still watch it, and aborts the process if it is closed."""
+    try:
+        reading, writing = os.pipe()
+    except OSError:
+        return os.close(descriptor)
+    try:
+        os.dup2(reading, descriptor, inheritable=False)
+    finally:
+        os.close(reading)
+        os.close(writing)

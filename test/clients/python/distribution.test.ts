@@ -57,9 +57,13 @@ async function assertInstalls(directory: string, requirement: string): Promise<v
   // Without the site packages, a dependency would be missing.
   const program = `
 import importlib.metadata, raft_sidecar.hooks, raft_sidecar.testing
-print(importlib.metadata.version("raft-sidecar"), importlib.metadata.requires("raft-sidecar"))`
-  const { version } = JSON.parse(await readFile(join(project, 'package.json'), 'utf8')) as { readonly version: string }
-  assert.equal(await run(target, builder, '-SBc', program), `${version} None\n`)
+own = importlib.metadata.distribution("raft-sidecar")
+print(own.version, own.requires, own.metadata["License"], own.metadata["License-File"])`
+  const { version, license } = JSON.parse(await readFile(join(project, 'package.json'), 'utf8')) as Record<
+    string,
+    string
+  >
+  assert.equal(await run(target, builder, '-SBc', program), `${version} None ${license} LICENSE\n`)
 }
 
 describe('the package for Python', { skip: whyNoPython() }, () => {
@@ -92,7 +96,8 @@ describe('the package for Python', { skip: whyNoPython() }, () => {
     await run(source, 'python3', '-c', refuseCircles)
   })
 
-  it('passes mypy --strict', { skip: whyNo('mypy') }, async () => {
-    await run(source, 'mypy', '--strict', '--cache-dir', join(compiledDirectory, 'mypy'), 'raft_sidecar')
+  it('passes mypy --strict, which finds the mistakes in a typed program', { skip: whyNo('mypy') }, async () => {
+    const program = join(project, 'test/clients/python/typed_program.py')
+    await run(source, 'mypy', '--strict', '--cache-dir', join(compiledDirectory, 'mypy'), 'raft_sidecar', program)
   })
 })

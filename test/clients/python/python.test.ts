@@ -10,17 +10,31 @@ import { sidecarProgram } from '../../../scripts/build/compile.ts'
 import { main } from '../../../scripts/conformance/main.ts'
 import { createClient } from '../../../src/client/client.ts'
 import { pythonEnv, ServiceProcess, whyNoPython } from '../../apps/service-process.ts'
+import { pythonWith } from '../../python/python-with.ts'
 
 const run = promisify(execFile)
 const cwd = import.meta.dirname
 const env = { ...process.env, ...pythonEnv, RAFT_SIDECAR_BIN: process.env.CACHED_SIDECAR ?? sidecarProgram }
 
+/** The program or the module that a class of tests needs. */
+const programs: Readonly<Record<string, readonly [string, string]>> = {
+  Gunicorn: ['gunicorn', '--version'],
+  Https: ['openssl', 'version'],
+}
+const modules: Readonly<Record<string, string>> = { Gevent: 'gevent', Pydantic: 'pydantic' }
+
+function whyNot(name: string, python: string | undefined): string | false {
+  if (python === undefined) return `needs python3 with ${modules[name]}`
+  const command = programs[name]
+  return command !== undefined && spawnSync(command[0], [command[1]]).status !== 0 && `needs ${command[0]}`
+}
+
 describe('the package for Python', { concurrency: 3, skip: whyNoPython() }, () => {
   for (const file of readdirSync(cwd).filter((name) => /^test_.*\.py$/.test(name))) {
-    for (const [, name] of readFileSync(join(cwd, file), 'utf8').matchAll(/^class (\w+)\(Case\)/gm)) {
-      const skip = name === 'Gunicorn' && spawnSync('gunicorn', ['--version']).status !== 0 && 'needs gunicorn'
-      it(`passes the tests ${name} in ${file}`, { skip }, async () => {
-        const { stderr } = await run('python3', ['-m', 'unittest', `${file.slice(0, -3)}.${name}`], { cwd, env })
+    for (const [, name = ''] of readFileSync(join(cwd, file), 'utf8').matchAll(/^class (\w+)\(Case\)/gm)) {
+      const python = modules[name] === undefined ? 'python3' : pythonWith(modules[name])
+      it(`passes the tests ${name} in ${file}`, { skip: whyNot(name, python) }, async () => {
+        const { stderr } = await run(python as string, ['-m', 'unittest', `${file.slice(0, -3)}.${name}`], { cwd, env })
         assert.match(stderr, /Ran [1-9]\d* tests? .*\n\nOK\n$/)
       })
     }

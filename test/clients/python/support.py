@@ -45,10 +45,10 @@ class Case(unittest.TestCase):
         self.addCleanup(child.kill)
         return child
 
-    def program(self, text):
+    def program(self, text, first=""):
         """It has a client `raft`, and `name` and `queue` like the test."""
         head = "import os, sys, time, raft_sidecar\nraft, name = raft_sidecar.Sidecar(), os.environ['NAME']\n"
-        return self.spawn(sys.executable, "-uc", f"{head}queue = raft.queue(name)\n{textwrap.dedent(text)}")
+        return self.spawn(sys.executable, "-uc", f"{first}\n{head}queue = raft.queue(name)\n{textwrap.dedent(text)}")
 
     def assert_ends_quietly(self, child, output=""):
         self.assertEqual((*child.communicate(timeout=120), child.returncode), (output, "", 0))

@@ -115,6 +115,84 @@ assert state() == before"""
         self.assert_ends_quietly(child)
         self.assertEqual(self.queue.get(added.id).result, "finished")
 
+    def test_a_job_uses_pools_during_the_grace_of_the_exit(self):
+        added = self.queue.add([-1, -2], attempts=1)
+        child = self.program("""
+            import concurrent.futures, threading, warnings
+            warnings.simplefilter("ignore", DeprecationWarning)
+            started = threading.Event()
+            def handle(job):
+                started.set()
+                while queue.info().slots:
+                    time.sleep(0.01)
+                with concurrent.futures.ProcessPoolExecutor(1) as processes:
+                    return [*shared.map(abs, job.data), *processes.map(abs, job.data)]
+            queue.start(handle)
+            shared = concurrent.futures.ThreadPoolExecutor(1)
+            shared.submit(started.wait).result()""")
+        self.assert_ends_quietly(child)
+        self.assertEqual(self.queue.get(added.id).result, [1, 2, 1, 2])
+
+    def test_a_worker_outlasts_the_main_thread_with_another_thread_and_releases_a_job_whose_pool_is_closed(self):
+        child = self.program("""
+            import concurrent.futures, threading
+            pool = concurrent.futures.ThreadPoolExecutor(1)
+            def handle(job):
+                try:
+                    return job.data or job.step(raft_sidecar.Step("a", attempts=1), pool.submit, int)
+                except Exception:
+                    return job.step("refund", print, "refunded")
+            worker = queue.start(handle, on_error=lambda *_: None)
+            def serve():
+                threading.main_thread().join()
+                print("main has ended")
+                worker.wait()
+            threading.Thread(target=serve).start()""")
+        self.assertEqual(child.stdout.readline(), "main has ended\n")
+        self.assertEqual(self.queue.result(self.queue.add("no pool").id, timeout=120), "no pool")
+        added = self.queue.add(attempts=1)
+        self.assert_ends_quietly(child)
+        job = self.queue.get(added.id)
+        self.assertEqual((job.state, job.attempts, job.meta or {}), ("waiting", 0, {}))
+
+    def test_sigterm_ends_a_process_with_a_worker_in_the_background_after_its_job(self):
+        handler = """
+            import asyncio, multiprocessing, warnings
+            warnings.simplefilter("ignore", DeprecationWarning)
+            def handle(job):
+                with multiprocessing.get_context("fork").Pool(1) as pool:
+                    print(pool.map(abs, [-1]))
+                return input()"""
+        with_threads = """
+            queue.start(handle)
+            time.sleep(600)"""
+        with_asyncio = """
+            async def main():
+                raft_sidecar.AsyncSidecar().queue(name).start(lambda job: asyncio.to_thread(handle, job))
+                await asyncio.sleep(600)
+            asyncio.run(main())"""
+        for main in (with_threads, with_asyncio):
+            added, child = self.queue.add(attempts=1), self.program(handler + main)
+            self.assertEqual(child.stdout.readline(), "[1]\n")
+            child.terminate()
+            until(lambda: self.queue.info().slots == 0)
+            self.assertEqual((*child.communicate("late\n", 120), child.returncode), ("", "", -signal.SIGTERM))
+            self.assertEqual(self.queue.get(added.id).result, "late")
+
+    def test_start_leaves_sigterm_to_an_application_that_wants_it(self):
+        child = self.program("""
+            import signal
+            queue.start(id, stop_on_signals=False)
+            assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
+            queue.start(id).stop()
+            def own(*arguments):
+                earlier(*arguments)
+                print("handled")
+            earlier = signal.signal(signal.SIGTERM, own)
+            queue.start(id).stop()
+            signal.raise_signal(signal.SIGTERM)""")
+        self.assert_ends_quietly(child, "handled\n")
+
     def test_ctrl_c_ends_the_wait_for_a_lock_and_leaves_the_line(self):
         with self.raft.lock(self.name):
             child = self.program("""
@@ -129,6 +207,47 @@ assert state() == before"""
             child.send_signal(signal.SIGINT)
             until(lambda: not next(self.raft.locks(self.name)).waiting)
         self.assert_ends_quietly(child)
+
+
+class Gevent(Case):
+    def patched(self, text):
+        return self.program(text, first="from gevent import monkey; monkey.patch_all(); import asyncio, gevent")
+
+    def test_no_other_greenlet_sees_the_event_loop_of_the_client(self):
+        child = self.patched("""
+            def has_loop():
+                return asyncio._get_running_loop() is not None
+            def handle(job):
+                return [has_loop(), job.step("a", has_loop)]
+            def request():
+                added = queue.add()
+                return [has_loop(), *queue.result(added.id), has_loop()]
+            async def with_own_loop():
+                before = asyncio.get_running_loop()
+                await asyncio.sleep(0.01)
+                queue.count()
+                return asyncio.get_running_loop() is before
+            with queue.start(handle, slots=5):
+                seen = {one for greenlet in [gevent.spawn(request) for _ in range(20)] for one in greenlet.get()}
+                print(seen, asyncio.run(with_own_loop()), has_loop())""")
+        self.assert_ends_quietly(child, "{False} True False\n")
+
+    def test_a_forked_child_has_its_own_loop_and_leaves_the_session_to_its_parent(self):
+        child = self.patched("""
+            import warnings
+            warnings.simplefilter("ignore", DeprecationWarning)
+            raft = raft_sidecar.Sidecar(pings=True)
+            with raft.lock(name) as held:
+                if not (pid := os.fork()):
+                    # The loop of the parent has a ping to send within this time.
+                    raft.kv.set(name, 0, ttl=1.5)
+                    while raft.kv.get(name):
+                        time.sleep(0.05)
+                    print(asyncio._get_running_loop())
+                    os._exit(0)
+                os.waitpid(pid, 0)
+                print(raft.transaction({"set": name, "value": 1}, only_if=[held.condition]).succeeded)""")
+        self.assert_ends_quietly(child, "None\nTrue\n")
 
 
 class Gil(Case):

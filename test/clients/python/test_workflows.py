@@ -2,7 +2,12 @@
 
 import asyncio
 import contextlib
+import contextvars
+import os
 import random
+import threading
+import warnings
+from concurrent.futures import ThreadPoolExecutor
 
 from support import Case, node, until
 
@@ -98,6 +103,112 @@ class Replays(Case):
         self.assertEqual((self.run_jobs(handle, [None]), begun), ([["step:replay", "step:wallet"]], ["card"]))
 
 
+class Pools(Case):
+    """Each handler is replayed, and must leave each follow-up job exactly once."""
+
+    def follow_up(self, job, data):
+        job.on_finish({"add_job": f"{self.name}-next", "data": data})
+
+    def follow_ups(self):
+        return sorted(job.data for job in self.raft.queue(f"{self.name}-next").list())
+
+    def replay(self, act):
+        def handle(job):
+            result = act(job)
+            job.sleep("replay", 0)
+            return result
+
+        with self.queue.start(handle):
+            return self.queue.result(self.queue.add(attempts=1).id)
+
+    def test_a_change_from_a_pool_belongs_to_the_step_that_the_handler_is_in(self):
+        def act(job):
+            with ThreadPoolExecutor(2) as pool:
+
+                def from_pool(*items):
+                    list(pool.map(lambda item: self.follow_up(job, item), items))
+
+                from_pool("before")
+                job.step("a", from_pool, "a1", "a2")
+                job.step("outer", job.step, "inner", from_pool, "inner")
+                from_pool("after")
+
+        self.replay(act)
+        self.assertEqual(self.follow_ups(), ["a1", "a2", "after", "before", "inner"])
+
+    def test_a_change_from_the_executor_of_asyncio_belongs_to_its_step(self):
+        async def handle(job):
+            await job.step("a", asyncio.get_running_loop().run_in_executor, None, self.follow_up, job, "a")
+            await job.sleep("replay", 0)
+
+        async def main():
+            async with AsyncSidecar(node().url) as raft, raft.queue(self.name).start(handle):
+                await raft.queue(self.name).result(self.queue.add(attempts=1).id)
+
+        asyncio.run(main())
+        self.assertEqual(self.follow_ups(), ["a"])
+
+    def test_a_pool_within_parallel_steps_needs_the_context(self):
+        both = threading.Barrier(2)
+
+        def work(job, name):
+            with ThreadPoolExecutor(1) as pool:
+                both.wait()
+                refusal = pool.submit(self.follow_up, job, "unclear").exception()
+                pool.submit(contextvars.copy_context().run, self.follow_up, job, name).result()
+                both.wait()
+            return str(refusal)
+
+        def act(job):
+            with ThreadPoolExecutor(2) as pool:
+                return list(pool.map(lambda name: job.step(name, work, job, name), "ab"))
+
+        first, second = self.replay(act)
+        self.assertRegex(first + second, "(Cannot tell to which step.*copy_context.*){2}")
+        self.assertEqual(self.follow_ups(), ["a", "b"])
+
+    def test_a_change_of_a_branch_between_its_steps_belongs_to_the_handler(self):
+        def act(job):
+            is_running, is_added = threading.Event(), threading.Event()
+
+            def branch():
+                job.step("quick", int)
+                is_running.wait()
+                try:
+                    self.follow_up(job, "branch")
+                finally:
+                    is_added.set()
+
+            with ThreadPoolExecutor(2) as pool:
+                other = pool.submit(branch)
+                pool.submit(job.step, "slow", lambda: is_running.set() or is_added.wait()).result()
+                is_running.set()
+                other.result()
+
+        self.replay(act)
+        self.assertEqual(self.follow_ups(), ["branch"])
+
+    def test_a_change_that_nothing_would_save_is_refused(self):
+        def handle(job):
+            contexts = []
+            job.step("a", lambda: contexts.append(contextvars.copy_context()))
+            with self.assertRaisesRegex(RuntimeError, 'the step "a", because it has ended'):
+                contexts[0].run(self.follow_up, job, "late")
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore", DeprecationWarning)
+                pid = os.fork()
+            if not pid:
+                try:
+                    self.follow_up(job, "forked")
+                except RuntimeError:
+                    os._exit(7)
+                os._exit(0)
+            return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+
+        with self.queue.start(handle):
+            self.assertEqual(self.queue.result(self.queue.add(attempts=1).id), 7)
+
+
 class Errors(Case):
     def ended(self, handle):
         with self.queue.start(handle):
@@ -160,6 +271,7 @@ class Errors(Case):
             (lambda job: job.sleep("a", "soon"), "ValueError: Cannot use 'soon'"),
             (lambda job: job.wait_for("a", timeout=None), "ValueError: Cannot use None"),
             (lambda job: job.step(Step("a", attempts=0), int), "ValueError: .* 0 attempts"),
+            (lambda job: job.step(Step("a", min_backoff=5), int), "ValueError: .* give it attempts"),
             (lambda job: job.step(Step("a", attempts=2), job.sleep, "b", 1), "RuntimeError: .* within the step"),
             (lambda job: job.step("a", job.step, Step("b", attempts=2), int), "RuntimeError: .* the outer step"),
             (lambda job: job.children("a", [{"queue": "q", "data": {1}}]), "TypeError: .* not JSON"),

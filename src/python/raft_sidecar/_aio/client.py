@@ -6,9 +6,10 @@ import base64
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing
-from typing import Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
 from .._answers import Answer, Event, TransactionResult
+from .._calls.addresses import Addresses
 from .._calls.batch import Batch
 from .._calls.caller import TIMEOUT
 from .._calls.connection import Request
@@ -16,12 +17,19 @@ from .._calls.event_stream import subscribe
 from .._core import Cores
 from .._errors import SidecarError, changed
 from .._jobs import signals
+from .._json import Json, ToJson
+from .._rebuild import FromJson
 from .._reports import OnError
-from .._values import Duration, Fields, Time, api_fields, dumps, require_version, seconds, segment
+from .._traces import current_trace, traced
+from .._type_variables import Data, Result
+from .._values import Duration, Fields, Time, api_fields, require_version, seconds, segment
 from .keys import AsyncKeys, Consistency, read_of
 from .lock import AsyncHeldLock, holding
 from .queue import AsyncQueue
 from .worker import StopBySignal
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
 
 T = TypeVar("T")
 
@@ -34,6 +42,10 @@ class AsyncSidecar:
     `url` is `http://host:port` or `unix:/path`, or several as a list or with commas. By default it is RAFT_SIDECAR_URL,
     or http://127.0.0.1:4001. `token` is by default the credential API_TOKEN of a systemd service.
     `on_error(error, job)` replaces the logger `raft_sidecar`. Give `pings` for a proxy between two unix sockets.
+    An `https:` address is verified by the authorities of the system, or by the context `ssl`.
+
+    Values may hold dataclasses, pydantic models, enums, UUID, Decimal, dates and times. For other classes,
+    `to_json(value)` returns a simpler value, and `from_json(type, value)` makes the object again.
     """
 
     def __init__(
@@ -45,8 +57,18 @@ class AsyncSidecar:
         pings: bool = False,
         on_error: OnError | None = None,
         retry_unreachable: bool = True,
+        ssl: SSLContext | None = None,
+        to_json: ToJson | None = None,
+        from_json: FromJson | None = None,
     ) -> None:
-        self._cores = Cores(url, token, label, pings, on_error, retry_unreachable)
+        self._cores = Cores(
+            Addresses(url, token, ssl),
+            Json(to_json, from_json),
+            label=label,
+            pings=pings,
+            on_error=on_error,
+            retry_unreachable=retry_unreachable,
+        )
         self.kv = AsyncKeys(self._cores)
 
     async def __aenter__(self) -> AsyncSidecar:
@@ -59,9 +81,18 @@ class AsyncSidecar:
         """Releases running jobs without a grace, stops the work under locks, and then ends the session."""
         await self._cores.close()
 
-    def queue(self, name: str) -> AsyncQueue:
-        """A queue needs no declaration, and this call sends nothing."""
-        return AsyncQueue(self._cores, name)
+    @overload
+    def queue(self, name: str, *, data: type[Data], result: type[Result]) -> AsyncQueue[Data, Result]: ...
+    @overload
+    def queue(self, name: str, *, data: type[Data]) -> AsyncQueue[Data, Any]: ...
+    @overload
+    def queue(self, name: str, *, data: object = Any, result: object = Any) -> AsyncQueue[Any, Any]: ...
+    def queue(self, name: str, *, data: object = Any, result: object = Any) -> AsyncQueue[Any, Any]:
+        """A queue needs no declaration, and this call sends nothing.
+
+        With `data`, handlers get `job.data` as that type. With `result`, the call `result` returns that type.
+        """
+        return AsyncQueue(self._cores, name, data, result)
 
     async def queues(self, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT) -> list[Answer]:
         return list(
@@ -82,8 +113,10 @@ class AsyncSidecar:
         timeout: Duration = TIMEOUT,
     ) -> TransactionResult:
         """Makes all changes, such as {"add_job": "mails", "data": 1}, together if all conditions hold."""
-        conditions, converted = list(map(api_fields, only_if)), list(map(api_fields, changes))
-        line = dumps({"if": conditions, "then": converted} if conditions else {"then": converted})
+        # A repeat with the application's own key must have the same bytes, also in another trace.
+        trace = current_trace() if idempotency_key is None else None
+        conditions, converted = list(map(api_fields, only_if)), [traced(api_fields(one), trace) for one in changes]
+        line = self._cores.json.dumps({"if": conditions, "then": converted} if conditions else {"then": converted})
         return TransactionResult(await self._cores().transactions.send(line, timeout, idempotency_key))
 
     # Locks and sessions
@@ -152,7 +185,7 @@ class AsyncSidecar:
         fields = api_fields({"cron": cron, "timezone": zone, "every": every, "at": at, "missed": missed, "job": own})
         if command is not _NO_COMMAND:
             fields["command"] = command
-        request = Request("PUT", f"/v1/schedules/{segment(name)}", body=dumps(fields))
+        request = Request("PUT", f"/v1/schedules/{segment(name)}", body=self._cores.json.dumps(fields))
         return Answer(await self._cores().caller.write(request, timeout))
 
     async def set_schedules(
@@ -207,7 +240,7 @@ class AsyncSidecar:
             headers["traceparent"] = traceparent
         if isinstance(command, (bytes, bytearray)):
             headers["content-type"] = "application/octet-stream"
-        body: str | bytes = bytes(command) if "content-type" in headers else dumps(command)
+        body: str | bytes = bytes(command) if "content-type" in headers else self._cores.json.dumps(command)
 
         def alone(_line: str, left: float) -> Awaitable[Any]:
             return core.caller.write(
@@ -229,7 +262,7 @@ class AsyncSidecar:
         timeout: Duration = TIMEOUT,
     ) -> list[Answer | SidecarError]:
         """Proposes up to 10,000 commands in order. Each gets an answer or an error. Raises when none got one."""
-        lines = list(map(dumps, commands))
+        lines = list(map(self._cores.json.dumps, commands))
         answers: dict[int, Any] = {}
         request = Request("POST", "/v1/commands/batch", {"wait": wait, "version": _version_to_send(version)})
         batch = Batch(self._cores().caller, request, lines, answers.__setitem__)

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Callable, Iterable
-from typing import Any, NoReturn
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Any, NoReturn, ParamSpec, TypeVar, overload
 
 from .._answers import Message
 from .._jobs.attempt import Attempt
 from .._jobs.delivery import mark_tasks
 from .._jobs.job import BaseJob
 from .._jobs.work import Step, Work
+from .._type_variables import Data
 from .._values import Duration, Fields
 
+T = TypeVar("T")
+P = ParamSpec("P")
 
-class AsyncJob(BaseJob):
+
+class AsyncJob(BaseJob[Data]):
     """When the outcome no longer counts, `cancelled` is set, and the handler's task is cancelled."""
 
     def __init__(self, attempt: Attempt) -> None:
@@ -24,20 +28,27 @@ class AsyncJob(BaseJob):
         self._task = asyncio.current_task()
         attempt.on_abort, attempt.mark = self._abort, mark_tasks()
 
+    @overload
+    async def step(
+        self, name: str | Step, work: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
+    @overload
+    async def step(self, name: str | Step, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def step(self, name: str | Step, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead.
 
+        The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
         """
         steps = self._attempt.steps
         own = Work(name)
         try:
-            if (saved := await steps.begin(own)) is not None:
-                return saved.get("result")
-            with steps.running(own):
-                result = work(*args, **kwargs)
-                own.result = await result if inspect.isawaitable(result) else result
-            return await steps.save(own)
+            if (saved := await steps.begin(own)) is None:
+                with steps.running(own):
+                    result = work(*args, **kwargs)
+                    own.result = await result if inspect.isawaitable(result) else result
+                saved = await steps.save(own)
+            return steps.result_of(own, work, saved)
         finally:
             steps.end(own)
 

@@ -67,7 +67,7 @@ class AsyncKeys:
         lifetime = {} if ttl is None else api_fields({"ttl": ttl})
         if session:
             lifetime["session"] = (await self._cores().session.open(seconds(timeout))).id
-        request = Request("PUT", f"/v1/kv/{segment(key)}", lifetime, text := dumps(value))
+        request = Request("PUT", f"/v1/kv/{segment(key)}", lifetime, text := self._cores.json.dumps(value))
         change = f'{{"set":{dumps(key)},"value":{text}{"," + dumps(lifetime)[1:] if lifetime else "}"}'
         return await self._write(key, change, request, if_match, if_absent, idempotency_key, timeout)
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import builtins
 import inspect
 import math
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any, Literal, TypeAlias
+from typing import Any, Generic, Literal, TypeAlias
 from uuid import UUID
 
 from .._answers import AddedJob, Answer, Event, JobInfo
@@ -18,17 +18,19 @@ from .._calls.transactions import parts_of
 from .._core import Cores
 from .._errors import SidecarError
 from .._job_options import SHARED_OPTIONS
-from .._jobs import signals
+from .._jobs import signals, sigterm
 from .._jobs.attempt import Attempt
 from .._jobs.handlers import handler_of, surrounded
 from .._jobs.workers import GRACE
 from .._reports import OnError
+from .._traces import current_trace, traced
+from .._type_variables import Data, Result
 from .._values import Duration, Fields, Time, api_fields, dumps, refuse_unknown, seconds, segment
 from .job import AsyncJob
 from .keys import Consistency, read_of
 from .worker import AsyncWorker, StopBySignal
 
-AsyncHandler: TypeAlias = Callable[[AsyncJob], Any]
+AsyncHandler: TypeAlias = Callable[[AsyncJob[Data]], Awaitable[Result] | Result]
 Name: TypeAlias = str | int | UUID
 
 _FILTERS = {
@@ -43,17 +45,18 @@ _FILTERS = {
 _UNCHANGED: Any = object()
 
 
-class AsyncQueue:
+class AsyncQueue(Generic[Data, Result]):
     """Filters are `state`, `name`, `group`, `unique`, `search`, and the times `since` and `before`."""
 
-    def __init__(self, cores: Cores, name: str) -> None:
+    def __init__(self, cores: Cores, name: str, data_type: object, result_type: object) -> None:
         self.name = name
-        self._cores = cores
+        self._cores, self._json = cores, cores.json
+        self._data_type, self._result_type = data_type, result_type
         self._jobs, self._settings = f"/v1/jobs/{segment(name)}", f"/v1/queues/{segment(name)}"
 
     async def add(
         self,
-        data: Any = None,
+        data: Data | None = None,
         *,
         id: Name | None = None,
         name: str | None = None,
@@ -96,14 +99,14 @@ class AsyncQueue:
         }
         given = {option: value for option, value in options.items() if value is not None}
         fields = given and api_fields(given)
-        line = dumps({"then": [{"addJob": self.name, **fields, "data": data}]})
+        line = self._json.dumps({"then": [traced({"addJob": self.name, **fields, "data": data}, current_trace())]})
         return AddedJob((await self._cores().transactions.send(line, timeout))["results"][0])
 
     async def add_many(
         self,
-        items: Iterable[Any],
+        items: Iterable[Data],
         *,
-        each: Callable[[Any, int], Fields | None] | None = None,
+        each: Callable[[Data, int], Fields | None] | None = None,
         timeout: Duration = TIMEOUT,
         **options: Any,
     ) -> builtins.list[AddedJob]:
@@ -115,47 +118,54 @@ class AsyncQueue:
 
     def start(
         self,
-        handler: AsyncHandler | Mapping[str, AsyncHandler],
+        handler: AsyncHandler[Data, Result] | Mapping[str, AsyncHandler[Data, Result]],
         *,
         slots: int = 1,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
-        around: Callable[[AsyncJob], AbstractContextManager[Any]] | None = None,
+        around: Callable[[AsyncJob[Data]], AbstractContextManager[Any]] | None = None,
+        stop_on_signals: bool = True,
     ) -> AsyncWorker:
         """Starts a worker on the running event loop. A dict has a handler for each name of a job.
 
         What a handler returns is the result, and what it raises fails the attempt. `around(job)` surrounds it.
+        If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
         """
 
-        async def run(chosen: AsyncHandler, attempt: Attempt) -> Any:
-            job = AsyncJob(attempt)
+        async def run(chosen: AsyncHandler[Data, Result], attempt: Attempt) -> Any:
+            job: AsyncJob[Data] = AsyncJob(attempt)
+            job.data = self._data_of(job.data)
             with nullcontext() if around is None else surrounded(around(job)):
                 result = chosen(job)
                 return await result if inspect.isawaitable(result) else result
 
-        return AsyncWorker(self._cores(), self.name, handler_of(handler, run), slots, grace, on_error)
+        worker = AsyncWorker(self._cores(), self.name, handler_of(handler, run), slots, grace, on_error)
+        if stop_on_signals:
+            signals.delay_sigterm()
+            sigterm.include(worker.stop, worker._local.stopped)
+        return worker
 
     async def work(
         self,
-        handler: AsyncHandler | Mapping[str, AsyncHandler],
+        handler: AsyncHandler[Data, Result] | Mapping[str, AsyncHandler[Data, Result]],
         *,
         slots: int = 1,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
-        around: Callable[[AsyncJob], AbstractContextManager[Any]] | None = None,
+        around: Callable[[AsyncJob[Data]], AbstractContextManager[Any]] | None = None,
         stop_on_signals: bool = True,
     ) -> None:
         """Like `start`, but it waits. A cancellation stops it. SIGTERM and SIGINT stop all workers of the client."""
         stop = StopBySignal(self._cores())
         with signals.stop_on_signals(stop, stop_on_signals):
-            async with self.start(handler, slots=slots, grace=grace, on_error=on_error, around=around) as worker:
+            async with self.start(
+                handler, slots=slots, grace=grace, on_error=on_error, around=around, stop_on_signals=stop_on_signals
+            ) as worker:
                 await stop.wait(worker)
 
-    async def result(self, id: Name, *, timeout: Duration | None = None) -> Any:
+    async def result(self, id: Name, *, timeout: Duration | None = None) -> Result:
         """Waits until the job is done. Raises `job-failed`, `job-cancelled`, `job-not-found`, or `job-pending`."""
-        return await self._cores().results.wait(
-            self.name, _id_of(id), math.inf if timeout is None else seconds(timeout)
-        )
+        return self._result_of(await self._wait_for_result(id, timeout))
 
     async def get(
         self, id: Name, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT
@@ -205,7 +215,7 @@ class AsyncQueue:
         self,
         id: Name,
         *,
-        data: Any = _UNCHANGED,
+        data: Data = _UNCHANGED,
         keep_steps: bool = False,
         meta: Fields | None = None,
         delete_meta: Sequence[str] | None = None,
@@ -225,15 +235,15 @@ class AsyncQueue:
             "at": at,
             "retry": retry or None,
         }
-        change = {"updateJob": _id_of(id), "queue": self.name, **api_fields(fields)}
+        change: dict[str, Any] = {"updateJob": _id_of(id), "queue": self.name, **api_fields(fields)}
         if data is not _UNCHANGED:
             change["data"] = data
-        await self._cores().transactions.send(dumps({"then": [change]}), timeout)
+        await self._cores().transactions.send(self._json.dumps({"then": [change]}), timeout)
 
     async def send(self, id: Name, name: str, value: Any = None, *, timeout: Duration = TIMEOUT) -> Answer:
         """Keeps a message for the job's `wait_for`. The answer's `status` is `accepted`, `duplicate` or `late`."""
         change = {"sendMessage": _id_of(id), "queue": self.name, "name": name, "value": value}
-        answer = await self._cores().transactions.send(dumps({"then": [change]}), timeout)
+        answer = await self._cores().transactions.send(self._json.dumps({"then": [change]}), timeout)
         return Answer(status=answer["results"][0]["status"])
 
     async def retry(self, id: Name, *, timeout: Duration = TIMEOUT) -> int:
@@ -279,6 +289,18 @@ class AsyncQueue:
         """Deletes the queue with its jobs, ids and settings. Returns whether it existed."""
         return await self._cores().caller.delete(self._settings, timeout)
 
+    async def _wait_for_result(self, id: Name, timeout: Duration | None) -> Any:
+        limit = math.inf if timeout is None else seconds(timeout)
+        return await self._cores().results.wait(self.name, _id_of(id), limit)
+
+    def _data_of(self, value: Any) -> Data:
+        data: Data = self._json.rebuilder.rebuild(self._data_type, value, "job.data")
+        return data
+
+    def _result_of(self, value: Any) -> Result:
+        result: Result = self._json.rebuilder.rebuild(self._result_type, value, "result")
+        return result
+
     def _path_of(self, id: Name) -> str:
         return f"{self._jobs}/{segment(_id_of(id))}"
 
@@ -288,16 +310,16 @@ class AsyncQueue:
         if isinstance(items, (str, bytes, Mapping)):
             raise TypeError("Cannot call add_many with a text or a dict: give a list with the data of each job")
         refuse_unknown("add_many", options, SHARED_OPTIONS)
-        shared, adds = api_fields(options), []
+        shared, trace, adds = api_fields(options), current_trace(), []
         for index, data in enumerate(items):
             own = (each(data, index) if each else None) or {}
-            adds.append({"addJob": self.name, **shared, **api_fields(own), "data": data})
+            adds.append(traced({"addJob": self.name, **shared, **api_fields(own), "data": data}, trace))
             refuse_unknown("add_many", own, ("id", *SHARED_OPTIONS))
         return adds
 
     async def _add_all(self, adds: Sequence[Fields], timeout: Duration) -> builtins.list[AddedJob]:
         added: builtins.list[AddedJob] = []
-        for part in parts_of([(dumps(add), add.get("id")) for add in adds]):
+        for part in parts_of([(self._json.dumps(add), add.get("id")) for add in adds]):
             answer = await self._cores().transactions.send(f'{{"then":[{",".join(part)}]}}', timeout)
             added += map(AddedJob, answer["results"])
         return added

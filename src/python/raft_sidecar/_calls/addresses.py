@@ -8,7 +8,11 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
 
 _HOST_AND_PORT = r"(?!unix:)(?:[\w.-]+|\[[\da-fA-F:.]+\]):\d+"
 
@@ -22,10 +26,11 @@ class Address:
     """None for a unix socket, whose path is `host`."""
     prefix: str
     headers: str = field(repr=False)
+    tls: SSLContext | None = None
 
 
 class Addresses:
-    def __init__(self, url: str | Sequence[str] | None, token: str | None) -> None:
+    def __init__(self, url: str | Sequence[str] | None, token: str | None, tls: SSLContext | None) -> None:
         if url is None:
             url = os.environ.get("RAFT_SIDECAR_URL", "").strip() or "http://127.0.0.1:4001"
         # A comma within a password or the path of a socket separates nothing.
@@ -36,7 +41,14 @@ class Addresses:
             raise ValueError("Cannot create a client without an address: give one, or None for the default")
         if token is not None and not re.fullmatch(r"[!-~]+", token):
             raise ValueError("Cannot use this token: give visible ASCII characters, without a line break")
-        self.all = [_address_of(one, token) for one in urls]
+        has_https = any(urlsplit(one).scheme == "https" for one in urls)
+        if tls is not None and not has_https:  # The caller would believe that its calls are encrypted.
+            raise ValueError("Cannot use ssl without an address that begins with https: give one, or leave ssl out")
+        if tls is None and has_https:
+            import ssl  # Python may be built without it.
+
+            tls = ssl.create_default_context()
+        self.all = [_address_of(one, token, tls) for one in urls]
         self.are_several = len(self.all) > 1
         self._at = 0
 
@@ -55,7 +67,7 @@ def _with_scheme(url: str) -> str:
     return f"http://{url}" if re.fullmatch(_HOST_AND_PORT, url) else url
 
 
-def _address_of(url: str, token: str | None) -> Address:
+def _address_of(url: str, token: str | None, tls: SSLContext | None) -> Address:
     parts = urlsplit(url)
     name = re.sub(r"//[^/]*@", "//", url).rstrip("/")
     if token is None and parts.username is not None:
@@ -66,13 +78,15 @@ def _address_of(url: str, token: str | None) -> Address:
         headers = f"authorization: Bearer {token}\r\n" if token else ""
     if parts.scheme == "unix" and parts.path:
         return Address(name, parts.path, None, "", f"host: localhost\r\n{headers}")
-    if parts.scheme != "http" or not parts.hostname or re.search(r"[,\s]", name):
-        raise ValueError(f"Cannot use the address {name!r}: give http://host:port or unix:/path")
+    if parts.scheme not in ("http", "https") or not parts.hostname or re.search(r"[,\s]", name):
+        raise ValueError(f"Cannot use the address {name!r}: give http://host:port, https://host:port or unix:/path")
     # Any other path may be the prefix of a proxy.
     if parts.path == "/v1":
         raise ValueError(f"Cannot use the address {name!r}: give it without /v1, which the client adds")
     host = parts.netloc.rpartition("@")[2]
-    return Address(name, parts.hostname, parts.port or 80, parts.path.rstrip("/"), f"host: {host}\r\n{headers}")
+    port, own_tls = (443, tls) if parts.scheme == "https" else (80, None)
+    headers = f"host: {host}\r\n{headers}"
+    return Address(name, parts.hostname, parts.port or port, parts.path.rstrip("/"), headers, own_tls)
 
 
 def _token_of_service() -> str | None:

@@ -13,11 +13,12 @@ from time import monotonic
 from typing import Any, TypeVar
 
 from .._errors import SidecarError, after_earlier, changed, closed_error, error_of
+from .._json import Json
 from .._reports import OnError, report
 from .._tasks import spawn, within
 from .._values import Duration, loads, seconds
 from .addresses import Address, Addresses
-from .connection import Connection, Request
+from .connection import Connection, Request, is_of_tls
 from .numbered_keys import NumberedKeys
 from .retries import backoff, is_away, is_from_proxy, is_of_node, is_transient
 
@@ -31,8 +32,8 @@ _GUARDED_FROM = 12
 
 
 class Caller:
-    def __init__(self, addresses: Addresses, on_error: OnError | None, retry_unreachable: bool) -> None:
-        self.addresses, self.on_error = addresses, on_error
+    def __init__(self, addresses: Addresses, json: Json, *, on_error: OnError | None, retry_unreachable: bool) -> None:
+        self.addresses, self.json, self.on_error = addresses, json, on_error
         self.keys = NumberedKeys()
         self.has_met_proxy = self.is_closed = False
         self._retry_unreachable = retry_unreachable
@@ -170,7 +171,8 @@ class Caller:
             yield connection
         except OSError as cause:
             self.addresses.leave(address)
-            raise self._failure_of(address, connection, outcome) from cause
+            failure = self._failure_of(address, connection, outcome)
+            raise (changed(failure, f"{failure}: {cause}") if is_of_tls(cause) else failure) from cause
         except SidecarError as error:
             if is_of_node(error):
                 self.addresses.leave(address)

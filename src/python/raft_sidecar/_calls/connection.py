@@ -8,12 +8,15 @@ import math
 import socket
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode
 
 from .._forks import keep_from_children
 from .._values import encoded
 from .addresses import Address
+
+if TYPE_CHECKING:
+    from .tls import Tls
 
 _MAX_LINE_BYTES = 64 * 1024
 
@@ -46,11 +49,11 @@ class Request:
 class Connection:
     """Its methods raise OSError."""
 
-    def __init__(self, connected: socket.socket) -> None:
+    def __init__(self, connected: socket.socket, tls: Tls | None) -> None:
         self.status = 0
         self.headers: dict[str, str] = {}
         self.has_timed_out = False
-        self._socket = connected
+        self._socket, self._tls = connected, tls
         self._loop = asyncio.get_running_loop()
         self._buffer = bytearray()
         self._timer: asyncio.TimerHandle | None = None
@@ -70,11 +73,13 @@ class Connection:
                     await loop.sock_connect(opening, target)
                     if address.port is not None:
                         opening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                    tls = await _tls_for(address, opening)
                 except OSError as error:
-                    failure = error
+                    # The refusal of a certificate says more than that of the name's next address.
+                    failure = failure if is_of_tls(failure) else error
                     continue
                 cleanup.pop_all()
-                return Connection(opening)
+                return Connection(opening, tls)
         raise failure
 
     @property
@@ -86,6 +91,8 @@ class Connection:
     def is_reusable(self) -> bool:
         """A request on a connection that the other side has closed would have an unknown outcome."""
         if not self._is_complete or self._buffer or self.headers.get("connection", "").lower() == "close":
+            return False
+        if self._tls is not None and self._tls.has_unread:
             return False
         try:
             self._socket.recv(1, socket.MSG_PEEK)
@@ -113,7 +120,7 @@ class Connection:
         self._is_complete = False
         # A server that refuses a large body may close before it has read all of it. Its answer says why.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-            await self._loop.sock_sendall(self._socket, request)
+            await (self._loop.sock_sendall(self._socket, request) if self._tls is None else self._tls.send(request))
         self.status = 0
         while self.status < 200:
             first, *lines = (await self._until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
@@ -163,13 +170,27 @@ class Connection:
         return text
 
     async def _receive(self) -> bool:
-        part = await self._loop.sock_recv(self._socket, 64 * 1024)
+        part = await (self._loop.sock_recv(self._socket, 64 * 1024) if self._tls is None else self._tls.receive())
         self._buffer += part
         return bool(part)
 
     def _time_out(self) -> None:
         self.has_timed_out = True
         self.interrupt()
+
+
+def is_of_tls(error: OSError) -> bool:
+    return type(error).__module__ == "ssl"
+
+
+async def _tls_for(address: Address, connected: socket.socket) -> Tls | None:
+    if address.tls is None:
+        return None
+    from .tls import Tls  # Python may be built without ssl.
+
+    tls = Tls(connected, address.tls, address.host)
+    await tls.shake_hands()
+    return tls
 
 
 async def _targets_of(address: Address) -> list[tuple[int, Any]]:

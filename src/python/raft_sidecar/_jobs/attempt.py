@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, TypeAlias
 
@@ -16,12 +17,15 @@ from .._calls.caller import Caller
 from .._calls.transactions import Transactions
 from .._errors import JobError, SidecarError
 from .._reports import OnError, report, text_of
-from .._values import Fields, api_fields, dumps
+from .._traces import Trace, current_trace, has_tracer, in_span, traced
+from .._values import Fields, api_fields
+from .callers import enter_handler
 from .outcomes import (
     FIRST_PAUSE,
     LONGEST_PAUSE,
     Outcome,
     failure_of,
+    is_caused_by_exit,
     is_final,
     is_too_new,
     kept_because,
@@ -51,6 +55,11 @@ class Attempt:
         self.has_returned = False
         self.mark: object | None = None
         """The mark of the handler's tasks, with asyncio."""
+        self.trace: Trace | None = None
+        """That of its span, for the calls of threads that have no context."""
+        self._pid = os.getpid()
+        self._error: BaseException | None = None
+        """What has failed the attempt."""
         self._changes: list[Fields] = []
         self._steps: Steps | None = None
 
@@ -70,18 +79,46 @@ class Attempt:
             if self.on_abort is not None and not self.has_returned:
                 self.on_abort()
 
+    def abort_if_exiting(self, error: BaseException | None) -> None:
+        """The error is not the fault of the job, so the job is released, and loses no attempt."""
+        if error is not None and self.state == "open" and is_caused_by_exit(error):
+            self.state = "aborted"
+            message = f"The worker stops and releases the job, because Python exits: {text_of(error)}"
+            self.report(reason := SidecarError(message, "process-exits"))
+            self.abort(reason)
+
     def add_changes(self, changes: Sequence[Fields]) -> None:
         """Any thread may call it."""
-        if self._steps is not None and (work := self._steps.work) is not None:
-            work.changes += changes
-        elif self.has_returned and self.reason is None:
+        if self._pid != os.getpid():
+            raise RuntimeError("Cannot call on_finish in a forked child: return the changes to the handler")
+        if trace := current_trace() or self.trace:
+            changes = [traced(change, trace) for change in changes]
+        if self.reason is not None or (self._steps is not None and self._steps.callers.add_to_step(changes)):
+            return
+        if self.has_returned:
             raise RuntimeError(
                 "Cannot add changes to a job that is finished: call on_finish before the handler returns"
             )
-        else:
-            self._changes += changes
+        self._changes += changes
 
     async def run(self, handler: Handler) -> Outcome:
+        enter_handler(self)
+        outcome = None
+        try:
+            if has_tracer():
+                with in_span(self.job) as fail:
+                    self.trace = current_trace()
+                    outcome = await self._run(handler)
+                    # A timeout fails the attempt too, although the outcome of the handler no longer counts.
+                    if self.reason is not None and self.reason.code == "job-timed-out":
+                        fail(self.reason, str(self.reason))
+                    elif self._error is not None:
+                        fail(self._error, outcome.fields["error"])
+        except Exception as error:  # A broken tracer must not leave the job running.
+            self.report(error)
+        return outcome or await self._run(handler)
+
+    async def _run(self, handler: Handler) -> Outcome:
         result = raised = None
         try:
             if "isUnreadable" in self.job:
@@ -92,6 +129,7 @@ class Attempt:
         except BaseException as error:  # After sys.exit() in a handler, the job would otherwise stay running.
             raised = error
         self.has_returned = True
+        self.abort_if_exiting(raised)
         if self._steps is not None:
             await self._steps.close()
         if self.state != "open" or _is_shutdown(raised):
@@ -99,6 +137,7 @@ class Attempt:
         if self._steps is not None and self._steps.suspension is not None:
             return self._steps.suspension
         if raised is not None:
+            self._error = raised
             self.report(raised)
             return failure_of(raised) if self._steps is None else self._steps.errors.failure_of(raised)
         if self._steps is not None:
@@ -109,7 +148,8 @@ class Attempt:
             return Outcome("done", line=line)
         except Exception as error:
             failure = unstorable(f"its result or a change of on_finish is not JSON: {text_of(error)}")
-            self.report(TypeError(failure.fields["error"]))
+            self._error = TypeError(failure.fields["error"])
+            self.report(self._error)
             return failure
 
     async def finish(self, outcome: Outcome) -> None:
@@ -157,7 +197,9 @@ class Attempt:
     def _line_of(self, fields: Fields, changes: Sequence[Fields] = ()) -> str:
         """The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed."""
         queue, token, job_id = self.key
-        return dumps({"then": [{"finishJob": job_id, "queue": queue, "token": token, **fields}, *changes]})
+        return self.caller.json.dumps(
+            {"then": [{"finishJob": job_id, "queue": queue, "token": token, **fields}, *changes]}
+        )
 
     def _accepted(self, outcome: Outcome) -> None:
         self.state = "over"

@@ -14,7 +14,8 @@ from .._calls.connection import Request
 from .._calls.transactions import parts_of
 from .._errors import ChildrenError
 from .._job_options import CHILD_OPTIONS
-from .._values import Fields, api_fields, dumps, loads, refuse_unknown, segment
+from .._traces import current_trace, traced
+from .._values import Fields, api_fields, dumps, refuse_unknown, segment
 from .records import CHILD_LIST, Record, now_ms
 from .writes import Owner, Writes
 
@@ -23,7 +24,9 @@ _PARTS_AT_ONCE = 7
 """About as many children as one entry of the log takes."""
 
 
-def adds_of(parent: dict[str, Any], step: str, jobs: Iterable[Fields]) -> list[dict[str, Any]]:
+def adds_of(attempt: Owner, step: str, jobs: Iterable[Fields]) -> list[dict[str, Any]]:
+    """They hold only plain JSON."""
+    parent, trace = attempt.job, current_trace() or attempt.trace
     named = {"job": parent["id"], "queue": parent["queue"], "token": parent["token"], "step": step}
     adds = []
     for position, job in enumerate(jobs):
@@ -34,12 +37,13 @@ def adds_of(parent: dict[str, Any], step: str, jobs: Iterable[Fields]) -> list[d
         if position == MAX_CHILDREN:
             raise ValueError(f'Cannot add the children "{step}": divide them into steps of at most {MAX_CHILDREN}')
         adds.append({"addJob": fields.pop("queue"), "data": None, **fields, "parent": {**named, "position": position}})
-    return adds
+    plain: list[dict[str, Any]] = attempt.caller.json.plain([traced(add, trace) for add in adds])
+    return plain
 
 
 def list_of(adds: list[dict[str, Any]]) -> dict[str, Any]:
     """What a later run compares its list with. The order of the keys in the data does not count."""
-    described = loads(dumps([[add["addJob"], add.get("name"), add["data"]] for add in adds]))
+    described = [[add["addJob"], add.get("name"), add["data"]] for add in adds]
     digest = hashlib.sha256(json.dumps(described, sort_keys=True).encode()).hexdigest()
     return {"count": len(adds), "list": f"py:{digest[:32]}"}
 

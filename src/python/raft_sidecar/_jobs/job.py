@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Generic
 
 from .._answers import Answer
 from .._errors import SidecarError
+from .._type_variables import Data
 from .._values import Fields
 from .attempt import Attempt
 
 
-class BaseJob:
+class BaseJob(Generic[Data]):
     def __init__(self, attempt: Attempt) -> None:
         job = attempt.job
         self.queue: str = job["queue"]
@@ -22,7 +23,7 @@ class BaseJob:
         self.group: str | None = job.get("group")
         self.added_at: str | None = job.get("addedAt")
         """In ISO 8601. It can be None if the job or the node is of an earlier release."""
-        self.data: Any = job.get("data")
+        self.data: Data = job.get("data", None)
         self.meta: dict[str, Any] = job.get("meta", {})
         self.parent: Answer | None = Answer(job["parent"]) if "parent" in job else None
         self._attempt = attempt

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import threading
 import traceback
 from dataclasses import dataclass, field
 from typing import Any, Literal
@@ -91,6 +93,14 @@ def stack_of(error: BaseException) -> str:
     # The first cause is at the beginning, and the place of the error at the end.
     half = _MAX_STACK_LENGTH // 2 - 2
     return text if len(text) <= _MAX_STACK_LENGTH else f"{text[:half]}\n…\n{text[-half:]}"
+
+
+def is_caused_by_exit(error: BaseException) -> bool:
+    """While Python exits, pools refuse work. Early releases of 3.12 also refuse threads and forks."""
+    return getattr(threading, "_SHUTTING_DOWN", False) and any(
+        isinstance(one, RuntimeError) and re.search("interpreter shutdown|atexit after shutdown", text_of(one))
+        for one in causes_of(error)
+    )
 
 
 def is_final(error: SidecarError) -> bool:

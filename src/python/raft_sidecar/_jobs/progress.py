@@ -7,9 +7,9 @@ import math
 from collections.abc import Awaitable, Callable
 
 from .._errors import SidecarError, changed
+from .._json import Json
 from .._reports import text_of
 from .._tasks import future, settle, spawn, within
-from .._values import dumps
 
 _INTERVAL = 0.5
 _PATIENCE = 1
@@ -19,8 +19,10 @@ _PATIENCE = 1
 class Progress:
     """A write that fails never fails the job."""
 
-    def __init__(self, write: Callable[[str], Awaitable[object]], report: Callable[[BaseException], None]) -> None:
-        self._write, self._report = write, report
+    def __init__(
+        self, json: Json, write: Callable[[str], Awaitable[object]], report: Callable[[BaseException], None]
+    ) -> None:
+        self._json, self._write, self._report = json, write, report
         self._wanted = self._written = ""
         self._writing: asyncio.Task[None] | None = None
         self._closed = future()
@@ -29,7 +31,7 @@ class Progress:
     async def set(self, value: object) -> None:
         """Waits only for a write that it starts. So that value leaves even if the handler then blocks the process."""
         try:
-            text = self._wanted = dumps(value)
+            text = self._wanted = self._json.dumps(value)
         except Exception as error:
             return self._report_once(TypeError(f"Cannot save the progress: it is not JSON: {text_of(error)}"))
         if text != self._written and (self._writing is None or self._writing.done()):

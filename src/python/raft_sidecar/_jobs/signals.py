@@ -16,6 +16,8 @@ from time import monotonic
 from types import FrameType
 from typing import Any
 
+from .sigterm import on_sigterm
+
 _SIGNALS = (signal.SIGINT, signal.SIGTERM)
 _COPY_WITHIN = 0.5
 """A terminal signals the whole process group, and a launcher passes its own copy on. A person needs longer."""
@@ -60,6 +62,13 @@ def stop_on_signals(stop: Callable[[float | None], object], is_wanted: bool) -> 
         _restore(lambda one: not one.is_active)
 
 
+def delay_sigterm() -> None:
+    """For workers that no thread waits for. Python lets only the main thread set a handler."""
+    if threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
+        _watch_forks()
+        signal.signal(signal.SIGTERM, on_sigterm)
+
+
 def require_main_thread() -> bool:
     if threading.current_thread() is not threading.main_thread():
         raise RuntimeError("Cannot wait for a signal in this thread: Python gives signals only to the main thread")
@@ -86,7 +95,8 @@ def _watch_forks() -> None:
 
 def _hold() -> None:
     """Python drops a signal that reaches a child before its handlers are back, as from an immediate terminate()."""
-    ours = {number for number in _SIGNALS if isinstance(signal.getsignal(number), _Handler)}
+    handlers = {number: signal.getsignal(number) for number in _SIGNALS}
+    ours = {number for number, handler in handlers.items() if isinstance(handler, _Handler) or handler is on_sigterm}
     _forking.held = ours.difference(signal.pthread_sigmask(signal.SIG_BLOCK, ours))
 
 
@@ -96,4 +106,6 @@ def _resume() -> None:
 
 def _leave_parent() -> None:
     _restore(lambda _: True)
+    if signal.getsignal(signal.SIGTERM) is on_sigterm:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
     _resume()

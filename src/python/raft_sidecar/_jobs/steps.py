@@ -13,18 +13,20 @@ import itertools
 import math
 import re
 from collections.abc import Iterable, Iterator
-from contextvars import ContextVar
 from typing import Any, NoReturn
 
 from .._answers import Message
 from .._errors import JobError, SidecarError
+from .._reports import text_of
 from .._tasks import future, settle, spawn, within
 from .._values import Duration, Fields, duration_text, loads
 from . import children, records
+from .callers import Callers
 from .delivery import Delivery
-from .outcomes import Outcome
+from .outcomes import Outcome, is_caused_by_exit
 from .progress import Progress
 from .records import Record, Records, now_ms, number_of
+from .result_type import result_type_of
 from .step_errors import Scope, StepErrors
 from .waits import MAX_WAITS, Wait, length_of, suspension_for
 from .work import Work
@@ -34,13 +36,12 @@ _LINGERING = 10
 _NEXT_STEP = 0.01
 """The time that a handler gets to begin the step that follows a finished one."""
 
-_current_work: ContextVar[tuple[Steps, Work] | None] = ContextVar("raft_sidecar_step", default=None)
-
 
 class Steps:
     def __init__(self, attempt: Owner) -> None:
         self.suspension: Outcome | None = None
         self.errors = StepErrors(attempt.report, attempt.warned)
+        self.callers = Callers(attempt)
         self._attempt, self._job, self._transactions = attempt, attempt.job, attempt.transactions
         self._writes = Writes(attempt)
         self._records = Records(self._job)
@@ -52,16 +53,10 @@ class Steps:
         """Calls that work, write, or wait for their delivery."""
         self._returned, self._idle = future(), future()
         self._unsavable: JobError | None = None
-        """The work of a step has happened, but is not saved. A later step must not undo it, as if it had failed."""
+        """The work of a step has happened, but gave no result. A later step must not undo it, as if it had failed."""
         self._progress: Progress | None = None
         self._suspending: asyncio.Task[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
-
-    @property
-    def work(self) -> Work | None:
-        """The step within whose work the caller is."""
-        steps, work = _current_work.get() or (None, None)
-        return work if steps is self and work is not None and work.is_running else None
 
     def abort(self) -> None:
         settle(self._writes.aborted)
@@ -72,7 +67,7 @@ class Steps:
         """Returns what an earlier attempt has saved, or raises its failure. With None, the work must run."""
         work.caller = await self._claim("step", work.name)
         with self.errors.noting("mistake"):
-            work.check(self.work)
+            work.check(self.callers.work)
         name = work.name = self._records.name_for("step", work.name)
         work.is_counted = True
         self._enter()
@@ -93,26 +88,23 @@ class Steps:
     @contextlib.contextmanager
     def running(self, work: Work) -> Iterator[None]:
         """Surrounds the work, in the thread or task of the handler. It keeps an error that `save` must write."""
-        work.is_running = True
-        token = _current_work.set((self, work))
         try:
-            yield
+            with self.callers.running(work):
+                yield
         except Exception as error:
             # The end of the attempt may be the cause of the error, and says nothing about the step.
             if self._attempt.reason is not None or self.errors.has_cause(error, "mistake"):
                 raise
             work.is_final = work.is_last(error) or self.errors.has_cause(error, "final")
-            if not work.is_final and not work.has_attempts:
+            if not work.is_final and not work.has_attempts and not is_caused_by_exit(error):
                 work.caller.unsaved = work.name
                 self.errors.note(error, "unsaved", work.name)
                 raise
             work.error, work.error_record = error, self.errors.record_of(error)
-        finally:
-            work.is_running = False
-            _current_work.reset(token)
 
-    async def save(self, work: Work) -> Any:
-        """Returns the result as later attempts will get it, or raises the failure in that form."""
+    async def save(self, work: Work) -> Record:
+        """Returns the record as later attempts will get it, or raises the failure in that form."""
+        self._attempt.abort_if_exiting(work.error)
         self._writes.raise_if_aborted()
         if work.error is None:
             self.errors.go_on(work.scope)
@@ -120,10 +112,22 @@ class Steps:
             await self._save_record(work, records.TRIES, {})
             await self._pause(work, work.pause())
         number, prefix = self._records.take_number(), records.SUCCESS if work.error is None else records.FAILURE
-        saved = await self._delivery.deliver(number, self._save_record(work, prefix, {"n": number}))
+        saved: Record = await self._delivery.deliver(number, self._save_record(work, prefix, {"n": number}))
         if work.error is not None:
             raise self.errors.final(work.caller, work.name, saved)
-        return saved.get("result")
+        return saved
+
+    def result_of(self, work: Work, function: object, saved: Record) -> Any:
+        """Every run makes the result from the record, also the first. It runs in the thread or task of the handler."""
+        rebuilder = self._writes.json.rebuilder
+        kind = result_type_of(function, rebuilder) if work.returns is None else work.returns
+        try:
+            return rebuilder.rebuild(kind, saved.get("result"), "result")
+        except Exception as cause:
+            # A worker of another deployment may have the right type, so only the attempt fails.
+            error = JobError(f'Cannot use the saved result of the step "{work.name}": {text_of(cause)}')
+            self._unsavable = self.errors.note(error, "unsaved", work.name)
+            raise error from cause
 
     def end(self, work: Work) -> None:
         if work.is_counted:
@@ -207,7 +211,7 @@ class Steps:
         await self._claim("children", name)
         listed = list(itertools.islice(jobs, children.MAX_CHILDREN + 1))
         with self.errors.noting("mistake"):
-            adds = children.adds_of(self._job, name, listed)
+            adds = children.adds_of(self._attempt, name, listed)
             own = children.list_of(adds)
         if (earlier := self._records.get(records.CHILD_LIST, name)) is not None:
             # A worker of another deployment may still make the right list, so only the attempt fails.
@@ -238,7 +242,7 @@ class Steps:
             await self._transactions.send(self._writes.meta_line("progress", loads(text)), 5)
 
         if not self._is_over:
-            self._progress = self._progress or Progress(write, self._attempt.report)
+            self._progress = self._progress or Progress(self._writes.json, write, self._attempt.report)
             await self._progress.set(value)
 
     # What all calls share
@@ -255,7 +259,7 @@ class Steps:
 
     @property
     def _is_over(self) -> bool:
-        return self._attempt.reason is not None or (self._attempt.has_returned and self.work is None)
+        return self._attempt.reason is not None or (self._attempt.has_returned and self.callers.work is None)
 
     async def _refuse(self) -> NoReturn:
         """It takes a turn, so that a handler that catches and repeats in a loop does not block the event loop."""
@@ -275,10 +279,12 @@ class Steps:
                 raise ValueError(f"{cannot}: give a string of 1 to {most} characters, without control characters")
             if name in self._names:
                 raise ValueError(f"{cannot} twice: give each step and wait its own name, in a loop with a number")
-            if call != "step" and (outer := self.work) is not None:  # The wait and the step would wait for each other.
+            if (
+                call != "step" and (outer := self.callers.work) is not None
+            ):  # The wait and the step would wait for each other.
                 raise RuntimeError(f'{cannot} within the step "{outer.name}": call it before or after the step')
         self._names.add(name)
-        scope = self.errors.handler if (work := self.work) is None else work.scope
+        scope = self.errors.handler if (work := self.callers.work) is None else work.scope
         self.errors.go_on(scope)
         return scope
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from .._errors import JobError
 from .._reports import text_of
-from .._values import Duration, Fields, api_fields, dumps, loads
+from .._values import Duration, Fields, api_fields
 from .outcomes import SHORT_ERROR_LENGTH
 from .records import FAILURE, TRIES, Record, now_ms
 from .step_errors import Scope
@@ -18,15 +18,17 @@ from .writes import Writes
 
 @dataclass(frozen=True)
 class Step:
-    """The name of a step with its own attempts, for `job.step(Step("ship", attempts=5), work)`.
+    """The name of a step with options, for `job.step(Step("ship", attempts=5), work)`.
 
-    The pauses between the tries double, free the slot, and spend none of the job's attempts. When the last try has
-    failed, the failure is saved, and every run gets it as a JobError.
+    With `attempts`, the pauses between the tries double, free the slot, and spend none of the job's attempts. When the
+    last try has failed, the failure is saved, and every run gets it as a JobError.
     """
 
     name: str
     _: KW_ONLY
-    attempts: int
+    returns: object = None
+    """The type of the result, for work without an annotation, such as `uuid.uuid4`."""
+    attempts: int | None = None
     min_backoff: Duration = "1s"
     max_backoff: Duration | None = None
     """By default an hour, or `min_backoff` if that is longer."""
@@ -34,7 +36,8 @@ class Step:
 
 class Work:
     def __init__(self, step: str | Step) -> None:
-        self.name, self._step = (step.name, step) if isinstance(step, Step) else (step, None)
+        self._step = step if isinstance(step, Step) else Step(step)
+        self.name, self.returns = self._step.name, self._step.returns
         self.scope, self.caller = Scope(), Scope()
         """The scope of the work, and that of the code that has called the step."""
         self.earlier: Record | None = None
@@ -44,8 +47,8 @@ class Work:
         self.result: Any = None
         self.error: Exception | None = None
         self.error_record: Record = {}
-        self.is_running = self.is_counted = self.is_final = False
-        self.has_attempts = self._step is not None
+        self.is_counted = self.is_final = False
+        self.has_attempts = self._step.attempts is not None
         self._min_backoff = self._max_backoff = 0.0
 
     @property
@@ -54,7 +57,9 @@ class Work:
         return int((self.earlier or {}).get("attempts", 0)) + 1
 
     def check(self, outer: Work | None) -> None:
-        if (step := self._step) is None:
+        if (step := self._step).attempts is None:
+            if (step.min_backoff, step.max_backoff) != (Step.min_backoff, None):
+                raise ValueError(f'Cannot run the step "{self.name}" with a backoff alone: give it attempts, too')
             return
         cannot = f'Cannot run the step "{self.name}" with {step.attempts!r} attempts'
         if not isinstance(step.attempts, int) or step.attempts < 1:
@@ -65,7 +70,7 @@ class Work:
         self._max_backoff = max(self._min_backoff, 3600) if step.max_backoff is None else length_of(step.max_backoff)
 
     def is_last(self, error: Exception) -> bool:
-        return _retry_in_of(error) == "never" or (self._step is not None and self.tries >= self._step.attempts)
+        return _retry_in_of(error) == "never" or (self._step.attempts is not None and self.tries >= self._step.attempts)
 
     def pause(self) -> float:
         """A JobError may choose the pause before the next try, as it does for a job."""
@@ -97,7 +102,7 @@ class Work:
         elif prefix == FAILURE:  # A retry of this step must also run the steps that have made its work fail.
             deleted += self.scope.undoable_entries()
         try:
-            saved: Record = loads(dumps(record))
+            saved: Record = writes.json.plain(record)
             changes = [api_fields(change) for change in self.changes if self.error is None]
             line = writes.meta_line(entry, saved, deleted, conditions, changes)
         except Exception as error:

@@ -173,6 +173,8 @@ class Workers:
         # The events that arrived together come first, and one of them may end the job.
         outcome = await attempt.run(worker.handler) if attempt.state == "open" else None
         worker.running.discard(attempt)
+        if attempt.reason is not None and attempt.reason.code == "process-exits":  # Its next jobs would fail, too.
+            self._begin_stop(worker, worker.grace)
         if attempt.state == "open" and outcome is not None and outcome.kind != "released":
             await attempt.finish(outcome)
         elif worker.state != "stopping":

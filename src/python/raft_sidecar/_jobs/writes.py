@@ -11,7 +11,8 @@ from .._calls.caller import Caller
 from .._calls.transactions import Transactions
 from .._errors import JobError, JobSuspended, SidecarError, changed
 from .._tasks import future, spawn, within
-from .._values import Fields, dumps
+from .._traces import Trace
+from .._values import Fields
 from .outcomes import FIRST_PAUSE, LONGEST_PAUSE, is_final, kept_because
 
 T = TypeVar("T")
@@ -27,15 +28,18 @@ class Owner(Protocol):
     has_returned: bool
     mark: object | None
     warned: set[str]
+    trace: Trace | None
 
     def report(self, error: BaseException) -> None: ...
 
     def abort(self, reason: SidecarError) -> None: ...
 
+    def abort_if_exiting(self, error: BaseException | None) -> None: ...
+
 
 class Writes:
     def __init__(self, attempt: Owner) -> None:
-        self._attempt, self.job = attempt, attempt.job
+        self._attempt, self.job, self.json = attempt, attempt.job, attempt.caller.json
         self.running = {"job": self.job["id"], "queue": self.job["queue"], "token": self.job["token"]}
         """The condition that the attempt still runs."""
         self.aborted = future()
@@ -65,7 +69,7 @@ class Writes:
         update = {"updateJob": self.job["id"], "queue": self.job["queue"], "meta": {name: value}}
         if deleted:
             update["deleteMeta"] = deleted
-        return dumps({"if": [self.running, *conditions], "then": [update, *changes]})
+        return self.json.dumps({"if": [self.running, *conditions], "then": [update, *changes]})
 
     async def write(self, what: str, line: str) -> None:
         """Sends a transaction until the cluster has it. Its first condition is that the attempt runs.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import atexit
 import contextlib
 import contextvars
 import inspect
@@ -16,6 +15,7 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from .._tasks import spawn
+from . import exits, greenlets
 from .pool import Pool
 
 T = TypeVar("T")
@@ -30,11 +30,14 @@ class Bridge:
         self.pool = Pool()
         self.before_exit: set[Callable[[], Coroutine[Any, Any, None]]] = set()
         # A forked child shares an epoll with its parent, and would change it when it tidies up.
-        self.loop = asyncio.SelectorEventLoop(getattr(selectors, "PollSelector", selectors.SelectSelector)())
+        selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
+        self.loop = asyncio.SelectorEventLoop(selector)
         self.loop.set_exception_handler(self._log)
         self._inbox: deque[Callable[[], object]] = deque()
-        self._is_woken = False
-        self._thread = threading.Thread(target=self.loop.run_forever, name="raft-sidecar", daemon=True)
+        self._is_woken = self._is_exit_watched = False
+        self._thread = threading.Thread(
+            target=greenlets.run_forever, args=(self.loop, selector), name="raft-sidecar", daemon=True
+        )
 
     @staticmethod
     def current() -> Bridge:
@@ -47,10 +50,14 @@ class Bridge:
                 except RuntimeError:  # Without its thread, the bridge would make all later calls wait indefinitely.
                     del _bridges[bridge.pid]
                     raise
-                atexit.register(bridge._exit)
             else:
                 created.loop.close()
         return bridge
+
+    def watch_exit(self) -> None:
+        if not self._is_exit_watched:
+            self._is_exit_watched = True
+            exits.call_at_exit(self._exit)
 
     def post(self, act: Callable[[], object]) -> None:
         """Runs the function on the loop. Calls that arrive together wake it once."""
@@ -106,7 +113,9 @@ class Bridge:
 
     def _exit(self) -> None:
         async def finish() -> None:
-            await asyncio.gather(*(act() for act in list(self.before_exit)))
+            # After Ctrl-C has interrupted the grace, the exit does not wait again.
+            acts, self.before_exit = self.before_exit, set()
+            await asyncio.gather(*(act() for act in acts))
 
         if self.pid == os.getpid() and self.before_exit:
             self.run(finish())

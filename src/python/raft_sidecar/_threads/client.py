@@ -6,7 +6,7 @@ import contextlib
 import os
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from typing import TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from .._aio.client import AsyncSidecar
 from .._aio.keys import AsyncKeys
@@ -14,12 +14,18 @@ from .._aio.lock import BaseHeldLock, wait_of
 from .._aio.worker import StopBySignal
 from .._errors import SidecarError, changed
 from .._jobs import signals
+from .._json import ToJson
+from .._rebuild import FromJson
 from .._reports import OnError
 from .._session.locks import Claim
+from .._type_variables import Data, Result
 from .._values import Duration
 from .bridge import Bridge, blocking, iterating
 from .job import refuse_awaitable
 from .queue import Queue, off_loop
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
 
 T = TypeVar("T")
 
@@ -57,9 +63,20 @@ class Sidecar:
         pings: bool = False,
         on_error: OnError | None = None,
         retry_unreachable: bool = True,
+        ssl: SSLContext | None = None,
+        to_json: ToJson | None = None,
+        from_json: FromJson | None = None,
     ) -> None:
         self._inner = AsyncSidecar(
-            url, token=token, label=label, pings=pings, on_error=off_loop(on_error), retry_unreachable=retry_unreachable
+            url,
+            token=token,
+            label=label,
+            pings=pings,
+            on_error=off_loop(on_error),
+            retry_unreachable=retry_unreachable,
+            ssl=ssl,
+            to_json=to_json,
+            from_json=from_json,
         )
         self.kv = Keys(self._inner.kv)
 
@@ -69,9 +86,18 @@ class Sidecar:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def queue(self, name: str) -> Queue:
-        """A queue needs no declaration, and this call sends nothing."""
-        return Queue(self._inner.queue(name))
+    @overload
+    def queue(self, name: str, *, data: type[Data], result: type[Result]) -> Queue[Data, Result]: ...
+    @overload
+    def queue(self, name: str, *, data: type[Data]) -> Queue[Data, Any]: ...
+    @overload
+    def queue(self, name: str, *, data: object = Any, result: object = Any) -> Queue[Any, Any]: ...
+    def queue(self, name: str, *, data: object = Any, result: object = Any) -> Queue[Any, Any]:
+        """A queue needs no declaration, and this call sends nothing.
+
+        With `data`, handlers get `job.data` as that type. With `result`, the call `result` returns that type.
+        """
+        return Queue(self._inner.queue(name, data=data, result=result))
 
     def run_until_signal(self) -> None:
         """Waits for SIGTERM or SIGINT. Then it stops all workers of this client, each with its grace, and returns."""

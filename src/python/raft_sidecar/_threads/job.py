@@ -5,17 +5,21 @@ from __future__ import annotations
 import inspect
 import threading
 from collections.abc import Callable, Iterable
-from typing import Any, NoReturn
+from typing import Any, NoReturn, ParamSpec, TypeVar
 
 from .._answers import Message
 from .._jobs.attempt import Attempt
 from .._jobs.job import BaseJob
 from .._jobs.work import Step, Work
+from .._type_variables import Data
 from .._values import Duration, Fields
 from .bridge import Bridge
 
+T = TypeVar("T")
+P = ParamSpec("P")
 
-class Job(BaseJob):
+
+class Job(BaseJob[Data]):
     """When the outcome no longer counts, `cancelled` is set. Long work must check it, and stop."""
 
     def __init__(self, attempt: Attempt, bridge: Bridge) -> None:
@@ -24,19 +28,21 @@ class Job(BaseJob):
         self._bridge = bridge
         attempt.on_abort = self.cancelled.set
 
-    def step(self, name: str | Step, work: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    def step(self, name: str | Step, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead.
 
+        The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
         """
         steps = self._bridge.call(lambda: self._attempt.steps)
         own = Work(name)
         try:
-            if (saved := self._bridge.run(steps.begin(own))) is not None:
-                return saved.get("result")
-            with steps.running(own):
-                own.result = refuse_awaitable(work(*args, **kwargs))
-            return self._bridge.run(steps.save(own))
+            if (saved := self._bridge.run(steps.begin(own))) is None:
+                with steps.running(own):
+                    own.result = refuse_awaitable(work(*args, **kwargs))
+                saved = self._bridge.run(steps.save(own))
+            result: T = steps.result_of(own, work, saved)
+            return result
         finally:
             self._bridge.post(lambda: steps.end(own))
 

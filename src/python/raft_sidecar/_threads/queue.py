@@ -9,23 +9,39 @@ import inspect
 import os
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
-from typing import Any, TypeAlias
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeAlias, TypeVar, cast
 
-from .._aio.queue import AsyncQueue
+from .._aio.queue import AsyncQueue, Name
 from .._aio.worker import AsyncWorker, StopBySignal
 from .._answers import AddedJob
 from .._calls.caller import TIMEOUT
-from .._jobs import signals
+from .._jobs import signals, sigterm
 from .._jobs.attempt import Attempt
 from .._jobs.handlers import handler_of, surrounded
 from .._jobs.workers import GRACE
 from .._reports import OnError, report
 from .._tasks import future, settle
+from .._type_variables import Data, Result
 from .._values import Duration, Fields
 from .bridge import Bridge, blocking, iterating
 from .job import Job, refuse_awaitable
 
-Handler: TypeAlias = Callable[[Job], Any]
+P = ParamSpec("P")
+Added = TypeVar("Added", contravariant=True)
+Handler: TypeAlias = Callable[[Job[Data]], Result]
+
+
+class _BoundAdd(Protocol[Added, P]):
+    def __call__(self, data: Added | None = None, *args: P.args, **kwargs: P.kwargs) -> AddedJob: ...
+
+
+class _Add(Protocol[P]):
+    def __get__(self, queue: Queue[Data, Any], owner: object) -> _BoundAdd[Data, P]: ...
+
+
+def _with_data_type(add: Callable[Concatenate[Any, Any, P], AddedJob]) -> _Add[P]:
+    """For type checkers. `blocking` keeps the options of `add`, but cannot tie `data` to the type of the queue."""
+    return cast("_Add[P]", add)
 
 
 class Worker:
@@ -56,18 +72,18 @@ class Worker:
             self._bridge.run(self._inner.stop(grace))
 
 
-class Queue:
+class Queue(Generic[Data, Result]):
     """Filters are `state`, `name`, `group`, `unique`, `search`, and the times `since` and `before`."""
 
-    def __init__(self, inner: AsyncQueue) -> None:
+    def __init__(self, inner: AsyncQueue[Data, Result]) -> None:
         self.name = inner.name
         self._inner = inner
 
     def add_many(
         self,
-        items: Iterable[Any],
+        items: Iterable[Data],
         *,
-        each: Callable[[Any, int], Fields | None] | None = None,
+        each: Callable[[Data, int], Fields | None] | None = None,
         timeout: Duration = TIMEOUT,
         **options: Any,
     ) -> builtins.list[AddedJob]:
@@ -80,27 +96,34 @@ class Queue:
 
     def start(
         self,
-        handler: Handler | Mapping[str, Handler],
+        handler: Handler[Data, Result] | Mapping[str, Handler[Data, Result]],
         *,
         slots: int = 1,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
-        around: Callable[[Job], AbstractContextManager[Any]] | None = None,
+        around: Callable[[Job[Data]], AbstractContextManager[Any]] | None = None,
+        stop_on_signals: bool = True,
     ) -> Worker:
         """Starts a worker in the background, with a thread for each slot. A dict has a handler for each name of a job.
 
         What a handler returns is the result, and what it raises fails the attempt. `around(job)` surrounds it.
+        If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
         """
         if any(map(inspect.iscoroutinefunction, handler.values() if isinstance(handler, Mapping) else [handler])):
             raise TypeError("Cannot run an async handler with Sidecar: use AsyncSidecar, or a plain function")
         bridge = Bridge.current()
+        bridge.watch_exit()
+        if stop_on_signals:
+            signals.delay_sigterm()
 
-        async def run(chosen: Handler, attempt: Attempt) -> Any:
-            job, ended, context = Job(attempt, bridge), future(), contextvars.copy_context()
+        async def run(chosen: Handler[Data, Result], attempt: Attempt) -> Any:
+            job: Job[Data] = Job(attempt, bridge)
+            ended, context = future(), contextvars.copy_context()
 
             def in_thread() -> None:
                 outcome: tuple[Any, BaseException | None]
                 try:
+                    job.data = self._inner._data_of(job.data)
                     with contextlib.nullcontext() if around is None else surrounded(around(job)):
                         outcome = refuse_awaitable(chosen(job)), None
                 except BaseException as raised:
@@ -117,18 +140,20 @@ class Queue:
             inner = AsyncWorker(
                 self._inner._cores(), self.name, handler_of(handler, run), slots, grace, off_loop(on_error)
             )
+            if stop_on_signals:
+                sigterm.include(inner.stop, inner._local.stopped)
             return Worker(inner, bridge)
 
         return bridge.call(begin)
 
     def work(
         self,
-        handler: Handler | Mapping[str, Handler],
+        handler: Handler[Data, Result] | Mapping[str, Handler[Data, Result]],
         *,
         slots: int = 1,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
-        around: Callable[[Job], AbstractContextManager[Any]] | None = None,
+        around: Callable[[Job[Data]], AbstractContextManager[Any]] | None = None,
         stop_on_signals: bool = True,
     ) -> None:
         """Like `start`, but it waits. In the main thread, SIGTERM and SIGINT stop all workers of the client."""
@@ -137,12 +162,17 @@ class Queue:
         # The first handler may run before `start` returns, so the signals come first.
         with (
             signals.stop_on_signals(stop, stop_on_signals),
-            self.start(handler, slots=slots, grace=grace, on_error=on_error, around=around) as worker,
+            self.start(
+                handler, slots=slots, grace=grace, on_error=on_error, around=around, stop_on_signals=stop_on_signals
+            ) as worker,
         ):
             bridge.run(stop.wait(worker._inner))
 
-    add = blocking(AsyncQueue.add)
-    result = blocking(AsyncQueue.result)
+    def result(self, id: Name, *, timeout: Duration | None = None) -> Result:
+        """Waits until the job is done. Raises `job-failed`, `job-cancelled`, `job-not-found`, or `job-pending`."""
+        return self._inner._result_of(Bridge.current().run(self._inner._wait_for_result(id, timeout)))
+
+    add = _with_data_type(blocking(AsyncQueue.add))
     get = blocking(AsyncQueue.get)
     list = iterating(AsyncQueue.list)
     count = blocking(AsyncQueue.count)

@@ -1,0 +1,84 @@
+"""Tells whether a call of the job comes from its handler, or from the work of a step.
+
+A change of `on_finish` must be saved with the code that has made it. If a step's change stayed with the handler, a
+replay would skip the step and lose the change. The context of the caller says which it is. But the thread of a pool has
+no context, so its call belongs to the step that the handler is in. If that is not clear, the call is refused.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterator, Sequence
+from contextvars import ContextVar
+
+from .._values import Fields
+from .work import Work
+
+_caller: ContextVar[tuple[object, Work | None] | None] = ContextVar("raft_sidecar_caller", default=None)
+"""The attempt, and the step within it."""
+
+
+def enter_handler(attempt: object) -> None:
+    _caller.set((attempt, None))
+
+
+class Callers:
+    def __init__(self, attempt: object) -> None:
+        self._attempt = attempt
+        self._lock = threading.Lock()
+        self._running: dict[Work, Work | None] = {}
+        """The steps whose work runs, each with the step that has called it."""
+        self._of_handler: set[Work] = set()
+        """Those of them that have the context of the handler."""
+        self._thread = threading.local()
+
+    @property
+    def work(self) -> Work | None:
+        """The step within whose work the caller is, by its context."""
+        attempt, work = _caller.get() or (None, None)
+        return work if attempt is self._attempt and work in self._running else None
+
+    @contextlib.contextmanager
+    def running(self, work: Work) -> Iterator[None]:
+        attempt, outer = _caller.get() or (None, None)
+        with self._lock:
+            self._running[work] = outer
+            if attempt is not self._attempt:
+                self._thread.has_begun_step = True
+            elif outer is None or outer in self._of_handler:
+                self._of_handler.add(work)
+        token = _caller.set((self._attempt, work))
+        try:
+            yield
+        finally:
+            _caller.reset(token)
+            with self._lock:
+                del self._running[work]
+                self._of_handler.discard(work)
+
+    def add_to_step(self, changes: Sequence[Fields]) -> bool:
+        """False if the changes belong to the handler. Any thread may call it."""
+        attempt, work = _caller.get() or (None, None)
+        with self._lock:
+            if attempt is not self._attempt:
+                work = self._work_of_pool()
+            if work is None:
+                return False
+            if work not in self._running:
+                advice = "let its work wait for the task or thread that calls on_finish"
+                raise RuntimeError(f'Cannot add changes to the step "{work.name}", because it has ended: {advice}')
+            work.changes += changes
+            return True
+
+    def _work_of_pool(self) -> Work | None:
+        innermost = self._running.keys() - self._running.values()
+        # A thread that begins steps is a parallel branch of the handler, and now between two of them.
+        is_branch = hasattr(self._thread, "has_begun_step")
+        if not innermost or (is_branch and not self._of_handler):
+            return None
+        if len(innermost) == 1 and innermost <= self._of_handler and not is_branch:
+            return innermost.pop()
+        problem = "Cannot tell to which step this call of on_finish belongs, because steps run in parallel"
+        advice = "give its thread the context, as in pool.submit(contextvars.copy_context().run, function)"
+        raise RuntimeError(f"{problem}: {advice}")
