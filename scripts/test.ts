@@ -56,6 +56,7 @@ const slow = [
   'test/cluster/machine/faults',
   'test/clients/slow/',
   'test/bullmq/outages',
+  'test/python/deployments',
 ]
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
