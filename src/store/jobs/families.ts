@@ -52,7 +52,7 @@ interface OpenChildren {
 }
 
 const noSteps: readonly string[] = []
-const fixedOutcomeBytes = 64
+const fixedOutcomeBytes = 256
 const linkOverheadBytes = 192
 
 export class Families {

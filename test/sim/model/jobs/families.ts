@@ -49,7 +49,7 @@ export class ModelFamilies {
     for (const { children, fixed } of this.#all) {
       for (const { state, step = '' } of children.values())
         if (state === 'gone') bytes += 192 + nameBytes(step, { isFair: true })
-      for (const { text } of fixed.values()) bytes += 64 + nameBytes(text, { isFair: true })
+      for (const { text } of fixed.values()) bytes += 256 + nameBytes(text, { isFair: true })
     }
     return bytes
   }
