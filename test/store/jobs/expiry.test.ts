@@ -52,6 +52,8 @@ test('a job that has had a start never expires, and hides no other job', () => {
   kit.add('new')
   kit.pass(hourMs)
   assert.deepEqual([kit.ids('waiting').length, expiredIds(kit)], [4, ['new']])
+  kit.work('s', 4)
+  assert.equal(kit.ids('running').length, 4)
 })
 
 test('a successor expires while the holder of its key runs, and the key is free for the next one', () => {
