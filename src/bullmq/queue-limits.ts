@@ -3,8 +3,9 @@
 
 import type { QueueResponse } from '../api/jobs/queues.ts'
 import type { Caller, CallOptions } from '../client/calls/caller.ts'
-import { call } from '../client/calls/request.ts'
+import { call, requestOf } from '../client/calls/request.ts'
 import { nowMs } from '../client/clock.ts'
+import { hasCode } from '../client/error.ts'
 import { durationOf, maxCount, maxDurationMs } from './plan.ts'
 
 const noLimits = JSON.stringify({
@@ -47,6 +48,17 @@ export class QueueLimits {
     const path = `/v1/queues/${storeName}`
     const { settings } = await this.#caller.call<QueueResponse, CallOptions>('info', `GET ${path}`, options, call)
     if (settings.attempts !== maxCount) await this.#caller.write('configure', `PUT ${path}`, options, call, noLimits)
+    // A node of release 0.5 does not show this setting.
+    if (settings.wholeJobs === false) await this.#keepJobsWhole(path, options)
     this.#checkedMs.set(storeName, nowMs())
+  }
+
+  /** BullMQ knows neither an id without its job, nor a job without its data. */
+  async #keepJobsWhole(path: string, options: CallOptions): Promise<void> {
+    const request = requestOf('configure', `PUT ${path}`, options, call, '{"wholeJobs":true}')
+    await this.#caller.writeRequest(request, { ...options, awaitsUpgrade: false }).catch((error) => {
+      // Jobs must not wait for a rolling upgrade. A later check tries again.
+      if (!hasCode(error, 'upgrade-pending')) throw error
+    })
   }
 }

@@ -213,7 +213,7 @@ export class Tables {
   }
 
   #hasSpareData(queue: Queue): boolean {
-    return queue.jobs.keptData.size > 0 && this.isCrowded
+    return queue.jobs.keptData.size > 0 && this.isCrowded && !queue.settings.wholeJobs
   }
 
   #crowdingResult(queue: Queue, clusterTimeMs: number): Job | undefined {

@@ -345,6 +345,7 @@ const coverageOfSettings: Readonly<Record<SettingName, Coverage | null>> = {
   maxRunMs: null,
   maxResults: null,
   maxFailed: null,
+  wholeJobs: null,
   concurrency: null,
   paused: null,
   groupConcurrency: null,

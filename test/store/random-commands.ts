@@ -44,7 +44,8 @@ const settingsOfVersion10: readonly SomeQueueSettings[] = [
   { expiresMs: 1000 },
   { onFailure: { queue: 'r', name: names[2] }, attempts: 1 },
   { onFailure: { queue: 'q' }, expiresMs: 100 },
-  { expiresMs: null, onFailure: null },
+  { expiresMs: null, onFailure: null, wholeJobs: false },
+  { wholeJobs: true },
 ]
 
 export function randomCommand(random: Random, store: StoreView): TableCommand {

@@ -166,7 +166,8 @@ export class Attempts {
 
   #succeed(job: Job, result: string, details: Details): void {
     const { totals, jobs, settings } = this.#queue
-    const keepsData = this.#isV9 && settings.keepData > 0 && !this.#store.isCrowded
+    const hasRoom = settings.wholeJobs ? !this.#store.isTight : !this.#store.isCrowded
+    const keepsData = this.#isV9 && settings.keepData > 0 && hasRoom
     totals.done++
     const done = this.#queue.life.succeed(job, result, {
       runs: this.#ofLastAttempt(job, this.stop(job, 'done')),

@@ -153,6 +153,7 @@ export class Queue implements OpenQueue {
     if (changed.paused !== undefined) this.isPausedByRestore = false
     if (this.#settings.rate === null) this.#startsMs = []
     if (!this.#settings.fair) this.jobs.turnOfUngrouped = 0
+    if (this.#settings.wholeJobs) this.#freeKeptIds()
     if (ofGroups(this.#settings) !== before) this.#reviewedThrough = ''
   }
 
@@ -177,11 +178,15 @@ export class Queue implements OpenQueue {
   /** Its jobs count as gone at once, and `advance` removes them. Its workers stay. */
   delete(): void {
     if (this.jobs.size > 0) this.jobs.deletedThrough = this.#shared.sequence
-    this.#shared.memory.countFixed(this.keptIds.sizeBytes, -1)
-    this.keptIds = new KeptIds(this.#shared.memory)
+    this.#freeKeptIds()
     this.droppedFailed = undefined
     this.#lastNumber = this.#pausedUntilMs = 0
     this.configure(defaultSettings)
+  }
+
+  #freeKeptIds(): void {
+    this.#shared.memory.countFixed(this.keptIds.sizeBytes, -1)
+    this.keptIds = new KeptIds(this.#shared.memory)
   }
 
   /** A job with its own `keep` frees its id after that time, even if it is not deleted yet. */

@@ -87,6 +87,12 @@ export const queueSettings = {
     about: 'The queue that gets a job with the id, error and data of each job that fails for good',
     since: since.v10,
   },
+  wholeJobs: {
+    kind: 'flag',
+    initial: false,
+    about: 'An ended job is deleted together with its data and its id, as BullMQ expects',
+    since: since.v10,
+  },
 } as const satisfies Readonly<Record<string, Setting>>
 
 export type SettingName = keyof typeof queueSettings

@@ -75,3 +75,56 @@ test('from the upgrade on, a text with one wide character counts two bytes for e
   for (const change of [set('l', { json }), { op: 'add', queue: 'q', json } as const])
     assert.deepEqual(kit.transact([change]), { code: 'store-full', at: 0 })
 })
+
+function dataOf(kit: DrivenStore, id: string): string | undefined {
+  return kit.store.queues.get('q')?.jobs.keptData.of(kit.job(id))
+}
+
+test('with wholeJobs, a crowded store keeps a job with its data, and then deletes it with its id', () => {
+  const kit = newest('s')
+  kit.configure({ wholeJobs: true })
+  kit.work('s', 9)
+  const ids = [kit.add('before'), kit.add('after')]
+  const data = ids.map((id) => kit.job(id).json)
+  kit.finish('before')
+  kit.transact([set('filler', { json: `"${'x'.repeat(80_000)}"` })])
+  kit.run({ op: 'limit-bytes', maxBytes: 100_000 })
+  kit.finish('after')
+  kit.pass(999)
+  kit.run({ op: 'sweep' })
+  assert.deepEqual(
+    ids.map((id) => dataOf(kit, id)),
+    data,
+  )
+  kit.pass(1001)
+  assert.deepEqual([kit.ids('done'), ids.filter((id) => isInUse(kit, id))], [[], []])
+})
+
+test('with wholeJobs, a job that ends while only the lead may grow is deleted in the same entry', () => {
+  const kit = newest('s')
+  kit.configure({ wholeJobs: true })
+  kit.work('s', 9)
+  kit.add('a')
+  kit.transact([set('filler', { json: `"${'x'.repeat(120_000)}"` })])
+  kit.run({ op: 'limit-bytes', maxBytes: 100_000 })
+  kit.finish('a')
+  assert.equal(isInUse(kit, 'a'), false)
+})
+
+test('setting wholeJobs frees the kept ids and deletes the jobs without data, unless keepData asks for those', () => {
+  for (const [keepData, left] of [
+    [1000, ['whole']],
+    [1, ['blank', 'whole']],
+  ] as const) {
+    const kit = newest('s')
+    kit.configure({ keepData: 1, maxResults: 2 })
+    kit.work('s', 9)
+    for (const id of ['gone', 'blank', 'whole']) kit.finish(kit.add(id))
+    kit.pass(2000)
+    assert.deepEqual([kit.ids('done'), isInUse(kit, 'gone')], [['blank', 'whole'], true])
+    kit.configure({ wholeJobs: true, keepData })
+    assert.deepEqual([kit.ids('done'), isInUse(kit, 'gone')], [left, false])
+    kit.run({ op: 'delete-queue', queue: 'q' })
+    assert.equal(kit.store.sizeBytes, 0)
+  }
+})

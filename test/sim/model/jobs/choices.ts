@@ -47,8 +47,12 @@ export function followEnds(queue: ModelQueue, stored: StoredQueue | undefined, o
     )
       queue.demand(occasion.versionOf(seen) !== occasion.versionOf(found), 'a changed job has a new version', job)
   }
-  for (const job of queue.jobs.values())
-    if (job.seen === null || (job.seen.state === 'cancelled' && job.state === 'failed')) drop(queue, job, occasion)
+  const lacksData = ({ state, data }: Job) => state === 'done' && data === undefined
+  const mayDropDone = queue.settings.wholeJobs && queue.where(lacksData).length > 0
+  for (const job of queue.jobs.values()) {
+    if (job.seen === null && job.state === 'done' && !job.isPinned && mayDropDone) queue.erase(job)
+    else if (job.seen === null || (job.seen.state === 'cancelled' && job.state === 'failed')) drop(queue, job, occasion)
+  }
   queue.keptIds.follow((id) => stored?.keptIds.stateOf(id))
 }
 
@@ -69,7 +73,8 @@ function followRun(queue: ModelQueue, job: Job): void {
 function drop(queue: ModelQueue, job: Job, { isCrowded }: Occasion): void {
   queue.demand(!job.isPinned, 'a child stays until its parent has ended', job)
   queue.demand(mayDrop(queue, job, isCrowded), 'no job is lost', job)
-  if (queue.around.isFair && job.isNamed) queue.keptIds.keep(job.id, job.state, job.sinceMs, job.settings?.keepMs)
+  if (queue.around.isFair && job.isNamed && !queue.settings.wholeJobs)
+    queue.keptIds.keep(job.id, job.state, job.sinceMs, job.settings?.keepMs)
   if (job.seen === null) queue.erase(job)
   else queue.cancel(job)
 }
@@ -187,7 +192,8 @@ function compare(queue: ModelQueue, job: Job, { jobs }: StoredQueue, { isCrowded
   if (state === 'delayed') queue.demand(job.dueMs <= atMs && atMs <= job.latestDueMs, 'a job is due at its time', job)
   compareRecords(queue, job, seen)
   const data = state === 'done' ? jobs.keptData.of(seen) : undefined
-  queue.demand(data === job.data || (data === undefined && isCrowded), 'a done job keeps its data', job)
+  const mayLoseData = isCrowded && !queue.settings.wholeJobs
+  queue.demand(data === job.data || (data === undefined && mayLoseData), 'a done job keeps its data', job)
   job.data = data
 }
 

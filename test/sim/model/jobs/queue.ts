@@ -66,6 +66,7 @@ const initialSettings: QueueSettings = {
   maxBytes: null,
   expiresMs: null,
   onFailure: null,
+  wholeJobs: false,
 }
 
 export class ModelQueue {
@@ -168,7 +169,8 @@ export class ModelQueue {
 
   configure(changed: object): void {
     const before = this.settings
-    this.settings = { ...before, ...changed }
+    this.settings = { ...before, ...changed, ...(!this.around.isV10 && { wholeJobs: false }) }
+    if (this.settings.wholeJobs) this.keptIds = new ModelKeptIds(this.findings, this.around.now)
     const differs = (name: 'rate' | 'groupRate') => JSON.stringify(this.settings[name]) !== JSON.stringify(before[name])
     if (differs('rate')) this.startsMs = []
     if (differs('groupRate')) this.groupRateIndex = this.around.now.index
@@ -337,7 +339,8 @@ export class ModelQueue {
   #finish(job: Job, finish: FinishJob): void {
     const { outcome, json = 'null', retryInMs, leavesGroup, failedStep, meta } = finish
     const { around } = this
-    const keepsData = outcome === 'done' && around.isFair && !around.isCrowded
+    const hasRoom = this.settings.wholeJobs ? !around.room.isTight : !around.isCrowded
+    const keepsData = outcome === 'done' && around.isFair && hasRoom
     const hasSignals = signalsOf(patched(job.meta, meta)).length > 0
     if (outcome === 'failed' && (around.isV10 || around.families.has(job))) job.failedStep = failedStep
     if (outcome === 'snoozed' && leavesGroup) {
