@@ -4,6 +4,8 @@ import type { IQueueBackend, JobJson } from 'bullmq'
 import { partsOf } from '../client/changes.ts'
 import { addDeduplicated } from './deduplicated-adds.ts'
 import { addChild } from './flows/flow-adding.ts'
+import { awaitFlowOf, restOfFlow } from './flows/partial-flows.ts'
+import { readAll } from './reading/reading-together.ts'
 import { additionOf } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
@@ -66,8 +68,31 @@ async function addTogether(queue: SidecarQueue, changes: readonly string[]): Pro
   const { results } = await connection
     .orderOf(storeName)
     .send(changes, callOptions, (left) => connection.limits.lift(storeName, left))
-  const events = results.filter(({ existed }) => existed).map(({ id }) => queue.event('duplicated', { jobId: id }))
+  const ids = results.map(({ id }) => id as string)
+  const repeats = ids.flatMap((id, at) => (results[at]?.existed ? { id, change: changes[at] as string } : []))
+  if (repeats.length === 0 || (await tellDuplicates(queue, repeats, true))) return ids
+  const records = await readAll(
+    queue,
+    repeats.map(({ id }) => id),
+  )
+  let hasWaited = false
+  for (const record of records) hasWaited ||= await awaitFlowOf(queue, record)
+  if (hasWaited)
+    await addTogether(
+      queue,
+      repeats.map(({ change }) => change),
+    )
+  else await tellDuplicates(queue, repeats, false)
+  return ids
+}
+
+/** With `checksJobs`, it resolves with false and tells nothing if a job is gone, or waits for the rest of its flow. */
+async function tellDuplicates(queue: SidecarQueue, jobs: readonly { readonly id: string }[], checksJobs: boolean) {
+  const conditions = checksJobs
+    ? jobs.map(({ id }) => ({ job: id, queue: queue.storeName, lacksMeta: restOfFlow }))
+    : []
+  const changes = jobs.map(({ id }) => queue.event('duplicated', { jobId: id }))
   // The add has succeeded, even if its event is lost.
-  if (events.length > 0) await queue.change(...events).catch(() => {})
-  return results.map(({ id }) => id as string)
+  const { succeeded } = await queue.transact({ if: conditions, changes }).catch(() => ({ succeeded: true }))
+  return succeeded
 }

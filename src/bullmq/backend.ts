@@ -14,6 +14,7 @@ import { dependencies } from './flows/dependencies.ts'
 import { flowAdding } from './flows/flow-adding.ts'
 import { flowRemoval } from './flows/flow-removal.ts'
 import { flows } from './flows/flows.ts'
+import { watchFlows } from './flows/partial-flows.ts'
 import { waitingChildren } from './flows/waiting-children.ts'
 import { jobLogs } from './job-logs.ts'
 import { parseJobKey } from './names.ts'
@@ -117,8 +118,10 @@ class Core extends EventEmitter {
     this.#ready ??= this.#queue.connection.reach(this.#queue.callOptions).then(
       async () => {
         const { isWorker, options } = this.#queue
-        if (isWorker && this.closing === undefined)
+        if (isWorker && this.closing === undefined) {
+          watchFlows(this.#queue)
           await announce(this.#queue, this.clientName(options.name ? `:w:${options.name}` : ''))
+        }
         this.emit('ready')
       },
       (error) => {

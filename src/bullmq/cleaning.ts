@@ -2,11 +2,13 @@
 // the condition that it is still as it was listed. So a job that starts meanwhile is left alone.
 
 import { pause } from '../client/calls/waiting.ts'
-import { planRemovalOfDeduplicated } from './deduplication.ts'
+import { planRemovalOfDeduplicated, removeOrphanedClaims } from './deduplication.ts'
 import { unsupported } from './errors.ts'
 import { deleteChildren } from './flows/flow-removal.ts'
+import { removeKeylessFlows, settleFlows } from './flows/partial-flows.ts'
 import { type Fields, type Plan, timeTextOf } from './plan.ts'
 import { metadataWritten } from './queue-metadata.ts'
+import { metricsSaved } from './reading/metrics.ts'
 import { pagesOf, type Section, sectionsOf } from './reading/sections.ts'
 import { countsAfterRetry, type JobRecord, jobJsonOf } from './records.ts'
 import { isNextOfScheduler } from './schedulers.ts'
@@ -41,6 +43,7 @@ export const cleaning = {
     const info = await queue.info()
     if (!info.settings.paused) throw new Error('Cannot obliterate non-paused queue')
     if (info.running > 0 && !force) throw new Error('Cannot obliterate queue with active jobs')
+    await Promise.all([settleFlows(queue, 'now'), metricsSaved(queue)])
     // A parent in another queue would otherwise wait indefinitely.
     const states = (['running', 'delayed', 'waiting', 'blocked', 'failed'] as const).filter((state) => info[state])
     const sections = states.map((state) => ({ state }))
@@ -56,8 +59,13 @@ export const cleaning = {
     return 0
   },
 
-  /** A job of the store is always in one state. */
-  removeOrphanedJobs: async () => 0,
+  /** A job of the store is always in one state. But flows can be cut off, and claims can lose their jobs. */
+  async removeOrphanedJobs(queue) {
+    await settleFlows(queue, 'after its lease')
+    await removeKeylessFlows(queue)
+    await removeOrphanedClaims(queue)
+    return 0
+  },
 
   async retryFinishedJobs(queue, type = 'failed', _count, latestMs = Date.now()) {
     let withoutData = 0

@@ -5,6 +5,7 @@ import type { JobJson } from 'bullmq'
 import { deferred } from '../client/calls/waiting.ts'
 import { maxChanges } from '../protocol/transaction-limits.ts'
 import { changesHolder, planDeduplication } from './deduplication.ts'
+import { awaitFlowOf } from './flows/partial-flows.ts'
 import type { Fields, Plan } from './plan.ts'
 import { additionOf } from './records.ts'
 import { type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
@@ -81,13 +82,16 @@ function countIndependent(adds: readonly Add[]): number {
 async function planAdd(queue: SidecarQueue, { job, addition, id = '', hasFailed }: Add) {
   const plan: Plan = { if: [], changes: [] }
   if (addition.id !== undefined) {
-    if (hasFailed && (await queue.job(id)) !== null)
+    const record = hasFailed ? await queue.job(id) : null
+    if (record !== null && !(await awaitFlowOf(queue, record)))
       return { id, plan: { if: [], changes: [queue.event('duplicated', { jobId: id })] } }
     plan.if.push({ job: id, queue: queue.storeName, missing: true })
   }
   const holder = await planDeduplication(queue, job, id, plan)
   if (holder === undefined) plan.changes.push({ ...addition, id, numbered: undefined })
-  return { id: holder ?? id, plan }
+  // If that removes the holder, a condition of the plan fails.
+  else await awaitFlowOf(queue, holder.record)
+  return { id: holder?.id ?? id, plan }
 }
 
 /** Settles the add, unless a condition fails. Without a plan, it has been rejected. */

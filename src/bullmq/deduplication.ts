@@ -92,6 +92,18 @@ async function release(queue: SidecarQueue, id: string, jobId?: string): Promise
   return value
 }
 
+/** Deletes the claims of jobs that were deleted or cancelled outside of BullMQ. */
+export async function removeOrphanedClaims(queue: SidecarQueue): Promise<void> {
+  const options = { ...queue.callOptions, prefix: queue.key('deduplication') }
+  for await (const { key, value, modifiedIndex } of queue.connection.kv.list<Claim | true>(options)) {
+    // These expire.
+    if (value === true || value.ttlMs !== undefined) continue
+    const record = await queue.job(value.job)
+    const hasJob = record?.meta?.opts?.deduplication && !['done', 'failed', 'cancelled'].includes(record.state)
+    if (!hasJob) await queue.transact({ if: [{ key, modifiedIndex }], changes: [{ delete: key }] })
+  }
+}
+
 /** The claim that keeps other jobs out, and its job unless that has ended. */
 async function holderOf(queue: SidecarQueue, id: string, { current: claim }: Keys) {
   if (claim === undefined) return undefined
@@ -112,13 +124,13 @@ export function changesHolder({ deduplication }: JobsOptions): boolean {
   return Boolean(replace || extend || reschedule || keepLastIfActive)
 }
 
-/** Resolves with the id of the job that keeps this one out. Otherwise the caller must add the job with this plan. */
+/** Resolves with the job that keeps this one out. Otherwise the caller must add the job with this plan. */
 export async function planDeduplication(
   queue: SidecarQueue,
   job: NewJob,
   id: string,
   plan: Plan,
-): Promise<string | undefined> {
+): Promise<{ readonly id: string; readonly record: JobRecord | undefined } | undefined> {
   const options: Options | undefined = job.opts.deduplication
   if (!options) return undefined
   const keys = await Keys.read(queue, options.id)
@@ -159,7 +171,7 @@ export async function planDeduplication(
     const { delay = 0 } = job.opts
     plan.changes.push({ updateJob: record.id, queue: storeName, ...dueTimeOf(job.opts), meta: { delay } })
   }
-  return claim.job
+  return { id: claim.job, record }
 }
 
 /** Runs only for a job with `deduplication`. */

@@ -8,6 +8,7 @@ import { planRetryInFlow } from './flows/flows.ts'
 import { durationOf, type Fields, type Plan } from './plan.ts'
 import { readTogether } from './reading/reading-together.ts'
 import { countsAfterRetry, type JobRecord, stateOf } from './records.ts'
+import { sendInAttempt } from './reserve.ts'
 import { isNextOfScheduler } from './schedulers.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
@@ -16,8 +17,8 @@ export const edits = {
     const data = JSON.parse(JSON.stringify(given) ?? '{}')
     const replace = { data, deleteMeta: ['data'] }
     await inTurn(queue, id, async () => {
-      const token = queue.connection.holds.find(queue.storeName, id)?.job.token
-      if (token !== undefined && (await updateIf(queue, id, { token }, replace))) return
+      const changes = [{ updateJob: id, queue: queue.storeName, ...replace }]
+      if ((await sendInAttempt(queue, id, { if: [], changes })) !== null) return
       // The store takes no data for a job that is done or runs elsewhere.
       await update(queue, id, 'updateData', ({ state }) =>
         state === 'running' || state === 'done' || state === 'cancelled' ? { meta: { data } } : replace,
@@ -73,7 +74,7 @@ export const edits = {
         if (record === null) return 1
         if (await isNextOfScheduler(queue, record)) throw refusals.ofScheduler(id, 'removeJob')
         if (record.state === 'running' && !queue.connection.holds.isAbandoned(queue.storeName, id)) return 0
-        if (isInFlow(record)) return Number(await removeTree({ queue, id }, () => removesChildren))
+        if (isInFlow(record)) return Number(await removeTree({ queue, id }, removesChildren))
         await planRemovalOfDeduplicated(queue, record, plan)
         plan.if.push({ job: id, queue: queue.storeName, version: record.version })
         const prev = stateOf(record) === 'waiting' ? 'wait' : stateOf(record)

@@ -2,10 +2,12 @@
 // numbers, so conditions on the first and the last one tell whether another process has changed them.
 
 import type { JobProgress } from 'bullmq'
+import { hasCode } from '../client/error.ts'
 import { inTurn, lastEditOf } from './edit-order.ts'
 import { refusals } from './errors.ts'
-import type { Fields } from './plan.ts'
+import type { Fields, Plan } from './plan.ts'
 import type { Meta } from './records.ts'
+import { senderFor, tryInAttempt } from './reserve.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 import type { Hold } from './workers/holds.ts'
 
@@ -100,12 +102,11 @@ async function save(
   const job = { job: id, queue: queue.storeName }
   const update = { updateJob: id, queue: queue.storeName }
   const meta = progress.length === 0 ? {} : { progress: progress.at(-1) }
-  const report = (value: unknown) => queue.transact({ if: [job], changes: [{ ...update, meta: { progress: value } }] })
   // Listeners get each value. The last one goes after the others, so that it stays even if a request is repeated.
-  await Promise.all(progress.slice(0, -1).map(report))
-  if (keep === null) return (await report(progress.at(-1))).succeeded ? 0 : null
+  await Promise.all(progress.slice(0, -1).map((value) => report(queue, id, value)))
+  if (keep === null) return (await report(queue, id, progress.at(-1))) ? 0 : null
   const hold = queue.connection.holds.find(queue.storeName, id)
-  const { value } = await queue.optimistically(async (plan, round) => {
+  const decide = async (plan: Plan, round: number) => {
     const record = round === 0 && hold !== undefined ? hold.job : await queue.job(id)
     if (record === null) return null
     const before = (round === 0 && hold && written.get(hold)) || linesOf(record.meta)
@@ -113,12 +114,29 @@ async function save(
     plan.if.push(...conditionsOf(before).map((condition) => ({ ...job, ...condition })))
     plan.changes.push({ ...update, meta: { ...patch.meta, ...meta }, deleteMeta: patch.deleteMeta })
     return { before, after }
-  })
+  }
+  const { value } = await queue.optimistically(decide, senderFor(queue, id))
   if (value === null) return null
   const { before, after } = value
   if (hold !== undefined) written.set(hold, after)
   if (after.sizes.length > keep) await save(queue, id, [], [], keep)
   return before.sizes.length
+}
+
+/** Resolves with false if the job does not exist. */
+async function report(queue: SidecarQueue, id: string, progress: unknown): Promise<boolean> {
+  const { storeName, connection } = queue
+  const plan = {
+    if: [{ job: id, queue: storeName }],
+    changes: [{ updateJob: id, queue: storeName, meta: { progress } }],
+  }
+  const ofAttempt = await tryInAttempt(queue, id, plan).catch((error) => {
+    // Progress is soon outdated, so a job does not wait for room to save it.
+    if (!hasCode(error, 'store-full')) throw error
+    connection.caller.report(error)
+    return { succeeded: true }
+  })
+  return (ofAttempt ?? (await queue.transact(plan))).succeeded
 }
 
 function changed({ first, sizes }: Lines, added: readonly string[], keep: number) {

@@ -7,6 +7,7 @@ import { inTurn } from './edit-order.ts'
 import { refusals, unsupported } from './errors.ts'
 import { durationOf, type Plan } from './plan.ts'
 import { additionOf, type JobRecord } from './records.ts'
+import { senderFor } from './reserve.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 /** What the program gives. */
@@ -41,7 +42,7 @@ export const schedulers = {
   },
 
   async updateJobSchedulerNextMillis(queue, id, patternMs, _data, runOptions, producerId) {
-    const { value } = await queue.optimistically(async (plan) => {
+    const decide = async (plan: Plan) => {
       const old = await read(queue, id, plan)
       if (old === undefined || runIdOf(old) !== producerId) return null
       const nextMs = old.every ? timeAfter(old.nextMs, old.every, old) : patternMs
@@ -49,8 +50,8 @@ export const schedulers = {
       const wasPromoted = queue.connection.holds.find(queue.storeName, producerId)?.job.meta?.delay === 0
       const lastMs = wasPromoted ? old.lastMs : old.nextMs
       return (await planRun(queue, { ...old, nextMs, lastMs, count: old.count + 1 }, runOptions, plan))[0]
-    })
-    return value
+    }
+    return (await queue.optimistically(decide, senderFor(queue, producerId ?? ''))).value
   },
 
   async removeJobScheduler(queue, id) {

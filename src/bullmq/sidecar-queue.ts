@@ -115,12 +115,13 @@ export class SidecarQueue {
    */
   async optimistically<Value>(
     decide: (plan: Plan, round: number) => Value | Promise<Value>,
+    send = (plan: Plan) => this.transact(plan),
   ): Promise<{ readonly value: Value; readonly results: readonly ChangeResult[] }> {
     for (let round = 0; ; round++) {
       const plan: Plan = { if: [], changes: [] }
       const value = await decide(plan, round)
       if (plan.changes.length === 0) return { value, results: [] }
-      const { succeeded, results } = await this.transact(plan)
+      const { succeeded, results } = await send(plan)
       if (succeeded) return { value, results }
       await yieldToRivals(round)
     }

@@ -6,18 +6,24 @@ import { type FlowJob, FlowProducer, type Job, type Processor, Queue, WaitingChi
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { useSidecar } from '../../src/bullmq/bullmq.ts'
+import { type Client, createClient } from '../../src/client/client.ts'
 import { Transactions } from '../../src/client/transactions.ts'
 
 const options = { connection: {} }
 let cluster: ClusterProcesses
+let client: Client
 let queues = 0
 
 before(async () => {
   cluster = await ClusterProcesses.start({ size: 1 })
   await cluster.serve()
   useSidecar({ url: cluster.sidecars[0]?.apiUrl })
+  client = createClient({ url: cluster.sidecars[0]?.apiUrl })
 })
-after(() => cluster.close())
+after(async () => {
+  await client.close()
+  await cluster.close()
+})
 
 /** A new queue. `started` are the names of the jobs that its workers have got. */
 function setUp(t: TestContext) {
@@ -46,7 +52,7 @@ const { send } = Transactions.prototype
 
 test('a parent of hundreds of children starts once and last, and each child ends with one transaction', async (t) => {
   const { producer, started, work, node, leaves, reaches } = setUp(t)
-  const sends = t.mock.method(Transactions.prototype, 'send')
+  const sends = t.mock.method(Transactions.prototype, 'sendForAttempt')
   let results: Record<string, unknown> = {}
   work(async (job) => {
     if (job.name === 'middle') results = await job.getChildrenValues()
@@ -71,28 +77,145 @@ test('a large flow whose last job is refused runs nothing, and leaves nothing', 
   assert.deepEqual([started, await count()], [['later'], 1])
 })
 
-test('a large flow that was cut off does not run, until it is added again', async (t) => {
-  const { queue, producer, started, work, node, leaves, reaches, count } = setUp(t)
-  const flow = node('root', { children: leaves(200) })
-  let parts = 0
+/** Adds the flow, but sends nothing from the third transaction with this text on. */
+async function cutOff(t: TestContext, add: () => Promise<unknown>, text = '"addJob"'): Promise<void> {
+  let count = 0
   const dying = t.mock.method(
     Transactions.prototype,
     'send',
     function (this: Transactions, ...all: Parameters<typeof send>) {
-      if (all[0].includes('"addJob"')) parts++
-      return parts > 2 ? Promise.reject(new Error('The process has died')) : send.apply(this, all)
+      if (all[0].includes(text)) count++
+      return count > 2 ? Promise.reject(new Error('The process has died')) : send.apply(this, all)
     },
   )
-  await assert.rejects(producer.add(flow), /has died/)
+  await assert.rejects(add(), /has died/)
   dying.mock.restore()
-  assert.ok((await count()) > 100)
-  work()
-  await queue.add('later', {}, { jobId: 'later' })
-  await reaches('later', 'completed')
-  assert.deepEqual(started, ['later'])
+}
+
+async function flowKeysOf({ qualifiedName }: Queue): Promise<string[]> {
+  const keys = []
+  for await (const { key } of client.kv.list({ prefix: `bullmq/${qualifiedName}/flow/` })) keys.push(key)
+  return keys
+}
+
+/** Saves the wait of 15 s. */
+async function expireLease(queue: Queue): Promise<void> {
+  const lease = (await flowKeysOf(queue)).find((key) => key.endsWith('/lease')) ?? assert.fail()
+  await client.kv.delete(lease)
+}
+
+/** BullMQ gives these random ids. */
+function unnamed({ name: queueName }: Queue, count: number): FlowJob[] {
+  return Array.from({ length: count }, (_, at) => ({ name: `leaf-${at}`, queueName }))
+}
+
+test('a large flow that was cut off runs once when it is added again', async (t) => {
+  const { queue, producer, started, work, node, reaches, count } = setUp(t)
+  const flow = node('root', { children: unnamed(queue, 260) })
+  await cutOff(t, () => producer.add(flow))
+  assert.ok((await count()) > 200)
+  await expireLease(queue)
   await producer.add(flow)
+  work()
   await reaches('root', 'completed')
-  assert.deepEqual([started.length, new Set(started).size, started.at(-1)], [202, 202, 'root'])
+  assert.deepEqual([started.length, new Set(started).size, started.at(-1)], [261, 261, 'root'])
+  assert.deepEqual([await count(), await flowKeysOf(queue)], [261, []])
+})
+
+test('a job of a flow that was cut off keeps no other job out', async (t) => {
+  const { queue, producer, node } = setUp(t)
+  const deduplication = { id: 'd' }
+  // Each of these children fills a transaction.
+  const large = ['a', 'b'].map((name) => node(name, { data: 'x'.repeat(300_000) }))
+  const flows = [node('unique', { opts: { deduplication } }), node('root', { children: large })]
+  for (const add of [
+    () => queue.add('later', {}, { jobId: 'root' }),
+    () => queue.add('later', {}, { deduplication }),
+    () => queue.add('later', {}, { jobId: 'root', deduplication: { id: 'other' } }),
+    () => producer.add(node('later', { opts: { deduplication } })),
+  ]) {
+    await cutOff(t, () => producer.addBulk(flows))
+    await expireLease(queue)
+    await add()
+    assert.deepEqual(
+      (await queue.getJobs()).map(({ name }) => name),
+      ['later'],
+    )
+    await queue.drain()
+  }
+})
+
+test('a worker removes a flow that was cut off, but not while its lease lasts', async (t) => {
+  const { queue, producer, started, work, node, leaves, count } = setUp(t)
+  const other = setUp(t)
+  await cutOff(t, () => producer.add(node('root', { children: [...leaves(10), ...unnamed(other.queue, 260)] })))
+  await queue.removeOrphanedJobs()
+  assert.equal(await count(), 11)
+  await expireLease(queue)
+  work()
+  await until(async () => (await flowKeysOf(queue)).length === 0)
+  assert.deepEqual([started, await count(), await other.count()], [[], 0, 0])
+})
+
+test('a worker completes a flow whose producer died after the last part', async (t) => {
+  const { queue, producer, started, work, node, reaches } = setUp(t)
+  await cutOff(t, () => producer.add(node('root', { children: unnamed(queue, 260) })), '"deleteMeta":["awaits:the')
+  assert.ok((await queue.getWaitingChildrenCount()) > 1)
+  work()
+  await reaches('root', 'completed')
+  assert.deepEqual([started.length, await flowKeysOf(queue)], [261, []])
+})
+
+test('a producer that was taken for dead adds nothing more, and says so', async (t) => {
+  for (const text of ['"addJob":"', '"state":"added"']) {
+    const { queue, producer, node, leaves, count } = setUp(t)
+    const slow = t.mock.method(Transactions.prototype, 'send', async function (this: Transactions, line: string) {
+      if (line.includes(text) && (await count()) > 0) {
+        slow.mock.restore()
+        await expireLease(queue)
+        await queue.removeOrphanedJobs()
+      }
+      return await send.call(this, line)
+    })
+    await assert.rejects(producer.add(node('root', { children: leaves(130) })), /it was removed.*Add it again/)
+    assert.deepEqual([await count(), await flowKeysOf(queue)], [0, []])
+  }
+})
+
+test('two producers of the same large flow both succeed, and each job runs once', async (t) => {
+  const { producer, started, work, node, leaves, reaches } = setUp(t)
+  await Promise.all([1, 2].map(() => producer.add(node('root', { children: leaves(130) }))))
+  work()
+  await reaches('root', 'completed')
+  assert.deepEqual([started.length, started.at(-1)], [131, 'root'])
+})
+
+test('obliterate removes the jobs of a flow that was cut off from other queues too', async (t) => {
+  const [{ queue, producer, node }, other] = [setUp(t), setUp(t)]
+  await cutOff(t, () => producer.add(node('root', { children: unnamed(other.queue, 260) })))
+  await queue.obliterate()
+  assert.deepEqual([await other.count(), await flowKeysOf(queue)], [0, []])
+})
+
+test('a flow that release 0.5 has left is replaced by a repeat, or removed after ten minutes', async (t) => {
+  const { queue, producer, started, work, node, reaches, count } = setUp(t)
+  const { qualifiedName: queueKey } = queue
+  const held = { 'awaits:the rest of its flow': true }
+  for (const id of ['repeated', 'forgotten']) {
+    const root = { id, meta: { ...held, [`awaits:child ${queueKey}:of-${id}`]: {} } }
+    const child = { id: `of-${id}`, meta: { ...held, parent: { id, queueKey } } }
+    await client.transaction({ then: [root, child].map((job) => ({ addJob: queueKey, data: {}, ...job }) as never) })
+  }
+  await producer.add(node('repeated', { children: unnamed(queue, 1) }))
+  await queue.removeOrphanedJobs()
+  assert.equal(await count(), 4)
+  const laterMs = Date.now() + 11 * 60_000
+  const clock = t.mock.method(Date, 'now', () => laterMs)
+  work()
+  await until(async () => (await count()) === 2)
+  clock.mock.restore()
+  await reaches('repeated', 'completed')
+  assert.deepEqual(started, ['leaf-0', 'repeated'])
 })
 
 test('a job that gets a parent while it runs tells that parent of its end', async (t) => {

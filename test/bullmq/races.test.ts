@@ -173,6 +173,14 @@ test('a job that is deleted or cancelled outside of BullMQ keeps no other job ou
   }
 })
 
+test('removeOrphanedJobs deletes the keys of jobs that were deleted or cancelled outside of BullMQ', async (t) => {
+  const { name, queue, keys, storeName } = open(t)
+  for (const id of ['deleteJob', 'cancelJob', 'stays']) await queue.add('job', {}, { jobId: id, deduplication: { id } })
+  await client.transaction({ then: ['deleteJob', 'cancelJob'].map((id) => ({ [id]: id, queue: storeName }) as never) })
+  await queue.removeOrphanedJobs()
+  assert.deepEqual(await keys(), [`bullmq/bull:${name}/deduplication/stays`])
+})
+
 test('a ttl keeps jobs out after its job has completed and is gone', async (t) => {
   const { queue, take, complete } = open(t)
   const opts = { deduplication: { id: 'same', ttl: hourMs }, removeOnComplete: true }
@@ -277,6 +285,15 @@ test('promoteJobs reaches a job that is edited between the list and the change',
     waiting.map(({ data }) => data),
     ['new'],
   )
+})
+
+test('retryJobs and promoteJobs keep the priorities of the jobs', async (t) => {
+  const { queue, take } = open(t)
+  await queue.addBulk([{ priority: 1 }, { priority: 2, delay: hourMs }].map((opts) => ({ name: 'n', data: {}, opts })))
+  await (await take()).moveToFailed(new Error('broken'), 'lock', false)
+  await queue.retryJobs({ timestamp: Date.now() + hourMs })
+  await queue.promoteJobs()
+  assert.deepEqual(await queue.getCountsPerPriority([0, 1, 2]), { 0: 0, 1: 1, 2: 1 })
 })
 
 test('upserts of several processes leave one scheduler with one next run', async (t) => {

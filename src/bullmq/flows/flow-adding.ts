@@ -1,29 +1,16 @@
 // Adds jobs that have parents or children. A child and its entry in its parent are added in one transaction.
-//
-// A flow that needs several transactions is added with one more signal in each job, so nothing of it can start. Those
-// signals are sent after the last part. So a refused flow never runs, and no parent starts before all its children
-// exist. If the process dies in between, the jobs stay blocked. Adding the flow again with the same ids completes it.
+// partial-flows.ts keeps a flow whole that needs several transactions.
 
 import type { IQueueBackend, JobJson } from 'bullmq'
 import { maxChanges } from '../../protocol/transaction-limits.ts'
 import { planDeduplication } from '../deduplication.ts'
 import { refusals } from '../errors.ts'
-import { patiently } from '../options.ts'
-import { type Fields, type Plan, transactionJson } from '../plan.ts'
+import type { Fields, Plan } from '../plan.ts'
 import { additionOf, type JobRecord } from '../records.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
-import {
-  conditionOn,
-  entryName,
-  entryOf,
-  inGroups,
-  type JobName,
-  keyOf,
-  parentNamed,
-  updateOf,
-} from './dependencies.ts'
-import { removeTree } from './flow-removal.ts'
+import { conditionOn, entryName, entryOf, type JobName, keyOf, parentNamed, updateOf } from './dependencies.ts'
 import { placeOfParent, planSignal } from './flows.ts'
+import { awaitFlowOf, changesOfFlow, PartialFlow, release, restOfFlow } from './partial-flows.ts'
 
 interface Node extends JobName {
   readonly job: JobJson
@@ -38,7 +25,6 @@ type Outcome = string | typeof missingParent | typeof otherParent
 const missingParent = -5
 const otherParent = -7
 
-const restOfFlow = 'awaits:the rest of its flow'
 /** The limit for one transaction. */
 const maxLength = 256 * 1024
 
@@ -77,18 +63,17 @@ function nodeOf(queue: SidecarQueue, job: JobJson, id: string, mayExist: boolean
 /** Each parent comes before its children. */
 async function addNodes(queue: SidecarQueue, nodes: readonly Node[]): Promise<readonly Outcome[]> {
   const parts = partsOf(nodes)
+  const flow = parts.length > 1 ? new PartialFlow(nodes) : undefined
   const added: Part[] = []
   try {
-    for (const ofPart of parts) added.push(await addPart(queue, ofPart, parts.length > 1))
+    for (const ofPart of parts) added.push(await addPart(queue, ofPart, flow))
+    const held = added.flatMap((part) => part.held)
+    await (flow === undefined ? release(held) : flow.complete(held))
   } catch (error) {
-    // What this cannot remove stays blocked.
-    await discard(added.flatMap((part) => part.created)).catch(() => {})
+    // If this fails too, a worker settles the flow.
+    await flow?.abandon().catch(() => {})
     throw error
   }
-  await release(
-    queue,
-    added.flatMap((part) => part.held),
-  )
   return added.flatMap((part) => part.outcomes)
 }
 
@@ -102,7 +87,7 @@ function partsOf(nodes: readonly Node[]): readonly (readonly Node[])[] {
     const ownChanges = 1 + (mayExist ? 1 : 0) + (job.deduplicationId ? 5 : 0)
     const ownLength = Buffer.byteLength(JSON.stringify(node.addition))
     const needed = () => ownChanges + (parent === undefined || subjects.has(keyOf(parent)) ? 0 : 1)
-    const isFull = changes + needed() > maxChanges || length + ownLength > maxLength
+    const isFull = changes + needed() > maxChanges - changesOfFlow || length + ownLength > maxLength
     if (parts.length === 0 || isFull || own.some((subject) => subjects.has(subject))) {
       parts.push([])
       ;[changes, length, subjects] = [0, 0, new Set()]
@@ -115,13 +100,15 @@ function partsOf(nodes: readonly Node[]): readonly (readonly Node[])[] {
   return parts
 }
 
-async function addPart(queue: SidecarQueue, nodes: readonly Node[], holdsJobs: boolean): Promise<Part> {
+async function addPart(queue: SidecarQueue, nodes: readonly Node[], flow: PartialFlow | undefined): Promise<Part> {
   const { value: part, results } = await queue.optimistically(async (plan, round) => {
-    const planned = new Part(plan, round, holdsJobs)
+    await flow?.planPart(plan, round)
+    const planned = new Part(plan, round, flow)
     await planned.addAll(nodes)
     return planned
   })
-  // A crowded store deletes ended jobs and keeps their ids. Such a child was not added, and will never end again.
+  flow?.notePart(results)
+  // Before cluster version 10, a crowded store keeps the ids of deleted jobs. Such a child was not added.
   for (const node of part.created.filter((each) => results[part.positionOf(each)]?.existed)) {
     const plan: Plan = { if: [], changes: [] }
     if (node.parent !== undefined) planSignal(node.parent, keyOf(node), plan)
@@ -145,16 +132,16 @@ class Part {
   readonly held: Node[] = []
   readonly #plan: Plan
   readonly #round: number
-  readonly #holdsJobs: boolean
+  readonly #flow: PartialFlow | undefined
   readonly #edits = new Map<string, Edit>()
   readonly #records = new Map<string, Promise<JobRecord | null>>()
   /** The keys of the nodes that were not added, so that their children are not added either. */
   readonly #refused = new Set<string>()
 
-  constructor(plan: Plan, round: number, holdsJobs: boolean) {
+  constructor(plan: Plan, round: number, flow: PartialFlow | undefined) {
     this.#plan = plan
     this.#round = round
-    this.#holdsJobs = holdsJobs
+    this.#flow = flow
   }
 
   async addAll(nodes: readonly Node[]): Promise<void> {
@@ -174,14 +161,19 @@ class Part {
     const { queue, id, job, parent, addition } = node
     if (parent !== undefined && !(await this.#exists(parent))) return missingParent
     const record = node.mayExist && this.#round > 0 ? await this.#read(node) : null
-    if (record !== null) return await this.#addAgain(node, record)
+    if (record !== null)
+      return await ((await this.#awaitFlowOf(node, record)) ? this.#add(node) : this.#addAgain(node, record))
     if (node.mayExist) this.#plan.if.push(conditionOn(node, { missing: true }))
     const holder = await planDeduplication(queue, job, id, this.#plan)
-    if (holder !== undefined) return holder
-    const meta = { ...addition.meta, ...(this.#holdsJobs && { [restOfFlow]: true }) }
+    if (holder !== undefined) {
+      // If that removes the holder, a condition of the plan fails.
+      await this.#awaitFlowOf(node, holder.record)
+      return holder.id
+    }
+    const meta = { ...addition.meta, ...(this.#flow && { [restOfFlow]: this.#flow.key }) }
     this.#edits.set(keyOf(node), { position: this.#plan.changes.push({ ...addition, meta }) - 1, meta, deleteMeta: [] })
     this.created.push(node)
-    if (this.#holdsJobs) this.held.push(node)
+    if (this.#flow !== undefined) this.held.push(node)
     if (parent !== undefined) Object.assign(this.#editOf(parent).meta, entryOf('unprocessed', keyOf(node)))
     return id
   }
@@ -204,6 +196,12 @@ class Part {
     if (restOfFlow in meta) this.held.push(node)
     this.#plan.changes.push(queue.event('duplicated', { jobId: id }))
     return id
+  }
+
+  async #awaitFlowOf({ queue }: Node, record: JobRecord | undefined): Promise<boolean> {
+    const isOutdated = await awaitFlowOf(queue, record, this.#flow)
+    if (isOutdated) this.#records.clear()
+    return isOutdated
   }
 
   async #exists(job: JobName): Promise<boolean> {
@@ -230,24 +228,4 @@ class Part {
     this.#records.set(keyOf(job), record)
     return record
   }
-}
-
-/** The flow is complete, so this never gives up. Its transactions are sent together, and so share requests. */
-async function release(queue: SidecarQueue, jobs: readonly JobName[]): Promise<void> {
-  async function send(some: readonly JobName[]): Promise<void> {
-    const changes = some.map((job) => updateOf(job, { deleteMeta: [restOfFlow] }))
-    const line = transactionJson({ if: some.map((job) => conditionOn(job)), changes })
-    const { failed } = await queue.connection.transactions.send(line, patiently)
-    // That job was removed meanwhile.
-    if (failed !== undefined && some.length > 1) await send(some.toSpliced(failed.condition, 1))
-  }
-  const unique = [...new Map(jobs.map((job) => [keyOf(job), job])).values()]
-  const starts = Array.from({ length: Math.ceil(unique.length / maxChanges) }, (_, at) => at * maxChanges)
-  await Promise.all(starts.map((start) => send(unique.slice(start, start + maxChanges))))
-}
-
-async function discard(created: readonly Node[]): Promise<void> {
-  const keys = new Set(created.map(keyOf))
-  const roots = created.filter(({ parent }) => parent === undefined || !keys.has(keyOf(parent)))
-  await inGroups(roots, (root) => removeTree(root, (key) => keys.has(key)))
 }

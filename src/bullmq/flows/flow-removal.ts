@@ -22,7 +22,7 @@ import {
 } from './dependencies.ts'
 import { planSignal } from './flows.ts'
 
-interface Found extends JobName {
+export interface Found extends JobName {
   readonly record: JobRecord
 }
 
@@ -51,13 +51,18 @@ export function isInFlow({ meta }: JobRecord): boolean {
   return meta?.parent !== undefined || kinds.some((kind) => childKeysOf(meta, kind).length > 0)
 }
 
-/** Resolves with false when one of the jobs runs. `includes` chooses the descendants by their keys. */
-export async function removeTree(root: JobName, includes: (key: string) => boolean): Promise<boolean> {
+/** Resolves with false when one of the jobs runs. */
+export function removeTree(root: JobName, withChildren: boolean): Promise<boolean> {
+  return removeTreeWhere(root, (job) => withChildren || keyOf(job) === keyOf(root))
+}
+
+/** A job that `includes` refuses stays with its descendants. */
+export async function removeTreeWhere(root: JobName, includes: (job: Found) => boolean): Promise<boolean> {
   let isRemoved = true
   await untilDone(async () => {
     const [found] = await find([root])
-    if (found === undefined) return true
-    const tree = await treeOf(found, kinds, (child) => includes(keyOf(child)))
+    if (found === undefined || !includes(found)) return true
+    const tree = await treeOf(found, kinds, includes)
     isRemoved = tree.every(({ record }) => record.state !== 'running')
     return !isRemoved || (await deleteTree(tree))
   })

@@ -29,8 +29,7 @@ const maxPointsLength = 200_000
 
 export const metrics = {
   async getMetrics(queue, kind, start = 0, end = -1) {
-    const unsaved = [...counters].filter((counter) => counter.queue.storeName === queue.storeName)
-    await within(Promise.all(unsaved.map((counter) => counter.save())), patienceMs)
+    await metricsSaved(queue)
     const [totals, all] = await Promise.all([readTotals(queue, kind), readPoints(queue, kind)])
     const { count = 0, sinceMs = 0, countBefore = 0 } = totals?.value ?? {}
     const points = all.slice(start, end === -1 ? undefined : end + 1)
@@ -40,6 +39,12 @@ export const metrics = {
 
 /** One for each open worker that has `metrics`, and has ended a job. */
 const counters = new Set<Counter>()
+
+/** Resolves when the workers of this process have saved their counts. */
+export async function metricsSaved(queue: SidecarQueue): Promise<void> {
+  const unsaved = [...counters].filter((counter) => counter.queue.storeName === queue.storeName)
+  await within(Promise.all(unsaved.map((counter) => counter.save())), patienceMs)
+}
 
 export function countEnd(queue: SidecarQueue, kind: Kind): void {
   if (!queue.options.metrics?.maxDataPoints) return
