@@ -17,11 +17,13 @@ export interface SendResult {
   readonly status: MessageStatus
 }
 
-/** The bytes that the message adds, or why it is impossible. */
+/**
+ * The bytes that the message adds, or why it is impossible. A job of which only the id is kept counts as unknown. The
+ * message may be a repeat of one that the job has used, and `late` could make its sender refund a shipped order.
+ */
 export function growthOfSend(queues: Queues, message: SendMessage, now: Now): number | RefusalCode {
-  const queue = queues.get(message.queue)
-  const job = queue?.jobs.get(message.id)
-  if (job === undefined) return queue?.usesId(message.id) ? 0 : 'job-not-found'
+  const job = queues.get(message.queue)?.jobs.get(message.id)
+  if (job === undefined) return 'job-not-found'
   return statusOf(job, message.name, now) === 'accepted' ? growthOfMeta(job, metaWith(job, message, now)) : 0
 }
 

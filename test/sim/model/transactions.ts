@@ -192,10 +192,7 @@ function obstacleOf(model: Model, change: TransactionChange, attempts: readonly 
     const { queue, id, token } = change.parent
     return model.queue(queue).jobs.get(id)?.run?.token === token ? null : 'job-passed-on'
   }
-  if (change.op === 'send') {
-    const { jobs, keptIds } = model.queue(change.queue)
-    return jobs.has(change.id) || keptIds.has(change.id) ? null : 'job-not-found'
-  }
+  if (change.op === 'send') return model.queue(change.queue).jobs.has(change.id) ? null : 'job-not-found'
   if (change.op === 'take' && !model.sessions.has(change.session)) return 'session-ended'
   if (change.op === 'extend' && model.values.get(change.key) === undefined) return 'key-not-found'
   return change.op === 'set' && change.session && !model.sessions.has(change.session) ? 'session-ended' : null

@@ -130,8 +130,15 @@ test('a message to an ended job is late, and one to an unknown job is refused', 
   const kit = running()
   kit.finish('w')
   assert.deepEqual([send(kit, 'paid'), send(kit, 'paid', '1', 'other')], ['late', 'job-not-found'])
+})
+
+test('the repeat of a message is never late, also when only the id of its job is kept', () => {
+  const kit = running()
+  assert.equal(send(kit, 'paid'), 'accepted')
+  kit.finish('w')
+  assert.equal(send(kit, 'paid'), 'duplicate')
   kit.pass(2 * hourMs)
-  assert.deepEqual([kit.ids('done'), send(kit, 'paid')], [[], 'late'])
+  assert.deepEqual([kit.ids('done'), send(kit, 'paid')], [[], 'job-not-found'])
 })
 
 test('one transaction can add a job and send it a message', () => {
