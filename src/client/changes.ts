@@ -233,6 +233,11 @@ export function withTexts(fields: object): object {
   let changed = fields
   for (const field in fields) {
     const value: unknown = fields[field as keyof object]
+    // JSON would leave the function out.
+    if (typeof value === 'function' && field === 'onFailure')
+      throw new TypeError(
+        "Cannot use a function as `onFailure`: give the queue for its jobs, such as { queue: 'dead' }",
+      )
     if (typeof value !== 'number') continue
     if (pauses.has(field)) changed = { ...changed, [field]: pauseText(value) }
     else if (durations.has(field)) changed = { ...changed, [field]: durationText(value) }

@@ -228,7 +228,11 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
         yield* listChildren(caller, pathOf(id), options)
       },
       async send(id, message, value, options) {
-        const head = JSON.stringify({ sendMessage: id, queue: name, name: message }).slice(0, -1)
+        const head = JSON.stringify({
+          sendMessage: typeof id === 'number' ? `${id}` : id,
+          queue: name,
+          name: message,
+        }).slice(0, -1)
         const line = `{"then":[${head},"value":${jsonOf(caller.json, value ?? null)}}]}`
         const { results } = await transactions.send(line, refuseUnknown('send', options, call))
         return { status: (results[0] as SentMessage).status }

@@ -43,6 +43,14 @@ test('an option that is not a usable number is refused by its name, before a req
   assert.deepEqual(sidecar.requests, [])
 })
 
+test('a function as `onFailure` is refused, and not left out', async (t) => {
+  const { client, sidecar } = await scene(t, [ok({})])
+  const options = { onFailure: (() => {}) as never }
+  await assert.rejects(client.queue('q').add(1, options), /function as `onFailure`/)
+  await assert.rejects(async () => client.queue('q').configure(options), /function as `onFailure`/)
+  assert.deepEqual(sidecar.requests, [])
+})
+
 test('Infinity removes a limit, and values of the application follow the rules of JSON', async (t) => {
   const { client, sidecar } = await scene(t, [ok({})])
   const forever = Number.POSITIVE_INFINITY

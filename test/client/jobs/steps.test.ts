@@ -207,6 +207,8 @@ const mistakes: readonly [RegExp, (context: JobContext) => Promise<unknown>][] =
   [/step with the name '': give a string/, ({ step }) => step('', () => assert.fail())],
   [/within the step "a"/, ({ step, sleep }) => step('a', () => step('b', () => 1).then(() => sleep('c', 1)))],
   [/Cannot sleep for 'soon'/, ({ sleep }) => sleep('a', 'soon')],
+  [/sleep without a name and a time/, ({ sleep }) => sleep('1d', undefined as never)],
+  [/Cannot wait for Infinity: give milli/, ({ waitFor }) => waitFor('a', { timeout: Number.POSITIVE_INFINITY })],
   [/Cannot snooze for NaN/, ({ snooze }) => snooze(Number.NaN)],
   [/refused the sleep "a".*`for`/, ({ sleep }) => sleep('a', '9999999d')],
   [/refused the sleep "b".*`for`/, ({ sleep }) => sleep('b', 1e20)],

@@ -37,8 +37,11 @@ export async function sleep({ records, order }: Run, name: string, durationMs: n
 
 /** Throws TypeError. */
 export function timeoutMsOf(name: string, options: WaitOptions | undefined): number {
-  const timeout = typeof options === 'object' ? refuseUnknown('waitFor', options, { timeout: '' }).timeout : undefined
-  if (timeout !== undefined) return millisecondsOf('wait', timeout)
+  const timeout = typeof options === 'object' ? options?.timeout : undefined
+  // This comes first, because the other refusal of NaN would advise to leave the timeout out.
+  const timeoutMs = timeout === undefined ? undefined : millisecondsOf('wait', timeout)
+  if (typeof options === 'object') refuseUnknown('waitFor', options, { timeout: '' })
+  if (timeoutMs !== undefined) return timeoutMs
   throw new TypeError(`Cannot wait for ${JSON.stringify(name)} without a timeout: give one, such as { timeout: '3d' }`)
 }
 

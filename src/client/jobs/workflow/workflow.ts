@@ -82,9 +82,11 @@ export class Workflow {
   }
 
   sleep(name: string, duration: Duration): Promise<void> {
-    return this.#call('sleep', name, () =>
-      sleep(this.#run, this.#run.records.nameFor('sleep', name), millisecondsOf('sleep', duration)),
-    )
+    return this.#call('sleep', name, () => {
+      if (duration === undefined)
+        throw new TypeError("Cannot sleep without a name and a time: call sleep('pause', '1d')")
+      return sleep(this.#run, this.#run.records.nameFor('sleep', name), millisecondsOf('sleep', duration))
+    })
   }
 
   waitFor(name: string, options: WaitOptions): Promise<unknown> {
