@@ -60,8 +60,17 @@ export async function editJob(
   const changes = given({ data: value, keepSteps, priority, delay, at })
   if (Object.keys(changes).length === 0)
     throw usageError('Say what to change: give --data, --priority, --delay or --at')
-  await client.queue(queue).update(id, changes, { timeoutMs: timeout })
-  return { json: { queue, id }, text: `Changed the job ${oneLine(id)} of ${queue}` }
+  const jobs = client.queue(queue)
+  const before = data === undefined || keepSteps ? null : await jobs.get(id, { timeoutMs: timeout })
+  await jobs.update(id, changes, { timeoutMs: timeout })
+  return { json: { queue, id }, text: `Changed the job ${oneLine(id)} of ${queue}${clearedStepsText(before)}` }
+}
+
+function clearedStepsText(before: JobResponse | null): string {
+  const steps = before?.timeline?.filter(({ kind, state }) => kind === 'step' && state === 'done') ?? []
+  if (steps.length === 0) return ''
+  const names = oneLine(steps.map(({ name }) => name).join(', '), maxValueLength)
+  return `\nWithout --keep-steps, it starts over. These finished steps run again: ${names}`
 }
 
 /** A node of an earlier release leaves out the fields that it does not know. */

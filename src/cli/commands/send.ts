@@ -29,6 +29,8 @@ export async function send(
   { timeout }: TimeoutOption,
   { stdin }: CliEnvironment,
 ): Promise<Printed> {
+  if (text === undefined && /^\s*'?[[{]/.test(name))
+    throw usageError('The name of the message looks like JSON: give the name first, and then the value')
   const value = text === undefined ? null : await readData(text, stdin, 'The value')
   // The first message counts, so the empty output of a failed program must not use up the name.
   if (value === '' && text !== '""')

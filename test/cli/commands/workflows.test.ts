@@ -65,6 +65,7 @@ it('`send` takes a value as shells and Windows give it, and refuses one that wou
     [await run(...send, 'wrong', '{a:1}'), /is not JSON/],
     [await run(...send, 'wrong', "'{a:1}'"), /single quotes/],
     [await run(...send, 'wrong', ''), /is empty/],
+    [await run(...send, '{"a":1}'), /give the name first/],
     [await piped('\n', ...send, 'wrong', '-'), /is empty/],
     [await piped(Buffer.from('\uFEFF{}', 'utf16le'), ...send, 'wrong', '-'), /not UTF-8/],
   ] as const
@@ -96,6 +97,14 @@ it('a failing step is named, and `edit --keep-steps` lets it pass without repeat
   await ok('edit', 'parcels', 'w', '--data', '2', '--keep-steps')
   await ok('retry', 'parcels', 'w')
   assert.deepEqual([(await reached('parcels', 'done')).result, charges], ['shipped', 1])
+})
+
+it('`edit` without --keep-steps names the steps that run again', async (t) => {
+  await work(t, 'again', 'delayed', async (_, { step, sleep }) => {
+    await step('charge', () => 1)
+    await sleep('rest', '1d')
+  })
+  assert.match(await ok('edit', 'again', 'w', '--data', '2'), /steps run again: charge$/m)
 })
 
 it('`run-now` says that a wait for a message times out', async (t) => {
