@@ -201,9 +201,8 @@ export const childOptions = { ...byPublicName(rowsFor('child', optionRows), () =
 
 const durations: ReadonlySet<string> = new Set([
   ...optionRows.filter(({ kind }) => kind === 'duration').map(({ publicName }) => publicName),
-  ...['ttl', 'keepResults', 'age', 'pauseFor'],
+  ...['ttl', 'retryIn', 'snooze', 'keepResults', 'age', 'pauseFor'],
 ])
-const pauses: ReadonlySet<string> = new Set(['delay', 'retryIn', 'snooze'])
 /** Applications often have numbers for these, such as the id of a row. */
 const names: ReadonlySet<string> = new Set(['id', 'group', 'unique'])
 
@@ -212,11 +211,6 @@ const maxLength = 64 * 1024
 
 export function durationText(duration: Duration): string {
   return typeof duration === 'number' ? `${Math.ceil(duration)}ms` : duration
-}
-
-/** A pause that was calculated from a date may be negative, because that date has passed. */
-export function pauseText(pauseMs: number): string {
-  return durationText(Math.max(pauseMs, 0))
 }
 
 /** Throws TypeError. The caller or the sidecar checks the upper limit. */
@@ -239,7 +233,8 @@ export function withTexts(fields: object): object {
         "Cannot use a function as `onFailure`: give the queue for its jobs, such as { queue: 'dead' }",
       )
     if (typeof value !== 'number') continue
-    if (pauses.has(field)) changed = { ...changed, [field]: pauseText(value) }
+    // A delay that was calculated from a date is negative when that date has passed.
+    if (field === 'delay') changed = { ...changed, delay: durationText(Math.max(value, 0)) }
     else if (durations.has(field)) changed = { ...changed, [field]: durationText(value) }
     else if (names.has(field)) changed = { ...changed, [field]: String(value) }
   }

@@ -3,7 +3,7 @@
 import { prefixes } from '../../protocol/workflow.ts'
 import type { Job } from '../answers.ts'
 import { jsonOf } from '../calls/request.ts'
-import { changeOf, pauseText, type TransactionChange } from '../changes.ts'
+import { changeOf, durationText, type TransactionChange } from '../changes.ts'
 import { hasCode, JobError, SidecarError } from '../error.ts'
 import type { Json } from '../exact-json.ts'
 import { type ErrorText, errorTextOf, maxErrorLength } from './error-text.ts'
@@ -103,7 +103,7 @@ export function failureOf(error: unknown): Failure {
 function retryInOf(error: unknown): string | undefined {
   const retryIn = error instanceof JobError ? (error.retryIn ?? undefined) : undefined
   if (retryIn === undefined) return undefined
-  return typeof retryIn === 'number' ? pauseText(retryIn) : errorTextOf(retryIn).error
+  return typeof retryIn === 'number' ? durationText(retryIn) : errorTextOf(retryIn).error
 }
 
 /** A proxy also answers with 413. */

@@ -49,7 +49,7 @@ def camel(name: str) -> str:
 _DURATIONS = frozenset(
     (
         *(camel(name) for name, kind in JOB_OPTIONS.items() if kind == "duration"),
-        *("ttl", "keepResults", "pauseFor", "every"),
+        *("ttl", "retryIn", "snooze", "keepResults", "pauseFor", "every"),
     )
 )
 
@@ -75,11 +75,6 @@ def duration_text(duration: Duration) -> str:
     return f"{math.ceil(round(count * 1000, 6))}ms"
 
 
-def pause_text(pause: Duration) -> str:
-    """A pause that was calculated from a date may be negative, because that date has passed."""
-    return duration_text(pause if isinstance(pause, str) else max(seconds(pause), 0))
-
-
 def time_text(time: Time) -> str:
     if not isinstance(time, datetime):
         return time
@@ -98,8 +93,8 @@ def api_fields(fields: Fields, keeps_none: bool = False) -> dict[str, Any]:
         if value is None:
             if not keeps_none and name not in _MAY_BE_NULL:
                 continue
-        elif name in ("delay", "retryIn", "snooze"):
-            value = pause_text(value)
+        elif name == "delay" and not isinstance(value, str):
+            value = duration_text(max(seconds(value), 0))  # It may come from a date that has passed.
         elif name in _DURATIONS:
             value = duration_text(value)
         elif name in _NAMES and isinstance(value, (int, UUID)):

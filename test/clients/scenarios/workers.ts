@@ -140,13 +140,10 @@ export const workers: Scenarios = {
     await s.driver.until('the report', () => s.driver.reports.some((text) => text.includes('no such worker')))
   },
 
-  async 'a delay or a pause whose end has passed is none'(s) {
-    const { worker, attempt } = await s.running({ delay: -5000, minBackoff: hour })
-    attempt.end('fail', { message: 'busy', retryIn: -5000 })
-    const second = await worker.next()
-    assert.doesNotMatch(String((await s.job('a')).error), /ignored/)
-    await second.call('onFinish', { changes: [{ addJob: s.name, data: 0, id: 'next', delay: -5000 }] })
-    second.end('return')
+  async 'a delay whose end has passed is none'(s) {
+    const { worker, attempt } = await s.running({ delay: -5000 })
+    await attempt.call('onFinish', { changes: [{ addJob: s.name, data: 0, id: 'next', delay: -5000 }] })
+    attempt.end('return')
     assertHas((await worker.next()).given, { id: 'next' })
   },
 

@@ -10,7 +10,7 @@ from typing import Any, Literal
 
 from .._errors import JobError, SidecarError, changed
 from .._reports import text_of
-from .._values import pause_text
+from .._values import duration_text
 
 FIRST_PAUSE = 0.25
 LONGEST_PAUSE = 2
@@ -66,7 +66,7 @@ def failure_of(error: BaseException) -> Outcome:
         fields["stack"] = stack
     if isinstance(error, JobError) and (retry_in := getattr(error, "retry_in", None)) is not None:
         try:
-            fields["retryIn"] = pause_text(retry_in)
+            fields["retryIn"] = duration_text(retry_in)
         except ValueError:  # The sidecar then says what is wrong with it.
             fields["retryIn"] = repr(retry_in)[:100]
     return Outcome("failed", fields)
