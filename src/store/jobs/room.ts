@@ -56,7 +56,7 @@ export interface Write {
 
 interface AllQueues {
   readonly families: Pick<Families, 'firstBlockedChildOf'>
-  get(name: string): Pick<OpenQueue, 'jobs'> | undefined
+  get(name: string): Pick<OpenQueue, 'jobs' | 'settings'> | undefined
   change(name: string): unknown
 }
 
@@ -109,8 +109,16 @@ export class Room {
    * each may be three times as large as the job that has failed. So an outage could otherwise exhaust the heap.
    */
   waitsForFailureJobs({ name, settings: { onFailure } }: Pick<OpenQueue, 'name' | 'settings'>): boolean {
-    if (onFailure === null || onFailure.queue === name || !this.#store.isBeyondReserve) return false
+    if (onFailure === null || !this.#store.isBeyondReserve || this.#leadsBackTo(name, onFailure.queue)) return false
     return this.#queues.get(onFailure.queue)?.jobs.byState.waiting.first !== undefined
+  }
+
+  /** Queues whose `onFailure` settings form a circle would wait for each other. A very long chain counts as one. */
+  #leadsBackTo(name: string, target: string): boolean {
+    let next: string | undefined = target
+    for (let depth = 0; depth < maxDepth && next !== undefined && next !== name; depth++)
+      next = this.#queues.get(next)?.settings.onFailure?.queue
+    return next !== undefined
   }
 
   /**

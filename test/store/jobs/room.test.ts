@@ -117,6 +117,16 @@ test('beyond the reserve, a queue starts no job while the jobs of its onFailure 
   assert.deepEqual(store.running, ['d'])
 })
 
+test('beyond the reserve, queues whose onFailure settings name each other keep working', () => {
+  const store = new SmallStore(1)
+  store.kit.configure({ onFailure: { queue: 'dead' } })
+  store.kit.run({ op: 'configure', queue: 'dead', settings: { onFailure: { queue: 'q' } } })
+  store.add('a b')
+  store.becomes('beyond')
+  store.kit.finish('a', 'failed', { retryInMs: null })
+  assert.deepEqual(store.running, ['b'])
+})
+
 // Refused writes and the lead
 
 test('above 18/16 of the limit only the lead may grow, and above 20/16 it may not', () => {
