@@ -149,7 +149,9 @@ function replacedDetails({ group, details }: Job, added: Added, version: number)
     edits,
     name: given.name ?? details.name,
     // The copy has a fixed order of fields. Otherwise a node that has loaded a snapshot would write another row.
-    settings: details.settings ? copySettings({ ...details.settings, ...Object.fromEntries(settings) }) : given.settings,
+    settings: details.settings
+      ? copySettings({ ...details.settings, ...Object.fromEntries(settings) })
+      : given.settings,
     // The jobs of a group keep their order.
     place: (added.group ?? group) === null ? (given.place ?? details.place) : undefined,
     meta: added.meta === undefined ? details.meta : patched(given.meta, receivedOf(details.meta)),
