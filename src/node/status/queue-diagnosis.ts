@@ -82,7 +82,7 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
   if (phaseOf(job) === 'awaiting-signals')
     return { reason: 'signals', isStuck: false, why: signalsSentence(job.details.meta) }
   const { waits } = job.details
-  const isSuspended = job.state === 'blocked' ? waits?.nextOutcome !== undefined : wakeMsOf(job.details) !== undefined
+  const isSuspended = job.state === 'blocked' ? waits?.nextOutcome !== undefined : wakeMsOf(job.details) === job.atMs
   if (job.state !== 'waiting' && isSuspended) return diagnoseWaits(queues.families, job, waits?.open ?? [])
   if (job.state === 'blocked') {
     const open = queues.families.openIn(job.details.family ?? 0)

@@ -67,13 +67,18 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
   const meta = metaAfter(queue, job, change)
   const edited = { ...job.details, ...restarted, meta, edits: (job.details.edits ?? 0) + 1 }
   const details = withRequestedPlace(edited, job.group, change)
-  if (!hasDueTime(change) || wakeMsOf(details) === undefined) applyEdit(queue, job, change, { json, priority, details })
+  const wakeMs = wakeMsOf(details)
+  if (!hasDueTime(change) || wakeMs === undefined) applyEdit(queue, job, change, { json, priority, details })
   else {
     // The due time of a suspended job belongs to its earliest wait. The other waits keep their times.
-    const moved = withEnd(details, details.waits?.open[0] as Wait, dueMsOf(change, queue.store.now))
-    const atMs = wakeMsOf(moved) as number
+    // A wait that is over keeps its time too, or it could lose a race that it has won, or accept a late message.
+    const { now } = queue.store
+    const isOver = wakeMs <= now.timestampMs
+    const dueMs = dueMsOf(change, now)
+    const moved = isOver ? details : withEnd(details, details.waits?.open[0] as Wait, dueMs)
+    const atMs = isOver ? dueMs : (wakeMsOf(moved) as number)
     // A job that was due has returned to its group, which it must not hold up while it waits again.
-    const waiting = atMs > queue.store.now.timestampMs ? { ...moved, isAway: true } : moved
+    const waiting = atMs > now.timestampMs ? { ...moved, isAway: true } : moved
     applyEdit(queue, job, { ...change, delayMs: undefined, atMs }, { json, priority, details: waiting })
   }
 }

@@ -171,7 +171,30 @@ test('a due time moves only the earliest wait', () => {
   assert.deepEqual([Object.keys(records(kit)), records(kit)['wait!paid'].received], [['wait!paid'], false])
 })
 
-test('a job whose wait gets more time after it was over leaves its group again', () => {
+test('a message that has won a race still wins after a due time', () => {
+  const kit = running()
+  suspend(kit, message('paid', 3 * hourMs), sleep('give-up', hourMs))
+  kit.work('s', 0)
+  send(kit, 'paid')
+  kit.pass(2 * hourMs)
+  update(kit, { delayMs: 0 })
+  kit.work('s', 1)
+  assert.deepEqual([records(kit)['wait!paid'].n, records(kit)['step:give-up'].n], [5, 6])
+})
+
+test('a due time puts off a job whose wait has timed out, and does not open the wait again', () => {
+  const kit = running()
+  suspend(kit, message('paid', hourMs))
+  kit.work('s', 0)
+  kit.pass(hourMs)
+  update(kit, { delayMs: hourMs })
+  assert.deepEqual([send(kit, 'paid'), kit.job('w').atMs], ['late', kit.timestampMs + hourMs])
+  kit.work('s', 1)
+  kit.pass(hourMs)
+  assert.equal(records(kit)['wait!paid'].received, false)
+})
+
+test('a job that is put off after its wait was over leaves its group again', () => {
   const kit = running()
   suspend(kit, message('paid', hourMs))
   kit.work('s', 0)

@@ -77,9 +77,13 @@ function withMovedWait({ around, findings }: ModelQueue, job: Job, change: Updat
   const { delayMs, atMs } = change
   const [earliest] = job.waits
   if ((delayMs ?? atMs) === undefined || restarts(change) || wakeMsOf(job) === null || !earliest) return change
-  if (job.waits.length > 1) findings.reached('due time moved one of several waits')
-  moveWait(job, earliest, Math.max(atMs ?? 0, around.now.timestampMs + (delayMs ?? 0)))
-  const wakeMs = wakeMsOf(job) as number
+  let wakeMs = Math.max(atMs ?? 0, around.now.timestampMs + (delayMs ?? 0))
+  // A wait that is over stays as it is, and only the job is put off.
+  if ((earliest.untilMs as number) > around.now.timestampMs) {
+    if (job.waits.length > 1) findings.reached('due time moved one of several waits')
+    moveWait(job, earliest, wakeMs)
+    wakeMs = wakeMsOf(job) as number
+  }
   if (wakeMs > around.now.timestampMs) job.away = 'sleeps'
   return { ...change, delayMs: undefined, atMs: wakeMs }
 }
