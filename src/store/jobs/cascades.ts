@@ -5,6 +5,7 @@ import type { Budget } from '../entry-context.ts'
 import type { Family, Link } from './families.ts'
 import { forgetFailure } from './fixed-outcomes.ts'
 import { hasEnded, type Parent } from './job.ts'
+import { phaseOf } from './life.ts'
 import type { Queues } from './queues.ts'
 
 /** Half of the budget stays for the queues, so that a large family does not stop them. */
@@ -30,7 +31,7 @@ function advanceFamily(queues: Queues, family: Family): void {
   if (task.kind !== 'retry') {
     if (link === undefined) families.delete(family)
     else release(queues, link, task.kind === 'cancel')
-  } else if (link?.step !== task.step) families.set({ ...family, task: { kind: 'none' } })
+  } else if (link?.step !== task.step) endRetry(queues, family)
   else {
     families.set({ ...family, task: { ...task, position: link.position + 1 } })
     const open = forgetFailure(families, link)
@@ -40,6 +41,14 @@ function advanceFamily(queues: Queues, family: Family): void {
     // Its data is gone. Without the link, the parent adds it again.
     else if (child === undefined || child.state === 'cancelled') release(queues, open, false)
   }
+}
+
+/** Only its children would wake the retried parent. One with other open waits runs now, and is suspended for all. */
+function endRetry(queues: Queues, family: Family): void {
+  queues.families.set({ ...family, task: { kind: 'none' } })
+  const parent = queues.get(family.queue)?.jobs.get(family.id)
+  if (parent?.details.waits !== undefined && phaseOf(parent) === 'awaiting-children')
+    queues.change(family.queue).life.resume(parent)
 }
 
 function release(queues: Queues, link: Link, cancels: boolean): void {

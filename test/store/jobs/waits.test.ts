@@ -285,6 +285,20 @@ test('the outcomes of children are fixed once the parent has started, and a retr
   assert.equal(kit.store.sizeBytes, 0)
 })
 
+test('a message wakes a retried parent whose failed children run again', () => {
+  const kit = running()
+  const child = addChild(kit, 'all')
+  const waits = [children('all'), message('stop', hourMs)]
+  suspend(kit, ...waits)
+  kit.finish(child, 'failed', { retryInMs: null })
+  kit.finish('w', 'failed', { error: 'children', failedStep: 'all' })
+  kit.run({ op: 'retry-job', queue: 'q', id: 'w' })
+  assert.deepEqual([kit.job('w').state, kit.job(child).state], ['running', 'running'])
+  suspend(kit, ...waits)
+  send(kit, 'stop')
+  assert.deepEqual([kit.job('w').state, Object.keys(records(kit))], ['running', ['sent!stop', 'wait!stop']])
+})
+
 test('a child that is retried before its parent starts is waited for again', () => {
   const kit = running()
   const child = addChild(kit, 'all')

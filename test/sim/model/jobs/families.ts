@@ -154,7 +154,9 @@ export class ModelFamilies {
     for (const family of this.#all) {
       const { parent, retriedStep } = family
       if (retriedStep !== null && !this.#isAbandoned(family)) this.#retryChildren(family, retriedStep)
-      const mayResume = this.#mayResume(family)
+      // A retried parent with open waits does not wait for its children alone.
+      const hasOtherWaits = parent.state === 'blocked' && parent.awaiting === null && parent.waits.length > 0
+      const mayResume = (retriedStep !== null && hasOtherWaits) || this.#mayResume(family)
       if (this.#isAbandoned(family) || (mayResume && this.#queue(parent.queue).isDeleted)) this.#dissolve(family, true)
       else if (parent.state === 'done') this.#dissolve(family, false)
       else if (mayResume) this.#resume(family)
