@@ -6,6 +6,7 @@ import { fieldsOf, parseJson } from '../../json/json.ts'
 import { prefixes, type Records, type StepError, waitKinds } from '../../protocol/workflow.ts'
 import { unixMs } from '../../store/commands/fields.ts'
 import { hasEnded, type Job, type Wait } from '../../store/jobs/job.ts'
+import { isPast } from '../../store/jobs/job-error.ts'
 import { sentMsOf, wasSleptByWorker } from '../../store/jobs/waits.ts'
 import type { StoreView } from '../../store/store.ts'
 import { timeText } from '../http/fields.ts'
@@ -97,14 +98,20 @@ function completed(families: Families, job: Job, item: TimelineItem): TimelineIt
   else if ((job.state === 'done' || job.state === 'cancelled') && (state === 'waiting' || state === 'retrying'))
     state = 'abandoned'
   if (state !== 'waiting' && state !== 'retrying') until = undefined
-  return { ...item, state, children, until } as TimelineItem
+  // The error of children that are done belongs to an attempt before a retry.
+  const { error, stack } = state === 'done' ? { error: undefined, stack: undefined } : item
+  return { ...item, state, children, until, error, stack } as TimelineItem
 }
 
-/** A step without tries of its own saves no failure. The history of the job names it. */
+/**
+ * A step without tries of its own saves no failure. The history of the job names it. Failures before the last wait do
+ * not count, because the job has since started over or taken another path.
+ */
 function* failedAttempts(job: Job): Generator<TimelineItem, void, undefined> {
   const counts = new Map<string, number>()
   const hasChildren = (step: string) => job.details.meta?.entries.has(prefixes.childList + step)
-  for (const { step: name, error, stack, endedMs } of job.runs.history) {
+  const { history } = job.runs
+  for (const { step: name, error, stack, endedMs } of history.slice(history.findLastIndex(isPast) + 1)) {
     if (name === undefined) continue
     const attempts = (counts.get(name) ?? 0) + 1
     counts.set(name, attempts)

@@ -9,11 +9,15 @@ const causes: Readonly<Record<string, string>> = {
 
 /** The attempt whose error the job shows. A job that has since got as far as a wait is past that error. */
 export function failedAttemptOf({ state, runs }: Job): Attempt | undefined {
-  const isPast = ({ outcome }: Pick<Attempt, 'outcome'>) => outcome === 'snoozed' || outcome === 'blocked'
   if (state === 'done' || (runs.unrecorded !== undefined && (state === 'failed' || isPast(runs.unrecorded))))
     return undefined
   const last = runs.history.findLast((attempt) => causeOf(attempt) !== null || isPast(attempt))
   return last === undefined || isPast(last) ? undefined : last
+}
+
+/** Whether the attempt has got as far as a wait, and so past the errors of earlier attempts. */
+export function isPast({ outcome }: Pick<Attempt, 'outcome'>): boolean {
+  return outcome === 'snoozed' || outcome === 'blocked'
 }
 
 /** Why its last failed attempt has failed, or that it has expired. */

@@ -240,6 +240,24 @@ test('the timeline, the diagnosis and the events tell what a workflow has done a
   assert.equal((await ok('GET /v1/job-history?queues=q')).queues[0].retried.at(-1), 1)
 })
 
+test('the timeline forgets a failure that the workflow has left behind', async (t) => {
+  const { ok, change, child, finish, restarted, job } = await running(t)
+  const items = async () => (await job()).timeline.map(({ name, state, error }) => [name, state, error])
+  await finish({ error: 'No street', step: 'ship', retryIn: 'never' })
+  await change({ updateJob: 'w', queue: 'q', data: 2, retry: true })
+  await restarted()
+  await finish({ waits: [paid], nextOutcome: 1 })
+  assert.deepEqual(await items(), [['paid', 'waiting', undefined]])
+
+  await ok(`${messages}/paid`, '1')
+  await restarted()
+  await change(child(0))
+  await finish({ error: 'A child has failed', step: 'parts', retryIn: 'never', meta: { 'kids#parts': { count: 1 } } })
+  assert.deepEqual((await items())[0], ['parts', 'failed', 'A child has failed'])
+  await change({ updateJob: 'w', queue: 'q', retry: true, meta: { 'kids!parts': { n: 2 } } })
+  assert.deepEqual((await items())[0], ['parts', 'done', undefined])
+})
+
 test('garbage in the records of a workflow breaks no answer', async (t) => {
   const { ok, change, child, finish, job, diagnosis } = await running(t)
   const odd = [null, 7, 'text', [], [1e300, -1], { message: {}, stack: 1 }, 1e300, -1, 0.5]
