@@ -73,8 +73,9 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
     // The due time of a suspended job belongs to its earliest wait. The other waits keep their times.
     // A wait that is over keeps its time too, or it could lose a race that it has won, or accept a late message.
     const { now } = queue.store
-    const isOver = wakeMs <= now.timestampMs
     const dueMs = dueMsOf(change, now)
+    // If its children have woken the job, theirs was the earliest wait, and "run now" must not end another.
+    const isOver = wakeMs <= now.timestampMs || (job.state === 'waiting' && dueMs === now.timestampMs)
     const moved = isOver ? details : withEnd(details, details.waits?.open[0] as Wait, dueMs)
     const atMs = isOver ? dueMs : (wakeMsOf(moved) as number)
     // A job that was due has returned to its group, which it must not hold up while it waits again.

@@ -205,6 +205,16 @@ test('a job that is put off after its wait was over leaves its group again', () 
   assert.deepEqual([kit.job('w').state, kit.job('next').state], ['delayed', 'running'])
 })
 
+test('a due time of now ends no wait of a parent that its children have woken', () => {
+  const kit = running()
+  const child = addChild(kit, 'encode')
+  suspend(kit, children('encode'), message('paid', hourMs))
+  kit.work('s', 0)
+  kit.finish(child)
+  update(kit, { delayMs: 0 })
+  assert.deepEqual([kit.job('w').state, send(kit, 'paid')], ['waiting', 'accepted'])
+})
+
 test('a due time holds for a parent whose children have ended', () => {
   const kit = running()
   const child = addChild(kit, 'encode')

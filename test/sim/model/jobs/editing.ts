@@ -78,8 +78,9 @@ function withMovedWait({ around, findings }: ModelQueue, job: Job, change: Updat
   const [earliest] = job.waits
   if ((delayMs ?? atMs) === undefined || restarts(change) || wakeMsOf(job) === null || !earliest) return change
   let wakeMs = Math.max(atMs ?? 0, around.now.timestampMs + (delayMs ?? 0))
+  const runsAnyway = job.state === 'queued' && !job.isDelayed && wakeMs === around.now.timestampMs
   // A wait that is over stays as it is, and only the job is put off.
-  if ((earliest.untilMs as number) > around.now.timestampMs) {
+  if ((earliest.untilMs as number) > around.now.timestampMs && !runsAnyway) {
     if (job.waits.length > 1) findings.reached('due time moved one of several waits')
     moveWait(job, earliest, wakeMs)
     wakeMs = wakeMsOf(job) as number
