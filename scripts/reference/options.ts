@@ -17,7 +17,7 @@ const queueNotes: Readonly<Partial<Record<SettingName, string>>> = {
   rate: 'Write the rate limit like `100/1m`.',
   groupRate: 'Write the rate limit like `100/1m`.',
   maxBytes: 'Write the size like `200MiB`.',
-  wholeJobs: 'The BullMQ backend sets it. Setting it frees the kept ids, and deletes done jobs until all have data.',
+  wholeJobs: 'The BullMQ backend sets it. Setting it frees the kept ids.',
 }
 
 interface Schema {

@@ -166,8 +166,8 @@ export class Attempts {
 
   #succeed(job: Job, result: string, details: Details): void {
     const { totals, jobs, settings } = this.#queue
-    const hasRoom = settings.wholeJobs ? !this.#store.isTight : !this.#store.isCrowded
-    const keepsData = this.#isV9 && settings.keepData > 0 && hasRoom
+    // A crowded store deletes a whole job a second later, so its data does not hold room for long.
+    const keepsData = this.#isV9 && settings.keepData > 0 && (settings.wholeJobs || !this.#store.isCrowded)
     totals.done++
     const done = this.#queue.life.succeed(job, result, {
       runs: this.#ofLastAttempt(job, this.stop(job, 'done')),

@@ -1,5 +1,5 @@
 // When the ended jobs of one queue are deleted. A chosen id outlasts its job, so that adding it again adds nothing.
-// With `wholeJobs`, neither does an id outlast its job, nor a job its data.
+// With `wholeJobs`, the id goes with its job.
 
 import { since } from '../../base/cluster-version.ts'
 import type { Now } from '../entry-context.ts'
@@ -7,7 +7,6 @@ import type { Job } from './job.ts'
 import { byClusterTime, type JobTable, ownEndMs } from './job-table.ts'
 import type { KeptId } from './kept-ids.ts'
 import type { OpenQueue } from './open-queue.ts'
-import type { QueueSettings } from './settings.ts'
 
 /** A client that waits for a result needs a moment to read it. */
 const minResultMs = 1000
@@ -25,7 +24,6 @@ export function nextOutdated({ jobs, settings }: Retaining, version: number, clu
     const own = ifBefore(ownKept.first, clusterTimeMs - minResultMs)
     if (own !== undefined && ownEndMs(own, 'keepMs') <= clusterTimeMs) return own
     return (
-      (settings.wholeJobs ? nextForMissingData(jobs, settings) : undefined) ??
       (failures.size > maxFailed ? ifBefore(failures.first, clusterTimeMs - minResultMs) : undefined) ??
       ifBefore(oldestResult(jobs, version), clusterTimeMs - Math.max(keepMs, minResultMs))
     )
@@ -36,15 +34,6 @@ export function nextOutdated({ jobs, settings }: Retaining, version: number, clu
     ifBefore(results.first, clusterTimeMs - keepResultsMs) ??
     ifBefore(namedResults.first, clusterTimeMs - Math.max(keepResultsMs, keepNamedMs))
   )
-}
-
-/**
- * Done jobs lack their data if they ended before `wholeJobs` was set, or while only the lead could grow. Finding them
- * would need another order, so the oldest done jobs go until none is left. A low `keepData` asks for jobs without data.
- */
-function nextForMissingData({ byState: { done }, keptData }: JobTable, { keepData }: QueueSettings): Job | undefined {
-  const isMissing = keptData.size < done.size && done.size <= keepData
-  return isMissing && !done.first?.details.parent?.isPinned ? done.first : undefined
 }
 
 /** The result that gives way first when room is short. */

@@ -40,7 +40,11 @@ export class WorkflowProducer {
       return {
         op: 'configure',
         queue,
-        settings: { expiresMs: random.pick([null, null, 6000]), onFailure: this.#target() },
+        settings: {
+          expiresMs: random.pick([null, null, 6000]),
+          onFailure: this.#target(),
+          wholeJobs: random.chance(0.3),
+        },
       }
     return { op: 'transactions', list: [{ changes: this.#changes(queue) }] }
   }

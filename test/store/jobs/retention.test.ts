@@ -100,31 +100,30 @@ test('with wholeJobs, a crowded store keeps a job with its data, and then delete
   assert.deepEqual([kit.ids('done'), ids.filter((id) => isInUse(kit, id))], [[], []])
 })
 
-test('with wholeJobs, a job that ends while only the lead may grow is deleted in the same entry', () => {
+test('with wholeJobs, a job that ends while only the lead may grow is deleted whole a second later', () => {
   const kit = newest('s')
   kit.configure({ wholeJobs: true })
   kit.work('s', 9)
   kit.add('a')
   kit.transact([set('filler', { json: `"${'x'.repeat(120_000)}"` })])
   kit.run({ op: 'limit-bytes', maxBytes: 100_000 })
+  const { json } = kit.job('a')
   kit.finish('a')
+  assert.equal(dataOf(kit, 'a'), json)
+  kit.pass(2000)
   assert.equal(isInUse(kit, 'a'), false)
 })
 
-test('setting wholeJobs frees the kept ids and deletes the jobs without data, unless keepData asks for those', () => {
-  for (const [keepData, left] of [
-    [1000, ['whole']],
-    [1, ['blank', 'whole']],
-  ] as const) {
-    const kit = newest('s')
-    kit.configure({ keepData: 1, maxResults: 2 })
-    kit.work('s', 9)
-    for (const id of ['gone', 'blank', 'whole']) kit.finish(kit.add(id))
-    kit.pass(2000)
-    assert.deepEqual([kit.ids('done'), isInUse(kit, 'gone')], [['blank', 'whole'], true])
-    kit.configure({ wholeJobs: true, keepData })
-    assert.deepEqual([kit.ids('done'), isInUse(kit, 'gone')], [left, false])
-    kit.run({ op: 'delete-queue', queue: 'q' })
-    assert.equal(kit.store.sizeBytes, 0)
-  }
+test('setting wholeJobs frees the kept ids, and deletes no job', () => {
+  const kit = newest('s')
+  kit.configure({ keepData: 1, maxResults: 2 })
+  kit.work('s', 9)
+  for (const id of ['gone', 'blank', 'whole']) kit.finish(kit.add(id))
+  kit.pass(2000)
+  assert.deepEqual([kit.ids('done'), isInUse(kit, 'gone')], [['blank', 'whole'], true])
+  kit.configure({ wholeJobs: true, keepData: 1000 })
+  kit.pass(2000)
+  assert.deepEqual([kit.ids('done'), isInUse(kit, 'gone')], [['blank', 'whole'], false])
+  kit.run({ op: 'delete-queue', queue: 'q' })
+  assert.equal(kit.store.sizeBytes, 0)
 })

@@ -47,12 +47,8 @@ export function followEnds(queue: ModelQueue, stored: StoredQueue | undefined, o
     )
       queue.demand(occasion.versionOf(seen) !== occasion.versionOf(found), 'a changed job has a new version', job)
   }
-  const lacksData = ({ state, data }: Job) => state === 'done' && data === undefined
-  const mayDropDone = queue.settings.wholeJobs && queue.where(lacksData).length > 0
-  for (const job of queue.jobs.values()) {
-    if (job.seen === null && job.state === 'done' && !job.isPinned && mayDropDone) queue.erase(job)
-    else if (job.seen === null || (job.seen.state === 'cancelled' && job.state === 'failed')) drop(queue, job, occasion)
-  }
+  for (const job of queue.jobs.values())
+    if (job.seen === null || (job.seen.state === 'cancelled' && job.state === 'failed')) drop(queue, job, occasion)
   queue.keptIds.follow((id) => stored?.keptIds.stateOf(id))
 }
 

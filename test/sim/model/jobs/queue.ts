@@ -339,7 +339,7 @@ export class ModelQueue {
   #finish(job: Job, finish: FinishJob): void {
     const { outcome, json = 'null', retryInMs, leavesGroup, failedStep, meta } = finish
     const { around } = this
-    const hasRoom = this.settings.wholeJobs ? !around.room.isTight : !around.isCrowded
+    const hasRoom = this.settings.wholeJobs || !around.isCrowded
     const keepsData = outcome === 'done' && around.isFair && hasRoom
     const hasSignals = signalsOf(patched(job.meta, meta)).length > 0
     if (outcome === 'failed' && (around.isV10 || around.families.has(job))) job.failedStep = failedStep
