@@ -24,6 +24,8 @@ interface Family {
   readonly fixed: Map<Job, Outcome>
   /** The step whose failed children must be tried again. */
   retriedStep: string | null
+  /** The parent is done, so its open children go on, even if the same command deletes the parent. */
+  isReleased?: true
 }
 
 /** The store chooses the order of the jobs that return in one entry. */
@@ -145,6 +147,11 @@ export class ModelFamilies {
     this.#byParent.delete(parent)
   }
 
+  release(parent: Job): void {
+    const family = this.#byParent.get(parent)
+    if (family !== undefined) family.isReleased = true
+  }
+
   retry(parent: Job, step: string): void {
     this.found(parent).retriedStep = step
   }
@@ -157,8 +164,9 @@ export class ModelFamilies {
       // A retried parent with open waits does not wait for its children alone.
       const hasOtherWaits = parent.state === 'blocked' && parent.awaiting === null && parent.waits.length > 0
       const mayResume = (retriedStep !== null && hasOtherWaits) || this.#mayResume(family)
-      if (this.#isAbandoned(family) || (mayResume && this.#queue(parent.queue).isDeleted)) this.#dissolve(family, true)
-      else if (parent.state === 'done') this.#dissolve(family, false)
+      if (family.isReleased) this.#dissolve(family, false)
+      else if (this.#isAbandoned(family) || (mayResume && this.#queue(parent.queue).isDeleted))
+        this.#dissolve(family, true)
       else if (mayResume) this.#resume(family)
     }
   }

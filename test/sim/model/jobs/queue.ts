@@ -357,6 +357,7 @@ export class ModelQueue {
     this.endAttempt(job, outcome, job.failedStep === undefined ? pause : null, finish)
     job.meta = patched(job.meta, meta)
     if (outcome !== 'done') return
+    around.families.release(job)
     Object.assign(job, { json, data: keepsData ? job.json : undefined })
     this.#trimData()
   }
