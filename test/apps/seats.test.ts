@@ -86,7 +86,7 @@ test('three instances under dev share their seats, refuse bad input, print one m
   t.after(() => raft.close())
   const mails = async () => (await raft.status()).store?.queues[0]?.totals
   await until('the mail to be done', async () => ((await mails())?.done ?? 0) > 0)
-  assert.deepEqual(await mails(), { added: 1, done: 1, failed: 0, retried: 0 })
+  assert.deepEqual(await mails(), { added: 1, done: 1, failed: 0, retried: 0, expired: 0 })
 
   dev.kill('SIGTERM')
   assert.deepEqual(await ended, [0, null])

@@ -109,12 +109,12 @@ test('the client lists keys over several pages, and reports failed conditions', 
   assert.deepEqual(await client.kv.delete('a/1'), { key: 'a/1', existed: false })
   node.onPropose = async () => appliedAt(42, { result: { ok: false, code: 'condition-failed', modifiedIndex: 7 } })
   for (const write of [
-    client.kv.set('k', 1, { ifMatch: 41 }),
-    client.kv.set('k', 1, { ifNoneMatch: '*' }),
-    client.kv.delete('k', { ifMatch: 41 }),
+    () => client.kv.set('k', 1, { ifMatch: 41 }),
+    () => client.kv.set('k', 1, { ifNoneMatch: '*' }),
+    () => client.kv.delete('k', { ifMatch: 41 }),
   ]) {
-    const error = await failure(write)
-    assert(error instanceof ConditionFailedError)
+    const error = await failure(write())
+    assert.ok(error instanceof ConditionFailedError, String(error))
     assert.deepEqual([error.modifiedIndex, error.outcome, error.committed], [7, 'committed', { index: 42, term: 3 }])
   }
   assert.ok(node.proposals.every(({ command }) => numberedKey.test(command.key ?? '')))

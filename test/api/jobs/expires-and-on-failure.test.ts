@@ -8,13 +8,14 @@ import { startStoreApi } from '../store-api.ts'
 const reason = 'The job expired before its first start'
 
 test('an expired child shows the reason in its record and to its parent, and its queue counts it', async (t) => {
-  const { ok, open } = await startStoreApi(t)
+  const { ok, open, pass } = await startStoreApi(t)
   const worker = await open()
   await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
   await ok('POST /v1/jobs/q?id=p', '1')
   const parent = { job: 'p', queue: 'q', token: (await worker.next('job')).token, step: 's', position: 0 }
   const { results } = await ok('POST /v1/transactions', { then: [{ addJob: 'c', data: 1, expires: '1ms', parent }] })
-  const child = await ok(`GET /v1/jobs/c/${results[0].id}?wait=60s`)
+  await pass(2000)
+  const child = await ok(`GET /v1/jobs/c/${results[0].id}`)
   assert.deepEqual(
     [child.state, child.expired, child.error, child.settings],
     ['cancelled', true, reason, { expires: '1ms' }],

@@ -20,7 +20,7 @@ export interface Example {
 
 const programLanguages = ['js', 'ts', 'python', 'go', 'sh']
 /** Blocks in these languages are not programs. Any other name is a mistake, which would keep a block from its test. */
-const otherLanguages = ['text', 'json', 'sql', 'ini', 'nginx', 'yaml', 'http', 'promql']
+const otherLanguages = ['mermaid', 'text', 'json', 'sql', 'ini', 'nginx', 'yaml', 'http', 'promql']
 const blockWithComments = /((?:^<!--(?:(?!-->).)*-->\n+)*)^```(\w*)\n(.*?)^```$/gms
 
 export function pagesOfManual(): readonly string[] {
