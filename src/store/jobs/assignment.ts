@@ -3,9 +3,11 @@
 
 import { since } from '../../base/cluster-version.ts'
 import type { Sessions } from '../sessions.ts'
+import type { Turn } from './groups.ts'
 import type { Job } from './job.ts'
 import { isBefore, type JobTable } from './job-table.ts'
 import type { OpenQueue } from './open-queue.ts'
+import { byPriority } from './places.ts'
 import type { Workers } from './workers.ts'
 
 export interface Assignment {
@@ -27,7 +29,7 @@ export function nextAssignment(
   if (workers.next === undefined) return null
   const ordinary = jobs.next(false)
   const suspect = jobs.next(true)
-  if (suspect !== undefined && (ordinary === undefined || isBefore(suspect, ordinary))) {
+  if (suspect !== undefined && (ordinary === undefined || comesFirst(suspect, ordinary, version))) {
     const session = version < since.v9 ? workers.next : workerFor(suspect.job, true, workers, sessions)
     if (session !== undefined) return { job: suspect.job, session }
   }
@@ -35,6 +37,14 @@ export function nextAssignment(
   const { job } = ordinary
   const isNew = job.runs.history.length === 0
   return { job, session: isNew ? workers.next : (workerFor(job, false, workers, sessions) as string) }
+}
+
+/**
+ * In a fair queue, all jobs without a group share one turn. So their turns do not show that one was sent to the front.
+ */
+function comesFirst(suspect: Turn, ordinary: Turn, version: number): boolean {
+  const shareTurn = version >= since.v10 && suspect.job.group === null && ordinary.job.group === null
+  return shareTurn ? byPriority(suspect.job, ordinary.job) < 0 : isBefore(suspect, ordinary)
 }
 
 /** For a job that the caller has chosen. Null when no worker may get it. */

@@ -164,6 +164,20 @@ test('a job that was lost twice and waits for a session keeps no other job waiti
   assert.deepEqual([kit.ids('running'), kit.isDue], [['a', 'new'], false])
 })
 
+test('in a fair queue, a job at the front starts before an older one that was lost twice', () => {
+  const kit = newest('s0', 's1', 's2')
+  kit.configure({ minBackoffMs: 0, fair: true })
+  kit.add('lost')
+  kit.work('s0', 1)
+  kit.end('s0')
+  kit.add('front', { delayMs: 1000, toFront: true })
+  kit.work('s1', 1)
+  kit.end('s1')
+  kit.pass(1000)
+  kit.work('s2', 1)
+  assert.deepEqual(kit.ids('running'), ['front'])
+})
+
 test('a retry prefers a worker that has not failed it, and then the one that has failed it least', () => {
   const kit = newest('broken', 'other')
   kit.configure({ minBackoffMs: 2000, maxBackoffMs: 2000 })
