@@ -109,6 +109,11 @@ const codesOfGo = [
   ['interrupted', 'Go only: the context of the call has ended.', 'Check the outcome before you repeat a write.'],
   ['invalid-argument', 'Go only: an argument of the call is invalid.', 'Correct the argument that the message names.'],
   [
+    'outer-context',
+    "Go only: another goroutine called `OnFinish` with the handler's context while a step ran.",
+    'If that step started the goroutine, pass the context of the step.',
+  ],
+  [
     'wrong-type',
     'Go only: a stored value does not fit the type that should receive it.',
     'Correct the type or the value.',

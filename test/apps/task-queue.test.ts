@@ -59,7 +59,10 @@ test('the service hashes each task once, finds copies, and reads nothing outside
     assert.deepEqual(await (await add('a', 'a.txt')).json(), { id: 'a', existed: true })
     assert.deepEqual([(await add('a b', 'a.txt')).status, (await fetch(`${url}/c`)).status], [400, 404])
     const { store, problems } = await raft.status()
-    assert.deepEqual([store?.sessions, store?.queues[0]?.totals], [1, { added: 3, done: 2, failed: 1, retried: 0, expired: 0 }])
+    assert.deepEqual(
+      [store?.sessions, store?.queues[0]?.totals],
+      [1, { added: 3, done: 2, failed: 1, retried: 0, expired: 0 }],
+    )
     assert.ok(problems.some(({ name }) => name === 'jobs-failed'))
   } finally {
     await stop()

@@ -69,7 +69,7 @@ test('histories with sessions reach every situation that their checks are about'
   const small = seedsFrom(400, 300, sessionSeedStep).filter(
     (seed) => drawProfile(seed).members === 3 && seed % fleetSeedStep !== 0,
   )
-  const seeds = [2040, 2740, 3420, 308, 536, 856, 996, 88, 292, 592, 816, 2784, 8, 664, 736, ...small]
+  const seeds = [2740, 3420, 816, 2540, 3360, 2420, 4480, 1520, ...small]
   const reports = await run(seeds, (sofar) => missing(sofar).length === 0)
   assertKept(reports)
   assert.deepEqual(missing(reports), [])

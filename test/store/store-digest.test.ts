@@ -111,15 +111,17 @@ test('another digit in any kind of line of a snapshot gives another digest', asy
       const digits = [...line.matchAll(/[1-9]/g)]
       if (digits.length === 0) continue
       allKinds.add(line.slice(0, 2))
-      const { 0: digit, index: place } = random.pick(digits)
-      const changed = lines.with(at, line.slice(0, place) + (Number(digit) - 1) + line.slice(place + 1))
-      const other = await storeFrom(changed.join('\n'), index).catch((error: unknown) => {
-        if (error instanceof InvalidSnapshotError) return store
-        throw error
-      })
-      if (linesOf(await textOf(other)).join() === linesOf(text).join()) continue
-      changedKinds.add(line.slice(0, 2))
-      assert.notEqual(await digestOf(other), digest, `seed ${seed}: ${line} became ${changed[at]}`)
+      // Most digits of some kinds of line cannot change without making the snapshot invalid.
+      for (const { 0: digit, index: place } of changedKinds.has(line.slice(0, 2)) ? [random.pick(digits)] : digits) {
+        const changed = lines.with(at, line.slice(0, place) + (Number(digit) - 1) + line.slice(place + 1))
+        const other = await storeFrom(changed.join('\n'), index).catch((error: unknown) => {
+          if (error instanceof InvalidSnapshotError) return store
+          throw error
+        })
+        if (linesOf(await textOf(other)).join() === linesOf(text).join()) continue
+        changedKinds.add(line.slice(0, 2))
+        assert.notEqual(await digestOf(other), digest, `seed ${seed}: ${line} became ${changed[at]}`)
+      }
     }
   }
   assert.deepEqual([...changedKinds].sort(), [...allKinds].sort())
@@ -127,14 +129,15 @@ test('another digit in any kind of line of a snapshot gives another digest', asy
 
 test('a large store is read over many turns, and changes meanwhile do not count', async () => {
   const kit = randomStore(1)
-  const add = { changes: [{ op: 'add', queue: 'q', json: '1' }] } as const
+  kit.run({ op: 'limit-bytes', maxBytes: 100_000_000 })
+  const add = { changes: [{ op: 'add', queue: 'large', json: '1' }] } as const
   for (let left = 10; left > 0; left--) kit.run({ op: 'transactions', list: Array.from({ length: 1000 }, () => add) })
   const before = await digestOf(kit.store)
   const random = new Random(2)
   let turns = 0
   const meanwhile = await digestOfStore(kit.store.copy(), async () => {
     turns++
-    kit.run({ op: 'remove-jobs', queue: 'q', state: 'waiting', count: 700 })
+    kit.run({ op: 'remove-jobs', queue: 'large', state: 'waiting', count: 700 })
     kit.runAny(random)
   })
   assert.equal(meanwhile, before)

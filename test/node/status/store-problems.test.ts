@@ -215,7 +215,7 @@ test('the status says that a cancelled attempt keeps the place in its group, or 
     for (const id of ['first', 'second']) driven.add(id, { group })
     driven.run({ op: 'remove-job', queue: 'q', id: 'first' })
     assert.equal(waitIn(driven, 0), 'attempt-stopping ')
-    assert.match(waitIn(driven, minuteMs), /queue-behind: .*cancelled or has timed out/)
+    assert.match(waitIn(driven, minuteMs), /queue-behind: .*cancelled, lost or has timed out/)
   }
 })
 

@@ -98,7 +98,7 @@ test('a job has 10 attempts with growing pauses, and then stays with its data an
   kit.pass(1000 * hourMs)
   const { state, json, runs } = kit.job('a')
   assert.deepEqual([state, json, runs.history.at(-1)?.error], ['failed', '"data"', 'last'])
-  assert.deepEqual(kit.store.queues.get('q')?.totals, { added: 1, done: 0, failed: 1, retried: 9 })
+  assert.deepEqual(kit.store.queues.get('q')?.totals, { added: 1, done: 0, failed: 1, retried: 9, expired: 0 })
 })
 
 test('the first pause counts even when it is above the longest one', () => {
