@@ -131,7 +131,7 @@ func (a *attempt) finish(result *outcome) {
 }
 
 func (a *attempt) send(result *outcome) (isOver bool) {
-	// An attempt that waits for room may have to give up its slot. That is no further error.
+	// An attempt that waits for room may have to give up its slot. That is not a further error.
 	lacksRoom := false
 	for wait, isReported := firstPause, false; ; {
 		_, err := a.all.transactions.send(context.Background(), result.transactionOf(a.key), sending{isOfAttempt: true})

@@ -158,7 +158,7 @@ export class Attempt implements JobContext {
   async finish(transactions: Transactions, report: OnError, outcome: Outcome = { kind: 'released' }): Promise<void> {
     this.state = 'finishing'
     const resends = new Resends('the outcome', (error) => report(error, this.job))
-    // An attempt that waits for room may have to give up its slot. That is no further error.
+    // An attempt that waits for room may have to give up its slot. That is not a further error.
     let lacksRoom = false
     while (this.state === 'finishing') {
       try {

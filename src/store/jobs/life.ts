@@ -275,7 +275,8 @@ export class Life {
   }
 
   expire(job: Job): Job {
-    const runs = { ...this.#endedRuns(job), hasExpired: true } as const
+    // With the new field after the spread, V8 would give each object its own hidden class.
+    const runs = { hasExpired: true, ...this.#endedRuns(job) } as const
     return this.#move('expire', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null' })
   }
 
@@ -293,7 +294,7 @@ export class Life {
     this.#replace('delete', job.state === 'running' ? this.cancel(job) : job, null)
   }
 
-  /** This is no transition: the job comes from a snapshot, in any phase. */
+  /** This is not a transition: the job comes from a snapshot, in any phase. */
   load(job: Job): void {
     this.#queue.jobs.replace(null, job)
     this.#queues.families.follow(null, job)

@@ -148,7 +148,7 @@ export class Room {
     return !this.#store.isShort && this.#fits(growthBytes, 'tight') && this.#refused.size === 0
   }
 
-  /** Decides whether the store takes the write, and notes who waits for room. */
+  /** Decides whether the store takes the write, and notes which attempts wait. */
   admits(write: Write): boolean {
     const { writers, receivers, isKept } = write
     this.settle()

@@ -156,7 +156,7 @@ class Attempt:
         """Sends the outcome until the cluster has it, or no longer wants it."""
         self.state = "finishing"
         pause = FIRST_PAUSE
-        # An attempt that waits for room may have to give up its slot. That is no further error.
+        # An attempt that waits for room may have to give up its slot. That is not a further error.
         lacks_room = False
         while self.state == "finishing":
             try:

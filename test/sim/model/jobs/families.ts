@@ -108,7 +108,7 @@ export class ModelFamilies {
     }
   }
 
-  /** Undefined when the job is no child, or its parent no longer needs it. */
+  /** Undefined when the job is not a child, or its parent no longer needs it. */
   parentOf(child: Job): Job | undefined {
     const family = child.isPinned ? this.#byChild.get(child)?.family : undefined
     return family !== undefined && !this.#isAbandoned(family) ? family.parent : undefined

@@ -1,6 +1,6 @@
-// The rules of a full store: which writes pass, who leads, and what starts while room is short. The store chooses the
-// order of the deletions and starts in one entry, and each changes its size. So a start is judged only if room was
-// short, or not short, in any such order.
+// The rules of a full store: which writes pass, which family leads, and what starts while room is short. The store
+// chooses the order of the deletions and starts in one entry, and each changes its size. So a start is judged only if
+// room was short, or not short, in any such order.
 
 import type { StoreView } from '../../../../src/store/store.ts'
 import type { Findings } from '../findings.ts'
