@@ -1,6 +1,6 @@
-// `npm test [-- PART ...]`: runs the test files whose path contains one of the given parts, or else all but the slow
-// ones, which `npm run test:slow` runs. Compiles once, then runs the files of a folder in one process. Fails when no
-// test ran.
+// `npm test [-- PART ...]`: runs the test files whose path contains one of the given parts, or else all but those of
+// `npm run test:slow` and `npm run test:long`. Compiles once, then runs the files of a folder in one process. Fails
+// when no test ran.
 
 import { readdirSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -35,34 +35,46 @@ const unoptimised = [
 /** Each of these takes a quarter of a minute of CPU time or more. With them, `npm test` would exceed four minutes. */
 const slow = [
   'test/store/heap',
-  'test/cluster/recovery/failing-disks',
   'test/dashboard/',
   'test/bullmq/dashboards',
-  'test/bullmq/faults',
   'test/bullmq/like-redis',
   'test/package/',
   'test/sim/bugs/smoke',
-  'test/cluster/members/rivals',
-  'test/cluster/members/fleet',
   'test/cluster/containers/',
   'test/cluster/demo',
-  'test/cluster/tutorials',
   'test/cluster/manual-programs',
-  'test/cluster/scenarios/',
-  'test/cluster/several-addresses',
   'test/cluster/upgrade',
-  'test/cluster/applications',
   'test/cluster/instances/',
-  'test/cluster/machine/faults',
   'test/clients/slow/',
   'test/bullmq/outages',
   'test/python/deployments',
 ]
 
+/** These do not fit into the 25 minutes of CI. Run them before a release, and after a change of what they test. */
+const long = [
+  'test/cluster/recovery/failing-disks',
+  'test/bullmq/faults',
+  'test/cluster/members/rivals',
+  'test/cluster/members/fleet',
+  'test/cluster/tutorials',
+  'test/cluster/scenarios/',
+  'test/cluster/several-addresses',
+  'test/cluster/applications',
+  'test/cluster/machine/faults',
+  'test/apps/recipes/timers',
+  'test/apps/conformance',
+]
+
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
 const longest = [
   ...slow,
+  ...long,
+  'test/cluster/manual',
   'test/storage',
+  'test/store',
+  'test/go',
+  'test/client/',
+  'test/bullmq/races',
   'test/api',
   'test/cli',
   'test/peers',
@@ -76,12 +88,12 @@ const longest = [
 /** Most test processes wait for timers and for other processes. With fewer of them, cores would be idle. */
 const concurrency = availableParallelism() + 3
 
-const parts = process.argv.slice(2).flatMap((part) => (part === '--slow' ? slow : [part]))
+const parts = process.argv.slice(2).flatMap((part) => (part === '--slow' ? slow : part === '--long' ? long : [part]))
 const isAmong = (file: string, some: readonly string[]) => some.some((part) => file.includes(part))
 const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.test.ts'))
   .map((file) => `test/${file}`)
-  .filter((file) => (parts.length === 0 ? !isAmong(file, slow) : isAmong(file, parts)))
+  .filter((file) => (parts.length === 0 ? !isAmong(file, [...slow, ...long]) : isAmong(file, parts)))
   .sort()
 
 /** These change their process, so they need one of their own, too. */
