@@ -295,7 +295,11 @@ export class RowReader {
     } else if (kind === 'r ') {
       if (!SavedLink(head) || families.get(head.family) === undefined || families.linkAt(head)) return false
       if (head.ended === 'done' && !jsonText(json)) return false
-      families.link({ ...head, result: head.ended === 'done' ? (json as string) : undefined })
+      const { family, step, position, id, ended, error } = head
+      const result = ended === 'done' ? (json as string) : undefined
+      // A spread would give each link its own hidden class in V8.
+      const link = { family, step, position, queue: head.queue, id }
+      families.link(ended === undefined ? link : { ...link, ended, error, result })
     } else if (queue === null) return false
     else if (kind === 'x ' && SavedDetails(head) && this.#details === null) this.#details = head
     else if (kind === 'm ' && name(head) && jsonText(json) && this.#details !== null) this.#meta.push([head, json])

@@ -18,10 +18,11 @@ export function rootOf({ details: { parent, family } }: Job): number | undefined
   return parent === undefined ? family : (parent.root ?? parent.family)
 }
 
-/** Lets the details of a new child name the root of its parent. */
+/** Lets the details of a new child name the root of its parent. Siblings share one copy of their parent's id. */
 export function withRoot(details: Details, parent: Job | undefined): Details {
-  if (details.parent === undefined || parent?.details.parent === undefined) return details
-  return { ...details, parent: { ...details.parent, root: rootOf(parent) } }
+  if (details.parent === undefined || parent === undefined) return details
+  const shared = { ...details.parent, id: parent.id }
+  return { ...details, parent: parent.details.parent === undefined ? shared : { root: rootOf(parent), ...shared } }
 }
 
 export class Begun {
