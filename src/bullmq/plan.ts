@@ -34,7 +34,7 @@ export function durationOf(durationMs: number): string {
 
 /** For a filter of a list, which takes only the years from 1970 to 9999. */
 export function timeTextOf(unixMs: number): string {
-  return new Date(Math.min(Math.max(unixMs, 0), Date.UTC(9999, 0))).toISOString()
+  return new Date(Math.min(Math.max(unixMs, 1), Date.UTC(9999, 0))).toISOString()
 }
 
 export function transactionJson({ if: conditions, changes }: Partial<Plan>): string {
