@@ -34,7 +34,6 @@ const unoptimised = [
 
 /** Each of these takes a quarter of a minute of CPU time or more. With them, `npm test` would exceed four minutes. */
 const slow = [
-  'test/store/heap',
   'test/dashboard/',
   'test/bullmq/dashboards',
   'test/bullmq/like-redis',
@@ -52,6 +51,7 @@ const slow = [
 
 /** These do not fit into the 25 minutes of CI. Run them before a release, and after a change of what they test. */
 const long = [
+  'test/store/heap',
   'test/cluster/recovery/failing-disks',
   'test/bullmq/faults',
   'test/cluster/members/rivals',

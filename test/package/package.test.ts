@@ -84,6 +84,7 @@ test('the package holds the programs, the client, licences, manuals and examples
     'src/go/go.mod',
     'src/python',
     'src/python/pyproject.toml',
+    'src/python/setup.cfg',
     'systemd/alerts.yml',
     'systemd/application@.service',
     'systemd/dashboard.json',
@@ -143,7 +144,8 @@ test('the client, the hooks and the machine contain no package, and load only mo
       ([, path = '']) => path,
     )
     assert.ok(sources.length > 0 && loaded.length > 0, name)
-    for (const path of sources) assert.match(path, /^src\/(client\/|machine\/|protocol\/|store\/ordered\.ts$)/)
+    for (const path of sources)
+      assert.match(path, /^src\/(client\/|machine\/|protocol\/|(store\/ordered|base\/cluster-version)\.ts$)/)
     for (const path of loaded) assert.match(path, /^node:/)
   }
 })

@@ -27,6 +27,7 @@ interface Surroundings extends Counting {
     has(parent: Job): boolean
     childrenOf(parent: Job, step: string): readonly Job[]
     found(parent: Job): void
+    release(parent: Job): void
     retry(parent: Job, step: string): void
     keepOutcome(child: Job): void
   }
