@@ -1,8 +1,8 @@
 // Faults that production code must never have, each as a change of its source text. The run stops when an anchor does
 // not occur exactly once, because the code has changed and the bug has to be planted again. `directed` names a test
 // that fails with the bug, because a seed catches it only until the code changes.
-// A bug is listed under the folder of the first file that it changes. Jobs, workflows, room and instances have their own
-// lists.
+// A bug is listed under the folder of the first file that it changes. Jobs, workflows, room and instances have their
+// own lists.
 
 import type { PlantedBug } from './bug.ts'
 import { deliveryBugs } from './delivery.ts'
