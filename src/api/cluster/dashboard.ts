@@ -1,5 +1,5 @@
-// GET / serves the dashboard: one file with its script and its style. Each request reads the file, so a node without an
-// open page spends no time and no memory on it.
+// GET / serves the dashboard: one file with its script and its style. The node reads the file when it starts, because
+// an upgrade of the package replaces it with a page that needs the next release.
 
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -8,6 +8,7 @@ import { Refusal } from '../http/problem.ts'
 import { type AddRoute, text } from '../http/route.ts'
 
 export function addDashboard(route: AddRoute): void {
+  const reading = readFile(dashboardFile).catch((error: Error) => error)
   route(
     'GET /',
     {
@@ -21,10 +22,11 @@ export function addDashboard(route: AddRoute): void {
       problems: ['not-found'],
     },
     async (_request, reply) => {
-      const page = await readFile(dashboardFile).catch((error: NodeJS.ErrnoException) => {
-        if (error.code !== 'ENOENT') throw error
-        throw new Refusal('not-found', 'dist/dashboard.html is missing: run `npm run build`, or install again.')
-      })
+      const page = await reading
+      if (page instanceof Error) {
+        const advice = 'Run `npm run build`, or install again. Then restart the node.'
+        throw new Refusal('not-found', `Cannot read the dashboard: ${page.message}. ${advice}`)
+      }
       return reply
         .headers({
           'content-type': 'text/html; charset=utf-8',

@@ -33,7 +33,7 @@ import {
   readStore,
   requireClusterVersion,
 } from '../store/store-calls.ts'
-import { loadTimingWords } from './timing-words.ts'
+import { timingWords } from './timing-words.ts'
 
 const ScheduledJob = Type.Object(
   { queue: Type.String(), data: Type.Optional(Type.Unknown()), ...targetFields },
@@ -189,7 +189,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       const { after = '', limit, words } = request.query
-      const wordsOf = words === 'true' ? await loadTimingWords() : undefined
+      const wordsOf = words === 'true' ? timingWords : undefined
       const jsonOf = (schedule: Schedule) => scheduleJson(schedule, wordsOf?.(schedule.timing))
       const later = (await readStore(context, request)).schedules.all().filter(({ name }) => name > after)
       later.sort((a, b) => (a.name < b.name ? -1 : 1))
