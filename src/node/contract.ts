@@ -150,6 +150,8 @@ export interface MemberReport {
   readonly unreached?: readonly UnreachedMember[]
   /** A node of another cluster that it has found. Null when it has found none. */
   readonly otherCluster?: FoundCluster | null
+  /** The version of Node.js that it runs on, such as 24.1.0. Absent before release 0.6. */
+  readonly runtime?: string
   /** Absent when it has no ZONE. */
   readonly zone?: string
   /** The member from which it fetches the log, or null while it has none. Absent when the leader sends it the log. */

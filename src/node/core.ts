@@ -77,6 +77,8 @@ export interface NodeOptions {
   /** The release, such as 0.4.0. */
   readonly release: string
   /** See MemberReport. */
+  readonly runtime?: string
+  /** See MemberReport. */
   readonly settings: Readonly<Record<string, string>>
   /** ZONE. Default: none. */
   readonly zone?: string | null

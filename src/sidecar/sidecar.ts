@@ -170,6 +170,8 @@ async function assemble(
     const credentials = await openCredentials(config, logger)
     const { apiTokensFile } = config
     const tokens = apiTokensFile === null ? [] : readTokens(apiTokensFile)
+    // A new node may wait long for its cluster, and an upgrade of the package may replace its files meanwhile.
+    if (config.appUrl !== null) await loadDelivery()
     const firstStart = isNew ? await findCluster(config, credentials, logger, notifier) : null
     const storage = await open(config, firstStart?.identity ?? knownIdentity(config), logger, onFatal)
     firstStart?.announce(storage.identity)
@@ -227,6 +229,7 @@ async function assemble(
       compareStoresMs: config.compareStoresMs,
       version: spokenVersions.newest,
       release: version,
+      runtime: process.versions.node,
       settings: config.shared,
       zone: config.zone,
       appUrl: config.advertiseAppUrl,
@@ -354,6 +357,11 @@ async function open(
   })
 }
 
+/** Loaded only if there is an application, because the HTTP client slows down the start. */
+function loadDelivery() {
+  return import('../delivery/application.ts')
+}
+
 async function openApplication(
   config: Config,
   url: string,
@@ -361,8 +369,7 @@ async function openApplication(
   logger: Logger,
   onFatal: (error: FatalError) => void,
 ): Promise<Application> {
-  // Loaded only if there is an application, because the HTTP client slows down the start.
-  const { connectApplication } = await import('../delivery/application.ts')
+  const { connectApplication } = await loadDelivery()
   // Its parser is WebAssembly. To optimise that, V8 takes 40 MiB, which the process may never give back.
   setFlagsFromString('--no-wasm-dynamic-tiering --no-wasm-tier-up')
   const cursor = await Cursor.open(storage.background, config.dataDir)

@@ -41,6 +41,7 @@ export const MemberResponse = Type.Object({
     [
       Type.Object({
         version: Type.String({ description: 'Its release' }),
+        runtime: Type.Optional(Type.String({ description: 'Its version of Node.js; missing before release 0.6' })),
         settings: Type.Record(Type.String(), Type.String(), {
           description: 'Its values of the settings that every member should share',
         }),

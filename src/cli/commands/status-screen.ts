@@ -175,7 +175,7 @@ function memberReports(status: Status, maxRows: number, nowMs: number): readonly
   const room = Math.max(maxRows - fixed.length, 0)
   const shown = [...fixed, ...ill.slice(0, room)]
   const rows = shown.map((member) => [member.id, ...reportOf(member, status, nowMs)])
-  const table = columns([['MEMBER', 'ROLE', 'FOR', 'LOG LACKS', 'FREE DISK', 'APPLICATION', 'RELEASE'], ...rows])
+  const table = columns([['MEMBER', 'ROLE', 'FOR', 'LOG LACKS', 'FREE DISK', 'APP', 'RELEASE', 'NODE.JS'], ...rows])
   if (rest.length === 0) return table
   const counts = [
     [ill.length - room, 'more with a problem'],
@@ -194,7 +194,7 @@ function memberReports(status: Status, maxRows: number, nowMs: number): readonly
 
 function reportOf(member: Member, status: Status, nowMs: number): readonly string[] {
   const { leader, role, since, refusal, reachable, lag, lagMs, snapshotPercent, report } = member
-  const unknown = ['-', '-', '-', '-']
+  const unknown = ['-', '-', '-', '-', '-']
   if (refusal !== null) return ['REFUSED', '-', ...unknown]
   if (!reachable)
     return [isLost(member) ? 'LOST' : 'UNREACHABLE', since === null ? '-' : durationSince(since, nowMs), ...unknown]
@@ -210,6 +210,7 @@ function reportOf(member: Member, status: Status, nowMs: number): readonly strin
     freeDisk(report.disk),
     version !== null && versionsDiffer(status) ? `${state}, v${version}` : state,
     report.version,
+    report.runtime ?? '-',
   ]
 }
 

@@ -189,6 +189,7 @@ export class Status {
       leaderAddress: peers.find(({ id }) => id === raft.leader)?.address ?? null,
       unreached: missed.map(({ id, refusal }) => ({ id: nodeName(id), refusal })),
       otherCluster: rivals.found(nowMs),
+      ...(options.runtime !== undefined && { runtime: options.runtime }),
       ...(typeof options.zone === 'string' && { zone: options.zone }),
       ...(source !== undefined && { source: source && nodeName(source) }),
       ...(isLeaving && { isLeaving }),

@@ -77,6 +77,7 @@ const laterFields = {
       Type.Null(),
     ]),
   ),
+  runtime: Type.Optional(text),
   zone: Type.Optional(text),
   source: Type.Optional(sentenceOrNull),
   isLeaving: Type.Optional(Type.Literal(true)),

@@ -26,7 +26,7 @@ const nowMs = sinceMs + 252_000
 describe('the status screen', () => {
   it('the status screen shows whether writes succeed, the problems, the members and the node', () => {
     const members = [
-      member('n1', { leader: true, lag: 0, report: report({ application }) }),
+      member('n1', { leader: true, lag: 0, report: report({ application, runtime: '24.11.1' }) }),
       member('n2', { leader: false, lag: 40, lagMs: 2_300, report: report({ disk: { ...disk, isFull: true } }) }),
       member('n3', { ...down, sinceMs }),
     ]
@@ -43,10 +43,10 @@ WARNING   n1 does not reach n3. The cluster continues, but one more failure
           stops all writes. On its machine, run
           \`systemctl status 'raft-sidecar@*'\`. (For 4m 12s.)
 
-MEMBER  ROLE         FOR     LOG LACKS   FREE DISK  APPLICATION  RELEASE
-n1      leader       1h 0m   nothing     12 GiB     ok           0.4.0
-n2      follower     1h 0m   40 entries  FULL       none         0.4.0
-n3      UNREACHABLE  4m 12s  -           -          -            -
+MEMBER  ROLE         FOR     LOG LACKS   FREE DISK  APP   RELEASE  NODE.JS
+n1      leader       1h 0m   nothing     12 GiB     ok    0.4.0    24.11.1
+n2      follower     1h 0m   40 entries  FULL       none  0.4.0    -
+n3      UNREACHABLE  4m 12s  -           -          -     -        -
 
 Cluster      orders, version 5
 Node         n1, leader, up 1h 2m, release 0.1.0
