@@ -7,13 +7,13 @@ usage() {
 Usage: raft-sidecar-install NAME [SETTING=VALUE ...]   install, change or start the service raft-sidecar@NAME
        raft-sidecar-install --hand-over NAME FILE      only give the application its token from this file of tokens, before the node requires it
        raft-sidecar-install --restart NAME             restart the service once the other nodes can do without it, and wait until it is ready
-       raft-sidecar-install --upgrade                  after npm has installed another release: do the same for each running service
+       raft-sidecar-install --upgrade                  after you have installed another release: do the same for each running service
        raft-sidecar-install --uninstall                remove the services, and keep their data, settings and secrets
 
 The settings go to /etc/raft-sidecar/NAME.env. NODE_ID is the name of the machine, and CLUSTER is NAME, unless you give them.
 On machines that an autoscaler removes, give JOIN, ZONE and LEAVE_ON_STOP=true.
 PEER_SECRET_FILE, TLS_CERT, TLS_KEY, TLS_CA, API_TOKEN_FILE and APP_SECRET_FILE name files. They are copied to /etc/raft-sidecar, where only root can
-read them.
+read them. PEER_SECRET_FILE=- reads standard input.
 API_TOKENS_FILE names the tokens of the cluster, which a running node takes over without a restart. With an empty value, the node requires none.
 The last token with the name `application` goes to /etc/raft-sidecar/NAME.application-token, for LoadCredential= of the application.
 END
@@ -48,6 +48,12 @@ as_service() { # PROGRAM [ARGUMENT ...]
 
 # Sets `node` to a program that is recent enough and that the service can run.
 find_node() {
+  # The deb and the archive bring their own.
+  node=$package/runtime/node
+  if [ -e "$node" ]; then
+    as_service "$node" "$program" --version >/dev/null && return
+    fail "Services cannot run $node. Unpack the archive for this processor where every user can read it, such as in /opt"
+  fi
   wanted=$(sed -n 's/.*"node": ">=\([0-9.]*\)".*/\1/p' "$package/package.json")
   found=
   for candidate in "$(command -v node || true)" /usr/local/bin/node /usr/bin/node; do
@@ -64,19 +70,13 @@ find_node() {
       fail "Services cannot read $package. Install the package where every user can read it: (umask 022; npm install --global --prefix /usr/local PACKAGE)"
     fi
   done
-  debian=$(sed -n 's/^VERSION_ID="\([0-9]*\)".*/\1/p' /etc/os-release)
-  if [ "${debian:-0}" -ge 13 ]; then
-    advice='apt-get install -y nodejs npm'
-  else
-    advice='apt-get install -y curl && curl -fsSL https://deb.nodesource.com/setup_22.x | bash - && apt-get install -y nodejs'
-  fi
-  fail "Node.js $wanted or later is needed$found. Run: $advice"
+  fail "Node.js $wanted or later is needed$found. Install the deb or the archive, which bring their own. See $package/docs/packages.md"
 }
 
 install_units() {
   find_node
   for unit in "$package"/systemd/raft-sidecar*@.*; do
-    put "$units/${unit##*/}" 644 "$(sed "s|^ExecStart=raft-sidecar |ExecStart=$node $program |" "$unit")"
+    put "$units/${unit##*/}" 644 "$(sed -E "s#(^ExecStart=|[{] )raft-sidecar #\\1$node $program #" "$unit")"
   done
   systemctl daemon-reload
 }
@@ -452,14 +452,18 @@ uninstall() {
   for name in $(instances); do
     systemctl disable --quiet "raft-sidecar@$name" "raft-sidecar-backup@$name.timer" 2>/dev/null || true
   done
-  rm -rf "$units"/raft-sidecar@* "$units"/raft-sidecar-backup@*
+  # The operator's own drop-ins are settings, so they stay.
+  rm -f "$units"/raft-sidecar@.service "$units"/raft-sidecar-backup@.service "$units"/raft-sidecar-backup@.timer
+  rm -f "$units"/raft-sidecar@*.service.d/credentials.conf
+  rmdir "$units"/raft-sidecar@*.service.d 2>/dev/null || true
   systemctl daemon-reload
   systemctl reset-failed 'raft-sidecar@*' 'raft-sidecar-backup@*' 2>/dev/null || true
   echo "Removed the services. The data is still in $data, the backups are in /var/lib/raft-sidecar-backups,"
-  echo "and settings and secrets are in $settings. To remove the program: npm uninstall --global raft-sidecar"
+  echo "and settings and secrets are in $settings."
 }
 
 umask 077
+[ "${1:-}" != --help ] || { usage && exit; }
 [ "$(id -u)" = 0 ] || fail 'Run this as root'
 [ -d /run/systemd/system ] || fail 'This machine does not run systemd. Start raft-sidecar run with its own supervisor'
 case ${1:-} in
@@ -473,6 +477,6 @@ case ${1:-} in
   --restart) [ $# = 2 ] || fail 'Give the name of the service' && find_node && restart "$2" ;;
   --upgrade) upgrade ;;
   --uninstall) uninstall ;;
-  '' | -*) usage && [ "${1:-}" = --help ] ;;
+  '' | -*) usage && exit 1 ;;
   *) install_instance "$@" ;;
 esac

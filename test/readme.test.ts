@@ -78,7 +78,10 @@ test('the page of the client names every call', () => {
 test('the manual and the changelog name this release and its cluster version', () => {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
   assert.equal(/^## (\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
-  assert.ok(readRunbooks().preparation.includes(`package=raft-sidecar-${version}.tgz`))
+  assert.ok(readRunbooks().preparation.includes(`package=raft-sidecar_${version}_amd64.deb`))
+  for (const page of ['docs/installing.md', 'docs/packages.md'])
+    for (const [file, named] of readFileSync(page, 'utf8').matchAll(/raft.sidecar[-_](\d+\.\d+\.\d+)/g))
+      assert.equal(named, version, `${page} names ${file}`)
   assertNames('docs/upgrading.md', [String(newestVersion)], (number) => `\n| ${number} | `)
 })
 

@@ -88,7 +88,7 @@ export async function buildPackage(): Promise<void> {
   await writeFile(join(project, 'dist/LICENCES.txt'), await licencesOf(metafile, dashboard))
   // Removes only files that no build writes, so that running processes of an unchanged build still find theirs.
   const bundles = libraries.flatMap((path) => [`${basename(path)}.cjs`, `${basename(path)}.mjs`])
-  const others = [...bundles, 'dashboard.html', 'LICENCES.txt', 'types'].map((name) => `dist/${name}`)
+  const others = [...bundles, 'dashboard.html', 'LICENCES.txt', 'packages', 'types'].map((name) => `dist/${name}`)
   const written = new Set([...Object.keys(metafile.outputs), ...others])
   for (const name of await readdir(join(project, 'dist'))) {
     if (!written.has(`dist/${name}`)) await rm(join(project, 'dist', name), { recursive: true })

@@ -108,18 +108,19 @@ describe('the manual for Go', { skip: whyNoGo() }, () => {
   })
   after(() => cluster.close())
 
+  const withoutNetwork = () => ({
+    ...process.env,
+    GOPROXY: 'off',
+    GOMODCACHE: join(cluster.directory, 'modules'),
+    GOFLAGS: '-modcacherw -buildvcs=false',
+    GIT_CONFIG_GLOBAL: join(cluster.directory, 'gitconfig'),
+  })
+
   async function follow(name: string, commands: string): Promise<void> {
     const cwd = join(cluster.directory, name)
     await mkdir(cwd)
     await writeFile(join(cwd, 'main.go'), example)
-    const env = {
-      ...process.env,
-      RAFT_SIDECAR_URL: (await cluster.leader()).apiUrl,
-      GOPROXY: 'off',
-      GOMODCACHE: join(cluster.directory, 'modules'),
-      GOFLAGS: '-modcacherw -buildvcs=false',
-      GIT_CONFIG_GLOBAL: join(cluster.directory, 'gitconfig'),
-    }
+    const env = { ...withoutNetwork(), RAFT_SIDECAR_URL: (await cluster.leader()).apiUrl }
     const script = `go mod init example\n${commands}go list raft-sidecar.invalid/raftsidecar/sidecartest >&2\ngo run .`
     const { stdout } = await run('bash', ['-ec', script], { cwd, env })
     assert.equal(stdout, /\/\/ prints: (.*\n)/.exec(example)?.[1])
@@ -138,6 +139,21 @@ describe('the manual for Go', { skip: whyNoGo() }, () => {
     const commit = 'git -c user.name=test -c user.email=test@example.invalid -c commit.gpgsign=false commit -qm test'
     await run('bash', ['-ec', `git init -qb main; git add .; ${commit}`], { cwd })
     await follow('from-git', fromGit.replace('REPOSITORY', `file://${cwd}`))
+  })
+
+  it('installs with `go get`, after one command has named the module', async () => {
+    const cwd = join(cluster.directory, 'named')
+    for (const path of ['src/go', 'docs/go.md', 'scripts/name-go-module.sh'])
+      await cp(join(project, path), join(cwd, path), { recursive: true })
+    // With the ending .git, Go does not ask the host where the repository is.
+    const script = `git init -qb main; git add .; scripts/name-go-module.sh example.invalid/raft.git
+      git -c user.name=test -c user.email=test@example.invalid commit -qam test; git tag src/go/v0.1.0
+      git config --global url.file://$PWD.insteadOf https://example.invalid/raft
+      mkdir ../user; cd ../user; go mod init example
+      $(grep -o 'go get [^\`]*' ../named/docs/go.md)@v0.1.0
+      go list -deps example.invalid/raft.git/src/go/sidecartest`
+    const env = { ...withoutNetwork(), GOPRIVATE: 'example.invalid/raft.git' }
+    assert.match((await run('bash', ['-ec', script], { cwd, env })).stdout, /^example\.invalid\/raft\.git\/src\/go$/m)
   })
 
   it('has functions that do what the pages say, and a test that passes', async () => {

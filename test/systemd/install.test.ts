@@ -11,8 +11,9 @@ import { readRunbooks } from './machines/runbooks.ts'
 const script = fileURLToPath(new URL('../../scripts/install.sh', import.meta.url))
 const missing = spawnSync('shellcheck', ['--version']).error !== undefined && 'shellcheck is not installed'
 
-it('shellcheck finds nothing in the installation script', { skip: missing }, () => {
-  const { status, stdout } = spawnSync('shellcheck', [script], { encoding: 'utf8' })
+it('shellcheck finds nothing in the installer and the other scripts', { skip: missing }, () => {
+  const others = ['scripts/name-go-module.sh', 'scripts/package/launcher.sh', 'scripts/package/prerm.sh']
+  const { status, stdout } = spawnSync('shellcheck', [script, ...others], { encoding: 'utf8' })
   assert.equal(status, 0, stdout)
 })
 

@@ -1,14 +1,13 @@
-// npm run test:systemd [-- --debian trixie] [WORD ...]: runs every runbook of docs/ on machines with a real
-// systemd, while clients write. With words, it installs the service and then runs only the runbooks whose heading
+// npm run test:systemd [-- --debian trixie --node PATH WORD ...]: runs every runbook of docs/ from the deb, on machines
+// with a real systemd, while clients write. With words, it installs the service and runs only the steps whose title
 // contains one of them. The machines are containers in namespaces of this process, which end with it.
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
-import { buildTypes } from '../../scripts/build/types.ts'
 import { buildPreviousRelease, previousClusterVersion } from '../cluster/kit/previous-release.ts'
 import { createImage, installTools } from './machines/image.ts'
 import { runRunbooks } from './machines/scenario.ts'
@@ -16,13 +15,16 @@ import { runRunbooks } from './machines/scenario.ts'
 const run = promisify(execFile)
 
 const { values, positionals } = parseArgs({
-  options: { debian: { type: 'string', default: 'bookworm' }, site: { type: 'string' } },
+  options: {
+    debian: { type: 'string', default: 'bookworm' },
+    node: { type: 'string', default: process.execPath },
+    site: { type: 'string' },
+  },
   allowPositionals: true,
 })
 
 if (values.site !== undefined) {
-  const [image = '', directory = ''] = values.site.split(':')
-  await runRunbooks(image, directory, positionals)
+  await runRunbooks(JSON.parse(values.site), positionals)
   process.exit()
 }
 if (process.platform !== 'linux' || process.getuid?.() !== 0) {
@@ -31,12 +33,15 @@ if (process.platform !== 'linux' || process.getuid?.() !== 0) {
 }
 await installTools()
 const image = await createImage(values.debian)
-await buildTypes()
+const imageWithNode = await createImage(values.debian, 'nodejs')
+// As in docs/packages.md.
+await run('npm', ['run', 'package', '--', '--node', values.node])
 const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-systemd-'))
 try {
-  await run('npm', ['pack', '--ignore-scripts', '--pack-destination', directory])
+  await cp('dist/packages', directory, { recursive: true })
   await packPreviousRelease(join(directory, 'previous.tgz'))
-  const program = [process.execPath, String(process.argv[1]), '--site', `${image}:${directory}`, ...positionals]
+  const site = JSON.stringify({ image, imageWithNode, directory })
+  const program = [process.execPath, String(process.argv[1]), '--site', site, ...positionals]
   const namespaces = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
   const inside = spawn('unshare', [...namespaces, ...program], { stdio: 'inherit' })
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => inside.kill('SIGKILL'))

@@ -41,7 +41,7 @@ export async function checkClosed(machine: Machine): Promise<void> {
     assert.equal(await machine.sh(`raft-sidecar whoami ${option}`), 'root operator')
   const service = 'systemd-run --quiet --pipe --wait --property DynamicUser=yes'
   const credential = '--property LoadCredential=API_TOKEN:/etc/raft-sidecar/orders.application-token'
-  const whoami = '/usr/local/bin/raft-sidecar whoami --instance orders'
+  const whoami = '/usr/bin/raft-sidecar whoami --instance orders'
   assert.equal(await machine.sh(`${service} ${credential} ${whoami} </dev/null`), 'application application')
   await machine.sh('systemctl start raft-sidecar-backup@orders && rm /var/lib/raft-sidecar-backups/orders/*.snapshot')
   assert.equal((await fetch(`http://${machine.address}:4002/metrics`)).status, 200)

@@ -12,7 +12,7 @@ import type { Release, VersionedState } from './versioned-application.ts'
 
 /** The program that the unit `application@orders` starts. */
 export function programOf(release: Release): string {
-  return `#!/bin/sh\nexec node /opt/programs/test/systemd/machines/versioned-application.mjs ${release}\n`
+  return `#!/bin/sh\nexec /opt/node /opt/programs/test/systemd/machines/versioned-application.mjs ${release}\n`
 }
 
 interface Cluster {

@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { crc32 } from 'node:zlib'
@@ -18,7 +18,7 @@ const tools = {
   'ssh-keygen': 'openssh-client',
 }
 
-const packages = 'systemd,systemd-sysv,dbus,iproute2,openssh-server,openssh-client,openssl,rsync,nodejs'
+const usualPackages = 'systemd,systemd-sysv,dbus,iproute2,openssh-server,openssh-client,openssl,rsync'
 
 export async function installTools(): Promise<void> {
   const lacks = async (tool: string) => !(await run('which', [tool]).catch(() => null))
@@ -32,7 +32,8 @@ export async function installTools(): Promise<void> {
 }
 
 /** `release` is a code name, such as `bookworm`. Returns the path of the directory. */
-export async function createImage(release: string): Promise<string> {
+export async function createImage(release: string, ...morePackages: readonly string[]): Promise<string> {
+  const packages = [usualPackages, ...morePackages].join()
   const image = `/var/cache/raft-sidecar-test/${release}-${crc32(packages)}`
   if (existsSync(image)) return image
   console.log(`Creating ${image}`)
@@ -59,8 +60,6 @@ async function prepare(image: string): Promise<void> {
   await rename(join(ssh, 'id_ed25519.pub'), join(ssh, 'authorized_keys'))
   await writeFile(join(ssh, 'config'), 'StrictHostKeyChecking no\nLogLevel ERROR\n')
   await writeFile(join(image, 'etc/hosts'), hostsOf(null))
-  // The machines use the programs of this one, because the Node.js of Debian 12 is too old.
-  await symlink('/opt/npm/bin/npm-cli.js', join(image, 'usr/local/bin/npm'))
   await run('systemctl', ['--root', image, 'enable', 'systemd-networkd'])
   await run('systemctl', ['--root', image, 'mask', 'systemd-networkd-wait-online'])
 }

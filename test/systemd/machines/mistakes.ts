@@ -23,8 +23,8 @@ export async function checkMistakes(machine: Machine): Promise<void> {
 
   await refuses(`: >empty && ${install('first', 5000, 5001)} PEER_SECRET_FILE=empty`, /PEER_SECRET: the file is empty/)
   await refuses(`${install('first', 5000, 5001)} DATA_DIR=/data`, /cannot write to DATA_DIR=\/data/)
-  await machine.sh('cp -r "$(npm root --global)/raft-sidecar" /root/copy')
-  await refuses('/root/copy/scripts/install.sh first', /Services cannot read \/root\/copy/)
+  await machine.sh('cp -r /usr/lib/raft-sidecar /root/copy')
+  await refuses('/root/copy/scripts/install.sh first', /Services cannot run \/root\/copy/)
   await machine.sh(`${install('first', 5000, 5001)} && raft-sidecar status --instance first --wait`)
 
   const startedMs = performance.now()

@@ -1,5 +1,6 @@
 // The runbooks of the manual: the code blocks below each heading, as an operator would copy them.
 
+import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 
 export interface Runbooks {
@@ -22,6 +23,12 @@ export function readRunbooks(): Runbooks {
     for (const part of others) blocks.set(part.slice(0, part.indexOf('\n')), blocksOf(part))
   }
   return { preparation, blocks }
+}
+
+/** The first block of a section that is not a runbook. */
+export function readBlock(page: string, heading: string): string {
+  const [, section = ''] = readFileSync(new URL(page, manual), 'utf8').split(`\n## ${heading}\n`)
+  return blocksOf(section)[0] ?? assert.fail(`${page} has no commands below "${heading}"`)
 }
 
 function blocksOf(part: string): readonly string[] {

@@ -3,7 +3,6 @@
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { copyFile, readdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -14,10 +13,22 @@ import { beginningAfter } from '../../../src/founding/beginning.ts'
 import type { ApplicationState } from '../../cluster/application/main.ts'
 import { checkApplicationWrites, checkClosed, checkOpen, tokenOf } from './access.ts'
 import { Clients } from './clients.ts'
+import { checkCompose, checkStatefulSet } from './containers.ts'
 import { checkDeployments, programOf } from './deployments.ts'
 import { Machine, type Site } from './machine.ts'
 import { checkMistakes } from './mistakes.ts'
 import { Operator } from './operator.ts'
+import {
+  addNpm,
+  checkArchive,
+  checkFiveCommands,
+  checkNpm,
+  checkRemoved,
+  checkUndisturbed,
+  nextRelease,
+  type PackageCheck,
+  withNpm,
+} from './packages.ts'
 import { readRunbooks } from './runbooks.ts'
 
 const run = promisify(execFile)
@@ -25,13 +36,8 @@ const systemd = new URL('../../../systemd/', import.meta.url)
 
 /** The application that the unit `application@orders` starts. */
 const application = `#!/bin/sh
-exec node /opt/programs/test/cluster/application/main.mjs --name "$(uname -n)" --host 0.0.0.0 --journal "$STATE_DIRECTORY/journal"
+exec /opt/node /opt/programs/test/cluster/application/main.mjs --name "$(uname -n)" --host 0.0.0.0 --journal "$STATE_DIRECTORY/journal"
 `
-
-/** Makes a package that differs from the installed one in its version. */
-const nextRelease = `tar -xzf $package
-sed -i 's/"version": ".*"/"version": "99.0.0"/' package/package.json
-tar -czf next.tgz package`
 
 /** The runbook Install of the previous release, without tokens. */
 const installPrevious = `copy previous.tgz && each "npm install --global ./previous.tgz" &&
@@ -39,13 +45,22 @@ const installPrevious = `copy previous.tgz && each "npm install --global ./previ
   each "raft-sidecar-install $name PEER_SECRET_FILE=peer.secret STATUS_LISTEN=0.0.0.0:4002 APP_URL=http://127.0.0.1:8080/raft MEMBERS=$members" &&
   each "raft-sidecar status --instance $name --wait 5m"`
 
+interface Places {
+  /** Debian without Node.js. */
+  readonly image: string
+  /** Debian with its own Node.js. */
+  readonly imageWithNode: string
+  /** Holds the packages, and gets the disks of the machines. */
+  readonly directory: string
+}
+
 /** Runs the steps whose title contains one of the words, or all. Installs the service first. */
-export async function runRunbooks(image: string, directory: string, words: readonly string[]): Promise<void> {
+export async function runRunbooks(places: Places, words: readonly string[]): Promise<void> {
   await run('mount', ['--make-rprivate', '/'])
   await run('ip', ['link', 'add', 'br0', 'type', 'bridge'])
   await run('ip', ['address', 'add', '10.0.0.254/24', 'dev', 'br0'])
   for (const link of ['lo', 'br0']) await run('ip', ['link', 'set', link, 'up'])
-  const test = await Scenario.prepare(image, directory)
+  const test = await Scenario.prepare(places)
   try {
     await test.run((title) => words.length === 0 || words.some((word) => title.includes(word)))
   } catch (error) {
@@ -57,7 +72,7 @@ export async function runRunbooks(image: string, directory: string, words: reado
 }
 
 class Scenario {
-  readonly #site: Site
+  readonly #site: Site & Places
   readonly #machines: readonly Machine[]
   readonly #operator: Operator
   readonly #runbooks: ReadonlyMap<string, readonly string[]>
@@ -66,7 +81,7 @@ class Scenario {
   #members: readonly Machine[]
 
   private constructor(
-    site: Site,
+    site: Site & Places,
     machines: readonly Machine[],
     operator: Operator,
     runbooks: ReadonlyMap<string, readonly string[]>,
@@ -78,17 +93,21 @@ class Scenario {
     this.#runbooks = runbooks
   }
 
-  static async prepare(image: string, directory: string): Promise<Scenario> {
+  static async prepare({ image, imageWithNode, directory }: Places): Promise<Scenario> {
     const npm = await run('npm', ['root', '--global'])
     const site = {
       image,
+      imageWithNode,
       directory,
       mounts: {
-        [process.execPath]: '/usr/local/bin/node',
+        // Only the application uses this Node.js. It is not on the PATH, so the installer cannot find it.
+        [process.execPath]: '/opt/node',
         [join(npm.stdout.trim(), 'npm')]: '/opt/npm',
         [join(compiledDirectory, 'programs')]: '/opt/programs',
       },
       files: {
+        // Each image has its own key, and the operator has that of the first.
+        '/root/.ssh/authorized_keys': await readFile(join(image, 'root/.ssh/authorized_keys'), 'utf8'),
         '/usr/local/bin/orders': application,
         '/etc/systemd/system/application@.service': await readFile(new URL('application@.service', systemd), 'utf8'),
       },
@@ -97,7 +116,7 @@ class Scenario {
     const { preparation, blocks } = readRunbooks()
     const operator = await Operator.start(image, directory, preparation)
     for (const name of await readdir(directory))
-      if (name.endsWith('.tgz')) await copyFile(join(directory, name), join(operator.home, name))
+      if (/\.(deb|tgz|tar\.gz)$/.test(name)) await copyFile(join(directory, name), join(operator.home, name))
     return new Scenario(site, machines, operator, blocks)
   }
 
@@ -105,6 +124,8 @@ class Scenario {
     const steps = this.#steps()
     const titles = [...this.#runbooks.keys()]
     const runbooks = Object.keys(steps).filter((title) => this.#runbooks.has(title))
+    // It is a part of "Move from npm to the deb".
+    runbooks.push('Close an existing installation')
     assert.deepEqual(runbooks.sort(), titles.sort(), 'each runbook has a test')
     await this.#startHaproxy()
     for (const [title, step] of Object.entries(steps))
@@ -120,18 +141,35 @@ class Scenario {
     assert.equal(this.#clients.lockedOut, 0, 'no application was locked out')
   }
 
-  /** An open installation of the previous release is upgraded, and then closed. Afterwards, its machines are gone. */
-  async #upgradeAndClose([handOver = '', close = '', reopen = '']: readonly string[]): Promise<void> {
-    const [n1] = this.#members as [Machine]
+  /**
+   * An open installation of the previous release moves from npm to the deb, and is then closed. Afterwards, its
+   * machines are gone.
+   */
+  async #moveAndClose(move: string): Promise<void> {
+    const [n1, n2, n3] = this.#members as [Machine, Machine, Machine]
+    const [handOver = '', close = '', reopen = ''] = this.#runbooks.get('Close an existing installation') ?? []
     const [upgrade = ''] = this.#runbooks.get('Upgrade') ?? []
     const [install = ''] = this.#runbooks.get('Install') ?? []
     const withoutToken = "sed -i '/^LoadCredential=/d' /etc/systemd/system/application@.service"
     await Promise.all(this.#members.map((machine) => this.#boot(machine, `${withoutToken} && systemctl daemon-reload`)))
+    // With the Node.js of NodeSource, npm uses the same paths in /usr/bin as the deb.
+    await Promise.all([addNpm(n1, '/usr'), addNpm(n2, '/usr/local'), addNpm(n3, '/usr/local')])
     await this.#operator.paste(installPrevious)
+    this.#clients = new Clients()
     this.#clients.start()
     await this.#settled()
-    await this.#report('Upgrade of the previous release', async () => {
-      await this.#operator.paste(upgrade)
+    await this.#report('Upgrade of the previous release with npm, on one machine', async () => {
+      await this.#operator.paste(`machines=n3\n${withNpm(upgrade)}`)
+      await this.#settled()
+    })
+    await this.#report('Upgrade of the previous release to the deb', async () => {
+      await this.#operator.paste(move)
+      for (const machine of this.#members) {
+        await machine.sh('test ! -e "$(npm root --global)/raft-sidecar" && rm "$(command -v node)" "$(command -v npm)"')
+        const program = await machine.sh('readlink /proc/$(systemctl show -P MainPID raft-sidecar@orders)/exe')
+        // The second installation has replaced the file.
+        assert.equal(program, '/usr/lib/raft-sidecar/runtime/node (deleted)')
+      }
       await this.#settled()
       await checkOpen(n1)
     })
@@ -163,11 +201,11 @@ class Scenario {
     await this.#discardCluster()
   }
 
-  async #discardCluster(): Promise<void> {
+  async #discardCluster(machines = this.#members): Promise<void> {
     await this.#clients.stop()
-    await this.#operator.paste('rm peer.secret $name.tokens')
-    for (const machine of this.#members) {
-      await machine.crash()
+    await this.#operator.paste('rm -f peer.secret $name.tokens')
+    for (const machine of machines) {
+      await machine.close()
       await machine.loseDisk()
     }
   }
@@ -220,15 +258,11 @@ class Scenario {
     await this.#settled()
   }
 
-  /** The Node.js of Debian 12 is too old. The documented installation ends before it changes anything. */
-  async #refuseOldNode(install: string): Promise<void> {
-    const mounts = Object.entries(this.#site.mounts).filter(([path]) => path !== process.execPath)
-    const machine = new Machine({ ...this.#site, mounts: Object.fromEntries(mounts) }, 6)
-    await machine.boot()
-    if (!(await machine.sh('node --version')).startsWith('v18.')) return await machine.close()
-    await assert.rejects(this.#operator.paste(`machines=n6\n${install}`), /Unsupported engine/)
-    assert.ok(!existsSync(join(this.#operator.home, 'peer.secret')))
-    await machine.close()
+  /** Runs a check on empty machines, without an application. Afterwards, they are gone. */
+  async #onEmptyMachines(machines: readonly Machine[], check: PackageCheck): Promise<void> {
+    await Promise.all(machines.map((machine) => machine.boot()))
+    await check(this.#operator, machines)
+    await this.#discardCluster(machines)
   }
 
   /** A further machine stands by, leaves, returns, and vanishes. */
@@ -276,8 +310,13 @@ class Scenario {
     const [backUp = ''] = this.#runbooks.get('Back up') ?? []
     let inBackup: ReadonlyMap<string, number> = new Map()
     return {
-      'A machine with an old Node.js': () => this.#refuseOldNode(install),
-      'Close an existing installation': (...blocks) => this.#upgradeAndClose(blocks),
+      'Five commands': () => this.#onEmptyMachines([n1, n2, n3], checkFiveCommands),
+      'The archive': () => this.#onEmptyMachines([n1], checkArchive),
+      'The npm package': () =>
+        this.#onEmptyMachines([new Machine({ ...this.#site, image: this.#site.imageWithNode }, 6)], checkNpm),
+      'Containers of Compose': () => this.#onEmptyMachines([n1, n2, n3], checkCompose),
+      'Containers of the StatefulSet': () => this.#onEmptyMachines([n1, n2, n3], checkStatefulSet),
+      'Move from npm to the deb': (move = '') => this.#moveAndClose(move),
       Deploy: (...blocks) => this.#deploy(blocks),
       Install: async (commands = '', addHooks = '') => {
         this.#operator.adapt(addHooks)
@@ -308,7 +347,7 @@ class Scenario {
         await this.#settled()
       },
       'Mistakes on one machine': async () => {
-        await this.#operator.paste('machines=n5; copy $package peer.secret && each "npm install --global ./$package"')
+        await this.#operator.paste('machines=n5; copy $package peer.secret && each "dpkg -i $package"')
         await checkMistakes(n5)
       },
       'Add a second service': async (variables = '', remove = '') => {
@@ -327,7 +366,9 @@ class Scenario {
       },
       Upgrade: async (commands = '') => {
         await this.#operator.paste(nextRelease)
-        this.#operator.adapt('package=next.tgz')
+        this.#operator.adapt('package=next.deb')
+        await checkUndisturbed(n1, () => this.#operator.paste('machines=n1; copy $package && each "dpkg -i $package"'))
+        await this.#settled()
         await this.#operator.paste(commands)
         await this.#settled()
         for (const { address } of this.#members)
@@ -409,8 +450,7 @@ class Scenario {
       },
       Remove: async (commands = '') => {
         await this.#clients.stop()
-        await this.#operator.paste(commands)
-        assert.match(await n1.sh('ls /var/lib/private/raft-sidecar/orders'), /\.segment/)
+        await checkRemoved(n1, () => this.#operator.paste(commands))
       },
     }
   }

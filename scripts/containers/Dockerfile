@@ -1,0 +1,18 @@
+# One node. After `npm run package`, build it with:
+#   docker build --file scripts/containers/Dockerfile --tag raft-sidecar dist/packages
+FROM debian:stable-slim
+
+ADD raft-sidecar-*-linux-*.tar.gz /opt/
+RUN ln -s /opt/raft-sidecar-*/bin/raft-sidecar /usr/local/bin/raft-sidecar
+# A new volume gets the owner of this directory.
+RUN install -d -o 65532 -g 65532 -m 700 /data
+
+ENV DATA_DIR=/data
+ENV PEER_LISTEN=0.0.0.0:4000
+ENV STATUS_LISTEN=0.0.0.0:4002
+# A number, because Kubernetes cannot check runAsNonRoot against a name.
+USER 65532:65532
+VOLUME /data
+EXPOSE 4000 4001 4002
+ENTRYPOINT ["raft-sidecar"]
+CMD ["run"]

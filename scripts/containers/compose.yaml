@@ -1,0 +1,43 @@
+# Three nodes on one machine, with their APIs at 127.0.0.1:4001, 4011 and 4021. See docs/containers.md.
+
+x-settings: &settings
+  MEMBERS: n1=n1:4000,n2=n2:4000,n3=n3:4000
+  API_LISTEN: 0.0.0.0:4001
+  PEER_SECRET: ${PEER_SECRET:?Set it to the output of raft-sidecar secret}
+  API_TOKEN: ${API_TOKEN:?Set it to at least 16 random characters}
+
+x-node: &node
+  build:
+    context: ../../dist/packages
+    dockerfile: ../../scripts/containers/Dockerfile
+  restart: unless-stopped
+  stop_grace_period: 55s
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  healthcheck:
+    test: [CMD, raft-sidecar, status, --wait, 5s]
+    interval: 30s
+    timeout: 10s
+
+services:
+  n1:
+    <<: *node
+    environment: { <<: *settings, NODE_ID: n1 }
+    ports: ["127.0.0.1:4001:4001"]
+    volumes: ["n1:/data"]
+  n2:
+    <<: *node
+    environment: { <<: *settings, NODE_ID: n2 }
+    ports: ["127.0.0.1:4011:4001"]
+    volumes: ["n2:/data"]
+  n3:
+    <<: *node
+    environment: { <<: *settings, NODE_ID: n3 }
+    ports: ["127.0.0.1:4021:4001"]
+    volumes: ["n3:/data"]
+
+volumes:
+  n1:
+  n2:
+  n3:

@@ -1,0 +1,105 @@
+# Three nodes in Kubernetes. Set `image`, and create the Secret raft-sidecar first. See docs/containers.md.
+
+# Gives each Pod a stable name, such as raft-sidecar-0.raft-sidecar.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raft-sidecar
+spec:
+  clusterIP: None
+  # No node is ready before the nodes have found each other.
+  publishNotReadyAddresses: true
+  selector: { app: raft-sidecar }
+  ports:
+    - { name: peers, port: 4000 }
+    - { name: api, port: 4001 }
+    - { name: status, port: 4002 }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: raft-sidecar
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: raft-sidecar }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: raft-sidecar
+spec:
+  serviceName: raft-sidecar
+  replicas: 3
+  # A new cluster forms only when all its nodes run.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: { app: raft-sidecar }
+  template:
+    metadata:
+      labels: { app: raft-sidecar }
+    spec:
+      terminationGracePeriodSeconds: 55
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app: raft-sidecar }
+      # To run your application beside the node, add it as a second container.
+      containers:
+        - name: raft-sidecar
+          image: registry.example.com/raft-sidecar:VERSION
+          env:
+            - name: NODE_ID
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - name: MEMBERS
+              value: raft-sidecar-0=raft-sidecar-0.raft-sidecar:4000,raft-sidecar-1=raft-sidecar-1.raft-sidecar:4000,raft-sidecar-2=raft-sidecar-2.raft-sidecar:4000
+            # The root of the volume belongs to root, and may hold lost+found.
+            - name: DATA_DIR
+              value: /data/node
+            - name: API_LISTEN
+              value: 0.0.0.0:4001
+          # PEER_SECRET and API_TOKEN.
+          envFrom:
+            - secretRef: { name: raft-sidecar }
+          ports:
+            - { name: peers, containerPort: 4000 }
+            - { name: api, containerPort: 4001 }
+            - { name: status, containerPort: 4002 }
+          # A rolling update waits until this node has caught up. The probe waits for a week, because a restart does not
+          # bring back a majority.
+          startupProbe:
+            httpGet: { path: /readyz, port: status }
+            periodSeconds: 5
+            failureThreshold: 120960
+          livenessProbe:
+            httpGet: { path: /livez, port: status }
+            timeoutSeconds: 5
+          # There is no readinessProbe. Without a majority, it would take every Pod out of your application's Service.
+          # `kubectl describe pod` shows why a node has exited.
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            requests: { cpu: 250m, memory: 1Gi }
+            limits: { memory: 1Gi }
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 10Gi }

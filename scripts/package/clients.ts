@@ -1,0 +1,47 @@
+// The packages that applications install: the npm package, which also has the program, and the wheel for Python.
+
+import { cp } from 'node:fs/promises'
+import { join } from 'node:path'
+import { version } from '../../src/base/package.ts'
+import { project } from '../build/compile.ts'
+import { inScratchDirectory, normalise, PackagingError, type Release, run } from './release.ts'
+
+/** Returns the path of the file. The project must have been built, with its types. */
+export async function writeNpmPackage({ directory, timeS }: Release): Promise<string> {
+  const [packed] = JSON.parse(await run(['npm', 'pack', '--ignore-scripts', '--dry-run', '--json'])) as [
+    { readonly filename: string; readonly files: readonly { readonly path: string }[] },
+  ]
+  // npm keeps the modes of the files, which depend on the umask of the clone.
+  await inScratchDirectory(async (copy) => {
+    for (const { path } of packed.files) await cp(join(project, path), join(copy, path))
+    await normalise(copy, timeS)
+    await run(['npm', 'pack', '--ignore-scripts', '--pack-destination', directory], copy)
+  })
+  return join(directory, packed.filename)
+}
+
+/** Returns the path of the file. */
+export async function writeWheel({ directory, timeS }: Release): Promise<string> {
+  const python = await findPython()
+  // setuptools writes into the directory that it builds.
+  await inScratchDirectory(async (copy) => {
+    const filter = (path: string) => !/\/(build|__pycache__|\.\w+_cache|[^/]+\.egg-info)$/.test(path)
+    await cp(join(project, 'src/python'), copy, { recursive: true, filter })
+    await normalise(copy, timeS)
+    const build = 'import os, sys, setuptools.build_meta as b; os.umask(0o22); b.build_wheel(sys.argv[1])'
+    await run([python, '-c', build, directory], copy, { SOURCE_DATE_EPOCH: timeS })
+  })
+  return join(directory, `raft_sidecar-${version}-py3-none-any.whl`)
+}
+
+/** Before setuptools 70.1, a build also needs the package wheel. */
+const canBuild = `import setuptools
+version = tuple(int(part) for part in setuptools.__version__.split(".")[:2])
+assert version >= (64, 0) and (version >= (70, 1) or __import__("wheel"))`
+
+async function findPython(): Promise<string> {
+  for (const python of ['python3', '/usr/bin/python3'])
+    if ((await run([python, '-c', canBuild]).catch(() => null)) !== null) return python
+  const advice = 'On Debian, install python3-setuptools and python3-wheel.'
+  throw new PackagingError(`Cannot build the wheel: no python3 has setuptools 64 or later, and wheel. ${advice}`)
+}

@@ -1,0 +1,70 @@
+// What the builders of all files of a release share. Their output must not depend on the clock, the umask, the user or
+// the locale.
+
+import { execFile } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
+import { promisify } from 'node:util'
+import { project } from '../build/compile.ts'
+
+export interface Runtime {
+  /** Path of the program `node`. */
+  readonly program: string
+  /** Path of the text with the licences of Node.js and of the libraries in it. */
+  readonly licence: string
+  readonly version: string
+  /** The name that Debian and Docker use, such as `amd64`. */
+  readonly architecture: string
+  /** The oldest glibc with which the program starts, such as `2.28`. */
+  readonly glibc: string
+}
+
+export interface Release {
+  readonly runtime: Runtime
+  /** The directory for the finished files. */
+  readonly directory: string
+  /** The modification time of all packed files, in seconds since 1970. */
+  readonly timeS: number
+  readonly gzipLevel: number
+}
+
+/** A problem that the person who builds can fix, so it is printed without a stack. */
+export class PackagingError extends Error {}
+
+/** Runs a tool, and returns its output. */
+export async function run(command: readonly string[], cwd = project, variables = {}): Promise<string> {
+  const [tool = '', ...rest] = command
+  const env = { ...process.env, LC_ALL: 'C', TZ: 'UTC', ...variables }
+  try {
+    return (await promisify(execFile)(tool, rest, { cwd, env })).stdout
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    throw new PackagingError(code === 'ENOENT' ? `Cannot run ${tool}: it is missing. Install it.` : message.trim())
+  }
+}
+
+/** SOURCE_DATE_EPOCH replaces the time of the commit in a copy without the history. */
+export async function commitTime(): Promise<number> {
+  const text = process.env.SOURCE_DATE_EPOCH ?? (await run(['git', 'log', '-1', '--format=%ct']).catch(() => ''))
+  if (/^\d+\n?$/.test(text)) return Number(text)
+  throw new PackagingError('Cannot date the files: build in a clone, or set SOURCE_DATE_EPOCH to a number of seconds.')
+}
+
+export async function inScratchDirectory(work: (directory: string) => Promise<unknown>): Promise<void> {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-packing-'))
+  await work(directory).finally(() => rm(directory, { recursive: true }))
+}
+
+/** Gives every file the mode 644 or 755, and the same time. */
+export async function normalise(directory: string, timeS: number): Promise<void> {
+  await run(['chmod', '-R', 'u=rwX,go=rX,a-s', directory])
+  await run(['find', directory, '-exec', 'touch', '--no-dereference', `--date=@${timeS}`, '{}', '+'])
+}
+
+/** Writes FILE.sha256, which `sha256sum --check` reads. */
+export async function writeChecksum(file: string): Promise<void> {
+  const hash = createHash('sha256').update(await readFile(file))
+  await writeFile(`${file}.sha256`, `${hash.digest('hex')}  ${basename(file)}\n`)
+}
