@@ -4,6 +4,8 @@ FROM debian:stable-slim
 
 ADD raft-sidecar-*-linux-*.tar.gz /opt/
 RUN ln -s /opt/raft-sidecar-*/bin/raft-sidecar /usr/local/bin/raft-sidecar
+# Docker would also build the image without an archive, or with an archive for another processor type.
+RUN raft-sidecar --version
 # A new volume gets the owner of this directory.
 RUN install -d -o 65532 -g 65532 -m 700 /data
 
