@@ -3,7 +3,11 @@
 set -eu
 
 case ${1:-} in
-  *[!A-Za-z0-9._~/-]*) repository= ;;
+  *[!A-Za-z0-9._~/-]* | *//*) repository= ;;
+  # On GitHub, Go finds a repository only at OWNER/REPOSITORY, without the ending of the address for `git clone`.
+  github.com/*.git | github.com/*/*/*) repository= ;;
+  github.com/*/*[!/]) repository=$1 ;;
+  github.com/*) repository= ;;
   [a-z0-9]*.*/*[!/]) repository=$1 ;;
   *) repository= ;;
 esac

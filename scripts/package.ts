@@ -13,10 +13,8 @@ import { writeDeb } from './package/deb.ts'
 import { commitTime, PackagingError, writeChecksum } from './package/release.ts'
 import { inspectRuntime } from './package/runtime.ts'
 
-const { values } = parseArgs({ options: { node: { type: 'string', default: process.execPath } } })
-
 try {
-  const runtime = await inspectRuntime(values.node)
+  const runtime = await inspectRuntime(chosenRuntime())
   const release = { runtime, directory: join(project, 'dist/packages'), timeS: await commitTime(), gzipLevel: 6 }
   console.log(`The runtime is Node.js ${runtime.version} from ${runtime.program}.`)
   await rm(release.directory, { recursive: true, force: true })
@@ -32,4 +30,12 @@ try {
   if (!(error instanceof PackagingError)) throw error
   console.error(error.message)
   process.exitCode = 1
+}
+
+function chosenRuntime(): string {
+  try {
+    return parseArgs({ options: { node: { type: 'string', default: process.execPath } } }).values.node
+  } catch {
+    throw new PackagingError('Usage: npm run package [-- --node PATH]')
+  }
 }
