@@ -10,7 +10,8 @@ from enum import Enum
 from typing import Any, TypeAlias
 from uuid import UUID
 
-from ._rebuild import FromJson, Rebuilder, pydantic_version_of
+from ._models import json_of_model, pydantic_version_of
+from ._rebuild import FromJson, Rebuilder
 from ._values import dumps, loads
 
 ToJson: TypeAlias = Callable[[Any], Any]
@@ -53,18 +54,8 @@ class Json:
             return value.value
         if dataclasses.is_dataclass(kind):
             return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-        if (version := pydantic_version_of(kind)) == 2:
-            return value.model_dump(mode="json", by_alias=True, round_trip=True)
-        if version == 1:
-            return _fields_of_old_model(value)
+        if pydantic_version_of(kind):
+            return json_of_model(value)
         if self._to_json is not None and (simpler := self._to_json(value)) is not value and simpler is not None:
             return simpler
         raise TypeError(f"An object of the class {kind.__name__} is not JSON: convert it, or give the client to_json")
-
-
-def _fields_of_old_model(model: Any) -> Any:
-    def simpler(value: Any) -> Any:
-        """Pydantic 1 would round a Decimal to a float."""
-        return str(value) if isinstance(value, Decimal) else model.__json_encoder__(value)
-
-    return loads(model.json(by_alias=True, encoder=simpler))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import functools
 import re
 import types
 import typing
@@ -13,11 +12,13 @@ from collections.abc import Callable
 from datetime import date, time
 from decimal import Decimal
 from enum import Enum
-from typing import Annotated, Any, Final, Literal, TypeAlias
+from typing import Any, Literal, TypeAlias
 from uuid import UUID
 
+from ._annotations import hints_of, is_named_tuple, unwrapped
 from ._errors import WrongTypeError
-from ._values import dumps, loads
+from ._models import model_of, pydantic_version_of
+from ._values import loads
 
 FromJson: TypeAlias = Callable[[Any, Any], Any]
 """Gets a type that the client does not know, and the JSON to make an object of."""
@@ -35,7 +36,7 @@ class Rebuilder:
 
     def rebuild(self, kind: Any, value: Any, path: str) -> Any:
         """Raises WrongTypeError if the value does not fit. `path` names the value in that error."""
-        kind = _unwrapped(kind)
+        kind = unwrapped(kind)
         if kind is Any or kind is object or isinstance(kind, typing.TypeVar):
             return value
         try:
@@ -47,12 +48,12 @@ class Rebuilder:
 
     def is_plain(self, kind: Any, outer: tuple[Any, ...] = ()) -> bool:
         """Whether the type names no class that JSON lacks. `outer` ends the search in a type that contains itself."""
-        kind = _unwrapped(kind)
+        kind = unwrapped(kind)
         origin = typing.get_origin(kind) or kind
         if origin in (Any, object, Literal, *_SCALARS) or kind in outer:
             return True
-        if typing.is_typeddict(origin) or _is_named_tuple(origin):
-            return all(self.is_plain(part, (*outer, kind)) for part in _hints_of(origin).values())
+        if typing.is_typeddict(origin) or is_named_tuple(origin):
+            return all(self.is_plain(part, (*outer, kind)) for part in hints_of(origin).values())
         if origin in (*_UNIONS, *_LISTS, *_DICTS, tuple):
             return all(self.is_plain(part, (*outer, kind)) for part in typing.get_args(kind))
         if not isinstance(origin, type):
@@ -87,16 +88,15 @@ class Rebuilder:
         if dataclasses.is_dataclass(origin):
             return self._dataclass(origin, _checked(value, dict), path)
         if typing.is_typeddict(origin):
-            hints = _hints_of(origin)
+            hints = hints_of(origin)
             return {
                 name: self.rebuild(hints.get(name, Any), item, f"{path}.{name}")
                 for name, item in _checked(value, dict).items()
             }
-        if _is_named_tuple(origin):
-            return origin(*self._items([_hints_of(origin).get(name, Any) for name in origin._fields], value, path))
-        if version := pydantic_version_of(origin):
-            # A strict model takes a text for a UUID or a date only if it reads the JSON itself.
-            return origin.model_validate_json(dumps(value)) if version == 2 else origin.parse_obj(value)
+        if is_named_tuple(origin):
+            return origin(*self._items([hints_of(origin).get(name, Any) for name in origin._fields], value, path))
+        if pydantic_version_of(origin):
+            return model_of(origin, value)
         if isinstance(origin, type) and issubclass(origin, _CONVERTED):
             return _converted(origin, value)
         if self._from_json is None:
@@ -105,7 +105,7 @@ class Rebuilder:
 
     def _dataclass(self, kind: Any, value: dict[str, Any], path: str) -> Any:
         """Another release may have other fields. Unknown ones are left out, and missing ones get their defaults."""
-        hints, fields = _hints_of(kind), [field for field in dataclasses.fields(kind) if field.name in value]
+        hints, fields = hints_of(kind), [field for field in dataclasses.fields(kind) if field.name in value]
         given = {
             field.name: self.rebuild(hints[field.name], value[field.name], f"{path}.{field.name}")
             for field in fields
@@ -140,13 +140,6 @@ class Rebuilder:
         return self.rebuild(kind, loads(key), f"a key of {path}")
 
 
-def pydantic_version_of(kind: Any) -> int | None:
-    """None for a class that is not a model. The package is never imported."""
-    if hasattr(kind, "__pydantic_validator__") and hasattr(kind, "model_dump"):
-        return 2
-    return 1 if hasattr(kind, "__json_encoder__") and hasattr(kind, "parse_obj") else None
-
-
 def _converted(kind: Any, value: Any) -> Any:
     if issubclass(kind, Enum):
         return kind(value)
@@ -165,32 +158,11 @@ def _checked(value: Any, *kinds: type) -> Any:
     return value
 
 
-def _unwrapped(kind: Any) -> Any:
-    """Looks through Annotated, Final, NewType and the aliases of the `type` statement."""
-    if typing.get_origin(kind) in (Annotated, Final):
-        return _unwrapped(typing.get_args(kind)[0])
-    if isinstance(kind, typing.NewType):
-        return _unwrapped(typing.cast(Any, kind).__supertype__)
-    if type(kind).__name__ == "TypeAliasType":
-        return _unwrapped(kind.__value__)
-    return types.NoneType if kind is None else kind
-
-
 def _count_unknown_fields(kind: Any, value: Any) -> int:
     """In a union, a dataclass with fewer fields must not take the JSON of one with more."""
     if not dataclasses.is_dataclass(kind) or not isinstance(value, dict):
         return 0
     return len(value.keys() - {field.name for field in dataclasses.fields(kind)})
-
-
-def _is_named_tuple(kind: Any) -> bool:
-    return isinstance(kind, type) and issubclass(kind, tuple) and hasattr(kind, "_fields")
-
-
-@functools.lru_cache(maxsize=512)
-def _hints_of(kind: type) -> dict[str, Any]:
-    # A class within a function may name itself, and its module does not have that name.
-    return typing.get_type_hints(kind, localns={kind.__name__: kind})
 
 
 def _misfit(kind: Any, path: str) -> WrongTypeError:
