@@ -21,7 +21,7 @@ ToJson: TypeAlias = Callable[[Any], Any]
 class Json:
     def __init__(self, to_json: ToJson | None, from_json: FromJson | None) -> None:
         self._to_json = to_json
-        self.rebuilder = Rebuilder(from_json)
+        self.rebuilder = Rebuilder(from_json, self.plain)
 
     def dumps(self, value: Any) -> str:
         try:

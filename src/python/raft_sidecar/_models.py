@@ -1,11 +1,16 @@
-"""The models of pydantic as JSON, and back."""
+"""The models of pydantic as JSON, and back. Where pydantic would silently lose the value of a field, these raise."""
 
 from __future__ import annotations
 
+import dataclasses
+from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any
 
 from ._values import dumps, loads
+
+_MASK = "**********"
+"""What pydantic writes for a secret."""
 
 
 def pydantic_version_of(kind: Any) -> int | None:
@@ -15,17 +20,60 @@ def pydantic_version_of(kind: Any) -> int | None:
     return 1 if hasattr(kind, "__json_encoder__") and hasattr(kind, "parse_obj") else None
 
 
+def keys_of_model(kind: Any) -> dict[str, str]:
+    """The name of each field, by its key in the JSON."""
+    if pydantic_version_of(kind) == 1:
+        return {field.alias: name for name, field in kind.__fields__.items()}
+    return {field.serialization_alias or name: name for name, field in kind.model_fields.items()}
+
+
 def json_of_model(model: Any) -> Any:
     if pydantic_version_of(type(model)) == 1:
-        return _fields_of_old_model(model)
-    return model.model_dump(mode="json", by_alias=True, round_trip=True)
+        written = _fields_of_old_model(model)
+    else:
+        written = model.model_dump(mode="json", by_alias=True, round_trip=True)
+    if _MASK in repr(written) and _has_secret(model):
+        problem = f"Cannot send {type(model).__name__}, because pydantic writes its secret as {_MASK}"
+        raise TypeError(f"{problem}: let the handler look the secret up, or give the field a serializer")
+    return written
 
 
 def model_of(kind: Any, value: Any) -> Any:
     if pydantic_version_of(kind) == 1:
         return kind.parse_obj(value)
     # A strict model takes a text for a UUID or a date only if it reads the JSON itself.
-    return kind.model_validate_json(dumps(value))
+    model = kind.model_validate_json(dumps(value))
+    _refuse_unread_fields(model, value)
+    return model
+
+
+def _has_secret(value: Any) -> bool:
+    if pydantic_version_of(type(value)) or dataclasses.is_dataclass(type(value)):
+        value = getattr(value, "__dict__", {})
+    if isinstance(value, Mapping):
+        return any(map(_has_secret, value.values()))
+    if isinstance(value, (list, tuple, set, frozenset)):
+        return any(map(_has_secret, value))
+    return hasattr(value, "get_secret_value")
+
+
+def _refuse_unread_fields(made: Any, value: Any) -> None:
+    """A field that is written under one key, and read under another, would get its default."""
+    if pydantic_version_of(kind := type(made)) == 2:
+        if kind.__pydantic_root_model__:
+            return _refuse_unread_fields(made.root, value)
+        for key, name in keys_of_model(kind).items():
+            if not isinstance(value, dict) or key not in value:
+                continue
+            if name not in made.model_fields_set and key != (kind.model_fields[name].validation_alias or name):
+                problem = f'{kind.__name__} writes the field {name} as "{key}", but does not read that key'
+                raise ValueError(f"{problem}: give the field one alias for both directions")
+            _refuse_unread_fields(getattr(made, name), value[key])
+    elif isinstance(made, dict) and isinstance(value, dict):
+        _refuse_unread_fields(list(made.values()), list(value.values()))
+    elif isinstance(made, (list, tuple)) and isinstance(value, list):
+        for item, written in zip(made, value, strict=False):
+            _refuse_unread_fields(item, written)
 
 
 def _fields_of_old_model(model: Any) -> Any:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
+import itertools
+import math
 import re
 import types
 import typing
 from collections import abc
 from collections.abc import Callable
-from datetime import date, time
+from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
 from typing import Any, Literal, TypeAlias
@@ -17,7 +20,7 @@ from uuid import UUID
 
 from ._annotations import hints_of, is_named_tuple, unwrapped
 from ._errors import WrongTypeError
-from ._models import model_of, pydantic_version_of
+from ._models import keys_of_model, model_of, pydantic_version_of
 from ._values import loads
 
 FromJson: TypeAlias = Callable[[Any, Any], Any]
@@ -31,8 +34,8 @@ _CONVERTED = (UUID, Decimal, date, time, Enum)
 
 
 class Rebuilder:
-    def __init__(self, from_json: FromJson | None) -> None:
-        self._from_json = from_json
+    def __init__(self, from_json: FromJson | None, plain: Callable[[Any], Any]) -> None:
+        self._from_json, self._plain = from_json, plain
 
     def rebuild(self, kind: Any, value: Any, path: str) -> Any:
         """Raises WrongTypeError if the value does not fit. `path` names the value in that error."""
@@ -45,6 +48,9 @@ class Rebuilder:
             raise
         except (TypeError, ValueError, ArithmeticError) as error:
             raise _misfit(kind, path) from error
+        except NameError as error:
+            advice = "define or import it at the top of the module, and not under TYPE_CHECKING"
+            raise _misfit(kind, path, f", because an annotation names {error.name}: {advice}") from error
 
     def is_plain(self, kind: Any, outer: tuple[Any, ...] = ()) -> bool:
         """Whether the type names no class that JSON lacks. `outer` ends the search in a type that contains itself."""
@@ -53,7 +59,7 @@ class Rebuilder:
         if origin in (Any, object, Literal, *_SCALARS) or kind in outer:
             return True
         if typing.is_typeddict(origin) or is_named_tuple(origin):
-            return all(self.is_plain(part, (*outer, kind)) for part in hints_of(origin).values())
+            return all(self.is_plain(part, (*outer, kind)) for part in hints_of(kind).values())
         if origin in (*_UNIONS, *_LISTS, *_DICTS, tuple):
             return all(self.is_plain(part, (*outer, kind)) for part in typing.get_args(kind))
         if not isinstance(origin, type):
@@ -86,47 +92,77 @@ class Rebuilder:
     def _object(self, kind: Any, value: Any, path: str) -> Any:
         origin: Any = typing.get_origin(kind) or kind
         if dataclasses.is_dataclass(origin):
-            return self._dataclass(origin, _checked(value, dict), path)
+            return self._dataclass(kind, _checked(value, dict), path)
         if typing.is_typeddict(origin):
-            hints = hints_of(origin)
+            hints = hints_of(kind)
             return {
                 name: self.rebuild(hints.get(name, Any), item, f"{path}.{name}")
                 for name, item in _checked(value, dict).items()
             }
         if is_named_tuple(origin):
-            return origin(*self._items([hints_of(origin).get(name, Any) for name in origin._fields], value, path))
+            return origin(*self._items([hints_of(kind).get(name, Any) for name in origin._fields], value, path))
         if pydantic_version_of(origin):
             return model_of(origin, value)
+        if isinstance(origin, type) and issubclass(origin, Enum):
+            return self._member(origin, value)
         if isinstance(origin, type) and issubclass(origin, _CONVERTED):
             return _converted(origin, value)
+        if isinstance(kind, (str, typing.ForwardRef)):
+            raise _misfit(kind, path, ": give the class itself, and not its name in quotes")
         if self._from_json is None:
-            raise WrongTypeError(f"Cannot read {path} as {_name_of(kind)}: give the client from_json for this type")
-        return self._from_json(kind, value)
+            raise _misfit(kind, path, ": give the client from_json for this type")
+        made = self._from_json(kind, value)
+        if (made is value or made is None) and _is_concrete(origin) and not isinstance(made, origin):
+            raise _misfit(kind, path, ": let from_json convert this type")
+        return made
+
+    def _member(self, kind: type[Enum], value: Any) -> Enum:
+        try:
+            return kind(value)
+        except ValueError:  # JSON has changed a value such as a tuple or a Decimal.
+            for member in kind:
+                if self._plain(member) == value:
+                    return member
+            raise
 
     def _dataclass(self, kind: Any, value: dict[str, Any], path: str) -> Any:
         """Another release may have other fields. Unknown ones are left out, and missing ones get their defaults."""
-        hints, fields = hints_of(kind), [field for field in dataclasses.fields(kind) if field.name in value]
+        origin: Any = typing.get_origin(kind) or kind
+        hints, fields = hints_of(kind), [field for field in dataclasses.fields(origin) if field.name in value]
         given = {
             field.name: self.rebuild(hints[field.name], value[field.name], f"{path}.{field.name}")
             for field in fields
             if value[field.name] is not None or field.default is not None
         }
         late = {field.name: given.pop(field.name, None) for field in fields if not field.init}
-        made = kind(**given)
+        made = origin(**given)
         for name, item in late.items():
             object.__setattr__(made, name, item)
         return made
 
     def _one_of(self, union: Any, value: Any, path: str) -> Any:
+        """JSON does not name its class. So the closest member counts, and two classes must not be equally close."""
         members, cause = typing.get_args(union), None
         if value is None and types.NoneType in members:
             return None
-        others = [member for member in members if member is not types.NoneType]
-        for member in sorted(others, key=lambda member: _count_unknown_fields(member, value)):
-            try:
-                return self.rebuild(member, value, path)
-            except WrongTypeError as error:
-                cause = cause or error
+        others = [unwrapped(member) for member in members if member is not types.NoneType]
+        if len(others) == 1:
+            return self.rebuild(others[0], value, path)
+        distance = functools.partial(_distance_of, value)
+        for _, equally_close in itertools.groupby(sorted(others, key=distance), distance):
+            fitting = []
+            for member in equally_close:
+                try:
+                    fitting.append(self.rebuild(member, value, path))
+                except WrongTypeError as error:
+                    cause = cause or error
+            classes = {type(made) for made in map(_first_item, fitting) if _keys_of(type(made)) is not None}
+            if len(classes) > 1:
+                names = " and ".join(sorted(map(_name_of, classes)))
+                advice = 'give each class a field such as kind: Literal["created"] = "created"'
+                raise _misfit(union, path, f", because it fits both {names}: {advice}")
+            if fitting:
+                return fitting[0]
         raise _misfit(union, path) from cause
 
     def _items(self, kinds: abc.Sequence[Any], value: Any, path: str) -> list[Any]:
@@ -141,8 +177,6 @@ class Rebuilder:
 
 
 def _converted(kind: Any, value: Any) -> Any:
-    if issubclass(kind, Enum):
-        return kind(value)
     if issubclass(kind, Decimal):
         return kind(str(_checked(value, str, int, float)))
     if issubclass(kind, UUID):
@@ -158,15 +192,39 @@ def _checked(value: Any, *kinds: type) -> Any:
     return value
 
 
-def _count_unknown_fields(kind: Any, value: Any) -> int:
-    """In a union, a dataclass with fewer fields must not take the JSON of one with more."""
-    if not dataclasses.is_dataclass(kind) or not isinstance(value, dict):
-        return 0
-    return len(value.keys() - {field.name for field in dataclasses.fields(kind)})
+def _distance_of(value: Any, kind: Any) -> tuple[int, float]:
+    """How much the JSON differs from what this type would write: first by unknown fields, and then by missing ones."""
+    if isinstance(value, dict):
+        keys = _keys_of(kind)
+        return (0, math.inf) if keys is None else (len(value.keys() - keys), len(keys - value.keys()))
+    if kind is Decimal:
+        return 0, not isinstance(value, str)
+    if kind is datetime:
+        return 0, isinstance(value, str) and ":" not in value
+    return 0, 0
 
 
-def _misfit(kind: Any, path: str) -> WrongTypeError:
-    return WrongTypeError(f"Cannot read {path} as {_name_of(kind)}")
+def _keys_of(kind: Any) -> set[str] | None:
+    """None for a type without fields."""
+    origin: Any = typing.get_origin(kind) or kind
+    if dataclasses.is_dataclass(origin):
+        return {field.name for field in dataclasses.fields(origin)}
+    if typing.is_typeddict(origin):
+        return set(origin.__annotations__)
+    return set(keys_of_model(origin)) if pydantic_version_of(origin) else None
+
+
+def _first_item(made: Any) -> Any:
+    """It tells `list[A]` from `list[B]`."""
+    return _first_item(made[0]) if isinstance(made, (list, tuple)) and made else made
+
+
+def _is_concrete(kind: Any) -> bool:
+    return isinstance(kind, type) and typing.Protocol not in kind.__bases__
+
+
+def _misfit(kind: Any, path: str, reason: str = "") -> WrongTypeError:
+    return WrongTypeError(f"Cannot read {path} as {_name_of(kind)}{reason}")
 
 
 def _name_of(kind: Any) -> str:

@@ -102,6 +102,8 @@ def api_fields(fields: Fields, keeps_none: bool = False) -> dict[str, Any]:
         elif name in ("at", "from", "to"):
             value = time_text(value)
         converted[name] = value
+    if "addJob" in converted:
+        converted.setdefault("data", None)
     return converted
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import typing
 import uuid
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass, field
@@ -11,11 +12,11 @@ from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, NamedTuple, NewType, TypedDict
+from typing import TYPE_CHECKING, Annotated, Any, Final, Generic, Literal, NamedTuple, NewType, TypedDict, TypeVar
 
 from support import Case, node
 
-from raft_sidecar import AsyncSidecar, Sidecar, Step
+from raft_sidecar import AsyncSidecar, Sidecar, Step, WrongTypeError
 
 if TYPE_CHECKING:
     from shop import Missing
@@ -23,10 +24,16 @@ if TYPE_CHECKING:
 ID = uuid.UUID(int=7)
 NOON = datetime(2040, 1, 1, 12, 0, 0, 500, timezone(timedelta(hours=1)))
 UserId = NewType("UserId", uuid.UUID)
+T = TypeVar("T")
 
 
 class Size(Enum):
     SMALL = "s"
+
+
+class Rate(Enum):
+    LOW = Decimal("0.07")
+    RANGE = (1, 2)
 
 
 class Point(NamedTuple):
@@ -36,6 +43,34 @@ class Point(NamedTuple):
 
 class Stamp(TypedDict):
     at: datetime
+
+
+class Price(TypedDict):
+    net: Decimal
+
+
+@dataclass
+class Page(Generic[T]):
+    items: list[T]
+    last: T | None = None
+
+
+@dataclass
+class Prices(Page[Decimal]):
+    class Tax(Enum):
+        NONE = 0
+
+    tax: Tax = Tax.NONE
+
+
+@dataclass
+class Haunted:
+    ghost: Missing
+
+
+@dataclass
+class Account:
+    number: str
 
 
 @dataclass
@@ -92,6 +127,12 @@ class Objects(Case):
             (dict[int, Annotated[Literal["a", Size.SMALL], ""]], {1: "a", 2: Size.SMALL}, {"1": "a", "2": "s"}),
             (Stamp, {"at": NOON}, {"at": NOON.isoformat()}),
             (Card | NamedCard, NamedCard("1", "ada"), {"number": "1", "name": "ada"}),
+            (Order | Prices | dict, Prices([Decimal(1)]), {"items": ["1"], "last": None, "tax": 0}),
+            (Page[Page[UserId]], Page([Page([], ID)]), {"items": [{"items": [], "last": text}], "last": None}),
+            (Stamp | Price, {"net": Decimal(1)}, {"net": "1"}),
+            (list[Decimal | int], [Decimal(1), 1], ["1", 1]),
+            (list[datetime | date], [NOON, NOON.date()], [NOON.isoformat(), "2040-01-01"]),
+            (list[Rate], [Rate.LOW, Rate.RANGE], ["0.07", [1, 2]]),
             (Order, Order(ID, Decimal(1)), {"id": text, "price": "1", "parts": [], "note": None, "label": ""}),
         ]:
             queue = self.raft.queue(self.name, data=kind, result=kind)
@@ -117,6 +158,42 @@ class Objects(Case):
                 id = self.queue.add(data, attempts=2, min_backoff="1ms").id
                 self.assertRaisesRegex(Exception, f"WrongTypeError: Cannot read {error}", queue.result, id)
                 self.assertEqual(queue.get(id).attempts, 2)
+
+    def test_a_type_that_cannot_be_read_says_what_to_do(self):
+        for kind, json, error in [
+            (Card | Account, {"number": "1"}, "fits both Account and Card: give each class a field"),
+            (list[Card] | list[Account], [{"number": "1"}], "fits both Account and Card"),
+            (Haunted, {"ghost": 1}, "as Haunted, because an annotation names Missing: .*TYPE_CHECKING"),
+            (list["Card"], [{"number": "1"}], "not its name in quotes"),
+        ]:
+            with self.subTest(kind), self.queue.start(lambda job: job.data):
+                typed = self.raft.queue(self.name, result=kind)
+                self.assertRaisesRegex(WrongTypeError, error, typed.result, self.queue.add(json).id)
+
+    def test_a_hook_that_does_not_convert_is_an_error(self):
+        with self.queue.start(lambda job: [1]):
+            self.queue.result(self.queue.add(id="a").id)
+        for hook in (lambda kind, value: value, lambda kind, value: None):
+            with Sidecar(node().url, from_json=hook) as raft:
+                typed = raft.queue(self.name, result=set[int])
+                self.assertRaisesRegex(WrongTypeError, "let from_json convert", typed.result, "a")
+
+    def test_a_change_for_the_finish_is_taken_as_it_is_at_the_call(self):
+        follow_ups = self.raft.queue(f"{self.name}-2")
+
+        def add_two(job):
+            data = {}
+            for data["n"] in (1, 2):
+                job.on_finish({"add_job": follow_ups.name, "data": data})
+
+        def handle(job):
+            job.step("a", add_two, job)
+            add_two(job)
+            job.on_finish({"add_job": follow_ups.name})
+
+        with self.queue.start(handle):
+            self.queue.result(self.queue.add().id)
+        self.assertEqual([job.data for job in follow_ups.list()], [{"n": 1}, {"n": 2}, {"n": 1}, {"n": 2}, None])
 
     def test_every_call_that_takes_a_value_takes_objects(self):
         def handle(job):
@@ -159,6 +236,15 @@ class Objects(Case):
             ]
 
         self.assertEqual(self.results_of(act), [ORDER] * 6)
+
+    def test_a_step_that_returns_self_gives_the_class_of_its_method(self):
+        class Gold(Card):
+            @classmethod
+            def issue(cls) -> typing.Self:
+                return cls("1")
+
+        if hasattr(typing, "Self"):  # From Python 3.11 on.
+            self.assertEqual(self.results_of(lambda job: job.step("a", Gold.issue)), Gold("1"))
 
     def test_a_step_without_a_declared_class_gives_json_in_every_run(self):
         def careless() -> dict[int, tuple[int]]:
@@ -245,3 +331,38 @@ class Pydantic(Case):
             self.assertEqual((queue.result(queue.add(item, id="a", attempts=1).id), seen), (item, [[item], [item]]))
             wrong = self.queue.add({**queue.get("a").data, "unitPrice": "-1"}, attempts=1)
             self.assertRaisesRegex(Exception, r"(?s)as Item, from ValidationError.*unitPrice", queue.result, wrong.id)
+
+    def test_a_secret_is_refused_instead_of_being_sent_as_stars(self):
+        import pydantic
+
+        login = pydantic.create_model("Login", password=(pydantic.SecretStr, ...))
+        team = pydantic.create_model("Team", logins=(list[login], []), note=(str, ""))
+        self.assertRaisesRegex(TypeError, "Team, because .* secret", self.queue.add, team(logins=[login(password="a")]))
+        self.assertEqual(self.queue.get(self.queue.add(team(note="*" * 10)).id).data["note"], "*" * 10)
+
+    def test_a_union_gives_the_model_that_was_sent(self):
+        import pydantic
+
+        small = pydantic.create_model("Small", id=(int, ...))
+        large = pydantic.create_model("Large", id=(int, ...), note=(str, pydantic.Field("", alias="Note")))
+        for kind, value in [(small | large, large(id=1, Note="a")), (large | small, small(id=1))]:
+            queue = self.raft.queue(self.name, result=kind)
+            with queue.start(lambda job: job.data):
+                self.assertEqual(repr(queue.result(queue.add(value).id)), repr(value))
+
+    def test_a_field_with_an_alias_for_one_direction_never_gets_its_default(self):
+        import pydantic
+
+        # Pydantic 1 has no such aliases, and ignores these options.
+        for alias in ({"serialization_alias": "userId"}, {"validation_alias": "userId"}):
+            user = pydantic.create_model("User", user_id=(int, pydantic.Field(0, **alias)))
+            team = pydantic.create_model("Team", users=(list[user], ...))
+            queue = self.raft.queue(self.name, result=team)
+            with queue.start(lambda job: job.data):
+                id = queue.add(team(users=[{"user_id": 4, "userId": 4}])).id
+                if pydantic.VERSION.startswith("1."):
+                    self.assertEqual(queue.result(id).users[0].user_id, 4)
+                else:
+                    with self.assertRaises(WrongTypeError) as caught:
+                        queue.result(id)
+                    self.assertRegex(str(caught.exception.__cause__), "User writes the field user_id as")

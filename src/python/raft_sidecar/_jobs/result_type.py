@@ -22,6 +22,7 @@ def result_type_of(work: object, rebuilder: Rebuilder) -> Any:
 
 
 def _annotation_of(work: Any) -> Any:
+    owner = getattr(work.func if isinstance(work, functools.partial) else work, "__self__", work)
     while isinstance(work := inspect.unwrap(work), functools.partial):
         work = work.func
     if isinstance(work, type):
@@ -31,4 +32,6 @@ def _annotation_of(work: Any) -> Any:
         return Any
     holder = types.SimpleNamespace(__annotations__={"return": declared})
     kind = typing.get_type_hints(holder, function.__globals__)["return"]
+    if str(kind) in ("typing.Self", "typing_extensions.Self"):  # Python 3.10 lacks the first.
+        return owner if isinstance(owner, type) else type(owner)
     return typing.get_args(kind)[-1] if typing.get_origin(kind) in (abc.Awaitable, abc.Coroutine) else kind
