@@ -3,7 +3,7 @@
 
 import type { Caller } from '../../client/calls/caller.ts'
 import { call, requestOf } from '../../client/calls/request.ts'
-import { nowMs } from '../../client/clock.ts'
+import { inBackgroundAfter } from '../../client/clock.ts'
 import { hasCode } from '../../client/error.ts'
 import type { Transactions } from '../../client/transactions.ts'
 import { patiently } from '../options.ts'
@@ -19,17 +19,23 @@ const tryAgainMs = 10_000
 
 export class TakeLock {
   readonly #parts: Parts
+  readonly #onDue: () => void
   #durationMs = 0
-  #isSupported = false
-  #nextTryMs = 0
+  /** `due`: the cluster has refused the lock some time ago, and may have been upgraded since. */
+  #state: 'untried' | 'refused' | 'due' | 'accepted' = 'untried'
 
-  constructor(parts: Parts) {
+  constructor(parts: Parts, onDue: () => void) {
     this.#parts = parts
+    this.#onDue = onDue
+  }
+
+  get isDue(): boolean {
+    return this.#state === 'due'
   }
 
   /** The field `lock` of a take. Undefined until the cluster has accepted it once. */
   get field(): string | undefined {
-    return this.#isSupported ? durationOf(this.#durationMs) : undefined
+    return this.#state === 'accepted' ? durationOf(this.#durationMs) : undefined
   }
 
   /** Returns whether the lock has become longer. */
@@ -41,7 +47,7 @@ export class TakeLock {
 
   /** Sends a transaction of takes. */
   async send(takes: readonly Fields[]): Promise<Answer> {
-    const answer = this.#isSupported || nowMs() < this.#nextTryMs ? null : await this.#try(takes)
+    const answer = this.#state === 'untried' || this.#state === 'due' ? await this.#try(takes) : null
     return answer ?? (await this.#parts.transactions.send(transactionJson({ changes: takes as Fields[] }), patiently))
   }
 
@@ -51,14 +57,23 @@ export class TakeLock {
     const request = requestOf('transaction', 'POST /v1/transactions', patiently, call, line)
     try {
       const answer = await this.#parts.caller.writeRequest<Answer>(request, { ...patiently, awaitsUpgrade: false })
-      this.#isSupported = true
+      this.#state = 'accepted'
       return answer
     } catch (error) {
       // A node of release 0.5 does not know the field.
       if (!hasCode(error, 'upgrade-pending') && !hasCode(error, 'invalid-command')) throw error
       warnOfIgnored('lockDuration', 'the cluster has not been upgraded to release 0.6')
-      this.#nextTryMs = nowMs() + tryAgainMs
+      if (this.#state !== 'refused') this.#tryLater()
       return null
     }
+  }
+
+  #tryLater(): void {
+    this.#state = 'refused'
+    inBackgroundAfter(tryAgainMs, () => {
+      if (this.#state !== 'refused') return
+      this.#state = 'due'
+      this.#onDue()
+    })
   }
 }

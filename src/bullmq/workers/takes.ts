@@ -61,12 +61,15 @@ export class Takes {
   constructor(parts: Parts, storeName: string) {
     this.#parts = parts
     this.#storeName = storeName
-    this.lock = new TakeLock(parts)
+    this.lock = new TakeLock(parts, () => this.#tryLockAgain())
     parts.session.listen({
       cancelled: ({ queue }) => {
         if (queue === storeName) this.#renewWaiting()
       },
-      synced: () => this.#renewWaiting(),
+      synced: () => {
+        this.#renewWaiting()
+        this.#tryLockAgain()
+      },
       ended: () => {
         for (const { resolve } of this.#expected.splice(0)) resolve(null)
         this.#isWorker = false
@@ -116,10 +119,7 @@ export class Takes {
   /** Resolves when the cluster knows that a running job has a longer lock than its worker. */
   async extendLock(durationMs: number): Promise<void> {
     const session = this.#parts.session.currentId
-    if (session === undefined || !this.lock.raise(durationMs)) return
-    await this.take(session, { count: 0, ...(this.#isWorker && { wait: true }) })
-    // That has withdrawn the take that waits.
-    this.#renewWaiting()
+    if (session !== undefined && this.lock.raise(durationMs)) await this.#sendLock(session)
   }
 
   arrive(hold: Hold): void {
@@ -161,6 +161,21 @@ export class Takes {
     const idler = this.#idlers.shift()
     if (idler === undefined) void this.#parts.holds.giveBack(hold)
     else idler.resolve(hold)
+  }
+
+  /** A busy worker sends no take of its own, so its jobs would have no lock after an upgrade of the cluster. */
+  #tryLockAgain(): void {
+    const { session, holds } = this.#parts
+    const isInUse = this.#workers.size > 0 || holds.lockedForMs > 0
+    // After an error, the next take tries again.
+    if (this.lock.isDue && isInUse && session.currentId !== undefined) this.#sendLock(session.currentId).catch(() => {})
+  }
+
+  async #sendLock(session: string): Promise<void> {
+    await this.take(session, { count: 0, ...(this.#isWorker && { wait: true }) })
+    // That has withdrawn the take that waits.
+    this.#waitingSinceMs = null
+    this.#adjust()
   }
 
   #removeIdler(idler: Idler): void {
