@@ -5,8 +5,9 @@ import { pause } from '../client/calls/waiting.ts'
 import { planRemovalOfDeduplicated, removeOrphanedClaims } from './deduplication.ts'
 import { unsupported } from './errors.ts'
 import { deleteChildren } from './flows/flow-removal.ts'
+import { planRetryInFlow } from './flows/flows.ts'
 import { removeKeylessFlows, settleFlows } from './flows/partial-flows.ts'
-import { type Fields, type Plan, timeTextOf } from './plan.ts'
+import { type Plan, timeTextOf } from './plan.ts'
 import { metadataWritten } from './queue-metadata.ts'
 import { metricsSaved } from './reading/metrics.ts'
 import { pagesOf, type Section, sectionsOf } from './reading/sections.ts'
@@ -72,13 +73,7 @@ export const cleaning = {
     for await (const records of pagesOf(queue, [until({ state: type === 'failed' ? type : 'done' }, latestMs)])) {
       const whole = records.filter(({ data }) => data !== undefined)
       withoutData += records.length - whole.length
-      await changeAll(queue, whole, (record) => ({
-        updateJob: record.id,
-        retry: true,
-        toBack: true,
-        meta: countsAfterRetry(record),
-        deleteMeta: type === 'failed' ? ['failedReason'] : undefined,
-      }))
+      await Promise.all(whole.map((record) => retry(queue, record)))
     }
     if (withoutData > 0)
       throw unsupported(`retryJobs for ${withoutData} jobs whose data is no longer kept`, 'add those again')
@@ -87,7 +82,7 @@ export const cleaning = {
 
   async promoteJobs(queue) {
     for await (const records of pagesOf(queue, sectionsOf('delayed')))
-      await changeAll(queue, records, ({ id }) => ({ updateJob: id, delay: '0s', toBack: true, meta: { delay: 0 } }))
+      await Promise.all(records.map((record) => promote(queue, record)))
     return 0
   },
 } satisfies Methods
@@ -109,9 +104,24 @@ async function unscheduled(queue: SidecarQueue, records: readonly JobRecord[]): 
   return records.filter((_, at) => !areNext[at])
 }
 
-async function changeAll(queue: SidecarQueue, records: readonly JobRecord[], changeOf: (record: JobRecord) => Fields) {
-  const change = (record: JobRecord, plan: Plan) => plan.changes.push({ ...changeOf(record), queue: queue.storeName })
-  await Promise.all(records.map((record) => changeListed(queue, record, change)))
+function retry(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
+  return changeListed(queue, listed, async (record, plan, round) => {
+    plan.changes.push({
+      updateJob: record.id,
+      queue: queue.storeName,
+      retry: true,
+      toBack: true,
+      meta: countsAfterRetry(record),
+      deleteMeta: record.state === 'failed' ? ['failedReason'] : undefined,
+    })
+    await planRetryInFlow(queue, record, plan, round)
+  })
+}
+
+function promote(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
+  return changeListed(queue, listed, ({ id }, plan) =>
+    plan.changes.push({ updateJob: id, queue: queue.storeName, delay: '0s', toBack: true, meta: { delay: 0 } }),
+  )
 }
 
 /** Resolves with the ids of the jobs that were removed. */
@@ -134,13 +144,13 @@ function remove(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
 async function changeListed(
   queue: SidecarQueue,
   listed: JobRecord,
-  decide: (record: JobRecord, plan: Plan) => unknown,
+  decide: (record: JobRecord, plan: Plan, round: number) => unknown,
 ): Promise<string[]> {
   const { value } = await queue.optimistically(async (plan, round) => {
     const record = round === 0 ? listed : await queue.job(listed.id)
     if (record?.state !== listed.state || record.addedAt !== listed.addedAt) return []
     plan.if.push({ job: record.id, queue: queue.storeName, version: record.version })
-    await decide(record, plan)
+    await decide(record, plan, round)
     return [record.id]
   })
   return value

@@ -7,7 +7,7 @@ import { isInFlow, removeTree } from './flows/flow-removal.ts'
 import { planRetryInFlow } from './flows/flows.ts'
 import { durationOf, type Fields, type Plan } from './plan.ts'
 import { readTogether } from './reading/reading-together.ts'
-import { countsAfterRetry, type JobRecord, stateOf } from './records.ts'
+import { countsAfterRetry, type JobRecord, metaWithData, stateOf } from './records.ts'
 import { sendInAttempt } from './reserve.ts'
 import { isNextOfScheduler } from './schedulers.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
@@ -15,13 +15,13 @@ import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 export const edits = {
   async updateData(queue, { id = '' }, given) {
     const data = JSON.parse(JSON.stringify(given) ?? '{}')
-    const replace = { data, deleteMeta: ['data'] }
+    const replace = { data, deleteMeta: ['data', 'replacedData'] }
     await inTurn(queue, id, async () => {
       const changes = [{ updateJob: id, queue: queue.storeName, ...replace }]
       if ((await sendInAttempt(queue, id, { if: [], changes })) !== null) return
       // The store takes no data for a job that is done or runs elsewhere.
-      await update(queue, id, 'updateData', ({ state }) =>
-        state === 'running' || state === 'done' || state === 'cancelled' ? { meta: { data } } : replace,
+      await update(queue, id, 'updateData', (record) =>
+        ['running', 'done', 'cancelled'].includes(record.state) ? { meta: metaWithData(record, data) } : replace,
       )
     })
   },
@@ -52,11 +52,11 @@ export const edits = {
 
   async retryFinishedJob(queue, { id = '', opts }, state, options = {}) {
     await inTurn(queue, id, () =>
-      update(queue, id, 'reprocessJob', async (record, plan) => {
+      update(queue, id, 'reprocessJob', async (record, plan, round) => {
         if (stateOf(record) !== state) throw refusals.notInState(id, 'reprocessJob', state)
         if (record.data === undefined)
           throw unsupported(`retry for job ${id}, which was cancelled or has lost its data,`, 'add the job again')
-        await planRetryInFlow(queue, record, plan)
+        await planRetryInFlow(queue, record, plan, round)
         return {
           retry: true,
           meta: countsAfterRetry(record, options.resetAttemptsMade, options.resetAttemptsStarted),
@@ -101,14 +101,14 @@ async function update(
   queue: SidecarQueue,
   id: string,
   command: string,
-  decide: (record: JobRecord, plan: Plan) => Fields | Promise<Fields>,
+  decide: (record: JobRecord, plan: Plan, round: number) => Fields | Promise<Fields>,
 ): Promise<void> {
-  await queue.optimistically(async (plan) => {
+  await queue.optimistically(async (plan, round) => {
     const record = await queue.job(id)
     if (record === null) throw refusals.missingJob(id, command)
     const { state, version } = record
     // A running job may change its version with each report of progress, so a condition on it might never hold.
     plan.if.push({ job: id, queue: queue.storeName, ...(state === 'running' ? { state } : { version }) })
-    plan.changes.unshift({ updateJob: id, queue: queue.storeName, ...(await decide(record, plan)) })
+    plan.changes.unshift({ updateJob: id, queue: queue.storeName, ...(await decide(record, plan, round)) })
   })
 }

@@ -7,6 +7,7 @@ import { call, requestOf } from '../client/calls/request.ts'
 import { nowMs } from '../client/clock.ts'
 import { hasCode } from '../client/error.ts'
 import { durationOf, maxCount, maxDurationMs } from './plan.ts'
+import { warnOfIgnored } from './warnings.ts'
 
 const noLimits = JSON.stringify({
   attempts: maxCount,
@@ -47,7 +48,13 @@ export class QueueLimits {
   async #check(storeName: string, options: CallOptions): Promise<void> {
     const path = `/v1/queues/${storeName}`
     const { settings } = await this.#caller.call<QueueResponse, CallOptions>('info', `GET ${path}`, options, call)
-    if (settings.attempts !== maxCount) await this.#caller.write('configure', `PUT ${path}`, options, call, noLimits)
+    if (settings.attempts !== maxCount) {
+      // The backoff has no meaning for BullMQ, so it shows whether the other limits are an operator's choice.
+      const wasLifted = settings.maxBackoff === '0s'
+      if (wasLifted) warnOfIgnored(`The setting attempts of ${storeName}`, "BullMQ uses each job's option attempts")
+      const limits = wasLifted ? JSON.stringify({ attempts: maxCount }) : noLimits
+      await this.#caller.write('configure', `PUT ${path}`, options, call, limits)
+    }
     // A node of release 0.5 does not show this setting.
     if (settings.wholeJobs === false) await this.#keepJobsWhole(path, options)
     this.#checkedMs.set(storeName, nowMs())

@@ -2,6 +2,7 @@
 
 import type { JobJson, JobsOptions, ParentKeys } from 'bullmq'
 import type { JobResponse } from '../api/jobs/job-response.ts'
+import { hashOf } from './names.ts'
 import { checkJobOptions } from './option-uses.ts'
 import { durationOf, type Fields, maxDurationMs } from './plan.ts'
 
@@ -15,6 +16,8 @@ export interface Meta {
   readonly progress?: JobJson['progress']
   /** Replaces the data, if the job got it while it ran elsewhere or had ended. */
   readonly data?: unknown
+  /** Hash of the data that `data` replaces. When an operator edits the job, the new data counts. */
+  readonly replacedData?: string
   /** Replaces `opts.delay`. */
   readonly delay?: number
   /** Without the attempt that has completed the job. */
@@ -145,7 +148,7 @@ function commonOf({ id, name, data, priority, addedAt }: JobRecord | StartedJob,
   return {
     id,
     name: name ?? meta.name ?? '',
-    data: JSON.stringify(meta.data === undefined ? data : meta.data) ?? '{}',
+    data: JSON.stringify(dataOf(data, meta)) ?? '{}',
     opts,
     progress: meta.progress ?? 0,
     timestamp: meta.timestamp ?? (opts.timestamp || Date.parse(addedAt ?? '') || 0),
@@ -165,6 +168,16 @@ function commonOf({ id, name, data, priority, addedAt }: JobRecord | StartedJob,
     processedBy: meta.processedBy,
     // BullMQ's type has texts where Redis gives nothing.
   } as unknown as JobJson
+}
+
+export function metaWithData(record: JobRecord, data: unknown): Meta {
+  return { data, ...(record.data !== undefined && { replacedData: hashOf(JSON.stringify(record.data)) }) }
+}
+
+function dataOf(stored: unknown, { data, replacedData }: Meta): unknown {
+  if (data === undefined) return stored
+  const isEdited = stored !== undefined && replacedData !== undefined && hashOf(JSON.stringify(stored)) !== replacedData
+  return isEdited ? stored : data
 }
 
 /** The counts for `updateJob` with `retry`, after which the record counts its attempts from 0. */

@@ -264,6 +264,41 @@ test('a child with a long id fails its parent, and its retry lets the parent com
   assert.deepEqual(await root.getChildrenValues(), { [key]: 'fine' })
 })
 
+const retries: Readonly<Record<string, (queue: Queue) => Promise<unknown>>> = {
+  'an operator': (queue) => client.queue(queue.qualifiedName).retry('child'),
+  retryJobs: (queue) => queue.retryJobs({ timestamp: Date.now() + 3_600_000 }),
+}
+
+for (const [caller, retry] of Object.entries(retries)) {
+  test(`the result of a child that ${caller} has retried replaces its failure in the parent`, async (t) => {
+    for (const opts of [{ failParentOnFailure: true }, { ignoreDependencyOnFailure: true }]) {
+      const [parents, { queue, producer, work, node, reaches }] = [setUp(t), setUp(t)]
+      work(async ({ attemptsMade }) => (attemptsMade === 0 ? assert.fail() : 'fine'))
+      const { job: root } = await producer.add(parents.node('root', { children: [node('child', { opts })] }))
+      await reaches('child', 'failed')
+      await retry(queue)
+      await reaches('child', 'completed')
+      const processed = { [`${queue.qualifiedName}:child`]: 'fine' }
+      assert.deepEqual(await root.getDependencies(), { processed, unprocessed: [], failed: [], ignored: {} })
+    }
+  })
+}
+
+test('after retryJobs, a parent waits again for its child, and a child without its parent is retried too', async (t) => {
+  const { queue, producer, node } = setUp(t)
+  const worker = new Worker(queue.name, null, options)
+  t.after(() => worker.close())
+  const parents = setUp(t)
+  for (const name of ['kept', 'removed']) {
+    await producer.add(parents.node(name, { children: [node(name)] }))
+    await (await worker.getNextJob('lock'))?.moveToCompleted(1, 'lock', false)
+  }
+  await parents.queue.remove('removed', { removeChildren: false })
+  await queue.retryJobs({ state: 'completed', timestamp: Date.now() + 3_600_000 })
+  const { processed, unprocessed } = (await (await parents.queue.getJob('kept'))?.getDependencies()) ?? {}
+  assert.deepEqual([processed, unprocessed, await queue.getWaitingCount()], [{}, [`${queue.qualifiedName}:kept`], 2])
+})
+
 test('the removal of a large subtree lets the parent above it continue, and no job within it', async (t) => {
   const { queue, producer, started, work, node, leaves, reaches, count } = setUp(t)
   const children = leaves(100).map((leaf) => node(leaf.name, { opts: { delay: 3_600_000 } }))

@@ -231,6 +231,30 @@ test('the record of a job has its name, its progress and its error, and a plain 
   assert.equal((await stored.get('2'))?.meta, undefined)
 })
 
+test("an operator's edit replaces the data that a job has got after its end", async (t) => {
+  const { queue, work, stored } = setUp(t)
+  await queue.add('n', 'first')
+  const job = (await work(null).getNextJob('lock')) ?? assert.fail()
+  await job.moveToCompleted(null, 'lock', false)
+  await job.updateData('second')
+  await job.retry('completed')
+  assert.equal((await queue.getJob('1'))?.data, 'second')
+  await stored.update('1', { data: 'edited' })
+  assert.equal((await queue.getJob('1'))?.data, 'edited')
+})
+
+test("the backend resets an operator's attempts with a warning, and keeps the other settings", async (t) => {
+  const { queue, stored } = setUp(t)
+  await queue.add('n', {})
+  await stored.configure({ attempts: 2, maxRun: '10m' })
+  const { mock } = t.mock.method(process, 'emitWarning', () => {})
+  useSidecar({ url: cluster.sidecars[0]?.apiUrl })
+  await setUp(t, queue.name).queue.add('n', {})
+  const { attempts, maxRun } = (await stored.info()).settings
+  assert.deepEqual([attempts, maxRun], [10_000_000, '10m'])
+  assert.match(String(mock.calls[0]?.arguments[0]), /attempts of bull:working-\d+ has no effect/)
+})
+
 test('queues and jobs keep names that the store would refuse, and similar names stay apart', async (t) => {
   const [one, other] = [setUp(t, `{größe} ${'x'.repeat(200)}a`), setUp(t, `{größe} ${'x'.repeat(200)}b`)]
   for (const name of ['', 'y'.repeat(300)]) {

@@ -14,6 +14,7 @@ import {
   hasEntry,
   type JobName,
   jobNamed,
+  type Kind,
   keyOf,
   parentNamed,
   updateOf,
@@ -62,9 +63,13 @@ export async function planEndInFlow(queue: SidecarQueue, ending: Ending, plan: P
   const key = keyOf({ queue, id })
   const record = round === 0 ? undefined : await parent.queue.job(parent.id)
   if (record === null) plan.if.push(conditionOn(parent, { missing: true }))
-  else if (record !== undefined && !hasEntry(record, 'unprocessed', key))
+  else if (record !== undefined && !hasEntry(record, 'unprocessed', key)) {
     plan.if.push(conditionOn(parent, { lacksMeta: entryName('unprocessed', key) }))
-  else if (state === 'completed')
+    // An operator's retry changes only the child, so the parent still has its failure.
+    const kind = kindOfFailure(meta.parent)
+    if (state === 'completed' && kind !== undefined && hasEntry(record, kind, key))
+      planReplacement(parent, entryName(kind, key), entryOf('processed', key, ending.value ?? null), plan)
+  } else if (state === 'completed')
     planSignal(parent, key, plan, { meta: entryOf('processed', key, ending.value ?? null) })
   else planFailure(parent, record?.state ?? 'blocked', key, meta.parent, ending, plan)
 }
@@ -95,15 +100,27 @@ function planFailure(
   else if (isForgotten || isRemoved) planSignal(parent, key, plan)
 }
 
-/** The parent waits again for a child that has ended and is tried again. */
-export async function planRetryInFlow(queue: SidecarQueue, { id, meta }: JobRecord, plan: Plan): Promise<void> {
+/** The entry that `planFailure` leaves in the parent. */
+function kindOfFailure({ fpof, cpof, idof }: ParentKeys): Kind | undefined {
+  if (fpof) return 'failed'
+  return cpof || idof ? 'ignored' : undefined
+}
+
+/**
+ * The parent waits again for a child that has ended and is tried again. `retryJobs` may do this for all children of a
+ * large parent, so it reads nothing until a condition has failed.
+ */
+export async function planRetryInFlow(queue: SidecarQueue, child: JobRecord, plan: Plan, round: number): Promise<void> {
+  const { id, state, meta } = child
   if (meta?.parent === undefined) return
   const parent = parentNamed(queue, meta.parent)
   const key = keyOf({ queue, id })
-  const record = await parent.queue.job(parent.id)
-  const kind = (['processed', 'failed', 'ignored'] as const).find((each) => hasEntry(record, each, key))
-  if (kind === undefined) return
-  const name = entryName(kind, key)
-  plan.if.push(conditionOn(parent, { hasMeta: name }))
-  plan.changes.push(updateOf(parent, { deleteMeta: [name], meta: entryOf('unprocessed', key), keepState: true }))
+  const kind = state === 'done' ? 'processed' : kindOfFailure(meta.parent)
+  if (kind === undefined || (round > 0 && !hasEntry(await parent.queue.job(parent.id), kind, key))) return
+  planReplacement(parent, entryName(kind, key), entryOf('unprocessed', key), plan)
+}
+
+function planReplacement(parent: JobName, oldName: string, entry: Fields, plan: Plan): void {
+  plan.if.push(conditionOn(parent, { hasMeta: oldName }))
+  plan.changes.push(updateOf(parent, { deleteMeta: [oldName], meta: entry, keepState: true }))
 }

@@ -212,6 +212,8 @@ export function nextOf(queue: SidecarQueue, hold: Hold | null, lock: string, res
   const job = jobJsonOfStarted(hold.job)
   queue.connection.holds.lock(hold, lock, lockDurationOf(queue))
   hold.worker = queue
+  // A worker may get all its jobs from finishes and from the take that waits. The next job checks again after an error.
+  queue.connection.limits.lift(queue.storeName, patiently)?.catch(() => {})
   if (name) job.processedBy = name
   if (lost > maxStalledCount && lost > (meta?.stalls ?? 0) && job.repeatJobKey === undefined)
     job.deferredFailure = 'job stalled more than allowable limit'
