@@ -3,6 +3,7 @@
 // and the next worker does so. Afterwards the key names a later run, so a repeated attempt adds nothing.
 
 import type { JobsOptions, RepeatableOptions } from 'bullmq'
+import { hasCode } from '../client/error.ts'
 import { inTurn } from './edit-order.ts'
 import { refusals, unsupported } from './errors.ts'
 import { durationOf, type Plan } from './plan.ts'
@@ -26,6 +27,14 @@ interface Scheduler extends Template {
   readonly count: number
 }
 
+interface Upsert {
+  readonly template: Template
+  /** The next time of the pattern. */
+  readonly patternMs: number
+  readonly runOptions: JobsOptions
+  readonly old: Scheduler | undefined
+}
+
 const folder = 'scheduler/'
 /** How many later times a scheduler tries when jobs have the ids of its next runs. */
 const maxSkipped = 32
@@ -37,8 +46,23 @@ export const schedulers = {
     if (String(id).length > maxIdLength)
       throw unsupported(`a job scheduler whose id has more than ${maxIdLength} characters`, 'choose a shorter id')
     const template = { ...timing, id: String(id), data, opts }
-    const decide = (plan: Plan) => planUpsert(queue, template, patternMs, runOptions, plan)
-    return (await inTurn(queue, keyOf(queue, id), () => queue.optimistically(decide))).value
+    let seen: Scheduler | undefined
+    const decide = async (plan: Plan) => {
+      const old = await read(queue, template.id, plan)
+      // The workers of a fast scheduler would fail the conditions in every round.
+      if (old && seen && old.nextMs !== seen.nextMs && isUnchanged(old, template)) return nextRunOf(old)
+      seen = old
+      return await planUpsert(queue, { template, patternMs, runOptions, old }, plan)
+    }
+    try {
+      return (await inTurn(queue, keyOf(queue, id), () => queue.optimistically(decide))).value
+    } catch (error) {
+      // Workers upsert when they start, and only they can make room.
+      const isFull = hasCode(error, 'store-full') || hasCode(error, 'queue-full')
+      const run = isFull ? await runOfUnchanged(queue, template) : undefined
+      if (run === undefined) throw error
+      return run
+    }
   },
 
   async updateJobSchedulerNextMillis(queue, id, patternMs, _data, runOptions, producerId) {
@@ -106,18 +130,12 @@ export async function isNextOfScheduler(queue: SidecarQueue, { id, meta }: Pick<
  * Replaces the run that has not started. Resolves with the id and the delay of the next run. Every process of a program
  * does this when it starts, so the same timing must never bring back a time that has had its run.
  */
-async function planUpsert(
-  queue: SidecarQueue,
-  template: Template,
-  patternMs: number,
-  runOptions: JobsOptions,
-  plan: Plan,
-): Promise<[string, number]> {
-  const { id, every, pattern, tz } = template
-  const old = await read(queue, id, plan)
+async function planUpsert(queue: SidecarQueue, upsert: Upsert, plan: Plan): Promise<[string, number]> {
+  const { template, patternMs, runOptions, old } = upsert
+  const { every } = template
   const run = old && (await queue.job(runIdOf(old)))
   const replaced = run && ['delayed', 'waiting', 'cancelled'].includes(run.state) ? run : undefined
-  const same = old?.every === every && old?.pattern === pattern && old?.tz === tz ? old : undefined
+  const same = old !== undefined && hasSameTiming(old, template) ? old : undefined
   let { offset } = template
   let nextMs = patternMs
   if (every) {
@@ -139,6 +157,26 @@ async function planUpsert(
     throw refusals.schedulerIdInUse('addJobScheduler')
   if (replaced !== undefined) planDeletion(queue, replaced, plan)
   return await planRun(queue, scheduler, runOptions, plan, replaced)
+}
+
+/** The next run, if the scheduler has this template already and has not stopped. */
+async function runOfUnchanged(queue: SidecarQueue, template: Template): Promise<[string, number] | undefined> {
+  const old = await read(queue, template.id)
+  if (old === undefined || !isUnchanged(old, template)) return undefined
+  const run = await queue.job(runIdOf(old))
+  return run !== null && ['delayed', 'waiting', 'running'].includes(run.state) ? nextRunOf(old) : undefined
+}
+
+function nextRunOf(scheduler: Scheduler): [id: string, delay: number] {
+  return [runIdOf(scheduler), Math.max(scheduler.nextMs - Date.now(), 0)]
+}
+
+function isUnchanged(old: Template, template: Template): boolean {
+  return hasSameTiming(old, template) && isAlike(old, template)
+}
+
+function hasSameTiming(one: Template, other: Template): boolean {
+  return one.every === other.every && one.pattern === other.pattern && one.tz === other.tz
 }
 
 function isAlike(one: Template, other: Template): boolean {

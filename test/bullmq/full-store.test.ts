@@ -54,6 +54,16 @@ test('on a full store, the run of a scheduler starts, adds the next run, and sav
   assert.equal(await queue.getDelayedCount(), 1)
 })
 
+test('on a full store, a program that starts can upsert its scheduler, unless that has changed', async (t) => {
+  const { queue } = open(t)
+  const upsert = (every: number, data = 'same') => queue.upsertJobScheduler('clean', { every }, { data })
+  const { id } = await upsert(3_600_000)
+  await fill()
+  assert.equal((await upsert(3_600_000)).id, id)
+  await assert.rejects(upsert(7_200_000), { code: 'store-full' })
+  await assert.rejects(upsert(3_600_000, 'other'), { code: 'store-full' })
+})
+
 test('beyond the reserve, a log line waits for room, and progress is left out', async (t) => {
   const { queue, take } = open(t)
   await queue.add('job', {}, { jobId: 'a' })

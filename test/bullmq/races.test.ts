@@ -355,6 +355,20 @@ test('a scheduler goes on when its worker dies before it has added the next run'
   assert.deepEqual([await queue.getDelayedCount(), (await queue.getJobScheduler('beat'))?.iterationCount], [1, 2])
 })
 
+test('an unchanged upsert ends although a worker moves the scheduler on before each of its writes', async (t) => {
+  const { queue, take, complete } = open(t)
+  const upsert = () => queue.upsertJobScheduler('beat', { every: 1 })
+  await upsert()
+  const { send } = Transactions.prototype
+  let writes = 0
+  t.mock.method(Transactions.prototype, 'send', async function (this: Transactions, ...all: Parameters<typeof send>) {
+    if (all[0].includes('scheduler/beat') && ++writes < 5) await complete(await take())
+    return await send.apply(this, all)
+  })
+  const { id } = await upsert()
+  assert.deepEqual([writes, id], [1, `repeat:beat:${(await queue.getJobScheduler('beat'))?.next}`])
+})
+
 test('a scheduler keeps one chain while processes upsert it, and while workers and sidecars are killed', async (t) => {
   const { name, queue } = open(t)
   const timing = { every: 50 }
