@@ -5,7 +5,7 @@ import { pause } from '../client/calls/waiting.ts'
 import { planRemovalOfDeduplicated, removeOrphanedClaims } from './deduplication.ts'
 import { unsupported } from './errors.ts'
 import { deleteChildren } from './flows/flow-removal.ts'
-import { planRetryInFlow } from './flows/flows.ts'
+import { planRetryInFlow, readParent } from './flows/flows.ts'
 import { removeKeylessFlows, settleFlows } from './flows/partial-flows.ts'
 import { type Plan, timeTextOf } from './plan.ts'
 import { metadataWritten } from './queue-metadata.ts'
@@ -70,10 +70,13 @@ export const cleaning = {
 
   async retryFinishedJobs(queue, type = 'failed', _count, latestMs = Date.now()) {
     let withoutData = 0
+    let parents: Parents = new Map()
     for await (const records of pagesOf(queue, [until({ state: type === 'failed' ? type : 'done' }, latestMs)])) {
       const whole = records.filter(({ data }) => data !== undefined)
       withoutData += records.length - whole.length
-      await Promise.all(whole.map((record) => retry(queue, record)))
+      // All reads come first, because a job that waited for one would lose its place among the retried jobs.
+      parents = await readParents(queue, whole, parents)
+      await Promise.all(whole.map((record) => retry(queue, record, parents.get(parentKeyOf(record)) ?? null)))
     }
     if (withoutData > 0)
       throw unsupported(`retryJobs for ${withoutData} jobs whose data is no longer kept`, 'add those again')
@@ -104,7 +107,22 @@ async function unscheduled(queue: SidecarQueue, records: readonly JobRecord[]): 
   return records.filter((_, at) => !areNext[at])
 }
 
-function retry(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
+/** Records by their `parentKeyOf`. */
+type Parents = ReadonlyMap<string, JobRecord | null>
+
+function parentKeyOf({ meta }: JobRecord): string {
+  return meta?.parent === undefined ? '' : `${meta.parent.queueKey}:${meta.parent.id}`
+}
+
+/** The children of a large parent fill many pages, so it is taken from `known`, the parents of the page before. */
+async function readParents(queue: SidecarQueue, children: readonly JobRecord[], known: Parents): Promise<Parents> {
+  const oneOfEach = new Map(children.map((child) => [parentKeyOf(child), child]))
+  const read = async ([key, child]: [string, JobRecord]) =>
+    [key, known.get(key) ?? (await readParent(queue, child))] as const
+  return new Map(await Promise.all([...oneOfEach].map(read)))
+}
+
+function retry(queue: SidecarQueue, listed: JobRecord, parent: JobRecord | null): Promise<string[]> {
   return changeListed(queue, listed, async (record, plan, round) => {
     plan.changes.push({
       updateJob: record.id,
@@ -114,7 +132,7 @@ function retry(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
       meta: countsAfterRetry(record),
       deleteMeta: record.state === 'failed' ? ['failedReason'] : undefined,
     })
-    await planRetryInFlow(queue, record, plan, round)
+    planRetryInFlow(queue, record, round === 0 ? parent : await readParent(queue, record), plan)
   })
 }
 

@@ -4,7 +4,7 @@ import { planRemovalOfDeduplicated } from './deduplication.ts'
 import { inTurn } from './edit-order.ts'
 import { refusals, unsupported } from './errors.ts'
 import { isInFlow, removeTree } from './flows/flow-removal.ts'
-import { planRetryInFlow } from './flows/flows.ts'
+import { planRetryInFlow, readParent } from './flows/flows.ts'
 import { durationOf, type Fields, type Plan } from './plan.ts'
 import { readTogether } from './reading/reading-together.ts'
 import { countsAfterRetry, type JobRecord, metaWithData, stateOf } from './records.ts'
@@ -52,11 +52,11 @@ export const edits = {
 
   async retryFinishedJob(queue, { id = '', opts }, state, options = {}) {
     await inTurn(queue, id, () =>
-      update(queue, id, 'reprocessJob', async (record, plan, round) => {
+      update(queue, id, 'reprocessJob', async (record, plan) => {
         if (stateOf(record) !== state) throw refusals.notInState(id, 'reprocessJob', state)
         if (record.data === undefined)
           throw unsupported(`retry for job ${id}, which was cancelled or has lost its data,`, 'add the job again')
-        await planRetryInFlow(queue, record, plan, round)
+        planRetryInFlow(queue, record, await readParent(queue, record), plan)
         return {
           retry: true,
           meta: countsAfterRetry(record, options.resetAttemptsMade, options.resetAttemptsStarted),
@@ -101,14 +101,14 @@ async function update(
   queue: SidecarQueue,
   id: string,
   command: string,
-  decide: (record: JobRecord, plan: Plan, round: number) => Fields | Promise<Fields>,
+  decide: (record: JobRecord, plan: Plan) => Fields | Promise<Fields>,
 ): Promise<void> {
-  await queue.optimistically(async (plan, round) => {
+  await queue.optimistically(async (plan) => {
     const record = await queue.job(id)
     if (record === null) throw refusals.missingJob(id, command)
     const { state, version } = record
     // A running job may change its version with each report of progress, so a condition on it might never hold.
     plan.if.push({ job: id, queue: queue.storeName, ...(state === 'running' ? { state } : { version }) })
-    plan.changes.unshift({ updateJob: id, queue: queue.storeName, ...(await decide(record, plan, round)) })
+    plan.changes.unshift({ updateJob: id, queue: queue.storeName, ...(await decide(record, plan)) })
   })
 }

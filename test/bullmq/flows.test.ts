@@ -289,7 +289,7 @@ test('after retryJobs, a parent waits again for its child, and a child without i
   const worker = new Worker(queue.name, null, options)
   t.after(() => worker.close())
   const parents = setUp(t)
-  for (const name of ['kept', 'removed']) {
+  for (const name of ['removed', 'kept']) {
     await producer.add(parents.node(name, { children: [node(name)] }))
     await (await worker.getNextJob('lock'))?.moveToCompleted(1, 'lock', false)
   }
@@ -297,6 +297,7 @@ test('after retryJobs, a parent waits again for its child, and a child without i
   await queue.retryJobs({ state: 'completed', timestamp: Date.now() + 3_600_000 })
   const { processed, unprocessed } = (await (await parents.queue.getJob('kept'))?.getDependencies()) ?? {}
   assert.deepEqual([processed, unprocessed, await queue.getWaitingCount()], [{}, [`${queue.qualifiedName}:kept`], 2])
+  assert.equal((await worker.getNextJob('lock'))?.id, 'removed', 'the children keep their order')
 })
 
 test('the removal of a large subtree lets the parent above it continue, and no job within it', async (t) => {

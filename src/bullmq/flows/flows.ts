@@ -106,18 +106,21 @@ function kindOfFailure({ fpof, cpof, idof }: ParentKeys): Kind | undefined {
   return cpof || idof ? 'ignored' : undefined
 }
 
-/**
- * The parent waits again for a child that has ended and is tried again. `retryJobs` may do this for all children of a
- * large parent, so it reads nothing until a condition has failed.
- */
-export async function planRetryInFlow(queue: SidecarQueue, child: JobRecord, plan: Plan, round: number): Promise<void> {
+/** Null for a job without a parent, and when the parent is gone. */
+export async function readParent(queue: SidecarQueue, { meta }: JobRecord): Promise<JobRecord | null> {
+  if (meta?.parent === undefined) return null
+  const parent = parentNamed(queue, meta.parent)
+  return await parent.queue.job(parent.id)
+}
+
+/** The parent waits again for a child that has ended and is tried again. `record` is that of the parent. */
+export function planRetryInFlow(queue: SidecarQueue, child: JobRecord, record: JobRecord | null, plan: Plan): void {
   const { id, state, meta } = child
   if (meta?.parent === undefined) return
-  const parent = parentNamed(queue, meta.parent)
   const key = keyOf({ queue, id })
   const kind = state === 'done' ? 'processed' : kindOfFailure(meta.parent)
-  if (kind === undefined || (round > 0 && !hasEntry(await parent.queue.job(parent.id), kind, key))) return
-  planReplacement(parent, entryName(kind, key), entryOf('unprocessed', key), plan)
+  if (kind !== undefined && hasEntry(record, kind, key))
+    planReplacement(parentNamed(queue, meta.parent), entryName(kind, key), entryOf('unprocessed', key), plan)
 }
 
 function planReplacement(parent: JobName, oldName: string, entry: Fields, plan: Plan): void {
