@@ -178,22 +178,11 @@ class Objects(Case):
                 typed = raft.queue(self.name, result=set[int])
                 self.assertRaisesRegex(WrongTypeError, "let from_json convert", typed.result, "a")
 
-    def test_a_change_for_the_finish_is_taken_as_it_is_at_the_call(self):
+    def test_a_follow_up_job_needs_no_data(self):
         follow_ups = self.raft.queue(f"{self.name}-2")
-
-        def add_two(job):
-            data = {}
-            for data["n"] in (1, 2):
-                job.on_finish({"add_job": follow_ups.name, "data": data})
-
-        def handle(job):
-            job.step("a", add_two, job)
-            add_two(job)
-            job.on_finish({"add_job": follow_ups.name})
-
-        with self.queue.start(handle):
+        with self.queue.start(lambda job: job.on_finish({"add_job": follow_ups.name})):
             self.queue.result(self.queue.add().id)
-        self.assertEqual([job.data for job in follow_ups.list()], [{"n": 1}, {"n": 2}, {"n": 1}, {"n": 2}, None])
+        self.assertEqual([job.data for job in follow_ups.list()], [None])
 
     def test_every_call_that_takes_a_value_takes_objects(self):
         def handle(job):

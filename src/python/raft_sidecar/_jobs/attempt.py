@@ -91,9 +91,6 @@ class Attempt:
         """Any thread may call it."""
         if self._pid != os.getpid():
             raise RuntimeError("Cannot call on_finish in a forked child: return the changes to the handler")
-        # A loop may use one dict for all its changes. A change that is not JSON fails the job when it is saved.
-        with contextlib.suppress(Exception):
-            changes = self.caller.json.plain([api_fields(change) for change in changes])
         if trace := current_trace() or self.trace:
             changes = [traced(change, trace) for change in changes]
         if self.reason is not None or (self._steps is not None and self._steps.callers.add_to_step(changes)):

@@ -118,5 +118,5 @@ def _program() -> list[str]:
     folders = [str(folder / "node_modules" / ".bin") for folder in (Path.cwd(), *Path.cwd().parents)]
     if found := shutil.which("raft-sidecar") or shutil.which("raft-sidecar", path=os.pathsep.join(folders)):
         return [found]
-    advice = "Install its npm package in this project or globally, or set RAFT_SIDECAR_BIN"
+    advice = "Install its deb, its archive or its npm package, or set RAFT_SIDECAR_BIN"
     raise RuntimeError(f"Cannot start a sidecar: the program raft-sidecar is missing. {advice}")
