@@ -26,6 +26,9 @@ fail() {
 
 settings=/etc/raft-sidecar
 units=/etc/systemd/system
+unit_files='raft-sidecar@.service raft-sidecar-backup@.service raft-sidecar-backup@.timer'
+# On Ubuntu, needrestart runs after apt, and restarts every service whose program or library was replaced.
+needrestart=/etc/needrestart/conf.d/raft-sidecar.conf
 data=/var/lib/private/raft-sidecar
 package=$(dirname "$(dirname "$(readlink -f "$0")")")
 program=$package/dist/main.js
@@ -75,9 +78,16 @@ find_node() {
 
 install_units() {
   find_node
-  for unit in "$package"/systemd/raft-sidecar*@.*; do
-    put "$units/${unit##*/}" 644 "$(sed -E "s#(^ExecStart=|[{] )raft-sidecar #\\1$node $program #" "$unit")"
+  # Another copy on the PATH may hide the one that the operator has just installed.
+  earlier=$(sed -n 's/^ExecStart=[^ ]* \(.*\) run$/\1/p' "$units/raft-sidecar@.service" 2>/dev/null || true)
+  [ "${earlier:-$program}" = "$program" ] ||
+    echo "The services now use release $("$node" "$program" --version) in $package, instead of ${earlier%/dist/main.js}." >&2
+  for unit in $unit_files; do
+    put "$units/$unit" 644 "$(sed -E "s#(^ExecStart=|[{] )raft-sidecar #\\1$node $program #" "$package/systemd/$unit")"
   done
+  install -d -m 755 "${needrestart%/*/*}" "${needrestart%/*}"
+  put "$needrestart" 644 "# A node may restart only while the others have a majority. Use: raft-sidecar-install --restart NAME
+\$nrconf{override_rc}{qr(^raft-sidecar\\@)} = 0;"
   systemctl daemon-reload
 }
 
@@ -103,9 +113,23 @@ credential() { # SETTING
   esac
 }
 
+# A wrong file must not replace a good one, because the node would not start again.
+is_credential() { # SETTING CONTENT
+  case $1 in
+    PEER_SECRET) pattern='^(peer_[A-Za-z0-9_-]{43} ){1,2}$' ;;
+    TLS_KEY) pattern='-----BEGIN .*PRIVATE KEY-----' ;;
+    TLS_*) pattern='-----BEGIN .*CERTIFICATE-----' ;;
+    *) pattern='[!-~]{16}' ;;
+  esac
+  printf '%s\n' "$2" | LC_ALL=C sed '1s/^\xef\xbb\xbf//' | LC_ALL=C tr -s '[:space:]' ' ' | sed 's/^ //' |
+    LC_ALL=C grep -Eq -- "$pattern"
+}
+
 keep_credential() { # SETTING PATH
   content=$(cat "$2") || fail "Cannot read the file for $1"
   [ -n "$content" ] || fail "Cannot use $2 for $1: the file is empty. Write it again"
+  is_credential "$1" "$content" ||
+    fail "Cannot use $2 for $1: the file does not hold such a value. Nothing was replaced. See $package/.env.example"
   put "$(credential "$1")" 600 "$content"
   # A line in the settings would win over the credential.
   ! grep -Eq "^$1(_FILE)?=" "$env" || put "$env" 644 "$(grep -Ev "^$1(_FILE)?=" "$env")"
@@ -441,28 +465,35 @@ upgrade() {
       (restart "$name") || refused="$refused raft-sidecar@$name"
     elif systemctl is-failed --quiet "raft-sidecar@$name"; then
       echo "raft-sidecar@$name has failed before, and is not restarted. To see why: systemctl status raft-sidecar@$name" >&2
+    elif [ -e "$settings/$name.env" ]; then
+      echo "raft-sidecar@$name is not running, and is not restarted. To start it: raft-sidecar-install $name" >&2
     fi
   done
   [ -z "$refused" ] || fail "Not upgraded:$refused"
 }
 
+# An application that restarts would cancel an ordinary stop. It also starts its node again while the unit exists.
+stop_all() { systemctl stop --job-mode=replace-irreversibly 'raft-sidecar@*' 'raft-sidecar-backup@*'; }
+
 uninstall() {
-  # `stop` accepts patterns, and `disable` does not.
-  systemctl stop 'raft-sidecar@*' 'raft-sidecar-backup@*'
+  stop_all
+  # `disable` accepts no patterns.
   for name in $(instances); do
     systemctl disable --quiet "raft-sidecar@$name" "raft-sidecar-backup@$name.timer" 2>/dev/null || true
   done
-  # The operator's own drop-ins are settings, so they stay.
-  rm -f "$units"/raft-sidecar@.service "$units"/raft-sidecar-backup@.service "$units"/raft-sidecar-backup@.timer
-  rm -f "$units"/raft-sidecar@*.service.d/credentials.conf
-  rmdir "$units"/raft-sidecar@*.service.d 2>/dev/null || true
+  # The drop-ins are settings, so they stay. Without them, a node that is installed again would require no token.
+  for unit in $unit_files; do rm -f "$units/$unit"; done
+  rm -f "$needrestart"
   systemctl daemon-reload
+  stop_all
   systemctl reset-failed 'raft-sidecar@*' 'raft-sidecar-backup@*' 2>/dev/null || true
   echo "Removed the services. The data is still in $data, the backups are in /var/lib/raft-sidecar-backups,"
   echo "and settings and secrets are in $settings."
 }
 
 umask 077
+# The services do not get the options of this shell.
+unset NODE_OPTIONS
 [ "${1:-}" != --help ] || { usage && exit; }
 [ "$(id -u)" = 0 ] || fail 'Run this as root'
 [ -d /run/systemd/system ] || fail 'This machine does not run systemd. Start raft-sidecar run with its own supervisor'

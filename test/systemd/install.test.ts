@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { judgeStop } from '../../src/cli/commands/safe-to-stop.ts'
+import { newPeerSecret, parsePeerSecrets } from '../../src/config/config.ts'
 import { fleet, lost, member, statusOf } from '../statuses.ts'
 import { readRunbooks } from './machines/runbooks.ts'
 
@@ -92,4 +93,39 @@ it('the runbooks need no hooks, unless the operator adds them', () => {
   const { preparation, blocks } = readRunbooks()
   const withHooks = [preparation, ...[...blocks.values()].flat()].filter((block) => block.includes('APP_URL'))
   assert.deepEqual(withHooks, ['settings="$settings APP_URL=http://127.0.0.1:8080/raft"\n'])
+})
+
+it('only a file that holds its kind of value replaces a credential', () => {
+  const accepts = (setting: string, content: string) =>
+    spawnSync('sh', [
+      '-c',
+      `eval "$(sed -n '/^is_credential()/,/^}/p' "$0")"; is_credential "$@"`,
+      script,
+      setting,
+      content,
+    ]).status === 0
+  const secret = newPeerSecret()
+  for (const text of [
+    secret,
+    `\uFEFF${secret}\r`,
+    ` ${secret}\r\n${secret} `,
+    '\r',
+    secret.slice(1),
+    `${secret}x`,
+    'a b',
+  ])
+    assert.equal(accepts('PEER_SECRET', text), parsePeerSecrets(text) !== null, JSON.stringify(text))
+  const [key, certificate] = ['EC PRIVATE KEY', 'CERTIFICATE'].map((kind) => `-----BEGIN ${kind}-----\r\nAAAA`)
+  assert.deepEqual(
+    [key, certificate].map((text) => accepts('TLS_KEY', String(text))),
+    [true, false],
+  )
+  assert.deepEqual(
+    [key, certificate].map((text) => accepts('TLS_CERT', String(text))),
+    [false, true],
+  )
+  assert.deepEqual(
+    ['0123456789abcdef\r', 'short', ' \r'].map((text) => accepts('API_TOKEN', text)),
+    [true, false, false],
+  )
 })

@@ -27,6 +27,14 @@ export async function checkMistakes(machine: Machine): Promise<void> {
   await refuses('/root/copy/scripts/install.sh first', /Services cannot run \/root\/copy/)
   await machine.sh(`${install('first', 5000, 5001)} && raft-sidecar status --instance first --wait`)
 
+  await refuses("printf '\\r\\n' | raft-sidecar-install first PEER_SECRET_FILE=-", /does not hold such a value/)
+  await machine.sh('cmp /root/peer.secret /etc/raft-sidecar/first.secret')
+  await machine.sh("NODE_OPTIONS='--require /missing.js' raft-sidecar-install first")
+  // This is how needrestart reads its settings, and looks a service up.
+  const lookUp = `do "/etc/needrestart/conf.d/raft-sidecar.conf"; $o = $nrconf{override_rc};
+    print map { $$o{$_} } grep { q(raft-sidecar@first.service) =~ /$_/ } keys %$o`
+  assert.equal(await machine.sh(`perl -e '${lookUp}'`), '0')
+
   const startedMs = performance.now()
   await refuses(install('second', 5000, 5003), /Cannot listen on 10\.0\.0\.5:5000 .* already in use/)
   await until('systemd to start the second service again', async () => Number(await show('second', 'NRestarts')) >= 2)
@@ -47,11 +55,18 @@ export async function checkMistakes(machine: Machine): Promise<void> {
   await machine.sh('systemctl stop intruder')
   await checkLockouts(machine)
 
+  const restarts = '--property Restart=always --property RestartSec=100ms --property StartLimitIntervalSec=0'
+  await machine.sh(`systemd-run --quiet --unit crashing ${restarts} --property Wants=raft-sidecar@first.service false`)
   await machine.sh('raft-sidecar-install --uninstall')
   const left = "systemctl list-units --no-legend 'raft-sidecar*'; pgrep -f '[m]ain.js run' || true"
   assert.equal(await machine.sh(left), '')
-  await machine.sh('raft-sidecar-install --uninstall')
-  await machine.sh('rm -r /etc/raft-sidecar /var/lib/private/raft-sidecar')
+  await machine.sh('systemctl stop crashing || true')
+
+  assert.match(await machine.sh('raft-sidecar-install --upgrade 2>&1'), /raft-sidecar@first is not running/)
+  await machine.sh('systemctl start raft-sidecar@first')
+  await refuses('API_TOKEN=0123456789abcdef raft-sidecar whoami --api 127.0.0.1:5001', /does not know the token/)
+  for (const _ of ['first time', 'again']) await machine.sh('raft-sidecar-install --uninstall')
+  await machine.sh('rm -r /etc/raft-sidecar /var/lib/private/raft-sidecar /etc/systemd/system/raft-sidecar@*.d')
 }
 
 /** The service `first` has no tokens. Its application starts, and then the node gets tokens in each possible way. */

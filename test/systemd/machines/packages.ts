@@ -20,7 +20,9 @@ export const nextRelease = `dpkg-deb --raw-extract $package next && rm next/DEBI
 
 /** Changes a runbook as docs/packages.md says. */
 export function withNpm(runbook: string): string {
-  const changed = runbook.replace('dpkg -i $package', 'npm install --global --engine-strict ./$package')
+  const changed = runbook
+    .replace('dpkg -i $package', 'npm install --global --engine-strict ./$package')
+    .replace('/usr/bin/', '')
   return `package=raft-sidecar-${version}.tgz\n${changed}`
 }
 
@@ -53,7 +55,8 @@ export const checkArchive: PackageCheck = async (operator, machines) => {
   const next = 'raft-sidecar-99.0.0-linux-amd64'
   await n1.sh(`cd && cp -a /opt/raft-sidecar-* ${next} && tar -cf ${next}.tar.gz ${next}`)
   await n1.sh(unpack.replaceAll(version, '99.0.0'))
-  await n1.sh(`raft-sidecar-install --upgrade && rm -r /opt/raft-sidecar-${version}-* /usr/local/bin/raft-sidecar`)
+  assert.match(await n1.sh('raft-sidecar-install --upgrade 2>&1'), /now use release .* in \/opt\/raft-sidecar-99/)
+  await n1.sh(`rm -r /opt/raft-sidecar-${version}-* /usr/local/bin/raft-sidecar`)
   await n1.sh('install /bin/false /etc/raft-sidecar/after-backup')
   await assert.rejects(n1.sh('systemctl start raft-sidecar-backup@orders'))
   assert.match(await n1.sh('/opt/raft-sidecar-*/bin/raft-sidecar why || true'), /after-backup has failed/)
@@ -93,7 +96,7 @@ export async function checkUndisturbed(machine: Machine, change: () => Promise<u
 export async function checkRemoved(machine: Machine, remove: () => Promise<unknown>): Promise<void> {
   const dropIn = '/etc/systemd/system/raft-sidecar@orders.service.d/override.conf'
   await machine.sh(`echo '[Service]' >${dropIn}`)
-  const settings = () => machine.sh(`find /etc/raft-sidecar ${dropIn} -type f -exec sha256sum {} + | sort`)
+  const settings = () => machine.sh(`find /etc/raft-sidecar $(dirname ${dropIn}) -type f -exec sha256sum {} + | sort`)
   const before = await settings()
   await remove()
   await machine.sh('dpkg --purge raft-sidecar')

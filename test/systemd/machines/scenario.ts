@@ -389,10 +389,14 @@ class Scenario {
       },
       'Back up': async (program = '', commands = '') => {
         inBackup = new Map(this.#clients.acknowledged)
+        const begun = new Date().toISOString().replaceAll(':', '-')
         await this.#operator.paste(`${program}\n${commands}`)
         await this.#settled()
-        for (const { name } of this.#members)
-          assert.match(await n4.sh(`ls /var/backups/${name}/orders`), /^\S+\.snapshot$/)
+        // An hourly backup may have run before.
+        for (const { name } of this.#members) {
+          const newest = await n4.sh(`ls /var/backups/${name}/orders | tail -n 1`)
+          assert.ok(newest > begun && /^\d\S+\.snapshot$/.test(newest), `the newest copy of ${name} is ${newest}`)
+        }
       },
       'Restore a backup': async (chooseName = '', commands = '', goBack = '') => {
         const damaged = '/var/lib/raft-sidecar-backups/orders/9999.snapshot'
