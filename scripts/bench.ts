@@ -2,12 +2,12 @@
 // machine cannot be compared.
 
 import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { basename, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { applicationCases, measureApplication } from './bench/application.ts'
-import { measureBacklog } from './bench/backlog.ts'
+import { measureBacklog, measureDrain } from './bench/backlog.ts'
 import { measureClients } from './bench/clients.ts'
 import { pin } from './bench/cores.ts'
 import { measureFailOver } from './bench/fail-over.ts'
@@ -15,15 +15,24 @@ import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
 import { measureChildren, measureEmptyNode, measureTurns } from './bench/job-features.ts'
 import { measureMachine } from './bench/machine.ts'
 import { measureRecovery } from './bench/recovery.ts'
-import { installedRedis, type Redis } from './bench/redis.ts'
+import { installedRedis } from './bench/redis.ts'
 import { differences, distributions, summarize, table } from './bench/report.ts'
-import type { Measurement } from './bench/rounds.ts'
-import { measureService, serviceCases } from './bench/service.ts'
+import { type Measurement, withoutDisturbedRounds } from './bench/rounds.ts'
+import { type Contender, onRedis, onSidecars } from './bench/service.ts'
+import {
+  fullLoads,
+  measureColdStart,
+  measureFullLoad,
+  measureInARow,
+  measureLowRate,
+  measureWarmStart,
+} from './bench/service-cases.ts'
 import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
 import { floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
 import { loads, measureThroughput } from './bench/throughput.ts'
 import { measureLongWorkflow, measureWaiting, measureWorkflows } from './bench/workflows.ts'
 import { project } from './build/compile.ts'
+import { buildPreviousRelease, previousClusterVersion } from './harness/previous-release.ts'
 
 interface Part {
   /** Explains the columns of the table. */
@@ -32,43 +41,48 @@ interface Part {
 }
 
 const usage = `npm run bench -- [OPTIONS]
-  --against DIR     another checkout of raft-sidecar with its packages installed, which is built first; may be repeated
+  --against DIR     another checkout with its packages installed, or a commit; it is built first; may be repeated
   --no-build        takes the checkouts of --against as they were last built
   --without NAMES   leaves out some of floor, etcd, bullmq-adapter, bullmq and bullmq-replicas: --without floor,etcd
-  --part PART       throughput (default), jobs, clients, machine, store, fleet, fail-over, log or snapshots
+  --part PART       throughput (default), headline, jobs, clients, machine, store, fleet, fail-over, log or snapshots
   --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
-Only for --part throughput, jobs, clients, machine, store and fleet:
+Only for --part throughput, headline, jobs, clients, machine, store and fleet:
   --load KIND       for throughput: application (one process with the client library), or plain connections that
                     send commands (default), keys, reads or batches
   --clients N,N,…   calls at a time: default 1,64,256, or 256 for each application, or 64 for other cases
-  --seconds N       length of one measurement, default 1, or 2 for cases other than jobs
+  --seconds N       length of one measurement, default 1, or 2 for cases other than jobs and headline
   --profile DIR     writes CPU profiles of nodes and clients from 5 more seconds, and lists the costliest functions
   --case NAMES      some of the cases below; default: all, or the first four of jobs
   --warm-up N       seconds of load before the first round of a case, default 3
   --size N          replaces the first number in the description of a case
   --packages DIR    another BullMQ for Redis, from "npm install --prefix DIR bullmq ioredis"
   --with-options    gives the jobs of the three instances a name, a group among 10,000, a unique key and attempts
+--part headline takes ten minutes. It compares the cases with * with the previous release, or with --against.
 Cases of --load application, beside the Go client of etcd:
-  every-node          propose, with an application on every node, each through its own sidecar
+  every-node *        propose, with an application on every node, each through its own sidecar
   propose, follower   propose through the leader, or through a follower
   set, set-follower   kv.set
   get, get-follower   kv.get, linearizable
   connections         writes of keys over plain connections instead of the client library
 Cases of --part jobs:
-  128:1, 128:20,      bytes of a job : adds at a time in each of three instances, which add and work through their own
-  2048:20, 32768:4    sidecars; beside BullMQ on sidecars (bullmq-adapter), on one Redis, and on a Redis whose adds
+  128:1, 128:20, *    bytes of a job : adds at a time in each of three instances, which add and work through their own
+  2048:20, 32768:4 *  sidecars; beside BullMQ on sidecars (bullmq-adapter), on one Redis, and on a Redis whose adds
                       wait for one of two replicas
-  idle                the same instances: time from adding to the start on an idle queue
+  in-a-row *          those four cases on the same servers, 5 seconds each: memory of the largest server
+  idle *              30 jobs per second, after the warm-up: time from adding to the start
+  cold *              the same for the first 90 jobs of new servers and instances, in half as many rounds
+  low-rate *          10 jobs per second, after the warm-up: CPU time
+  drain *             300,000 waiting jobs, which one worker runs
   backlog             1,000,000 waiting jobs beside 1,000, or beside --against: memory, and the cost of one more
   children            10,000 children of one parent, beside as many plain jobs
   turns               1,000,000 waiting jobs in 100 fair groups: the starts until a new group has its first
   five-steps          workflows of five steps, each of which its caller adds and awaits
   many-steps          1,000 steps in one workflow, beside a tenth of them: CPU time of the nodes and the worker
   messages            100,000 workflows that wait for a message: memory, and entries of the log in 10 seconds
-  empty               a node without data: time until it is ready, and its memory
---part clients compares the clients for Go and Python with that for TypeScript: adding jobs, and working them too.
+  empty *             a node without data: time until it is ready, and its memory
+--part clients compares the clients for Go * and Python with that for TypeScript: adding jobs, and working them too.
 Cases of --part machine, with an instance on every node:
   counter             a counter on defineMachine, beside one on createHooks
   entries             100,000 entries and as many timers in the state, beside 1,000; and a snapshot of that state
@@ -90,7 +104,7 @@ const { values: options } = parseArgs({
     against: { type: 'string', multiple: true, default: [] },
     'no-build': { type: 'boolean' },
     'with-options': { type: 'boolean', default: false },
-    without: { type: 'string', default: '' },
+    without: { type: 'string' },
     part: { type: 'string', default: 'throughput' },
     rounds: { type: 'string' },
     json: { type: 'string' },
@@ -111,20 +125,26 @@ if (options.help) {
   process.exit()
 }
 const part = options.part === 'throughput' && options.load === 'application' ? 'application' : options.part
-const hasCases = ['application', 'jobs', 'clients', 'machine', 'store', 'fleet'].includes(part)
+const hasCases = ['application', 'headline', 'jobs', 'clients', 'machine', 'store', 'fleet'].includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
-  refuse('--case without --load application, or --part jobs, machine, store or fleet')
+  refuse('--case without --load application, or --part headline, jobs, machine, store or fleet')
 const rounds = positive(options.rounds ?? (part === 'fail-over' ? '50' : part === 'jobs' ? '7' : hasCases ? '6' : '12'))
-const seconds = positive(options.seconds ?? (hasCases && part !== 'jobs' ? '2' : '1'))
+const seconds = positive(options.seconds ?? (hasCases && part !== 'jobs' && part !== 'headline' ? '2' : '1'))
 const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive(options['warm-up']) * 1000 }
 const clients = (options.clients ?? (part === 'application' ? '256' : hasCases ? '64' : '1,64,256'))
   .split(',')
   .map(positive)
 const size = options.size === undefined ? null : Math.ceil(positive(options.size))
-const without = options.without.split(',')
+const without = (options.without ?? (part === 'headline' ? 'bullmq-replicas' : '')).split(',')
 const cores = options.pin === undefined ? undefined : pinLoad(options.pin)
 const ours: System = { ...sidecar('working tree', project), cores, profiles: pathOf(options.profile) }
 const adapter: System = { ...ours, name: 'bullmq-adapter' }
+const quickJobCases = [
+  ...(Object.keys(fullLoads) as (keyof typeof fullLoads)[]),
+  ...(['in-a-row', 'idle', 'cold', 'low-rate', 'drain', 'empty'] as const),
+]
+const jobCases = [...quickJobCases, 'backlog', 'children', 'turns', 'five-steps', 'many-steps', 'messages'] as const
+const headlineCases = [...quickJobCases, 'clients', 'every-node'] as const
 const recoveryColumns =
   'join, restart: time until the node has caught up. p99: writes of 8 clients during the snapshot and the join. peak: memory of the leader.'
 const parts: Readonly<Record<string, Part>> = {
@@ -146,41 +166,22 @@ const parts: Readonly<Record<string, Part>> = {
   jobs: {
     columns: `jobs/s: from the first add to the last stored result. nodes µs, clients µs: CPU time per job of all servers, and of
 all instances. peak MiB: memory of the largest server.`,
-    measure(systems) {
-      const loads = Object.keys(serviceCases) as (keyof typeof serviceCases)[]
-      let redis: Redis[] | undefined
-      return measureCases(
-        [...loads, 'backlog', 'children', 'turns', 'five-steps', 'many-steps', 'messages', 'empty'],
-        (name) => {
-          const [slots = 0, ...more] = clients
-          if (more.length > 0) refuse('several numbers of --clients for jobs')
-          if (name === 'backlog') return measureBacklog(ours, others[0] ?? null, size ?? 1_000_000, slots, turns)
-          if (name === 'children') return measureChildren(ours, size ?? 10_000, slots, rounds)
-          if (name === 'turns') return measureTurns(ours, size ?? 1_000_000, slots, rounds)
-          if (name === 'five-steps') return measureWorkflows(systems, slots, turns)
-          if (name === 'many-steps') return measureLongWorkflow(ours, size ?? 1000, rounds)
-          if (name === 'messages') return measureWaiting(ours, size ?? 100_000, slots)
-          if (name === 'empty') return measureEmptyNode(systems, rounds)
-          redis ??= installedRedis(pathOf(options.packages) ?? project, without)
-          return measureService(
-            systems,
-            without.includes(adapter.name) ? null : adapter,
-            redis,
-            name,
-            options['with-options'],
-            turns,
-          )
-        },
-        loads.filter((name) => name !== 'idle'),
-      )
-    },
+    measure: (systems) =>
+      measureCases(jobCases, (name) => measureJobs(systems, name), jobCases.slice(0, Object.keys(fullLoads).length)),
+  },
+  headline: {
+    columns: `µs: CPU time per job or call, of the named processes. MiB: memory of the largest server. start: time from an add to
+the start of its job. \`npm run bench -- --help\` describes the cases.`,
+    measure: (systems) =>
+      measureCases(headlineCases, (name) => {
+        if (name === 'clients') return measureClients(ours, slots(), turns, ['typescript', 'go'])
+        if (name !== 'every-node') return measureJobs(systems, name)
+        return measureApplication([...systems, ...etcd()], name, [256], turns)
+      }),
   },
   clients: {
     columns: 'done/s: from the first add to the last stored result. µs: CPU time of one process per job.',
-    measure() {
-      const [slots = 0, ...more] = clients
-      return more.length > 0 ? refuse('several numbers of --clients for clients') : measureClients(ours, slots, turns)
-    },
+    measure: () => measureClients(ours, slots(), turns),
   },
   machine: {
     columns: 'µs: CPU time per command, of one node or of all instances. block: the longest block of the event loop.',
@@ -224,22 +225,21 @@ const { columns, measure } = parts[part] ?? refuse(`--part ${options.part}`)
 // The exit handlers of the clusters end their processes.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1))
 
-const others = options.against.map((directory) => buildCheckout(resolve(directory)))
+const against = part === 'headline' && options.against.length === 0 ? [previousClusterVersion()] : options.against
+const others: System[] = []
+for (const checkout of against) others.push(await buildCheckout(checkout))
 const systems: System[] = [ours, ...others]
 if (!without.includes('floor')) systems.push(floor)
-if (!without.includes('etcd') && !['jobs', 'clients', 'machine', 'store', 'fleet'].includes(part)) {
-  const etcd = installedEtcd()
-  if (etcd === null) console.log('etcd is left out because it is not installed: run "apt-get install etcd-server"')
-  else systems.push(etcd)
-}
+if (part === 'application' || !hasCases) systems.push(...etcd())
 
-const measurements = await measure(systems.map((system) => ({ ...system, cores })))
+const all = await measure(systems.map((system) => ({ ...system, cores })))
+const { kept: measurements, remarks } = withoutDisturbedRounds(all)
 const names = systems.map(({ name }) => name)
 const results = [...new Set(measurements.map((one) => one.case))].flatMap((name) => {
   const own = measurements.filter((one) => one.case === name)
-  return summarize(own, [...new Set([...names, ...own.map(({ system }) => system)])], part === 'clients')
+  return summarize(own, [...new Set([...names, ...own.map(({ system }) => system)])], own[0]?.system === 'typescript')
 })
-const ratio = part === 'clients' ? 'the line above it ÷ the first line' : 'the first line ÷ the line above it'
+const ratio = 'the first line ÷ the line above it, and the reverse where the first line is typescript'
 if (options.part === 'fail-over') console.log(`${distributions(measurements, names)}\n\n${columns}`)
 else console.log(`${table(results)}\n\nMedians ± noise. ratio: ${ratio}.\n${columns}`)
 for (const { case: name, ratios } of summarize(measurements, [ours.name, adapter.name], true)) {
@@ -247,11 +247,52 @@ for (const { case: name, ratios } of summarize(measurements, [ours.name, adapter
   if (share !== undefined) console.log(`${name}: BullMQ on sidecars does ${share} × the jobs of our own client.`)
 }
 for (const { name } of others) console.log(differences(results, name))
+for (const remark of remarks) console.log(remark)
 if (options.json !== undefined) {
   const machine = { node: process.version, cpu: cpus()[0]?.model, cores: cpus().length }
-  const commits = [project, ...options.against].map(commitOf)
-  const report = { date: new Date(), machine, commits, options, results, measurements }
+  const commits = [project, ...against].map((given) => (existsSync(given) ? commitOf(given) : given))
+  const report = { date: new Date(), machine, commits, options, results, measurements: all }
   writeFileSync(options.json, JSON.stringify(report, null, 2))
+}
+
+function measureJobs(systems: readonly System[], name: (typeof jobCases)[number]): Promise<Measurement[]> {
+  const sidecars = systems.filter(({ checkout }) => checkout !== undefined)
+  // The backend for BullMQ is compared only by its rate.
+  const services = (hasAdapter = false) => contenders(sidecars, hasAdapter && !without.includes(adapter.name))
+  if (name === 'in-a-row') return measureInARow(services(), 5 * turns.forMs)
+  if (name === 'idle') return measureWarmStart(services(), turns)
+  if (name === 'cold') return measureColdStart(services(), Math.ceil(rounds / 2))
+  if (name === 'low-rate') return measureLowRate(services(), size ?? 10, turns)
+  if (name === 'drain') return measureDrain(sidecars, size ?? 300_000, slots(), rounds)
+  if (name === 'backlog') return measureBacklog(ours, others[0] ?? null, size ?? 1_000_000, slots(), turns)
+  if (name === 'children') return measureChildren(ours, size ?? 10_000, slots(), rounds)
+  if (name === 'turns') return measureTurns(ours, size ?? 1_000_000, slots(), rounds)
+  if (name === 'five-steps') return measureWorkflows(systems, slots(), turns)
+  if (name === 'many-steps') return measureLongWorkflow(ours, size ?? 1000, rounds)
+  if (name === 'messages') return measureWaiting(ours, size ?? 100_000, slots())
+  if (name === 'empty') return measureEmptyNode(sidecars, rounds)
+  return measureFullLoad(services(true), name, turns)
+}
+
+function contenders(sidecars: readonly System[], hasAdapter: boolean): Contender[] {
+  const hasOptions = options['with-options']
+  return [
+    ...sidecars.map((system) => onSidecars(system, 'raft-sidecar', hasOptions)),
+    ...(hasAdapter ? [onSidecars(adapter, 'bullmq-adapter', hasOptions)] : []),
+    ...installedRedis(pathOf(options.packages) ?? project, without).map((redis) => onRedis(redis, cores, hasOptions)),
+  ]
+}
+
+function etcd(): System[] {
+  if (without.includes('etcd')) return []
+  const installed = installedEtcd()
+  if (installed !== null) return [{ ...installed, cores }]
+  console.log('etcd is left out because it is not installed: run "apt-get install etcd-server"')
+  return []
+}
+
+function slots(): number {
+  return clients.length === 1 ? Number(clients[0]) : refuse(`several numbers of --clients for ${part}`)
 }
 
 async function measureCases<Name extends string>(
@@ -290,7 +331,16 @@ function refuse(what: string): never {
   process.exit(64)
 }
 
-function buildCheckout(directory: string): System {
+/** `given` is a directory or a commit. */
+async function buildCheckout(given: string): Promise<System> {
+  if (!existsSync(given)) {
+    const { directory } = await buildPreviousRelease(given).catch((error: Error) =>
+      refuse(`--against ${given}: it is not a directory, or a commit that can be built. ${error.message.trim()}`),
+    )
+    process.once('exit', () => rmSync(directory, { recursive: true }))
+    return sidecar(given.slice(0, 8), directory)
+  }
+  const directory = resolve(given)
   const build = () => spawnSync('npm', ['run', '--silent', 'build'], { cwd: directory, stdio: ['ignore', 2, 2] })
   if (options['no-build'] || build().status === 0) return sidecar(basename(directory), directory)
   console.error(`Cannot build ${directory}. If its packages are missing, run "npm ci" there.`)

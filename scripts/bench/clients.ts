@@ -30,9 +30,10 @@ export function measureClients(
   system: System,
   slots: number,
   { rounds, forMs, warmUpMs }: Turns,
+  only?: readonly string[],
 ): Promise<Measurement[]> {
   return inScope(async (own) => {
-    const clients = installedClients()
+    const clients = [...installedClients()].filter(([name]) => only?.includes(name) ?? true)
     const cluster = own(await Cluster.start(system))
     const { apiPort } = await cluster.leader()
     const backlog = own(builtClient(project, apiPort)).queue(unworked)

@@ -84,8 +84,7 @@ export function measureTurns(system: System, jobs: number, slots: number, rounds
 export function measureEmptyNode(systems: readonly System[], rounds: number): Promise<Measurement[]> {
   return inScope(async (own) => {
     const subjects = []
-    for (const system of systems.filter(({ checkout }) => checkout !== undefined))
-      subjects.push(own(await Cluster.start(system)))
+    for (const system of systems) subjects.push(own(await Cluster.start(system)))
     return await measureInTurn(subjects, new Map([['empty node', null]]), rounds, async (cluster): Promise<Figures> => {
       const node = await cluster.follower()
       await cluster.stop(node, 'SIGTERM')

@@ -6,12 +6,12 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
+import { buildPreviousRelease, releaseOf } from '../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { newestVersion, since } from '../../src/base/cluster-version.ts'
 import { type Client, createClient, type Job, type JobContext, type JobState } from '../../src/client/client.ts'
 import { failure } from '../client/client-kit.ts'
-import { buildPreviousRelease, releaseOf } from './kit/previous-release.ts'
 
 const ages = ['old', 'new'] as const
 /** The first run of an order ends in a sleep, and the second one waits for children. */

@@ -6,9 +6,9 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { build } from 'esbuild'
+import { extract, releaseOf } from '../../scripts/harness/previous-release.ts'
 import { since } from '../../src/base/cluster-version.ts'
 import type { Store } from '../../src/store/store.ts'
-import { extract, releaseOf } from '../cluster/kit/previous-release.ts'
 
 export type ReleasedStore = Pick<Store, 'apply' | 'isDue' | 'sizeBytes'>
 

@@ -8,7 +8,7 @@ import { cp, mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
-import { buildPreviousRelease, previousClusterVersion } from '../cluster/kit/previous-release.ts'
+import { buildPreviousRelease, previousClusterVersion } from '../../scripts/harness/previous-release.ts'
 import { createImage, installTools } from './machines/image.ts'
 import { runRunbooks } from './machines/scenario.ts'
 

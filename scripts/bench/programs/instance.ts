@@ -10,8 +10,6 @@ export interface Setup {
   /** The checkout, or the directory in which BullMQ is installed. */
   readonly directory: string
   readonly port: number
-  /** Size of the JSON of a job's data. */
-  readonly bytes: number
   readonly slots: number
   /** Each job has a name, a group, a unique key and a number of attempts. BullMQ has no groups. */
   readonly hasOptions: boolean
@@ -20,8 +18,15 @@ export interface Setup {
 export interface Adds {
   readonly callers: number
   readonly forMs: number
-  readonly pauseMs: number
   /** The jobs get this number and the following ones. */
+  readonly firstNumber: number
+}
+
+export interface PacedAdds {
+  readonly count: number
+  readonly everyMs: number
+  /** Time until the first add. The instances have different ones, so that their jobs share no disk write. */
+  readonly offsetMs: number
   readonly firstNumber: number
 }
 
@@ -62,7 +67,7 @@ interface IoRedis {
   Redis: new (options: object) => { call(...command: (string | number)[]): Promise<unknown> }
 }
 
-const { library, directory, port, bytes, slots, hasOptions }: Setup = JSON.parse(process.argv[2] ?? '')
+const { library, directory, port, slots, hasOptions }: Setup = JSON.parse(process.argv[2] ?? '')
 const groups = 10_000
 
 function ownQueue(): Queue {
@@ -116,7 +121,7 @@ function bullQueue(): Queue {
 const nowUs = () => Number(process.hrtime.bigint() / 1000n)
 
 /** The lines of an order: many small fields cost more to parse and to check than one long text. */
-function fill(): Pick<Data, 'items' | 'note'> {
+function fill(bytes: number): Pick<Data, 'items' | 'note'> {
   const items: object[] = []
   let left = bytes - JSON.stringify({ number: 1e9, addedUs: nowUs(), items, note: '' }).length
   for (let line = 0; ; line++) {
@@ -128,21 +133,39 @@ function fill(): Pick<Data, 'items' | 'note'> {
   }
 }
 
-const { items, note } = fill()
+let filling = fill(128)
 const queue = library === 'raft-sidecar' ? ownQueue() : bullQueue()
 let started = { numbers: [] as number[], waitsMs: [] as number[] }
 await queue.work(async ({ data }) => {
-  if (data.items.length !== items.length) throw new Error(`${library} changed the data of job ${data.number}`)
+  if (data.items.length !== filling.items.length) throw new Error(`${library} changed the data of job ${data.number}`)
   started.numbers.push(data.number)
   started.waitsMs.push((nowUs() - data.addedUs) / 1000)
 })
 
+const addJob = (number: number) => queue.add({ number, addedUs: nowUs(), items: filling.items, note: filling.note })
+
 const functions = {
-  add: ({ callers, forMs, pauseMs, firstNumber }: Adds) =>
-    repeatCalls(callers, forMs, async (count) => {
-      await queue.add({ number: firstNumber + count, addedUs: nowUs(), items, note })
-      if (pauseMs > 0) await pause(pauseMs)
-    }),
+  /** Sets the size of the JSON of a job's data. No job may be unfinished. */
+  async resize(bytes: number) {
+    filling = fill(bytes)
+  },
+
+  add: ({ callers, forMs, firstNumber }: Adds) => repeatCalls(callers, forMs, (count) => addJob(firstNumber + count)),
+
+  /** Returns how long each add took. */
+  async addPaced({ count, everyMs, offsetMs, firstNumber }: PacedAdds) {
+    const beganMs = performance.now()
+    const pauseUntil = (sinceMs: number) => pause(Math.max(0, beganMs + sinceMs - performance.now()))
+    const addsMs: number[] = []
+    for (let added = 0; added < count; added++) {
+      await pauseUntil(offsetMs + added * everyMs)
+      const calledMs = performance.now()
+      await addJob(firstNumber + added)
+      addsMs.push(performance.now() - calledMs)
+    }
+    await pauseUntil(count * everyMs)
+    return addsMs
+  },
 
   /** Waits until the server has stored the results of all jobs, also of those that other instances ran. */
   async finish(_: null) {

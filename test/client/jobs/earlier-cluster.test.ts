@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { after, before, describe, test } from 'node:test'
 import { sidecarProgram } from '../../../scripts/build/compile.ts'
+import { buildPreviousRelease, type Release, releaseOf } from '../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { buildPreviousRelease, type Release, releaseOf } from '../../cluster/kit/previous-release.ts'
 import { connect, failure } from '../client-kit.ts'
 
 describe('an earlier cluster', { skip: releaseOf(8) === '' && 'needs the history' }, () => {

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { buildPreviousRelease, previousClusterVersion } from '../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
 import { createClient } from '../../../src/client/client.ts'
 import { runAt } from '../../cli/command-line.ts'
 import { command } from '../kit/command.ts'
-import { buildPreviousRelease, previousClusterVersion } from '../kit/previous-release.ts'
 
 test('a restore of a backup of this release can begin paused', (t) => restorePaused(t))
 

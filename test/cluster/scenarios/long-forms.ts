@@ -1,6 +1,6 @@
 // The scenarios of `npm run test:faults -- --only NAME`. scenarios.test.ts has their short forms.
 
-import { previousClusterVersion, previousRelease } from '../kit/previous-release.ts'
+import { previousClusterVersion, previousRelease } from '../../../scripts/harness/previous-release.ts'
 import { bullMqUnderKills, runningBullMqJob } from './bullmq.ts'
 import { callUnderKills } from './calls.ts'
 import { scale, upgradeTenVoters } from './fleet.ts'

@@ -4,7 +4,7 @@
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { buildPreviousRelease } from '../../cluster/kit/previous-release.ts'
+import { buildPreviousRelease } from '../../../scripts/harness/previous-release.ts'
 import { machineMs } from '../../cluster/scenarios/actor-messages.ts'
 import { HistoryFile } from '../history.ts'
 import { filesOf, type Order } from '../order.ts'

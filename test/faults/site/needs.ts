@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
-import { whyNoPreviousRelease } from '../../cluster/kit/previous-release.ts'
+import { whyNoPreviousRelease } from '../../../scripts/harness/previous-release.ts'
 import { whyNoSlowSync } from '../../cluster/kit/slow-sync.ts'
 import { whyNoLoopDisk } from '../../storage/disk/loop-device.ts'
 

@@ -5,8 +5,8 @@ import { mkdtemp, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { project } from '../../../scripts/build/compile.ts'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
+import { newestVersion } from '../../src/base/cluster-version.ts'
+import { project } from '../build/compile.ts'
 
 /** The commit with this subject is the previous release. Name the next one when it is published. */
 const subject = 'release: version 0.4.0'
