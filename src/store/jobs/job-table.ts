@@ -2,13 +2,13 @@
 // Only life.ts calls it.
 
 import { type JobState, jobStates } from '../commands/job-changes.ts'
-import { shardOf } from '../key-values.ts'
 import { Ordered } from '../ordered.ts'
 import type { Size } from '../size.ts'
 import { Begun } from './begun.ts'
 import { expiryMsOf, hasOwnExpiry, isExempt } from './expiry.ts'
 import { Groups, type Turn } from './groups.ts'
 import { countJob, isPausing, isSuspect, type Job } from './job.ts'
+import { JobIndex } from './job-index.ts'
 import { KeptData } from './kept-data.ts'
 import { byPriority, placeInLine } from './places.ts'
 import type { QueueSettings } from './settings.ts'
@@ -53,8 +53,7 @@ export class JobTable {
   readonly #line = new Ordered<Job>(byPriority)
   readonly #suspectsLine = new Ordered<Job>(byPriority)
   readonly #stopping = new Stopping()
-  /** In shards, for the same reason as keys. No shard is empty, so that a small queue stays small. */
-  readonly #byId = new Map<number, Map<string, Job>>()
+  readonly #byId = new JobIndex()
   readonly #total: Size
   #size = 0
 
@@ -93,7 +92,7 @@ export class JobTable {
 
   /** Also finds a job that `isDeleted`. */
   getStored(id: string): Job | undefined {
-    return this.#byId.get(shardOf(id))?.get(id)
+    return this.#byId.get(id)
   }
 
   /** Such a job is still in the orders, until the deletion of its queue reaches it. */
@@ -116,7 +115,7 @@ export class JobTable {
    * and unique key.
    */
   replace(old: Job | null, next: Job | null): void {
-    const { id, group, details } = (old ?? next) as Job
+    const { group, details } = (old ?? next) as Job
     if (old !== null) {
       this.byState[old.state].remove(old)
       this.#clockOf(old)?.remove(old)
@@ -127,7 +126,7 @@ export class JobTable {
       this.#size--
       if (next === null && old.state === 'done') this.keptData.delete(old)
     }
-    this.#setById(id, next)
+    this.#byId.replace(old, next)
     if (next !== null) {
       this.byState[next.state].add(next)
       this.#clockOf(next)?.add(next)
@@ -160,15 +159,6 @@ export class JobTable {
     }
     for (const group of [attempt.group, job?.group ?? null]) if (group !== null) this.groups.refresh(group)
     if (attempt.unique !== undefined) this.uniqueKeys.refresh(attempt.unique)
-  }
-
-  #setById(id: string, job: Job | null): void {
-    const shard = shardOf(id)
-    const jobs = this.#byId.get(shard)
-    if (job === null) {
-      if (jobs?.delete(id) && jobs.size === 0) this.#byId.delete(shard)
-    } else if (jobs === undefined) this.#byId.set(shard, new Map([[id, job]]))
-    else jobs.set(id, job)
   }
 
   /** Null when the job has a group, or may not start. */
