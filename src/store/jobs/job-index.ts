@@ -1,8 +1,8 @@
 // Finds the jobs of one queue by their ids. An id that the store has made ends with a counted number, and is found by
 // that number. This is faster than by its text, because jobs that are used together lie together.
 
-import type { Job } from './job.ts'
 import { shardOf } from '../key-values.ts'
+import type { Job } from './job.ts'
 
 /** So many digits always give a small integer, which needs no memory of its own. */
 const maxDigits = 9
