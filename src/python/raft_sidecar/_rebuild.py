@@ -220,7 +220,7 @@ def _first_item(made: Any) -> Any:
 
 
 def _is_concrete(kind: Any) -> bool:
-    return isinstance(kind, type) and typing.Protocol not in kind.__bases__
+    return isinstance(kind, type) and not getattr(kind, "_is_protocol", False)
 
 
 def _misfit(kind: Any, path: str, reason: str = "") -> WrongTypeError:
