@@ -8,8 +8,9 @@ const MiB = 1024 * 1024
 const heapPerLimitByte = (1 + reserveShare) * heapPerCountedByte
 /** The program, requests in progress, and the tables that have limits in numbers, such as idempotency keys. */
 const besideStoreBytes = 96 * MiB
+const nodeRelease = Number.parseInt(process.versions.node, 10)
 /** The limit of the heap includes up to this much for new objects, which holds nothing for long. */
-const youngBytes = (Number.parseInt(process.versions.node, 10) < 23 ? 48 : 192) * MiB
+const youngBytes = (nodeRelease < 23 ? 48 : nodeRelease < 26 ? 192 : 96) * MiB
 export const largestDefaultBytes = 1024 * MiB
 /** Machines of one kind differ a little in their memory, and should still get the same default. */
 const defaultStepBytes = 16 * MiB
