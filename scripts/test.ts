@@ -35,16 +35,11 @@ const unoptimised = [
 /** Each of these takes a quarter of a minute of CPU time or more. With them, `npm test` would exceed four minutes. */
 const slow = [
   'test/dashboard/',
-  'test/bullmq/dashboards',
   'test/bullmq/like-redis',
   'test/package/',
-  'test/sim/bugs/smoke',
-  'test/cluster/containers/',
   'test/cluster/demo',
   'test/cluster/manual-programs',
   'test/cluster/upgrade',
-  'test/cluster/instances/',
-  'test/clients/slow/',
   'test/bullmq/outages',
   'test/python/deployments',
 ]
@@ -63,6 +58,11 @@ const long = [
   'test/cluster/machine/faults',
   'test/apps/recipes/timers',
   'test/apps/conformance',
+  'test/bullmq/dashboards',
+  'test/sim/bugs/smoke',
+  'test/cluster/containers/',
+  'test/cluster/instances/',
+  'test/clients/slow/',
 ]
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
