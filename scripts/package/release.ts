@@ -30,7 +30,7 @@ export interface Release {
   readonly gzipLevel: number
 }
 
-/** A problem that the person who builds can fix, so it is printed without a stack. */
+/** A problem with the build machine or the arguments. Its message is printed without a stack trace. */
 export class PackagingError extends Error {}
 
 /** Runs a tool, and returns its output. */

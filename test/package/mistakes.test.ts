@@ -1,4 +1,4 @@
-// Ordinary mistakes of a person who installs or publishes a release.
+// Tests common mistakes in installing or publishing a release.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
