@@ -1,4 +1,4 @@
-// `npm run test:systemd` runs scripts/install.sh on real machines. This file only checks its text.
+// `npm run test:systemd` runs scripts/install.sh on real machines. This file checks its text and single functions.
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
