@@ -8,12 +8,23 @@ const checkHeapEveryMs = 5000
 /** V8 doubles the space for new objects until it is larger than this, so it ends at 8 MiB. */
 const youngBytes = 6 * 1024 * 1024
 
+/**
+ * Node 20 has only one optimising compiler, which is slow. By default, it would reach the code that runs once per round
+ * only after minutes of load, and compete with the node for the cores. These flags make it start early, and do less for
+ * each function. The resulting code is as fast. Node 24 has a quick compiler too, and gains nothing from them.
+ */
+const compilerFlags = [
+  '--interrupt-budget=3000',
+  '--max-inlined-bytecode-size=200',
+  '--max-inlined-bytecode-size-cumulative=400',
+  '--no-turbo-loop-peeling',
+]
+
 /** Call it after the start, because a changed flag makes Node compile its own modules again. */
 export function setEngineFlags(): void {
   // On a busy machine, a minor garbage collection would wait for helper threads that get no core.
   setFlagsFromString('--no-parallel-scavenge')
-  // Node 20 would optimise the code that runs once per round only after minutes of load. Later ones lack this flag.
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=15000')
+  if (process.versions.node.startsWith('20.')) for (const flag of compilerFlags) setFlagsFromString(flag)
   // By default, V8 lets garbage grow to four times the live data, which looks like a leak. Even half of a large store
   // is much memory, so it gets more frequent collections.
   let growthPercent = 0
