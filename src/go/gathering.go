@@ -1,5 +1,5 @@
-// Calls that are made while requests are in progress travel together in the next one. A call never waits for company:
-// with a free place, it leaves at once.
+// Calls that are made while requests are in progress travel together in the next one. With a free place, a call leaves
+// at once, unless many calls were in progress a moment ago: see awaitOthers.
 
 package raftsidecar
 
@@ -21,6 +21,10 @@ const (
 	maxCallBytes = 256 << 10
 	// Further calls wait in the client, because the sidecar would refuse them.
 	maxCallsInProgress = 10_000
+	// After a request with this many calls in progress, the next one waits for others, in at most maxWaitSteps steps.
+	manyCalls    = 8
+	waitStep     = time.Millisecond
+	maxWaitSteps = 3
 )
 
 // alone makes a call in a request of its own.
@@ -55,6 +59,10 @@ type lane struct {
 	class   int
 	waiting []*call
 	senders int
+	// sent counts the calls in the requests that have a place. expected was its value when the last request left.
+	sent, expected int
+	// gathered is set while a sender waits for that many calls. It is closed when they are there.
+	gathered chan struct{}
 }
 
 type gathering struct {
@@ -90,7 +98,10 @@ func (g *gathering) add(ctx context.Context, c *call) ([]byte, *Error) {
 		g.lanes[class] = own
 	}
 	own.waiting = append(own.waiting, c)
-	if own.senders < maxRequests {
+	if own.gathered != nil && len(own.waiting) >= own.expected {
+		close(own.gathered)
+		own.gathered = nil
+	} else if own.gathered == nil && own.senders < maxRequests {
 		own.senders++
 		go g.sendAll(own)
 	}
@@ -121,8 +132,9 @@ func (g *gathering) add(ctx context.Context, c *call) ([]byte, *Error) {
 // sendAll has one place of the lane. It ends when no call waits, or when a slow request has passed the place on.
 func (g *gathering) sendAll(own *lane) {
 	for hasPlace := true; hasPlace; {
-		// The callers that the last answer has woken get the chance to join.
-		runtime.Gosched()
+		if !g.awaitOthers(own) {
+			return
+		}
 		ctx, cancel := context.WithCancel(context.Background())
 		calls := g.take(own, &trip{cancel: cancel})
 		if len(calls) == 0 {
@@ -132,6 +144,39 @@ func (g *gathering) sendAll(own *lane) {
 		hasPlace = g.send(ctx, own, calls)
 		cancel()
 	}
+}
+
+// awaitOthers lets the callers that the last answer has woken join the next request. Goroutines return one by one, and
+// the first of them would otherwise leave almost alone, which doubles the rounds of the cluster. It waits only while
+// more calls arrive. It gives up the place and returns false if another sender waits already.
+func (g *gathering) awaitOthers(own *lane) bool {
+	runtime.Gosched()
+	g.mutex.Lock()
+	defer g.mutex.Unlock()
+	if own.gathered != nil {
+		own.senders--
+		return false
+	}
+	if own.expected < manyCalls || len(own.waiting) >= own.expected {
+		return true
+	}
+	gathered := make(chan struct{})
+	own.gathered = gathered
+	for step, before := 0, -1; own.gathered == gathered && step < maxWaitSteps && len(own.waiting) > before; step++ {
+		before = len(own.waiting)
+		g.mutex.Unlock()
+		timer := time.NewTimer(waitStep)
+		select {
+		case <-gathered:
+		case <-timer.C:
+		}
+		timer.Stop()
+		g.mutex.Lock()
+	}
+	if own.gathered == gathered {
+		own.gathered = nil
+	}
+	return true
 }
 
 // take returns the oldest calls that fit into one request. Without any, it gives up the place.
@@ -150,6 +195,8 @@ func (g *gathering) take(own *lane, trip *trip) (calls []*call) {
 	}
 	trip.callers = len(calls)
 	g.inProgress += len(calls)
+	own.sent += len(calls)
+	own.expected = own.sent
 	if len(calls) == 0 {
 		if own.senders--; own.senders == 0 {
 			delete(g.lanes, own.class)
@@ -169,7 +216,7 @@ func (g *gathering) send(ctx context.Context, own *lane, calls []*call) bool {
 		if !isOver && g.inProgress >= maxCallsInProgress {
 			slow.Reset(slowRequest)
 		} else if !isOver {
-			hasPlace = false
+			hasPlace, own.sent = false, own.sent-len(calls)
 			go g.sendAll(own)
 		}
 	})
@@ -193,6 +240,9 @@ func (g *gathering) send(ctx context.Context, own *lane, calls []*call) bool {
 	slow.Stop()
 	isOver = true
 	g.inProgress -= len(calls)
+	if hasPlace {
+		own.sent -= len(calls)
+	}
 	return hasPlace
 }
 

@@ -2,11 +2,15 @@ package tests
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	rs "raft-sidecar.invalid/raftsidecar"
@@ -75,4 +79,43 @@ func TestAnAddressThatCannotWorkIsRefusedWithoutItsPassword(t *testing.T) {
 		is(t, err, rs.ErrInvalidArgument)
 		equal(t, strings.Contains(err.Error(), "secret"), false)
 	}
+}
+
+// After a large request, the client waits for as many calls again. Here fewer return each time, and at last only one.
+func TestCallsLeaveWhenTheCallersThatTheyWaitForNeverReturn(t *testing.T) {
+	t.Parallel()
+	var largest atomic.Int64
+	client := clientOf(t, rs.Options{}, func(_ *httptest.Server, w http.ResponseWriter, r *http.Request) {
+		var answers []string
+		for lines := json.NewDecoder(r.Body); lines.More(); {
+			var line struct{ Then []struct{ Data int } }
+			must(0, lines.Decode(&line))
+			const answer = `{"succeeded":true,"index":1,"results":[{"id":"%d","existed":false}]}`
+			answers = append(answers, fmt.Sprintf(answer, line.Then[0].Data))
+		}
+		if int64(len(answers)) > largest.Load() {
+			largest.Store(int64(len(answers)))
+		}
+		if strings.HasSuffix(r.URL.Path, "/batch") {
+			fmt.Fprintf(w, `{"results":[%s]}`, strings.Join(answers, ","))
+		} else {
+			fmt.Fprint(w, answers[0])
+		}
+	})
+	queue := rs.NewQueue[int, int](client, "queue")
+	var callers sync.WaitGroup
+	for caller := 1; caller <= 100; caller++ {
+		callers.Add(1)
+		go func(caller int) {
+			defer callers.Done()
+			for number := 1000 * caller; number < 1001*caller; number++ {
+				if job, err := queue.Add(ctx, number, rs.JobOptions{}); err != nil || job.ID != strconv.Itoa(number) {
+					t.Errorf("add %d got %+v, %v", number, job, err)
+					return
+				}
+			}
+		}(caller)
+	}
+	callers.Wait()
+	equal(t, largest.Load() >= 8, true)
 }
