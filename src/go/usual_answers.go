@@ -93,7 +93,7 @@ func parseTransaction(text []byte) (TransactionResult, *Error) {
 	index := c.numberAfter(`{"succeeded":true,"index":`)
 	if c.expect(`,"results":[{`); c.accept(`"id":`) {
 		one.ID = c.stringAfter("")
-		c.expect(`,"existed":false`)
+		c.accept(`,"existed":false`)
 	}
 	if c.endsWith("}]}") {
 		return TransactionResult{Succeeded: true, Index: index, Results: []ChangeResult{one}}, nil

@@ -198,7 +198,17 @@ func (ws *workers) start(queue *localQueue, a *attempt) bool {
 	return true
 }
 
+// growStack enlarges the stack of a new goroutine while it is empty. Growing it step by step, inside the decoder of
+// JSON, would take a quarter of a worker's time.
+//
+//go:noinline
+func growStack(at int) byte {
+	var frame [6 << 10]byte
+	return frame[at]
+}
+
 func (ws *workers) run(a *attempt) {
+	growStack(0)
 	if !a.is(attemptOpen) {
 		ws.complete(a, nil)
 		return
