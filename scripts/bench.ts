@@ -70,7 +70,7 @@ Cases of --part jobs:
   128:1, 128:20, *    bytes of a job : adds at a time in each of three instances, which add and work through their own
   2048:20, 32768:4 *  sidecars; beside BullMQ on sidecars (bullmq-adapter), on one Redis, and on a Redis whose adds
                       wait for one of two replicas
-  in-a-row *          those four cases on the same servers, 5 seconds each: memory of the largest server
+  in-a-row *          those four cases on the same nodes, 5 seconds each: memory of the largest node
   idle *              30 jobs per second, after the warm-up: time from adding to the start
   cold *              the same for the first 90 jobs of new servers and instances, in half as many rounds
   low-rate *          10 jobs per second, after the warm-up: CPU time
@@ -259,7 +259,7 @@ function measureJobs(systems: readonly System[], name: (typeof jobCases)[number]
   const sidecars = systems.filter(({ checkout }) => checkout !== undefined)
   // The backend for BullMQ is compared only by its rate.
   const services = (hasAdapter = false) => contenders(sidecars, hasAdapter && !without.includes(adapter.name))
-  if (name === 'in-a-row') return measureInARow(services(), 5 * turns.forMs)
+  if (name === 'in-a-row') return measureInARow(services().slice(0, sidecars.length), 5 * turns.forMs)
   if (name === 'idle') return measureWarmStart(services(), turns)
   if (name === 'cold') return measureColdStart(services(), Math.ceil(rounds / 2))
   if (name === 'low-rate') return measureLowRate(services(), size ?? 10, turns)
