@@ -32,17 +32,22 @@ const unoptimised = [
   'test/delivery/',
 ]
 
-/** Each of these takes a quarter of a minute of CPU time or more. With them, `npm test` would exceed four minutes. */
+/** These need real clusters, other languages or a browser. With them, `npm test` would far exceed five minutes. */
 const slow = [
+  'test/cluster/',
+  'test/apps/',
+  'test/clients/',
+  'test/go/',
+  'test/python/',
   'test/dashboard/',
-  'test/bullmq/like-redis',
   'test/package/',
-  'test/cluster/demo',
-  'test/cluster/manual-programs',
-  'test/cluster/upgrade',
+  'test/bullmq/like-redis',
   'test/bullmq/outages',
-  'test/python/deployments',
+  'test/bullmq/races',
 ]
+
+/** `npm test` keeps this one, so that it kills the nodes of a real cluster at least once. */
+const quick = ['test/cluster/failures']
 
 /** These do not fit into the 25 minutes of CI. Run them before a release, and after a change of what they test. */
 const long = [
@@ -67,18 +72,25 @@ const long = [
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
 const longest = [
-  ...slow,
   ...long,
+  'test/dashboard/',
+  'test/bullmq/like-redis',
+  'test/package/',
+  'test/cluster/demo',
   'test/cluster/manual',
-  'test/storage',
-  'test/store',
-  'test/go',
-  'test/client/',
+  'test/cluster/upgrade',
+  'test/bullmq/outages',
+  'test/python/',
+  'test/go/',
+  'test/clients/python',
   'test/bullmq/races',
-  'test/api',
-  'test/cli',
-  'test/peers',
+  'test/client/',
+  'test/cli/',
+  'test/api/',
   'test/sim/simulator',
+  'test/store/',
+  'test/storage/',
+  'test/peers/',
   'test/fuzz',
   'test/cluster/',
   'test/apps/',
@@ -88,12 +100,24 @@ const longest = [
 /** Most test processes wait for timers and for other processes. With fewer of them, cores would be idle. */
 const concurrency = availableParallelism() + 3
 
-const parts = process.argv.slice(2).flatMap((part) => (part === '--slow' ? slow : part === '--long' ? long : [part]))
+const parts = process.argv.slice(2)
 const isAmong = (file: string, some: readonly string[]) => some.some((part) => file.includes(part))
+
+/** The option that selects the file, or null for a file of the plain `npm test`. */
+function optionOf(file: string): string | null {
+  if (isAmong(file, long)) return '--long'
+  return isAmong(file, slow) && !isAmong(file, quick) ? '--slow' : null
+}
+
+function isChosen(file: string): boolean {
+  const option = optionOf(file)
+  return parts.length === 0 ? option === null : parts.some((part) => part === option || file.includes(part))
+}
+
 const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.test.ts'))
   .map((file) => `test/${file}`)
-  .filter((file) => (parts.length === 0 ? !isAmong(file, [...slow, ...long]) : isAmong(file, parts)))
+  .filter(isChosen)
   .sort()
 
 /** These change their process, so they need one of their own, too. */
