@@ -1,30 +1,21 @@
 // Adapts V8 to a process that runs for months beside an application.
 
-import { PerformanceObserver } from 'node:perf_hooks'
+import { PerformanceObserver, performance } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 const largeHeapBytes = 200 * 1024 * 1024
 const checkHeapEveryMs = 5000
 /** V8 doubles the space for new objects until it is larger than this, so it ends at 8 MiB. */
 const youngBytes = 6 * 1024 * 1024
-
-/**
- * Node 20 has only one optimising compiler, which is slow. By default, it would reach the code that runs once per round
- * only after minutes of load, and compete with the node for the cores. These flags make it start early, and do less for
- * each function. The resulting code is as fast. Node 24 has a quick compiler too, and gains nothing from them.
- */
-const compilerFlags = [
-  '--interrupt-budget=3000',
-  '--max-inlined-bytecode-size=200',
-  '--max-inlined-bytecode-size-cumulative=400',
-  '--no-turbo-loop-peeling',
-]
+/** A node is busy when its event loop works for this share of the time, which is measured over at least `busyForMs`. */
+const busyShare = 0.3
+const busyForMs = 200
 
 /** Call it after the start, because a changed flag makes Node compile its own modules again. */
 export function setEngineFlags(): void {
   // On a busy machine, a minor garbage collection would wait for helper threads that get no core.
   setFlagsFromString('--no-parallel-scavenge')
-  if (process.versions.node.startsWith('20.')) for (const flag of compilerFlags) setFlagsFromString(flag)
+  if (process.versions.node.startsWith('20.')) tuneCompiler()
   // By default, V8 lets garbage grow to four times the live data, which looks like a leak. Even half of a large store
   // is much memory, so it gets more frequent collections.
   let growthPercent = 0
@@ -43,6 +34,33 @@ export function setEngineFlags(): void {
     const wanted = growthPercent === 25 || youngCapacityBytes() < youngBytes
     if (wanted !== mayGrow) setFlagsFromString(`--semi-space-growth-factor=${wanted ? 2 : 1}`)
     mayGrow = wanted
+  }).observe({ type: 'gc' })
+}
+
+/**
+ * Node 20 has only one optimising compiler, which is slow, and competes with the node for the cores. With less inlining
+ * it needs about half the time. Node 24 has a quick compiler too, and gains nothing from this.
+ */
+function tuneCompiler(): void {
+  setFlagsFromString('--max-inlined-bytecode-size=200')
+  setFlagsFromString('--max-inlined-bytecode-size-cumulative=400')
+  setFlagsFromString('--no-turbo-loop-peeling')
+  // By default, the code that runs once per round would be optimised only after minutes of load. A busy node needs it
+  // at once. On a quiet one, so much compiling would delay the first jobs.
+  let budget = 0
+  function setBudget(isBusy: boolean): void {
+    const wanted = isBusy ? 3000 : 15_000
+    if (wanted !== budget) setFlagsFromString(`--interrupt-budget=${wanted}`)
+    budget = wanted
+  }
+  setBudget(false)
+  // A busy node collects garbage many times per second, so this needs no timer.
+  let before = performance.eventLoopUtilization()
+  new PerformanceObserver(() => {
+    const { active, idle, utilization } = performance.eventLoopUtilization(before)
+    if (active + idle < busyForMs) return
+    before = performance.eventLoopUtilization()
+    setBudget(utilization > busyShare)
   }).observe({ type: 'gc' })
 }
 
