@@ -1,15 +1,12 @@
 // Adapts V8 to a process that runs for months beside an application.
 
-import { PerformanceObserver, performance } from 'node:perf_hooks'
+import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 const largeHeapBytes = 200 * 1024 * 1024
 const checkHeapEveryMs = 5000
 /** V8 doubles the space for new objects until it is larger than this, so it ends at 8 MiB. */
 const youngBytes = 6 * 1024 * 1024
-/** A node is busy when its event loop works for this share of the time, which is measured over at least `busyForMs`. */
-const busyShare = 0.3
-const busyForMs = 200
 
 /** Call it after the start, because a changed flag makes Node compile its own modules again. */
 export function setEngineFlags(): void {
@@ -37,31 +34,16 @@ export function setEngineFlags(): void {
   }).observe({ type: 'gc' })
 }
 
-/**
- * Node 20 has only one optimising compiler, which is slow, and competes with the node for the cores. With less inlining
- * it needs about half the time. Node 24 has a quick compiler too, and gains nothing from this.
- */
+/** Node 20 has only one optimising compiler, which is slow. Node 24 has a quick one too, and needs none of this. */
 function tuneCompiler(): void {
+  // By default, the code that runs once per round would be optimised only after minutes of load. A still lower budget
+  // helps under full load, but delays the first jobs of a quiet node.
+  setFlagsFromString('--interrupt-budget=15000')
+  // The compiler competes with the node for the cores. With less inlining, it needs about half the time. Below these
+  // sizes, the store's code gets slower.
   setFlagsFromString('--max-inlined-bytecode-size=200')
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=400')
   setFlagsFromString('--no-turbo-loop-peeling')
-  // By default, the code that runs once per round would be optimised only after minutes of load. A busy node needs it
-  // at once. On a quiet one, so much compiling would delay the first jobs.
-  let budget = 0
-  function setBudget(isBusy: boolean): void {
-    const wanted = isBusy ? 3000 : 15_000
-    if (wanted !== budget) setFlagsFromString(`--interrupt-budget=${wanted}`)
-    budget = wanted
-  }
-  setBudget(false)
-  // A busy node collects garbage many times per second, so this needs no timer.
-  let before = performance.eventLoopUtilization()
-  new PerformanceObserver(() => {
-    const { active, idle, utilization } = performance.eventLoopUtilization(before)
-    if (active + idle < busyForMs) return
-    before = performance.eventLoopUtilization()
-    setBudget(utilization > busyShare)
-  }).observe({ type: 'gc' })
 }
 
 function youngCapacityBytes(): number {
