@@ -41,12 +41,10 @@ const slow = [
   'test/python/',
   'test/dashboard/',
   'test/package/',
-  'test/bullmq/like-redis',
-  'test/bullmq/outages',
-  'test/bullmq/races',
+  'test/bullmq/',
 ]
 
-/** `npm test` keeps this one, so that it kills the nodes of a real cluster at least once. */
+/** `npm test` keeps this one, so that it runs a real cluster at least once. */
 const quick = ['test/cluster/failures']
 
 /** These do not fit into the 25 minutes of CI. Run them before a release, and after a change of what they test. */
