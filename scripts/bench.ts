@@ -59,7 +59,7 @@ Only for --part throughput, headline, jobs, clients, machine, store and fleet:
   --size N          replaces the first number in the description of a case
   --packages DIR    another BullMQ for Redis, from "npm install --prefix DIR bullmq ioredis"
   --with-options    gives the jobs of the three instances a name, a group among 10,000, a unique key and attempts
---part headline compares the cases with * with the previous release, or with --against.
+--part headline compares the cases with * with the previous release, or with --against, in about ten minutes.
 Cases of --load application, beside the Go client of etcd:
   every-node *        propose, with an application on every node, each through its own sidecar
   propose, follower   propose through the leader, or through a follower
