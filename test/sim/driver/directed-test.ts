@@ -22,14 +22,14 @@ export async function failsDirected({ name, patches }: PlantedBug, directed: str
   const variant = createHash('sha256').update(name).digest('hex').slice(0, 12)
   const program = await compileText(`bugs/${variant}.test`, `import './${file}'`, patches)
   let hasFailed = false
-  const events = run({ files: [program], timeout: 120_000 })
-  events.on('test:fail', ({ name: failed, details }) => {
-    // With some bugs, the test never ends, and only the whole file is reported.
-    const isEndless = 'failureType' in details.error && details.error.failureType === 'testTimeoutFailure'
-    if (failed.includes(title) || isEndless) hasFailed = true
+  // With some bugs, the test never ends. After Node 20, the option `timeout` no longer ends such a process.
+  const signal = AbortSignal.timeout(120_000)
+  const events = run({ files: [program], signal })
+  events.on('test:fail', ({ name: failed }) => {
+    if (failed.includes(title)) hasFailed = true
   })
   for await (const _ of events) {
     // The stream must be read to its end.
   }
-  return hasFailed
+  return hasFailed || signal.aborted
 }
