@@ -259,7 +259,8 @@ function measureJobs(systems: readonly System[], name: (typeof jobCases)[number]
   const sidecars = systems.filter(({ checkout }) => checkout !== undefined)
   // The backend for BullMQ is compared only by its rate.
   const services = (hasAdapter = false) => contenders(sidecars, hasAdapter && !without.includes(adapter.name))
-  if (name === 'in-a-row') return measureInARow(services().slice(0, sidecars.length), 5 * turns.forMs)
+  const onlyNodes = sidecars.map((system) => onSidecars(system, 'raft-sidecar', options['with-options']))
+  if (name === 'in-a-row') return measureInARow(onlyNodes, 5 * turns.forMs)
   if (name === 'idle') return measureWarmStart(services(), turns)
   if (name === 'cold') return measureColdStart(services(), Math.ceil(rounds / 2))
   if (name === 'low-rate') return measureLowRate(services(), size ?? 10, turns)
