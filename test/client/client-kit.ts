@@ -36,6 +36,12 @@ export async function scene(
   return { sidecar, client: connect(t, { url: sidecar.url, ...options }) }
 }
 
+/** Stops the client's clock, so that the time that is left of a call does not depend on the machine. */
+export function stopClock(t: TestContext): void {
+  const nowMs = Math.ceil(performance.now())
+  t.mock.method(performance, 'now', () => nowMs)
+}
+
 export function ok(body: unknown, status = 200): FakeAnswer {
   return { status, body }
 }

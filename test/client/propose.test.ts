@@ -4,7 +4,19 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { SidecarError } from '../../src/client/client.ts'
 import { startFakeSidecar } from '../cli/fake-sidecar.ts'
-import { applied, connect, failure, keysOf, noLeader, numberedKey, ok, place, problem, scene } from './client-kit.ts'
+import {
+  applied,
+  connect,
+  failure,
+  keysOf,
+  noLeader,
+  numberedKey,
+  ok,
+  place,
+  problem,
+  scene,
+  stopClock,
+} from './client-kit.ts'
 
 const unknown = { outcome: 'unknown' }
 const notApplied = { outcome: 'not_applied' }
@@ -189,6 +201,7 @@ test('the client does not wait for a retry that would come after the deadline', 
 
 test('each attempt asks the sidecar for a time-out of 100 ms to 10 s', async (t) => {
   const { client, sidecar } = await scene(t, [ok(applied)])
+  stopClock(t)
   for (const timeoutMs of [60_000, 1_234, 1]) await client.propose(1, { timeoutMs })
   assert.deepEqual(
     sidecar.requests.map(({ query }) => query.timeout),

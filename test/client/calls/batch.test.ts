@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SidecarError } from '../../../src/client/client.ts'
-import { failure, keysOf, noLeader, ok, problem, scene } from '../client-kit.ts'
+import { failure, keysOf, noLeader, ok, problem, scene, stopClock } from '../client-kit.ts'
 
 const done = (index: number) => ({ index, term: 3, result: { n: index } })
 const lost = { code: 'leadership-lost', outcome: 'unknown', detail: 'Why.' }
@@ -17,6 +17,7 @@ function told(results: readonly unknown[]): readonly unknown[] {
 
 test('a batch has one JSON command per line, and one result for each command', async (t) => {
   const { client, sidecar } = await scene(t, [batch(done(1), refused, done(3))])
+  stopClock(t)
   const results = await client.proposeBatch([{ a: 'x\ny' }, null, 'ü'], { key: 'K', timeoutMs: 2_000 })
   assert.deepEqual(told(results), [done(1), ['invalid-command', 'not_applied'], done(3)])
   const { method, path, contentType, headers, query, body } = sidecar.requests[0] ?? assert.fail()
