@@ -106,6 +106,11 @@ export class Reads {
     return Math.max(store.newest, application.newest) > this.#core.raft.commitIndex
   }
 
+  /** Whether a read waits for entries that a quorum has confirmed, and that the store has not applied. */
+  get awaitsStore(): boolean {
+    return Math.min(this.#confirmed.index, this.#waits.store.newest) > this.#core.appliedIndex('store')
+  }
+
   /** Whether no read waits. Clients that follow the log do not count. */
   get isIdle(): boolean {
     return this.#asking.newest + this.#waits.store.newest + this.#waits.application.newest === 0

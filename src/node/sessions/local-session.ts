@@ -113,6 +113,11 @@ export class LocalSession {
     this.#extend(stream)
   }
 
+  /** The next tick ends the session. Call this only when nothing was confirmed for `freeAfterMs`. */
+  end(nowMs: number): void {
+    this.#endMs = Math.min(this.#endMs, nowMs)
+  }
+
   tick(nowMs: number): void {
     const own = { session: this.#id, run: this.#core.options.run.number }
     if (nowMs >= this.#endMs) {

@@ -21,7 +21,7 @@ import type { Core } from '../core.ts'
 import type { Reads } from '../reads/reads.ts'
 import type { Relay } from '../standby/relay.ts'
 import type { Routing } from '../writes/routing.ts'
-import { LocalSession, validMs } from './local-session.ts'
+import { freeAfterMs, LocalSession, validMs } from './local-session.ts'
 
 const askEveryMs = 1000
 /** Each session is checked this often for what is due. */
@@ -37,6 +37,8 @@ export class Sessions {
   #checkedMs = Number.NEGATIVE_INFINITY
   /** When the last question was asked that a quorum has answered. */
   #confirmedMs = Number.NEGATIVE_INFINITY
+  /** Since when the quorum answers, but the store applies no answer in time. Always after the last confirmation. */
+  #lagsSinceMs = Number.POSITIVE_INFINITY
 
   constructor(core: Core, reads: Reads, routing: Routing, relay: Relay) {
     this.#core = core
@@ -111,6 +113,7 @@ export class Sessions {
     const { store, options } = this.#core
     // Sessions of an earlier process end unless their clients return.
     for (const id of store.sessions.idsOf(options.id)) this.#localOf(id)
+    this.#endIfLagging(nowMs)
     let hasStreams = false
     for (const [id, session] of this.#local) {
       session.tick(nowMs)
@@ -118,6 +121,16 @@ export class Sessions {
       if (!session.isAttached && !session.isOpenHere) this.#local.delete(id)
     }
     if (hasStreams && nowMs - this.#askedMs > askEveryMs - checkEveryMs) this.#ask(nowMs)
+  }
+
+  /**
+   * The leader still hears a lagging node, and gives its sessions locks and jobs of which their clients learn nothing.
+   * So the node ends these sessions itself.
+   */
+  #endIfLagging(nowMs: number): void {
+    this.#lagsSinceMs = this.#reads.awaitsStore ? Math.min(this.#lagsSinceMs, nowMs) : Number.POSITIVE_INFINITY
+    if (nowMs - this.#lagsSinceMs < freeAfterMs) return
+    for (const session of this.#local.values()) if (session.isAttached) session.end(nowMs)
   }
 
   #localOf(id: string): LocalSession {
@@ -136,6 +149,7 @@ export class Sessions {
   }
 
   #confirm(askedMs: number): void {
+    this.#lagsSinceMs = Number.POSITIVE_INFINITY
     // Many streams that open together share one answer.
     if (askedMs - this.#confirmedMs < checkEveryMs && this.#core.options.clock.monotonicMs() - askedMs < askEveryMs)
       return

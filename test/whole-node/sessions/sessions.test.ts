@@ -120,6 +120,41 @@ test('a lock that is granted during doubt is announced only after the next answe
   assert.deepEqual(client.news(), ['held'])
 })
 
+/** From the time 0 on, the leader commits an entry every 250 ms. Each one reaches this node after `lagMs`. */
+async function lagTo(kit: NodeKit, untilMs: number, lagMs: number): Promise<void> {
+  const indexAt = (ms: number) => 5 + Math.ceil(ms / 250)
+  while (kit.clock.nowMs < untilMs) {
+    await kit.advance(250)
+    await (indexAt(kit.clock.nowMs - lagMs) > kit.lastIndex ? replicate(kit, { op: 'sweep' }) : replicate(kit))
+    await kit.catchUp('n2', indexAt(kit.clock.nowMs))
+  }
+}
+
+// Seed 573800472: a member lagged by 45 s, and its session was granted every lock. The leader still heard its
+// questions, so no other process got a lock.
+for (const lagMs of [8000, 45_000]) {
+  test(`a node whose store lags by ${lagMs} ms ends its sessions, after all that it has promised`, async () => {
+    const { kit, client } = await connected()
+    await lagTo(kit, 10_750, lagMs)
+    assert.deepEqual([client.news(), proposed(kit)], [['lost unconfirmed'], [ownUnlock]])
+    await lagTo(kit, 11_500, lagMs)
+    assert.deepEqual([client.news(), proposed(kit)], [['ended'], [ownUnlock, ownEnd]])
+  })
+}
+
+test('a node whose store lags by 5 s keeps its sessions and their locks', async () => {
+  const { kit, client } = await connected()
+  await lagTo(kit, 30_000, 5000)
+  assert.deepEqual([client.news(), proposed(kit)], [[], []])
+})
+
+test('a session outlasts a long time without a quorum, even if the entry of the last answer is missing', async () => {
+  const { kit, client } = await connected()
+  await lagTo(kit, 1250, 45_000)
+  await passTo(kit, 30_000, 'unanswered')
+  assert.deepEqual([client.news(), proposed(kit)], [['lost unconfirmed'], [ownUnlock]])
+})
+
 test('a revoked lock is lost at once, and freed only after all that its holder was promised', async () => {
   const { kit, client } = await connected()
   await passTo(kit, 3000, 'answered')
