@@ -115,10 +115,11 @@ export class Machine {
     return this.#life?.owner ?? null
   }
 
-  /** The addresses that the running node was given. */
+  /** The addresses that the running node was given. None when all are its own, because it never dials those. */
   get knownAddresses(): readonly string[] {
     const members = [...(this.#life?.members.members ?? []), ...(this.node?.status().configuration.members ?? [])]
-    return members.map(({ peerAddress }) => peerAddress)
+    const isAlone = members.every(({ id }) => nodeName(id) === this.nodeId)
+    return isAlone ? [] : members.map(({ peerAddress }) => peerAddress)
   }
 
   /** Writes the current addresses into MEMBERS. They count from the next start on. */

@@ -1,9 +1,10 @@
-// Faults that the generated histories found in release 0.4, each as a short script.
+// Faults that the generated histories found, each as a short script.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { World } from '../world/world.ts'
 import { Machine } from './machine.ts'
+import { Rivalry, rivalryBoundMs } from './rivalry.ts'
 import { Truth } from './truth.ts'
 import { Wires } from './wires.ts'
 
@@ -75,4 +76,28 @@ test('of two clusters that come to see each other, the larger one continues', ()
     site.runUntil('only the larger one has a leader', () => large.some(leads) && !small.some(leads))
     site.world.run(site.world.nowMs + 10_000, () => small.some(leads))
     assert.deepEqual([large.some(leads), small.some(leads)], [true, false])
+  }))
+
+// Seed 581200352, a false alarm of the checker: two clusters of one machine swapped their addresses. The log of each
+// still had its own old address, and the checker took that for the address of another node.
+test('two lone machines that swap their addresses are rivals only when MEMBERS names the other', () =>
+  inMacrotask(() => {
+    const site = new Site()
+    const [one, other] = [...site.create([1]), ...site.create([2])] as [Machine, Machine]
+    const both = [one, other]
+    site.restart(both)
+    site.runUntil('both are founded', () => both.every(leads))
+    const { address } = one
+    one.address = other.address
+    other.address = address
+    site.restart(both)
+    site.runUntil('both have a leader again', () => both.every(leads))
+    for (const cluster of site.truth.clusters) cluster.acceptedMs = Number.POSITIVE_INFINITY
+    new Rivalry(site.world, site.wires, site.truth, both).start()
+    site.world.run(site.world.nowMs + 2 * rivalryBoundMs, () => false)
+    assert.deepEqual([site.world.violation, both.map(leads)], [null, [true, true]])
+    for (const machine of both) machine.means = both
+    site.restart(both)
+    site.world.run(site.world.nowMs + 2 * rivalryBoundMs, () => false)
+    assert.deepEqual([site.world.violation, both.filter(leads).length], [null, 1])
   }))
