@@ -462,7 +462,8 @@ test('workers in a thread warn once that they get no signals, unless `stopOnSign
   }
 })
 
-test('a restart of the sidecar ends no lock and repeats no job', async (t) => {
+// A lock outlasts only a quick restart, which a busy machine cannot promise. See `restarts` in test/clients/scenarios/.
+test('a restart of the sidecar repeats no job', async (t) => {
   const { raft } = start(t)
   const queue = raft.queue('restart')
   const ends = { early: deferred(), late: deferred() }
@@ -471,14 +472,11 @@ test('a restart of the sidecar ends no lock and repeats no job', async (t) => {
   queue.work(({ id }) => started.push(id) && ends[id as 'late']?.promise, { slots: 2 })
   await until(() => started.length === 2)
   const late = queue.result('late')
-  async function work(): Promise<void> {
-    await cluster.kill('n1')
-    ends.early.resolve()
-    cluster.start('n1')
-    await queue.result((await queue.add(null, { id: 'new' })).id)
-    ends.late.resolve()
-    await late
-  }
-  await raft.lock('restart', work, { again: false })
+  await cluster.kill('n1')
+  ends.early.resolve()
+  cluster.start('n1')
+  await queue.result((await queue.add(null, { id: 'new' })).id)
+  ends.late.resolve()
+  await late
   assert.deepEqual(started, ['early', 'late', 'new'])
 })
