@@ -116,7 +116,8 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
 function fitsReserve(tables: Tables, transaction: Transaction, growthBytes: number): boolean {
   const { queues, version } = tables
   if (version < since.v10) return growthBytes <= 0 || !tables.isBeyondReserve
-  if (queues.room.hasPlentyFor(growthBytes)) return true
+  // Each change may finish a child, which stays although its growth counts it as deleted.
+  if (queues.room.hasPlentyFor(growthBytes + jobOverheadBytes * transaction.changes.length)) return true
   const growthOfFinish = (finish: FinishJob) => growthOf(tables, finish, transaction) as number
   return queues.room.admits(writeOf(queues, transaction, { growthBytes, growthOfFinish }))
 }

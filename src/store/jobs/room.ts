@@ -143,9 +143,9 @@ export class Room {
     return (root !== undefined && root === rootOf(member.job)) || this.#headOf(member).job === lead.job
   }
 
-  /** Whether a write that adds so many bytes passes without `admits`, which takes longer. */
-  hasPlentyFor(growthBytes: number): boolean {
-    return !this.#store.isShort && this.#fits(growthBytes, 'tight') && this.#refused.size === 0
+  /** Whether `admits`, which takes longer, would take a write of at most so many bytes and change nothing. */
+  hasPlentyFor(bytes: number): boolean {
+    return this.#isIdle && !this.#store.isShort && this.#fits(bytes, 'tight')
   }
 
   /** Decides whether the store takes the write, and notes which attempts wait. */
@@ -165,7 +165,7 @@ export class Room {
 
   /** When room is no longer short, the next lead has its eighth again. So a lead that sleeps for long can go. */
   settle(): void {
-    if (this.#lead === null && this.#refused.size === 0 && this.inheritedBytes === 0) return
+    if (this.#isIdle) return
     if (this.#store.isShort) this.#chooseLead()
     else {
       this.inheritedBytes = 0
@@ -180,6 +180,10 @@ export class Room {
     if (this.#refused.size > 0 && old.state === 'running' && next?.state !== 'running')
       this.#refused.delete({ queue, id: old.id })
     if (this.#lead?.id === old.id && this.#lead.queue === queue && (next === null || !mayLead(next))) this.#lead = null
+  }
+
+  get #isIdle(): boolean {
+    return this.#lead === null && this.#refused.size === 0 && this.inheritedBytes === 0
   }
 
   /** Whether the write needs nothing of the lead's eighth, or only for a moment. */

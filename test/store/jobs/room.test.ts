@@ -326,3 +326,19 @@ test('a snapshot holds the lead and the refused attempts, and is invalid if they
   for (const [real, forged] of forgeries)
     await assert.rejects(storeFrom(text.replace(real, forged), index), InvalidSnapshotError)
 })
+
+// Seed 581202996: such a result passed as if there were plenty of room.
+test('a child whose result alone takes the store beyond 18/16 of the limit makes its family the lead', () => {
+  for (const [bytesOver, lead] of [
+    [-100, undefined],
+    [100, 'parent'],
+  ] as const) {
+    const store = new SmallStore(2)
+    store.add('parent')
+    const [child = ''] = store.addChildren('parent', {})
+    store.becomes('full')
+    const resultBytes = Math.floor(store.room.bytesAt('tight')) - store.kit.store.sizeBytes + bytesOver
+    assert.ok(isAccepted(store.kit.finish(child, 'done', { json: textWith(resultBytes) })))
+    assert.equal(store.lead, lead)
+  }
+})

@@ -75,7 +75,7 @@ export class ModelRoom {
   admits({ writers, receivers, bytes, lastingBytes, isProgress }: Write): boolean {
     const { sizeBytes, findings } = this.#around
     if (this.#isAbove(17)) this.#chooseLead()
-    else if (bytes + sizeBytes > this.#bytesAt(18) || this.#refused.size > 0) this.#clear()
+    else this.#clear()
     const [needed, sixteenths] = lastingBytes > 0 ? [Math.max(bytes, lastingBytes), 18] : [bytes, 20]
     let isAdmitted = this.#isAbove(20) ? bytes <= 0 : sizeBytes + needed <= this.#bytesAt(sixteenths)
     const waiting = isProgress ? [] : writers
