@@ -100,13 +100,17 @@ export class Site {
     return this.members.find((member) => member.id === id)
   }
 
-  /** Runs the world until nothing is missing. Otherwise the invariant is violated. `withinMs` is true time. */
-  await(invariant: string, withinMs: number, missing: () => string | null): void {
+  /**
+   * Runs the world until nothing is missing. Otherwise the invariant is violated. `withinMs` is true time. Whenever
+   * `isGaining` is true, at least 20 s remain.
+   */
+  await(invariant: string, withinMs: number, missing: () => string | null, isGaining = () => false): void {
     const { world } = this
-    const endMs = world.trueMs + withinMs
+    let endMs = world.trueMs + withinMs
     while (world.violation === null) {
       const what = missing()
       if (what === null) return
+      if (isGaining()) endMs = Math.max(endMs, world.trueMs + 20_000)
       if (world.trueMs >= endMs) world.violated(invariant, `after ${withinMs} ms: ${what}`)
       world.run(world.nowMs + 15, () => false)
     }

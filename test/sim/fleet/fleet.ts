@@ -7,7 +7,7 @@ import type { Member } from '../member.ts'
 import type { FleetProfile } from '../profile.ts'
 import type { Site } from '../site.ts'
 import type { Random } from '../world/random.ts'
-import { whyUnbalanced } from './balance.ts'
+import { watchJoining, whyUnbalanced } from './balance.ts'
 import { Succession } from './succession.ts'
 import { Waves } from './waves.ts'
 
@@ -122,7 +122,7 @@ export class Fleet {
   #settle(invariant: string): void {
     const { world, invariants, operator } = this.#site
     let last = { configuration: invariants.configuration, sinceMs: world.trueMs }
-    this.#site.await(invariant, boundMs, () => {
+    const missing = () => {
       const { configuration, possibleConfigurations } = invariants
       if (configuration !== last.configuration) last = { configuration, sinceMs: world.trueMs }
       this.#helpStranded()
@@ -130,7 +130,8 @@ export class Fleet {
       if (this.#site.leader === undefined) return 'no node leads'
       const isCalm = operator.isIdle && possibleConfigurations.length === 1 && world.trueMs - last.sinceMs > 6000
       return whyUnbalanced(configuration, present) ?? (isCalm ? null : 'the members still change')
-    })
+    }
+    this.#site.await(invariant, boundMs, missing, watchJoining(this.#site))
   }
 
   /** A client writes and reads through each machine. */

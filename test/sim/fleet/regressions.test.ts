@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
 import type { Member } from '../member.ts'
 import { calmProfile, Scene } from '../scene.ts'
+import { watchJoining } from './balance.ts'
 
 // The learner stopped fetching as soon as its source named the leader, because its own log still said that the leader
 // sends it everything.
@@ -70,3 +71,29 @@ test('a member without a vote catches up although each answer takes four seconds
     learner.start()
     scene.until('the learner catches up', () => learner.isAt(index))
   }))
+
+// Seed 581202800: the time for the balance was over when such a member had 521 of 540 entries.
+test('a member that gets one entry in each slow message joins in the end, and gains no time while it stands still', () => {
+  const calm = calmProfile(3)
+  return Scene.play({ ...calm, raft: { ...calm.raft, maxMessageBytes: 1, maxInFlightMessages: 1 } }, (scene) => {
+    const leader = scene.untilManaged()
+    for (let count = 0; count < 150; count++) assert.ok(scene.result(scene.write(leader)))
+    void scene.operator.add('w4', scene.world.random('newcomer'))
+    scene.until('the newcomer is added', () => scene.members.length === 4)
+    const newcomer = scene.members[3] as Member
+    const delay = (ms: number) => {
+      for (const { id } of scene.members) scene.network.clog(id, newcomer.id, ms)
+    }
+    delay(200)
+    newcomer.start()
+    const isGaining = watchJoining(scene)
+    scene.until('it gains', isGaining)
+    newcomer.crash()
+    scene.run(1000)
+    assert.equal(isGaining(), false)
+    newcomer.start()
+    const isJoining = () => scene.invariants.configuration.members.some(({ role }) => role === 'joining')
+    scene.await('it joins', 10_000, () => (isJoining() ? 'it is still joining' : null), isGaining)
+    assert.equal(scene.world.violation, null)
+  })
+})
