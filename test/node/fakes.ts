@@ -94,7 +94,7 @@ export class ManualClock implements Clock {
   /** Moves to the next timer that is due by `untilMs` and runs it. Returns false when no such timer is left. */
   advanceToTimer(untilMs: number): boolean {
     const next = this.#timers.filter(({ dueMs }) => dueMs <= untilMs).sort((a, b) => a.dueMs - b.dueMs)[0]
-    this.nowMs = next?.dueMs ?? untilMs
+    this.nowMs = Math.max(next?.dueMs ?? untilMs, this.nowMs)
     if (next === undefined) return false
     this.#timers = this.#timers.filter((timer) => timer !== next)
     next.run()

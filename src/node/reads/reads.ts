@@ -47,6 +47,7 @@ export class Reads {
   /** Number of the last read that a quorum has confirmed, and the index in the answer. */
   #confirmed = { through: 0, index: 0 }
   #lastReadMs = Number.NEGATIVE_INFINITY
+  #answeredMs = Number.NEGATIVE_INFINITY
 
   /** `firstReadId` is random, because an answer to an earlier process may still arrive. */
   constructor(core: Core, firstReadId: number) {
@@ -106,9 +107,9 @@ export class Reads {
     return Math.max(store.newest, application.newest) > this.#core.raft.commitIndex
   }
 
-  /** Whether a read waits for entries that a quorum has confirmed, and that the store has not applied. */
-  get awaitsStore(): boolean {
-    return Math.min(this.#confirmed.index, this.#waits.store.newest) > this.#core.appliedIndex('store')
+  /** When the quorum has last answered a question, even if that was too late for its reads. */
+  get answeredMs(): number {
+    return this.#answeredMs
   }
 
   /** Whether no read waits. Clients that follow the log do not count. */
@@ -131,8 +132,10 @@ export class Reads {
    * leader is known.
    */
   answered(readId: number, index: number | null): void {
+    if (index === null) return
+    this.#answeredMs = this.#nowMs
     const question = this.#questions.find((asked) => asked.readId === readId)
-    if (question === undefined || index === null) return
+    if (question === undefined) return
     this.#observe('confirmed', question.askedMs)
     this.#confirmed = { through: question.through, index }
     this.#endReads()

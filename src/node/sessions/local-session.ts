@@ -113,9 +113,10 @@ export class LocalSession {
     this.#extend(stream)
   }
 
-  /** The next tick ends the session. Call this only when nothing was confirmed for `freeAfterMs`. */
+  /** Call this only when nothing was confirmed for `freeAfterMs`. */
   end(nowMs: number): void {
     this.#endMs = Math.min(this.#endMs, nowMs)
+    this.tick(nowMs)
   }
 
   tick(nowMs: number): void {

@@ -37,14 +37,15 @@ export class Sessions {
   #checkedMs = Number.NEGATIVE_INFINITY
   /** When the last question was asked that a quorum has answered. */
   #confirmedMs = Number.NEGATIVE_INFINITY
-  /** Since when the quorum answers, but the store applies no answer in time. Always after the last confirmation. */
-  #lagsSinceMs = Number.POSITIVE_INFINITY
+  /** For how long the quorum has answered since the last confirmation, and up to which time that is counted. */
+  #lag: { readonly totalMs: number; readonly countedMs: number }
 
   constructor(core: Core, reads: Reads, routing: Routing, relay: Relay) {
     this.#core = core
     this.#reads = reads
     this.#routing = routing
     this.#relay = relay
+    this.#lag = { totalMs: 0, countedMs: core.options.clock.monotonicMs() }
   }
 
   /** The longest pause between two ticks. */
@@ -113,7 +114,6 @@ export class Sessions {
     const { store, options } = this.#core
     // Sessions of an earlier process end unless their clients return.
     for (const id of store.sessions.idsOf(options.id)) this.#localOf(id)
-    this.#endIfLagging(nowMs)
     let hasStreams = false
     for (const [id, session] of this.#local) {
       session.tick(nowMs)
@@ -121,16 +121,27 @@ export class Sessions {
       if (!session.isAttached && !session.isOpenHere) this.#local.delete(id)
     }
     if (hasStreams && nowMs - this.#askedMs > askEveryMs - checkEveryMs) this.#ask(nowMs)
+    if (hasStreams) this.#endIfLagging(nowMs)
+    else this.#resetLag(nowMs)
   }
 
   /**
    * The leader still hears a lagging node, and gives its sessions locks and jobs of which their clients learn nothing.
-   * So the node ends these sessions itself.
+   * So the node ends these sessions itself. Each answer counts for a second at most, because a pause of the machine or
+   * a time without a quorum is no lag.
    */
   #endIfLagging(nowMs: number): void {
-    this.#lagsSinceMs = this.#reads.awaitsStore ? Math.min(this.#lagsSinceMs, nowMs) : Number.POSITIVE_INFINITY
-    if (nowMs - this.#lagsSinceMs < freeAfterMs) return
+    const { answeredMs } = this.#reads
+    const { totalMs, countedMs } = this.#lag
+    if (answeredMs <= countedMs) return
+    this.#lag = { totalMs: totalMs + Math.min(answeredMs - countedMs, askEveryMs), countedMs: answeredMs }
+    if (this.#lag.totalMs < freeAfterMs) return
     for (const session of this.#local.values()) if (session.isAttached) session.end(nowMs)
+    this.#resetLag(nowMs)
+  }
+
+  #resetLag(nowMs: number): void {
+    this.#lag = { totalMs: 0, countedMs: nowMs }
   }
 
   #localOf(id: string): LocalSession {
@@ -149,10 +160,10 @@ export class Sessions {
   }
 
   #confirm(askedMs: number): void {
-    this.#lagsSinceMs = Number.POSITIVE_INFINITY
+    const nowMs = this.#core.options.clock.monotonicMs()
+    this.#resetLag(nowMs)
     // Many streams that open together share one answer.
-    if (askedMs - this.#confirmedMs < checkEveryMs && this.#core.options.clock.monotonicMs() - askedMs < askEveryMs)
-      return
+    if (askedMs - this.#confirmedMs < checkEveryMs && nowMs - askedMs < askEveryMs) return
     this.#confirmedMs = Math.max(this.#confirmedMs, askedMs)
     for (const session of this.#local.values()) session.confirm(this.#confirmedMs)
   }

@@ -135,8 +135,8 @@ async function lagTo(kit: NodeKit, untilMs: number, lagMs: number): Promise<void
 for (const lagMs of [8000, 45_000]) {
   test(`a node whose store lags by ${lagMs} ms ends its sessions, after all that it has promised`, async () => {
     const { kit, client } = await connected()
-    await lagTo(kit, 10_750, lagMs)
-    assert.deepEqual([client.news(), proposed(kit)], [['lost unconfirmed'], [ownUnlock]])
+    await lagTo(kit, 10_000, lagMs)
+    assert.deepEqual([client.news(), proposed(kit)], [['lost unconfirmed'], []])
     await lagTo(kit, 11_500, lagMs)
     assert.deepEqual([client.news(), proposed(kit)], [['ended'], [ownUnlock, ownEnd]])
   })
@@ -148,10 +148,36 @@ test('a node whose store lags by 5 s keeps its sessions and their locks', async 
   assert.deepEqual([client.news(), proposed(kit)], [[], []])
 })
 
-test('a session outlasts a long time without a quorum, even if the entry of the last answer is missing', async () => {
+test('a session outlasts a long time without a quorum, even if a read waits for a missing entry', async () => {
   const { kit, client } = await connected()
   await lagTo(kit, 1250, 45_000)
+  void kit.node.waitApplied('store', kit.lastIndex + 9, 60_000).catch(() => {})
   await passTo(kit, 30_000, 'unanswered')
+  assert.deepEqual([client.news(), proposed(kit)], [['lost unconfirmed'], [ownUnlock]])
+})
+
+test('a node that gets every answer after 12 s ends its sessions', async () => {
+  const { kit, client } = await connected()
+  const newestIds: number[] = []
+  while (kit.clock.nowMs < 24_000) {
+    await passTo(kit, kit.clock.nowMs + 1000, 'unanswered')
+    newestIds.push(kit.sent('ReadIndexRequest').at(-1)?.readId ?? 0)
+    const readId = newestIds.at(-13)
+    const answer = { type: 'ReadIndexResponse', from: 'n2', to: 'n1', term: kit.node.currentTerm, index: 5 } as const
+    if (readId !== undefined) await kit.receive({ ...answer, readId })
+  }
+  assert.deepEqual(client.news(), ['lost unconfirmed', 'ended'])
+  assert.deepEqual(proposed(kit), [ownUnlock, ownEnd])
+})
+
+test('a session outlasts a pause of the machine, even if the store lags a little before and after it', async () => {
+  const { kit, client } = await connected()
+  await lagTo(kit, 1250, 45_000)
+  kit.clock.nowMs += 12_000
+  await replicate(kit)
+  await kit.catchUp('n2', kit.lastIndex + 1)
+  await passTo(kit, 14_000, 'unanswered')
+  await passTo(kit, 30_000, 'answered')
   assert.deepEqual([client.news(), proposed(kit)], [['lost unconfirmed'], [ownUnlock]])
 })
 
