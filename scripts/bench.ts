@@ -5,7 +5,6 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { basename, resolve } from 'node:path'
-import { parseArgs } from 'node:util'
 import { applicationCases, measureApplication } from './bench/application.ts'
 import { measureBacklog, measureDrain } from './bench/backlog.ts'
 import { measureClients } from './bench/clients.ts'
@@ -14,6 +13,7 @@ import { measureFailOver } from './bench/fail-over.ts'
 import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
 import { measureChildren, measureEmptyNode, measureTurns } from './bench/job-features.ts'
 import { measureMachine } from './bench/machine.ts'
+import { count, listOf, oneOf, positive, readOptions, refuse } from './bench/options.ts'
 import { measureRecovery } from './bench/recovery.ts'
 import { installedRedis } from './bench/redis.ts'
 import { differences, distributions, summarize, table } from './bench/report.ts'
@@ -40,102 +40,21 @@ interface Part {
   readonly measure: (systems: readonly System[]) => Promise<Measurement[]>
 }
 
-const usage = `npm run bench -- [OPTIONS]
-  --against DIR     another checkout with its packages installed, or a commit; it is built first; may be repeated
-  --no-build        takes the checkouts of --against as they were last built
-  --without NAMES   leaves out some of floor, etcd, bullmq-adapter, bullmq and bullmq-replicas: --without floor,etcd
-  --part PART       throughput (default), headline, jobs, clients, machine, store, fleet, fail-over, log or snapshots
-  --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
-  --json FILE       writes the results and all measurements
-  --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
-Only for --part throughput, headline, jobs, clients, machine, store and fleet:
-  --load KIND       for throughput: application (one process with the client library), or plain connections that
-                    send commands (default), keys, reads or batches
-  --clients N,N,…   calls at a time: default 1,64,256, or 256 for each application, or 64 for other cases
-  --seconds N       length of one measurement, default 1, or 2 for cases other than jobs and headline
-  --profile DIR     writes CPU profiles of nodes and clients from 5 more seconds, and lists the costliest functions
-  --case NAMES      some of the cases below; default: all, or the first four of jobs
-  --warm-up N       seconds of load before the first round of a case, default 3
-  --size N          replaces the first number in the description of a case
-  --packages DIR    another BullMQ for Redis, from "npm install --prefix DIR bullmq ioredis"
-  --with-options    gives the jobs of the three instances a name, a group among 10,000, a unique key and attempts
---part headline compares the cases with * with the previous release, or with --against, in about ten minutes.
-Cases of --load application, beside the Go client of etcd:
-  every-node *        propose, with an application on every node, each through its own sidecar
-  propose, follower   propose through the leader, or through a follower
-  set, set-follower   kv.set
-  get, get-follower   kv.get, linearizable
-  connections         writes of keys over plain connections instead of the client library
-Cases of --part jobs:
-  128:1, 128:20, *    bytes of a job : adds at a time in each of three instances, which add and work through their own
-  2048:20, 32768:4 *  sidecars; beside BullMQ on sidecars (bullmq-adapter), on one Redis, and on a Redis whose adds
-                      wait for one of two replicas
-  in-a-row *          those four cases on the same nodes, 5 seconds each: memory of the largest node
-  idle *              30 jobs per second, after the warm-up: time from adding to the start
-  cold *              the same for the first 90 jobs of new servers and instances, in half as many rounds
-  low-rate *          10 jobs per second, after the warm-up: CPU time
-  drain *             300,000 waiting jobs, which one worker runs
-  backlog             1,000,000 waiting jobs beside 1,000, or beside --against: memory, and the cost of one more
-  children            10,000 children of one parent, beside as many plain jobs
-  turns               1,000,000 waiting jobs in 100 fair groups: the starts until a new group has its first
-  five-steps          workflows of five steps, each of which its caller adds and awaits
-  many-steps          1,000 steps in one workflow, beside a tenth of them: CPU time of the nodes and the worker
-  messages            100,000 workflows that wait for a message: memory, and entries of the log in 10 seconds
-  empty *             a node without data: time until it is ready, and its memory
---part clients compares the clients for Go * and Python with that for TypeScript: adding jobs, and working them too.
-Cases of --part machine, with an instance on every node:
-  counter             a counter on defineMachine, beside one on createHooks
-  entries             100,000 entries and as many timers in the state, beside 1,000; and a snapshot of that state
-Cases of --part store:
-  expiry              1,000,000 expiring keys, of which none is due
-  locks               10,000 idle locks, ten in each session
-  watches             1,000 watches of one prefix, with writes outside it and inside it
-Cases of --part fleet, which has five voters:
-  connections         15 more members, beside none, while plain connections send commands to the leader
-  application         15 more members, beside none, while one application proposes through the leader
-  idle                15 more members, beside none: CPU time without any load
-  join                100 MB of keys: time until a new node stands by
-Only for --part log and snapshots:
-  --writes N        default 500,000 commands of 128 bytes, or 100,000 keys of 1 KiB`
-
-const { values: options } = parseArgs({
-  options: {
-    help: { type: 'boolean' },
-    against: { type: 'string', multiple: true, default: [] },
-    'no-build': { type: 'boolean' },
-    'with-options': { type: 'boolean', default: false },
-    without: { type: 'string' },
-    part: { type: 'string', default: 'throughput' },
-    rounds: { type: 'string' },
-    json: { type: 'string' },
-    load: { type: 'string', default: 'commands' },
-    clients: { type: 'string' },
-    seconds: { type: 'string' },
-    pin: { type: 'string' },
-    profile: { type: 'string' },
-    case: { type: 'string' },
-    size: { type: 'string' },
-    packages: { type: 'string' },
-    'warm-up': { type: 'string', default: '3' },
-    writes: { type: 'string' },
-  },
-})
-if (options.help) {
-  console.log(usage)
-  process.exit()
-}
+const options = readOptions(process.argv.slice(2))
 const part = options.part === 'throughput' && options.load === 'application' ? 'application' : options.part
 const hasCases = ['application', 'headline', 'jobs', 'clients', 'machine', 'store', 'fleet'].includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
   refuse('--case without --load application, or --part headline, jobs, machine, store or fleet')
-const rounds = positive(options.rounds ?? (part === 'fail-over' ? '50' : part === 'jobs' ? '7' : hasCases ? '6' : '12'))
-const seconds = positive(options.seconds ?? (hasCases && part !== 'jobs' && part !== 'headline' ? '2' : '1'))
-const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive(options['warm-up']) * 1000 }
-const clients = (options.clients ?? (part === 'application' ? '256' : hasCases ? '64' : '1,64,256'))
-  .split(',')
-  .map(positive)
-const size = options.size === undefined ? null : Math.ceil(positive(options.size))
-const without = (options.without ?? (part === 'headline' ? 'bullmq-replicas' : '')).split(',')
+const rounds = count(
+  'rounds',
+  options.rounds ?? (part === 'fail-over' ? '50' : part === 'jobs' ? '7' : hasCases ? '6' : '12'),
+)
+const seconds = positive('seconds', options.seconds ?? (hasCases && part !== 'jobs' && part !== 'headline' ? '2' : '1'))
+const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive('warm-up', options['warm-up']) * 1000 }
+const usualClients = part === 'application' ? '256' : hasCases ? '64' : '1,64,256'
+const clients = (options.clients ?? usualClients).split(',').map((text) => count('clients', text))
+const size = options.size === undefined ? null : count('size', options.size)
+const without = listOf(options.without ?? (part === 'headline' ? 'bullmq-replicas' : ''))
 const cores = options.pin === undefined ? undefined : pinLoad(options.pin)
 const ours: System = { ...sidecar('working tree', project), cores, profiles: pathOf(options.profile) }
 const adapter: System = { ...ours, name: 'bullmq-adapter' }
@@ -151,7 +70,7 @@ const parts: Readonly<Record<string, Part>> = {
   throughput: {
     columns: 'µs: CPU time of one node per command. MiB: memory of one node.',
     measure(systems) {
-      const kind = loads.find((kind) => kind === options.load) ?? refuse(`--load ${options.load}`)
+      const kind = oneOf('load', options.load, loads)
       return measureThroughput(systems, { kind, clients, seconds, rounds })
     },
   },
@@ -214,16 +133,16 @@ a reset, it got the current items instead. lag: time from the end of the load un
   },
   log: {
     columns: recoveryColumns,
-    measure: (systems) => measureRecovery(systems, 'log', positive(options.writes ?? '500000'), rounds),
+    measure: (systems) => measureRecovery(systems, 'log', count('writes', options.writes ?? '500000'), rounds),
   },
   snapshots: {
     columns: recoveryColumns,
-    measure: (systems) => measureRecovery(systems, 'snapshots', positive(options.writes ?? '100000'), rounds),
+    measure: (systems) => measureRecovery(systems, 'snapshots', count('writes', options.writes ?? '100000'), rounds),
   },
 }
-const { columns, measure } = parts[part] ?? refuse(`--part ${options.part}`)
-// The exit handlers of the clusters end their processes.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1))
+const { columns, measure } = parts[oneOf('part', part, Object.keys(parts))] as Part
+// The exit handlers of the clusters end their processes, and a second signal must not interrupt that.
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1))
 
 const against = part === 'headline' && options.against.length === 0 ? [previousClusterVersion()] : options.against
 const others: System[] = []
@@ -239,7 +158,9 @@ const results = [...new Set(measurements.map((one) => one.case))].flatMap((name)
   const own = measurements.filter((one) => one.case === name)
   return summarize(own, [...new Set([...names, ...own.map(({ system }) => system)])], own[0]?.system === 'typescript')
 })
-const ratio = 'the first line ÷ the line above it, and the reverse where the first line is typescript'
+const ratio = results.some(({ system }) => system === 'typescript')
+  ? 'the first line ÷ the line above it. For the clients, it is the line above ÷ typescript'
+  : 'the first line ÷ the line above it'
 if (options.part === 'fail-over') console.log(`${distributions(measurements, names)}\n\n${columns}`)
 else console.log(`${table(results)}\n\nMedians ± noise. ratio: ${ratio}.\n${columns}`)
 for (const { case: name, ratios } of summarize(measurements, [ours.name, adapter.name], true)) {
@@ -301,7 +222,7 @@ async function measureCases<Name extends string>(
   measure: (name: Name) => Promise<Measurement[]>,
   byDefault = known,
 ): Promise<Measurement[]> {
-  const chosen = options.case?.split(',').map((name) => known.find((each) => each === name) ?? refuse(`--case ${name}`))
+  const chosen = options.case?.split(',').map((name) => oneOf('case', name.trim(), known))
   const measurements: Measurement[] = []
   for (const name of chosen ?? byDefault) measurements.push(...(await measure(name)))
   return measurements
@@ -321,15 +242,6 @@ function pathOf(given: string | undefined): string | undefined {
 
 function commitOf(directory: string): string {
   return spawnSync('git', ['describe', '--always', '--dirty'], { cwd: directory, encoding: 'utf8' }).stdout.trim()
-}
-
-function positive(text: string): number {
-  return Number(text) > 0 ? Number(text) : refuse(`${text}: it is not a positive number`)
-}
-
-function refuse(what: string): never {
-  console.error(`Cannot use ${what}.\n${usage}`)
-  process.exit(64)
 }
 
 /** `given` is a directory or a commit. */

@@ -27,7 +27,11 @@ export function installedRedis(packages: string, without: readonly string[]): Re
   const isInstalled = (name: string) => existsSync(join(packages, 'node_modules', name))
   if (hasWaitAof && ['bullmq', 'ioredis'].every(isInstalled))
     return names.map((name) => ({ name, packages, start: name === 'bullmq' ? startRedis : startWithReplicas }))
-  console.log(`Redis is left out: put redis-server 7.2 or later on the PATH, and bullmq and ioredis into ${packages}`)
+  const found = major === undefined ? 'none' : `version ${major}.${minor}`
+  const advice = hasWaitAof
+    ? `install bullmq and ioredis in ${packages}`
+    : `put redis-server 7.2 or later on the PATH, which has ${found}`
+  console.log(`Redis is left out: ${advice}`)
   return []
 }
 

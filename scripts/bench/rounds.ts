@@ -75,7 +75,7 @@ export function withoutDisturbedRounds(all: readonly Measurement[]): { kept: Mea
     const [worst] = disturbed.sort((one, other) => other.share - one.share)
     if (worst === undefined) continue
     const cause = `Other work took up to ${Math.round(100 * worst.share)} % of the cores, most of all ${worst.largest}.`
-    const outcome = isUsable ? 'and are left out' : 'so do not quote its figures'
+    const outcome = isUsable ? 'and are left out' : 'so it is marked with "!": do not quote its figures'
     remarks.push(`${name}: ${bad.size} of ${rounds} rounds were disturbed, ${outcome}. ${cause}`)
   }
   return { kept, remarks }

@@ -1,7 +1,7 @@
 // Builds the previous release, or another earlier commit, from the history of this repository.
 
 import { execFile, execFileSync } from 'node:child_process'
-import { mkdtemp, symlink } from 'node:fs/promises'
+import { mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -62,10 +62,15 @@ function newestCommit(...options: readonly string[]): string {
 export async function buildPreviousRelease(commit = previousRelease()): Promise<Release> {
   if (commit === '') throw new Error('Cannot build the earlier release: use a clone with the whole history')
   const directory = await mkdtemp(join(tmpdir(), 'raft-previous-release-'))
-  await extract(commit, directory)
-  await symlink(join(project, 'node_modules'), join(directory, 'node_modules'))
-  const build = "import('./scripts/build/package.ts').then(({ buildPackage }) => buildPackage())"
-  await run(process.execPath, ['--import', 'tsx', '--eval', build], { cwd: directory })
+  try {
+    await extract(commit, directory)
+    await symlink(join(project, 'node_modules'), join(directory, 'node_modules'))
+    const build = "import('./scripts/build/package.ts').then(({ buildPackage }) => buildPackage())"
+    await run(process.execPath, ['--import', 'tsx', '--eval', build], { cwd: directory })
+  } catch (error) {
+    await rm(directory, { recursive: true })
+    throw error
+  }
   return { directory, program: join(directory, 'dist/main.js') }
 }
 

@@ -70,6 +70,6 @@ describe('disturbed rounds', () => {
       kept.map((one) => one.case),
       Array(6).fill('!drain'),
     )
-    assert.match(String(remarks), /2 of 3 rounds were disturbed, so do not quote its figures/)
+    assert.match(String(remarks), /2 of 3 rounds were disturbed, so it is marked with "!": do not quote its figures/)
   })
 })

@@ -1,0 +1,150 @@
+// The command line of `npm run bench`. A wrong option is refused before anything is built or measured.
+
+import { accessSync, constants, existsSync, statSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+
+const usage = `npm run bench -- [OPTIONS]
+  --against DIR     another checkout with its packages installed, or a commit; it is built first; may be repeated
+  --no-build        takes the checkouts of --against as they were last built
+  --without NAMES   leaves out some of floor, etcd, bullmq-adapter, bullmq and bullmq-replicas: --without floor,etcd
+                    floor is a tiny Node.js program that only writes each request to three disks
+  --part PART       throughput (default), headline, jobs, clients, machine, store, fleet, fail-over, log or snapshots
+  --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
+  --json FILE       writes the results and all measurements
+  --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
+Only for --part throughput, headline, jobs, clients, machine, store and fleet:
+  --load KIND       for throughput: application (one process with the client library), or plain connections that
+                    send commands (default), keys, reads or batches
+  --clients N,N,…   calls at a time: default 1,64,256, or 256 for each application, or 64 for other cases
+  --seconds N       length of one measurement, default 1, or 2 for cases other than jobs and headline
+  --profile DIR     writes CPU profiles of nodes and clients from 5 more seconds, and lists the costliest functions
+  --case NAMES      some of the cases below; default: all, or the first four of jobs
+  --warm-up N       seconds of load before the first round of a case, default 3
+  --size N          replaces the first number in the description of a case
+  --packages DIR    another BullMQ for Redis, from "npm install --prefix DIR bullmq ioredis"
+  --with-options    gives the jobs of the three instances a name, a group among 10,000, a unique key and attempts
+--part headline compares the cases with * with the previous release, or with --against, in about ten minutes.
+Cases of --load application, beside the Go client of etcd:
+  every-node *        propose, with an application on every node, each through its own sidecar
+  propose, follower   propose through the leader, or through a follower
+  set, set-follower   kv.set
+  get, get-follower   kv.get, linearizable
+  connections         writes of keys over plain connections instead of the client library
+Cases of --part jobs:
+  128:1, 128:20, *    bytes of a job : adds at a time in each of three instances, which add and work through their own
+  2048:20, 32768:4 *  sidecars; beside BullMQ on sidecars (bullmq-adapter), on one Redis, and on a Redis whose adds
+                      wait for one of two replicas
+  in-a-row *          those four cases on the same nodes, 5 seconds each: memory of the largest node
+  idle *              30 jobs per second, after the warm-up: time from adding to the start
+  cold *              the same for the first 90 jobs of new servers and instances, in half as many rounds
+  low-rate *          10 jobs per second, after the warm-up: CPU time
+  drain *             300,000 waiting jobs, which one worker runs
+  backlog             1,000,000 waiting jobs beside 1,000, or beside --against: memory, and the cost of one more
+  children            10,000 children of one parent, beside as many plain jobs
+  turns               1,000,000 waiting jobs in 100 fair groups: the starts until a new group has its first
+  five-steps          workflows of five steps, each of which its caller adds and awaits
+  many-steps          1,000 steps in one workflow, beside a tenth of them: CPU time of the nodes and the worker
+  messages            100,000 workflows that wait for a message: memory, and entries of the log in 10 seconds
+  empty *             a node without data: time until it is ready, and its memory
+--part clients compares the clients for Go * and Python with that for TypeScript: adding jobs, and working them too.
+Cases of --part machine, with an instance on every node:
+  counter             a counter on defineMachine, beside one on createHooks
+  entries             100,000 entries and as many timers in the state, beside 1,000; and a snapshot of that state
+Cases of --part store:
+  expiry              1,000,000 expiring keys, of which none is due
+  locks               10,000 idle locks, ten in each session
+  watches             1,000 watches of one prefix, with writes outside it and inside it
+Cases of --part fleet, which has five voters:
+  connections         15 more members, beside none, while plain connections send commands to the leader
+  application         15 more members, beside none, while one application proposes through the leader
+  idle                15 more members, beside none: CPU time without any load
+  join                100 MB of keys: time until a new node stands by
+Only for --part log and snapshots:
+  --writes N        default 500,000 commands of 128 bytes, or 100,000 keys of 1 KiB`
+
+const declared = {
+  help: { type: 'boolean' },
+  against: { type: 'string', multiple: true, default: [] as string[] },
+  'no-build': { type: 'boolean' },
+  'with-options': { type: 'boolean', default: false },
+  without: { type: 'string' },
+  part: { type: 'string', default: 'throughput' },
+  rounds: { type: 'string' },
+  json: { type: 'string' },
+  load: { type: 'string', default: 'commands' },
+  clients: { type: 'string' },
+  seconds: { type: 'string' },
+  pin: { type: 'string' },
+  profile: { type: 'string' },
+  case: { type: 'string' },
+  size: { type: 'string' },
+  packages: { type: 'string' },
+  'warm-up': { type: 'string', default: '3' },
+  writes: { type: 'string' },
+} as const
+
+const optionalSystems = ['floor', 'etcd', 'bullmq-adapter', 'bullmq', 'bullmq-replicas']
+const partsWithoutLoad = ['fail-over', 'log', 'snapshots']
+const optionsOfLoad = ['load', 'clients', 'seconds', 'profile', 'case', 'warm-up', 'size', 'packages', 'with-options']
+
+export function readOptions(args: string[]) {
+  const { values: options, tokens } = parse(args)
+  if (options.help) {
+    console.log(usage)
+    process.exit()
+  }
+  for (const token of tokens) {
+    if (token.kind === 'option' && optionsOfLoad.includes(token.name) && partsWithoutLoad.includes(options.part))
+      refuse(`--${token.name}: it has no effect on --part ${options.part}`)
+  }
+  for (const name of listOf(options.without ?? '')) oneOf('without', name, optionalSystems)
+  for (const given of options.against) {
+    if (existsSync(given) && !existsSync(join(given, 'package.json')))
+      refuse(`--against ${given}: it has no package.json, so it is not a checkout`)
+  }
+  if (options.json !== undefined && !canWrite(resolve(options.json)))
+    refuse(`--json ${options.json}: it is not a file in a directory that you can write to`)
+  return options
+}
+
+function parse(args: string[]) {
+  try {
+    return parseArgs({ args, options: declared, tokens: true })
+  } catch (error) {
+    return refuse(`these arguments: ${(error as Error).message.replace(/\.$/, '')}`)
+  }
+}
+
+function canWrite(file: string): boolean {
+  try {
+    accessSync(existsSync(file) ? file : dirname(file), constants.W_OK)
+    return !statSync(file, { throwIfNoEntry: false })?.isDirectory()
+  } catch {
+    return false
+  }
+}
+
+/** The items of a list with commas. */
+export function listOf(text: string): string[] {
+  return text.split(',').flatMap((item) => item.trim() || [])
+}
+
+export function oneOf<Name extends string>(option: string, given: string, known: readonly Name[]): Name {
+  return known.find((name) => name === given) ?? refuse(`--${option} ${given}: choose from ${known.join(', ')}`)
+}
+
+export function positive(option: string, text: string): number {
+  const number = Number(text)
+  return number > 0 && Number.isFinite(number) ? number : refuse(`--${option} ${text}: it is not a positive number`)
+}
+
+export function count(option: string, text: string): number {
+  const number = positive(option, text)
+  return Number.isInteger(number) ? number : refuse(`--${option} ${text}: it is not a whole number`)
+}
+
+export function refuse(what: string): never {
+  console.error(`Cannot use ${what}. "npm run bench -- --help" describes the options.`)
+  process.exit(64)
+}
