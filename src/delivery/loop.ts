@@ -402,8 +402,10 @@ export class DeliveryLoop {
 
   async #capture(): Promise<void> {
     const { marker, hooks, results } = this.#options
+    // An application may have applied a command, and lost it again before the cluster skipped it.
+    const resultsThrough = (last: number) => results.through(last).filter(({ index }) => !this.#source.isSkipped(index))
     if (this.appliedIndex > marker.index) marker.refuse(`the application is already at ${this.appliedIndex}`)
-    else if (!(await marker.capture(hooks, this.#at.position, results))) this.doubt()
+    else if (!(await marker.capture(hooks, this.#at.position, resultsThrough))) this.doubt()
   }
 
   async #deliver(): Promise<void> {

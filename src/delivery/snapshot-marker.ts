@@ -2,9 +2,9 @@
 // application loses commands before that, it reaches the marker again.
 
 import { messageOf } from '../base/errors.ts'
+import type { KeptResult } from '../node/ports.ts'
 import { encodePart } from './application-part.ts'
 import type { ApplicationHooks, ApplicationState } from './hooks.ts'
-import type { KeptResults } from './results.ts'
 
 interface Request {
   readonly index: number
@@ -39,7 +39,11 @@ export class SnapshotMarker {
    * Asks the application for its state. Call it when the application has reached the marker, with `position` as its
    * last command. False when the state has another position.
    */
-  async capture(hooks: ApplicationHooks, position: number, results: KeptResults): Promise<boolean> {
+  async capture(
+    hooks: ApplicationHooks,
+    position: number,
+    resultsThrough: (index: number) => readonly KeptResult[],
+  ): Promise<boolean> {
     const request = this.#request as Request
     let state: ApplicationState | null
     try {
@@ -55,7 +59,7 @@ export class SnapshotMarker {
       request.resolve(null)
       this.#request = null
     } else if (isAtMarker) {
-      request.resolve(encodePart({ state, results: results.through(request.index) }))
+      request.resolve(encodePart({ state, results: resultsThrough(request.index) }))
       this.#request = null
     } else {
       discard(state)

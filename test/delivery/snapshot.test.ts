@@ -42,6 +42,18 @@ test('the application part has the results of keyed commands up to the marker, a
   assert.deepEqual(await shown(await part), ['2: state at 2', '1 "r1"', '2 "r2"'])
 })
 
+// Seed 591200909: an application applied a command, and restarted without it. Then the cluster skipped the command.
+test('the application part has no earlier result of a command that is skipped', async () => {
+  const { log, clock, delivery } = await setUpAt(0)
+  log.append(...[1, 2].map((index) => entry({ term: 3, index, payload: '0', key: `k${index}` })))
+  delivery.learn([{ index: 1, resultJson: '"earlier"' }])
+  log.skipped.add(1)
+  const part = delivery.snapshotAt(2)
+  delivery.commit(2)
+  await clock.settle()
+  assert.deepEqual(await shown(await part), ['2: state at 2', '2 "r2"'])
+})
+
 test('delivery continues after an application without the snapshot hook was asked for its state', async () => {
   const { hooks, log, clock, delivery } = await setUpAt(1)
   hooks.snapshotScript.push(null)
