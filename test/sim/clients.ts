@@ -9,7 +9,7 @@ import type { Invariants } from './invariants/invariants.ts'
 import type { KeyedEntry } from './invariants/reference-store.ts'
 import type { Member } from './member.ts'
 import type { Profile } from './profile.ts'
-import { type Application, isFlawed } from './world/application.ts'
+import type { Application } from './world/application.ts'
 import type { Random } from './world/random.ts'
 import type { World } from './world/world.ts'
 import { type Write, Writes } from './writes.ts'
@@ -267,7 +267,7 @@ export class Clients {
     member.tellCommitIndex()
     if (answer instanceof ProposalError) return this.#failed(member, write, answer, firstBefore)
     this.#invariants.acknowledged(member.id, command, answer, waits ? answer.result : undefined)
-    if (waits && isFlawed(answer.result)) member.gives(`its wrong result of ${answer.index}`)
+    if (waits) member.givesResult(answer)
     if (historyId !== null) this.#wrote(historyId, answer.index)
     this.counts.acknowledged++
     if (answer.duplicate) this.counts.duplicates++

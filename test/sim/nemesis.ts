@@ -100,7 +100,13 @@ export class Nemesis {
    */
   #lookAfterRejected(): void {
     this.#world.after(this.#world.nature, this.#watch.exponential(this.#isOver ? 400 : 150), () => {
-      void this.#watch.pick(this.#members).lookAtRejected()
+      const picked = this.#watch.pick(this.#members)
+      // In a fleet, chance alone may take longer than the history to reach the last faulty application.
+      const isUrgent = this.#isOver && this.#profile.fleet !== null
+      const blocked = this.#members.find(
+        ({ node, app }) => isUrgent && app?.isFaulty && node?.status().application?.rejected,
+      )
+      void (blocked ?? picked).lookAtRejected()
       this.#lookAfterRejected()
     })
   }

@@ -9,6 +9,7 @@ import { accepted, appendEntries, founding as foundingOf, logOf } from '../raft/
 import { leader } from '../raft/kit/roles.ts'
 import { TestNode } from '../raft/kit/test-node.ts'
 import { Invariants } from './invariants/invariants.ts'
+import { calmProfile, Scene } from './scene.ts'
 import { Network } from './world/network.ts'
 import { Owner, World } from './world/world.ts'
 
@@ -91,4 +92,24 @@ test('a node knows the version of a peer that stops during the handshake', async
     })
   })
   assert.deepEqual(versions, [5])
+})
+
+// Seeds 591201100 and 591201854, a false alarm of the checker: it did not know that a large snapshot waits.
+test('a log may stay long after a large snapshot, until it has grown by the size of that snapshot', () => {
+  const calm = calmProfile(1)
+  const settings = { raft: { ...calm.raft, maxLogEntries: 0 }, snapshots: { ...calm.snapshots, threshold: 2 } }
+  return Scene.play({ ...calm, ...settings }, (scene) => {
+    const leader = scene.untilManaged()
+    const logLengthAfter = (writes: number, valueBytes: number) => {
+      for (let count = 0; count < writes; count++) assert.ok(scene.result(scene.write(leader, valueBytes)))
+      scene.run(5000)
+      assert.ok(leader.hasCompacted())
+      const { firstIndex = 0, lastIndex = 0 } = leader.node?.status() ?? {}
+      return lastIndex - firstIndex + 1
+    }
+    logLengthAfter(10, 10_000)
+    scene.result(leader.node?.takeSnapshot())
+    assert.equal(logLengthAfter(10, 10), 10)
+    assert.ok(logLengthAfter(10, 10_000) < 10)
+  })
 })

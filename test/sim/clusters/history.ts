@@ -90,11 +90,15 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
   for (const { owner } of machines) owner?.die()
 }
 
-/** Number of voters, or 0 when no majority of them is among these machines. */
-function votersOf(cluster: Cluster, machines: readonly Machine[]): number {
+/**
+ * Number of voters, or 0 when no majority of them is among these machines. The longest log names the voters, also
+ * before a commit, because its node votes for no shorter one.
+ */
+export function votersOf(cluster: Cluster, machines: readonly Machine[]): number {
   const own = machines.filter((each) => each.cluster === cluster)
-  const newest = Math.max(...own.map(({ node }) => node?.commitIndex ?? 0))
-  const members = own.find(({ node }) => node?.commitIndex === newest)?.node?.status().configuration.members ?? []
+  const statuses = own.flatMap(({ node }) => node?.status() ?? [])
+  const [newest] = statuses.sort((a, b) => b.commitIndex - a.commitIndex || b.lastIndex - a.lastIndex)
+  const members = newest?.configuration.members ?? []
   const voters = members.filter(({ role }) => role === 'voter')
   const running = voters.filter(({ id }) => own.some(({ nodeId }) => nodeId === id))
   return running.length > voters.length / 2 ? voters.length : 0

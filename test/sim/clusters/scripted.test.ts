@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { World } from '../world/world.ts'
+import { votersOf } from './history.ts'
 import { Machine } from './machine.ts'
 import { Rivalry, rivalryBoundMs } from './rivalry.ts'
-import { Truth } from './truth.ts'
+import { type Cluster, Truth } from './truth.ts'
 import { Wires } from './wires.ts'
 
 /** Runs a script in a macrotask, because the world runs the microtasks itself. */
@@ -101,3 +102,15 @@ test('two lone machines that swap their addresses are rivals only when MEMBERS n
     site.world.run(site.world.nowMs + 2 * rivalryBoundMs, () => false)
     assert.deepEqual([site.world.violation, both.filter(leads).length], [null, 1])
   }))
+
+// Seed 591200095, a false alarm of the checker: only one of two machines had the entries that added two more voters.
+test('two machines are no majority when the longer of their logs has five voters', () => {
+  const cluster = {} as Cluster
+  const machine = (nodeId: string, lastIndex: number, voters: number) => {
+    const members = Array.from({ length: voters }, (_, at) => ({ id: `n${at + 1}`, role: 'voter' }))
+    const status = () => ({ commitIndex: 1, lastIndex, configuration: { members } })
+    return { cluster, nodeId, node: { status } } as unknown as Machine
+  }
+  assert.equal(votersOf(cluster, [machine('n1', 2, 3), machine('n2', 4, 5)]), 0)
+  assert.equal(votersOf(cluster, [machine('n1', 2, 5), machine('n2', 4, 3)]), 3)
+})

@@ -205,6 +205,31 @@ test('accept ends a finding, and the next wrong result begins another one', () =
     assert.equal(findingOf(scene, follower)?.index, index)
   }))
 
+// Seed 591200054: the simulated operator waited for a command that no node would take.
+test('an instance that is set aside, and then the only member, serves again after accept', () =>
+  play({}, (scene, leader, wrong, other) => {
+    setAside(scene, wrong)
+    for (const { id } of [other, leader])
+      scene.result(leader.node?.changeMembers({ kind: 'remove', name: id }, 10_000, false))
+    scene.until('the last member leads', () => scene.leader === wrong)
+    assert.throws(() => propose(scene, wrong), { code: 'set-aside' })
+    scene.result(wrong.node?.accept(null, 5000))
+    assert.ok(propose(scene, wrong).index > 0)
+  }))
+
+// Seed 591200556, a false alarm of the checker: a snapshot had spread the wrong state to a majority.
+test('a right instance that a wrong majority has set aside is not blamed for their results', () =>
+  play({}, (scene, leader, right, other) => {
+    for (const { app } of [leader, other]) app.goWrong('shown')
+    proposeTelling(scene, leader)
+    right.app.delayMs = 2000
+    const results = [1, 2].map((number) => right.node?.propose(command(`late-${number}`), 20_000))
+    const answers = scene.result(Promise.all(results))
+    assert.ok(right.isSetAside)
+    assert.match(JSON.stringify(answers), /flawed/)
+    for (const answer of answers) if (answer !== undefined) right.givesResult(answer)
+  }))
+
 test('digests find a wrong state that reaches no result, and equal digests end the finding', () =>
   play({ memory: 'none', machine: { digest: true } }, (scene, leader, follower) => {
     const compare = () => scene.result(leader.node?.compareStates(10_000))
