@@ -107,6 +107,7 @@ test('a repeated chunk is written once', async () => {
   b.chunk(outgoing.chunk(chunkBytes))
   b.chunk(outgoing.chunk(chunkBytes))
   await settle()
+  assert.equal(b.shelf.received.length, 2 * chunkBytes)
   assert.deepEqual(b.shelf.received, outgoing.bytes.subarray(0, 2 * chunkBytes))
 })
 
