@@ -155,8 +155,10 @@ const all = await measure(systems.map((system) => ({ ...system, cores })))
 const { kept: measurements, remarks } = withoutDisturbedRounds(all)
 const names = systems.map(({ name }) => name)
 const results = [...new Set(measurements.map((one) => one.case))].flatMap((name) => {
+  // The systems take turns in changing order, so only the first round has the right one, even if it was disturbed.
+  const order = all.filter((one) => one.case === name).map(({ system }) => system)
   const own = measurements.filter((one) => one.case === name)
-  return summarize(own, [...new Set([...names, ...own.map(({ system }) => system)])], own[0]?.system === 'typescript')
+  return summarize(own, [...new Set([...names, ...order])], order[0] === 'typescript')
 })
 const ratio = results.some(({ system }) => system === 'typescript')
   ? 'the first line ÷ the line above it. For the clients, it is the line above ÷ typescript'
