@@ -2,7 +2,7 @@
 // the damage, or where the bit does not matter. It leaves out entries that are not marked as durable yet, because their
 // damage looks like a torn write.
 
-import { isBefore, type Position, segmentHeaderBytes } from '../../../src/storage/log/segment.ts'
+import { batchHeaderBytes, isBefore, type Position, segmentHeaderBytes } from '../../../src/storage/log/segment.ts'
 import { snapshotHeaderBytes } from '../../../src/storage/snapshots/snapshot-file.ts'
 import type { SimDisk } from './disk.ts'
 import type { Inode } from './inode.ts'
@@ -18,7 +18,12 @@ interface Place {
 
 /** Returns the damaged place, or null when there is no suitable one. */
 export function rot(disk: SimDisk, random: Random, directory: string): string | null {
-  const kinds = [markedLog(disk, directory), snapshots(disk), unusedSpace(disk), doubledSlots(disk, directory)]
+  const kinds = [
+    markedLog(disk, directory),
+    snapshots(disk),
+    unusedSpace(disk, directory),
+    doubledSlots(disk, directory),
+  ]
   const there = kinds.filter((places) => places.length > 0)
   if (there.length === 0) return null
   const { path, inode, from, to } = random.pick(random.pick(there))
@@ -57,13 +62,18 @@ function snapshots(disk: SimDisk): Place[] {
     })
 }
 
-function unusedSpace(disk: SimDisk): Place[] {
+function unusedSpace(disk: SimDisk, directory: string): Place[] {
   const last = segmentsOf(disk).at(-1)
-  if (last === undefined || last.inode.hasPending) return []
+  const identity = logIdentityOf(disk, directory)
+  if (last === undefined || identity === null || last.inode.hasPending) return []
   const { path, inode } = last
   const { bytes } = inode.durable
   let from = bytes.length
   while (from > 0 && bytes[from - 1] === 0) from--
+  // The last batch may end in zeros of its own.
+  let used = segmentHeaderBytes
+  for (const { contentBytes } of batchesOf(last, identity)) used += batchHeaderBytes + contentBytes
+  from = Math.max(from, used)
   return from < bytes.length ? [{ path, inode, from, to: bytes.length }] : []
 }
 
