@@ -21,6 +21,7 @@ interface Image {
   readonly isLone: boolean
   /** The process that ran when the copy was made. */
   readonly owner: Owner | null
+  readonly madeMs: number
 }
 
 export class Faults {
@@ -110,11 +111,12 @@ export class Faults {
     this.#world.after(this.#world.nature, 1500, () => {
       const picked = this.#supervisor.pick(this.#machines)
       for (const machine of this.#machines) {
-        const { node, cluster, directory } = machine
+        const { node, cluster, directory, owner } = machine
         if (node === null || this.#images.get(machine)?.isLone) continue
         const isLone = node.status().configuration.members.every(({ id }) => id === machine.nodeId)
-        if (isLone || machine === picked)
-          this.#images.set(machine, { disk: machine.disk.image(), directory, cluster, isLone, owner: machine.owner })
+        if (!isLone && machine !== picked) continue
+        const disk = machine.disk.image()
+        this.#images.set(machine, { disk, directory, cluster, isLone, owner, madeMs: this.#world.nowMs })
       }
       this.#keepImages()
     })
@@ -216,6 +218,7 @@ export class Faults {
     // The other members cannot detect a copy that was made during the newest run (node/members/known-peers.ts). It
     // counts as a disk that lies.
     if (!image.isLone && image.owner === machine.owner) return
+    if (!image.isLone && hasBlindMajority(machine, image.madeMs, this.#machines)) return
     this.#takeDown(machine, random, () => machine.losePower())
     machine.disk.setBack(image.disk)
     const { cluster } = image
@@ -234,4 +237,19 @@ export class Faults {
     const lost = group.filter(({ hasForgotten }) => hasForgotten).length
     return !machine.hasForgotten && lost + 1 <= Math.floor((group.length - 1) / 2)
   }
+}
+
+/**
+ * Whether an old copy of this machine's disk could form a majority with members that cannot detect it, and that may
+ * lack acknowledged writes. No algorithm keeps those writes then (docs/guarantees.md).
+ */
+export function hasBlindMajority(machine: Machine, copiedMs: number, machines: readonly Machine[]): boolean {
+  const { cluster, name } = machine
+  if (cluster === null) return false
+  const others = machines.filter((each) => each !== machine && each.cluster === cluster)
+  const newest = Math.max(0, ...[...cluster.acknowledged.values()].map(({ index }) => index))
+  const blind = others.filter(
+    ({ metMs, node }) => (metMs.get(name) ?? 0) <= copiedMs && (node?.status().lastIndex ?? 0) < newest,
+  )
+  return blind.length + 1 > (others.length + 1) / 2
 }

@@ -74,6 +74,8 @@ export class Machine {
   refusal: string | null = null
   /** Its disk was emptied or set back, so the others refuse it, or it joins them as another node. */
   hasForgotten = false
+  /** For each other machine, the start of its newest process that this data directory has met. */
+  readonly metMs = new Map<string, number>()
   readonly #around: Surroundings
   readonly #number: number
   readonly #random: Random
@@ -162,6 +164,7 @@ export class Machine {
     this.cluster = cluster
     this.refusal = null
     this.hasForgotten = false
+    this.metMs.clear()
   }
 
   start(): void {
@@ -191,6 +194,7 @@ export class Machine {
     this.disk.setBack(new Map())
     this.cluster = null
     this.refusal = null
+    this.metMs.clear()
   }
 
   describe(): string {
@@ -280,6 +284,7 @@ export class Machine {
           () => node.cluster(),
           (newcomer) => node.join(newcomer, joinTimeoutMs),
         ),
+        onMet: (peer) => this.metMs.set(peer.machine, peer.startedMs),
       }),
       delivery: life.delivery,
       past:
