@@ -34,6 +34,8 @@ export class ResultComparer {
   readonly #disputes = new Map<number, Dispute>()
   /** The voters for whose first differing result this node has pinned its own. */
   readonly #quotedFor = new Set<NodeId>()
+  /** The voters whose equal hashes may have been counted. */
+  #counted: readonly NodeId[] = []
   #askedMs = Number.NEGATIVE_INFINITY
   #dissent: Dissent | null = null
 
@@ -77,6 +79,7 @@ export class ResultComparer {
   answered({ from, after, through: covered, bytes }: HashesResponse, nowMs: number): void {
     this.#own.guard(() => {
       this.#followReplay()
+      this.#followVoters()
       const through = Math.min(covered, this.#lastWanted)
       if (after !== (this.#comparedThrough.get(from) ?? 0) || through <= after) return
       if (!this.#witnesses.includes(from)) return
@@ -129,9 +132,22 @@ export class ResultComparer {
   #followReplay(): void {
     const changedIndex = this.#own.takeChangedIndex()
     if (changedIndex === null) return
-    this.#own.hashes.forgetVotes(changedIndex)
-    for (const [id, index] of this.#comparedThrough) this.#comparedThrough.set(id, Math.min(index, changedIndex - 1))
+    this.#askAgainFrom(changedIndex)
     for (const index of this.#disputes.keys()) if (index >= changedIndex) this.#disputes.delete(index)
+  }
+
+  /** Votes have no names. So when a voter leaves, all votes that have not made a majority yet are collected again. */
+  #followVoters(): void {
+    const { voters } = this.#core
+    if (voters === this.#counted) return
+    const index = this.#counted.every((id) => voters.includes(id)) ? null : this.#own.hashes.firstUndecided()
+    this.#counted = voters
+    if (index !== null) this.#askAgainFrom(index)
+  }
+
+  #askAgainFrom(first: number): void {
+    this.#own.hashes.forgetVotes(first)
+    for (const [id, index] of this.#comparedThrough) this.#comparedThrough.set(id, Math.min(index, first - 1))
   }
 
   #quote(from: NodeId, index: number): void {
@@ -179,7 +195,7 @@ export class ResultComparer {
     const { voters } = this.#core
     for (const { hash, isShared } of voters.length > 1 ? answers.values() : []) {
       const ids = [...answers].flatMap(([id, answer]) => (answer.hash === hash ? [id] : []))
-      if (isShared || ids.length >= majorityOf(voters)) return ids
+      if (isShared || ids.filter((id) => voters.includes(id)).length >= majorityOf(voters)) return ids
     }
     return []
   }

@@ -62,6 +62,15 @@ export class ResultHashes {
     if (isShared) this.sharedIndex = Math.max(this.sharedIndex, index)
   }
 
+  /** The first result that has votes, but is not shared. Null when there is none. */
+  firstUndecided(): number | null {
+    for (const { first, view } of this.#chunks) {
+      const at = new Uint8Array(view.buffer, marksAt).findIndex((mark) => mark > seen && mark < shared)
+      if (at >= 0) return first + at
+    }
+    return null
+  }
+
   /** The voters will be asked about these results again, and none of them may count twice. */
   forgetVotes(from: number): void {
     this.#changeMarks(from, this.lastIndex, (mark) => (mark === unseen || mark === shared ? mark : seen))

@@ -131,7 +131,17 @@ const comparisonBugs: readonly PlantedBug[] = [
   shownBy(
     'differences',
     'two voters that differ are both named',
-    bug('one voter outvotes another', comparer, 'ids.length >= majorityOf(voters)', 'ids.length >= 1'),
+    bug('one voter outvotes another', comparer, '.length >= majorityOf(voters)', '.length >= 1'),
+  ),
+  shownBy(
+    'differences',
+    'the result of a former voter outvotes no instance',
+    bug('former voter outvotes', comparer, 'ids.filter((id) => voters.includes(id)).length', 'ids.length'),
+  ),
+  shownBy(
+    'differences',
+    'the vote of a former voter makes no wrong result that of a majority',
+    bug('votes of a former voter kept', comparer, 'if (index !== null) this.#askAgainFrom(index)', ''),
   ),
   shownBy(
     'differences',

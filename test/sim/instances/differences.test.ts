@@ -259,3 +259,36 @@ test('a backup that is being opened when its node is set aside is refused', () =
     assert.ok(!follower.isSetAside)
     assert.throws(() => scene.result(follower.node?.openBackup()), { code: 'set-aside' })
   }))
+
+/** Some instances go wrong, and the slow ones keep the right side from a majority. */
+function splitWithoutMajority(scene: Scene, leader: Host, wrong: readonly Host[], slow: readonly Host[]): void {
+  for (const { app } of wrong) app.goWrong('shown')
+  for (const { app } of slow) app.delayMs = 600_000
+  proposeTelling(scene, leader)
+  scene.run(1000)
+}
+
+function change(scene: Scene, { node }: Host, kind: 'demote' | 'promote', { id }: Host): void {
+  scene.result(node?.changeMembers({ kind, name: id }, 10_000, false))
+}
+
+// Seed 611200280: the answers of a voter and a former voter counted as the majority of the three that were left.
+test('the result of a former voter outvotes no instance', () =>
+  play({ members: 5 }, (scene, leader, wrong, former, right, slow) => {
+    splitWithoutMajority(scene, leader, [wrong, former], [slow])
+    for (const host of [slow, former]) change(scene, leader, 'demote', host)
+    scene.until('the two right voters outvote the third', () => findingOf(scene, wrong)?.isOutvoted === true)
+    scene.run(5000)
+    assert.deepEqual([findingOf(scene, leader), findingOf(scene, right)], [null, null])
+  }))
+
+test('the vote of a former voter makes no wrong result that of a majority', () =>
+  play({ members: 6, learners: 1 }, (scene, leader) => {
+    const learner = scene.members[5] as Host
+    const [wrong, former, ...slow] = scene.members.slice(0, 5).filter((each) => each !== leader) as [Host, Host, Host]
+    splitWithoutMajority(scene, leader, [wrong, former, learner], slow)
+    change(scene, leader, 'demote', former)
+    change(scene, leader, 'promote', learner)
+    scene.run(10_000)
+    assert.equal(findingOf(scene, leader)?.isOutvoted, false)
+  }))
