@@ -285,10 +285,15 @@ test('the result of a former voter outvotes no instance', () =>
 test('the vote of a former voter makes no wrong result that of a majority', () =>
   play({ members: 6, learners: 1 }, (scene, leader) => {
     const learner = scene.members[5] as Host
-    const [wrong, former, ...slow] = scene.members.slice(0, 5).filter((each) => each !== leader) as [Host, Host, Host]
-    splitWithoutMajority(scene, leader, [wrong, former, learner], slow)
+    const others = scene.members.slice(0, 5).filter((each) => each !== leader)
+    const [wrong, former, slow, late] = others as [Host, Host, Host, Host]
+    splitWithoutMajority(scene, leader, [wrong, former, learner], [slow, late])
     change(scene, leader, 'demote', former)
     change(scene, leader, 'promote', learner)
-    scene.run(10_000)
-    assert.equal(findingOf(scene, leader)?.isOutvoted, false)
+    scene.run(2000)
+    // This one asks only now, so it learns whether the others claim a majority.
+    late.app.delayMs = 0
+    restart(scene, late, 'crash')
+    scene.until('it has compared its result', () => findingOf(scene, late) !== null)
+    assert.deepEqual([findingOf(scene, leader)?.isOutvoted, findingOf(scene, late)?.isOutvoted], [false, false])
   }))
