@@ -8,6 +8,7 @@ import type { FleetProfile } from '../profile.ts'
 import type { Site } from '../site.ts'
 import type { Random } from '../world/random.ts'
 import { watchJoining, whyUnbalanced } from './balance.ts'
+import { leaveTogether } from './leaving.ts'
 import { Succession } from './succession.ts'
 import { Waves } from './waves.ts'
 
@@ -86,12 +87,7 @@ export class Fleet {
   /** All machines that are too many leave at once. */
   #scaleTo(size: number): void {
     this.#bringBack(size)
-    const leaving = this.#random.shuffled(this.#waves.present).slice(size)
-    for (const member of leaving) {
-      void member.leave().then((why) => {
-        if (why !== null) this.#site.world.violated('machines leave in order', `${member.id} stays, because ${why}`)
-      })
-    }
+    leaveTogether(this.#site.world, this.#random.shuffled(this.#waves.present).slice(size))
     this.#settle('a fleet scales')
   }
 

@@ -3,9 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
+import { isMember } from '../../../src/raft/configuration.ts'
 import type { Member } from '../member.ts'
 import { calmProfile, Scene } from '../scene.ts'
 import { watchJoining } from './balance.ts'
+import { leaveTogether } from './leaving.ts'
 
 // The learner stopped fetching as soon as its source named the leader, because its own log still said that the leader
 // sends it everything.
@@ -97,3 +99,20 @@ test('a member that gets one entry in each slow message joins in the end, and ga
     assert.equal(scene.world.violation, null)
   })
 })
+
+// Seed 611201300: 17 of 18 machines had left when the time of the last one was over.
+test('a member may give up at the end of a line of leaving members, but not while the line stands still', () =>
+  Scene.play({ ...calmProfile(22), learners: 19 }, (scene) => {
+    const leader = scene.untilManaged()
+    scene.run(5000)
+    const [alone, ...line] = scene.members.slice(3) as [Member, ...Member[]]
+    const waitMs = 5 * calmProfile(1).raft.electionTimeoutMaxMs
+    for (const { id } of scene.members.slice(0, 3)) scene.network.clog(leader.id, id, 700)
+    leaveTogether(scene.world, line)
+    scene.run(waitMs + 500)
+    const listed = line.filter(({ id }) => isMember(scene.invariants.configuration, id))
+    assert.ok(listed.length > 0 && listed.length < line.length, `${listed.length} are listed`)
+    for (const { id } of scene.members) scene.network.clog(alone.id, id, 2 * waitMs)
+    leaveTogether(scene.world, [alone])
+    assert.throws(() => scene.run(2 * waitMs), /machines leave in order/)
+  }))
