@@ -5,6 +5,7 @@ import { type ClientCounts, Clients } from './clients.ts'
 import { Coordination } from './coordination/coordination.ts'
 import { Stage } from './coordination/stage.ts'
 import { Fleet } from './fleet/fleet.ts'
+import { watchGaining } from './gaining.ts'
 import { checkHistory } from './history/linearizability.ts'
 import { Deviation } from './instances/deviation.ts'
 import { Inspector } from './instances/inspector.ts'
@@ -126,7 +127,8 @@ class Simulation {
     this.#clients.stop()
     this.#releases?.complete(core, this.#boundMs * this.#world.pace)
     this.#deviation?.complete(core, this.#boundMs * this.#world.pace)
-    this.#coordination?.complete(core)
+    const isGaining = watchGaining(this.#site, ({ role }) => role !== 'voter')
+    this.#coordination?.complete(core, isGaining)
     let unproved = core.length
     for (const member of core) {
       const others = core.filter((other) => other !== member)

@@ -61,11 +61,11 @@ export class Coordination {
     for (const { clock } of members) clock.jump(unixMs - clock.unixMs)
   }
 
-  /** Runs the world until the work is complete. `core` are the healthy members. */
-  complete(core: readonly Member[]): void {
+  /** Runs the world until the work is complete. `core` are the healthy members. For `isGaining`, see gaining.ts. */
+  complete(core: readonly Member[], isGaining: () => boolean): void {
     const { model } = this.#stage
     this.#applications.hosts = core
-    if (model.version >= since.v6 && core[0] !== undefined) this.#completeWork(core[0])
+    if (model.version >= since.v6 && core[0] !== undefined) this.#completeWork(core[0], isGaining)
     this.#applications.hosts = []
     this.#await('sessions of dead processes end', boundMs, () => [
       ...model.sessions,
@@ -73,15 +73,16 @@ export class Coordination {
     ])
   }
 
-  #completeWork(member: Member): void {
+  #completeWork(member: Member, isGaining: () => boolean): void {
     const { model } = this.#stage
     const { timestampMs } = model.now
     const send = (command: TableCommand) => void this.#stage.propose(member, [storeCommand(command)])
-    this.#await('every lock is granted', boundMs, () => {
+    const wantedLocks = () => {
       const { all } = this.#applications
       const wanted = lockNames.filter((lock) => all.length === 0 || all.some(({ served }) => !served.has(lock)))
       return wanted.map((lock) => model.locks.holderOf(lock) ?? lock)
-    })
+    }
+    this.#await('every lock is granted', boundMs, wantedLocks, isGaining)
     this.#await('every due time runs', boundMs, () => {
       const hasRoom = (queue: string) =>
         model.hasRoom(1) && exceededLimit(model.queue(queue), { jobs: 1, bytes: 1 }) === null
@@ -120,10 +121,11 @@ export class Coordination {
   }
 
   /** Runs the world until nothing remains. */
-  #await(invariant: string, withinMs: number, remaining: () => readonly unknown[]): void {
+  #await(invariant: string, withinMs: number, remaining: () => readonly unknown[], isGaining = () => false): void {
     const { world } = this.#stage
-    const endMs = world.trueMs + withinMs
+    let endMs = world.trueMs + withinMs
     for (let left = remaining(); left.length > 0 && world.violation === null; left = remaining()) {
+      if (isGaining()) endMs = Math.max(endMs, world.trueMs + 20_000)
       if (world.trueMs >= endMs) world.violated(invariant, `after ${withinMs} ms: ${JSON.stringify(left.slice(0, 3))}`)
       world.run(world.nowMs + 500 / world.pace, () => false)
     }

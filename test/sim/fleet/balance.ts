@@ -3,7 +3,6 @@
 
 import type { Configuration } from '../../../src/raft/configuration.ts'
 import type { Member } from '../member.ts'
-import type { Site } from '../site.ts'
 
 /** Says what is wrong with the configuration while these machines run, at least three. Null when nothing is. */
 export function whyUnbalanced({ members, maxVoters }: Configuration, running: readonly Member[]): string | null {
@@ -24,25 +23,4 @@ export function whyUnbalanced({ members, maxVoters }: Configuration, running: re
   // A machine without a zone may be in the crowded one, so a change to it needs a larger difference.
   const better = running.find((member) => !member.isVoter && votesIn(member) + (member.zone === null ? 2 : 1) < most)
   return better === undefined ? null : `a zone has ${most} voters, and that of ${better.id} only ${votesIn(better)}`
-}
-
-/**
- * With one entry in each message and a slow disk, a joining member needs minutes for a growing log. The result says
- * whether such a member is now closer to the end of the log than ever before, which cannot go on without end.
- */
-export function watchJoining(site: Site): () => boolean {
-  const closest = new Map<string, number>()
-  return () => {
-    const { configuration, commitIndex } = site.invariants
-    let isGaining = false
-    for (const { id, role } of configuration.members) {
-      const node = role === 'joining' ? site.memberOf(id)?.node : null
-      if (!node) continue
-      const distance = commitIndex - node.appliedIndex('store')
-      const before = closest.get(id) ?? distance
-      isGaining ||= distance < before
-      closest.set(id, Math.min(distance, before))
-    }
-    return isGaining
-  }
 }

@@ -3,11 +3,12 @@
 
 import { isMember } from '../../../src/raft/configuration.ts'
 import type { Clients } from '../clients.ts'
+import { watchGaining } from '../gaining.ts'
 import type { Member } from '../member.ts'
 import type { FleetProfile } from '../profile.ts'
 import type { Site } from '../site.ts'
 import type { Random } from '../world/random.ts'
-import { watchJoining, whyUnbalanced } from './balance.ts'
+import { whyUnbalanced } from './balance.ts'
 import { leaveTogether } from './leaving.ts'
 import { Succession } from './succession.ts'
 import { Waves } from './waves.ts'
@@ -127,7 +128,8 @@ export class Fleet {
       const isCalm = operator.isIdle && possibleConfigurations.length === 1 && world.trueMs - last.sinceMs > 6000
       return whyUnbalanced(configuration, present) ?? (isCalm ? null : 'the members still change')
     }
-    this.#site.await(invariant, boundMs, missing, watchJoining(this.#site))
+    const isGaining = watchGaining(this.#site, ({ role }) => role === 'joining')
+    this.#site.await(invariant, boundMs, missing, isGaining)
   }
 
   /** A client writes and reads through each machine. */

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
 import { isMember } from '../../../src/raft/configuration.ts'
+import { watchGaining } from '../gaining.ts'
 import type { Member } from '../member.ts'
 import { calmProfile, Scene } from '../scene.ts'
-import { watchJoining } from './balance.ts'
 import { leaveTogether } from './leaving.ts'
 
 // The learner stopped fetching as soon as its source named the leader, because its own log still said that the leader
@@ -88,7 +88,7 @@ test('a member that gets one entry in each slow message joins in the end, and ga
     }
     delay(200)
     newcomer.start()
-    const isGaining = watchJoining(scene)
+    const isGaining = watchGaining(scene, ({ role }) => role === 'joining')
     scene.until('it gains', isGaining)
     newcomer.crash()
     scene.run(1000)
@@ -116,3 +116,24 @@ test('a member may give up at the end of a line of leaving members, but not whil
     leaveTogether(scene.world, [alone])
     assert.throws(() => scene.run(2 * waitMs), /machines leave in order/)
   }))
+
+// Seed 621201028: the client of such a member could get no lock in time.
+test('a member without a vote that gets one entry in each slow message gains until it has caught up', () => {
+  const calm = calmProfile(4)
+  return Scene.play({ ...calm, learners: 1, raft: { ...calm.raft, maxMessageBytes: 1 } }, (scene) => {
+    const learner = scene.members[3] as Member
+    const leader = scene.untilManaged()
+    learner.crash()
+    for (let count = 0; count < 150; count++) assert.ok(scene.result(scene.write(leader)))
+    for (const { id } of scene.members) scene.network.clog(id, learner.id, 200)
+    learner.start()
+    const { commitIndex } = scene.invariants
+    const startedMs = scene.world.nowMs
+    const isGaining = watchGaining(scene, ({ role }) => role !== 'voter')
+    scene.await('it catches up', 10_000, () => (learner.isAt(commitIndex) ? null : 'it lags'), isGaining)
+    assert.deepEqual([scene.world.violation, scene.world.nowMs - startedMs > 10_000], [null, true])
+    isGaining()
+    scene.run(5000)
+    assert.equal(isGaining(), false)
+  })
+})
