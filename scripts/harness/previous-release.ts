@@ -18,6 +18,7 @@ const releasedCommits: Readonly<Record<number, string>> = {
   7: 'a233c05',
   8: 'bc0b930',
   9: '391637ea',
+  10: '297d0811',
 }
 
 const run = promisify(execFile)

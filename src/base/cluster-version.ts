@@ -32,9 +32,11 @@ export const since = {
    * An add with `replace` gives the job its options too. Waits and failures do not grow the history on a full store.
    */
   v10: 10,
+  /** Release 0.7.0. Every node keeps the log that the listener of any member may lack. */
+  listeners: 11,
 } as const
 
 /** The versions that this release supports, oldest first. */
-export const clusterVersions: readonly number[] = Object.values(since)
+export const clusterVersions: readonly number[] = [...new Set(Object.values(since))]
 export const oldestVersion = Math.min(...clusterVersions)
 export const newestVersion = Math.max(...clusterVersions)
