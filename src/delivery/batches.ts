@@ -62,12 +62,8 @@ export class Batches {
     return this.#rejection
   }
 
-  /** Stores the entries that were read from `from` through at most `through`. */
-  add(entries: readonly Entry[], from: number, through: number): void {
-    const last = entries.at(-1)?.index ?? 0
-    if (entries[0]?.index !== from || last !== from + entries.length - 1 || last > through) {
-      throw new Error(`Reading the entries ${from} to ${through} gave ${entries[0]?.index} to ${last}`)
-    }
+  /** Takes the entries after the applied index. */
+  add(entries: readonly Entry[]): void {
     this.#entries = entries
   }
 

@@ -1,7 +1,7 @@
 // What the application says about itself in the field `machine` of its position. Pure.
 
 import type { Machine } from '../node/application/views.ts'
-import type { FailedAttempt } from './obstacle.ts'
+import { type FailedAttempt, failed, pollMs } from './obstacle.ts'
 
 export interface Description {
   /** Null when the application does not describe itself. Undefined when its description cannot be used. */
@@ -36,7 +36,13 @@ export function judgeMachine(value: unknown): Description {
 export function outdated(machine: Machine | null, version: number): FailedAttempt {
   const known = `The application knows only version ${machine?.version ?? 1} of its rules`
   const reason = `${known}, and the cluster uses version ${version}. Deploy a release that knows version ${version}`
-  return { type: 'failed', kind: 'outdated', reason, retryAfterMs: 1000 }
+  return failed('outdated', reason, pollMs)
+}
+
+/** The application has broken its promise to be deterministic. */
+export function differs(index: number): FailedAttempt {
+  const reason = `On a replay, the application answered command ${index} differently than before. Run "raft-sidecar why"`
+  return failed('differs', reason, pollMs)
 }
 
 function wrong(field: string, wanted: string): Description {

@@ -27,6 +27,8 @@ export const firstBackoffMs = 100
 const maxBackoffMs = 30_000
 /** Pause after an error that an operator must fix. */
 export const slowRetryMs = 30_000
+/** How often an idle or blocked application is asked for its position. It may be restarted or replaced at any time. */
+export const pollMs = 1000
 
 /** A failure after which the request is repeated. */
 export interface FailedAttempt {
@@ -36,6 +38,10 @@ export interface FailedAttempt {
   readonly reason: string
   /** Null when the backoff decides. */
   readonly retryAfterMs: number | null
+}
+
+export function failed(kind: ObstacleKind, reason: string, retryAfterMs: number | null = null): FailedAttempt {
+  return { type: 'failed', kind, reason, retryAfterMs }
 }
 
 export interface ObstacleOptions {

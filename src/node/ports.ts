@@ -300,8 +300,8 @@ export interface MachineRules {
   readonly digestIndex: number
   /** The running repair of this instance. `hasSnapshot`: the newest snapshot is the one that replaces its state. */
   readonly repair: { readonly index: number; readonly hasSnapshot: boolean } | null
-  /** Takes the results of a batch. This may set `stoppedAt`. */
-  compare(commands: readonly Entry[], results: readonly string[], isDeterministic: boolean): void
+  /** Takes the results of a batch. Returns the command at which they differ so that delivery must stop, or null. */
+  compare(commands: readonly Entry[], results: readonly string[], isDeterministic: boolean): number | null
   /** The application has reported this position. That may end `stoppedAt`. */
   located(position: number): void
   /** A repair has replaced the state of the application. */

@@ -92,8 +92,9 @@ export class FakeRules implements MachineRules {
   replacements = 0
   readonly versionAt = (index: number) => [...this.raises].findLast(([at]) => at <= index)?.[1] ?? 1
 
-  compare(commands: readonly Entry[]): void {
+  compare(commands: readonly Entry[]): number | null {
     this.compared.push(...commands.map(({ index }) => index))
+    return this.stoppedAt
   }
 
   located(position: number): void {

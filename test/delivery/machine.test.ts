@@ -140,6 +140,7 @@ describe('results', () => {
     const { hooks, log, clock, events, delivery } = await setUpAt(1, described({ deterministic: true }))
     log.rules.compare = () => {
       log.rules.stoppedAt = 2
+      return log.rules.stoppedAt
     }
     log.append(...commands(2, 3))
     delivery.commit(2)
@@ -148,7 +149,7 @@ describe('results', () => {
     await assert.rejects(delivery.snapshotAt(3), /answered command 2 differently/)
     await clock.advance(3000)
     assert.deepEqual([hooks.takeCalls(), events], [['1: 2', 'position'], []])
-    log.rules.compare = () => {}
+    log.rules.compare = () => null
     hooks.moveTo(0)
     await clock.advance(1000)
     assert.deepEqual([delivery.appliedIndex, delivery.blocked], [3, null])

@@ -24,7 +24,10 @@ export function machineRules(core: Core, readers: Readers, ownResults: OwnResult
       const snapshotIndex = core.options.storage.newestSnapshot?.lastIncluded.index ?? 0
       return repair && { index: repair.index, hasSnapshot: snapshotIndex >= repair.index }
     },
-    compare: (commands, results, isDeterministic) => ownResults.add(commands, results, isDeterministic),
+    compare(commands, results, isDeterministic) {
+      ownResults.add(commands, results, isDeterministic)
+      return this.stoppedAt
+    },
     located: (position) => ownResults.located(position),
     replaced: () => ownResults.replaced(),
   }

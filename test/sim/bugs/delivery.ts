@@ -121,9 +121,9 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'position from before a restart taken for that of the restarted application',
-      'delivery/loop.ts',
-      'this.#continueAfter(outcome.position, before)',
-      'this.#continueAfter(outcome.position, this.#state)',
+      'delivery/sender.ts',
+      'continueAfter(outcome.position, before)',
+      'continueAfter(outcome.position, state.stage)',
     ),
     directed:
       'test/delivery/health-gate.test.ts: a position from before a possible restart does not count as that of the restarted application',

@@ -35,7 +35,7 @@ const versionBugs: readonly PlantedBug[] = [
   shownBy(
     'versions',
     'an older application and a stopped one hold the version back',
-    bug('version raised by a stopped application', loop, "if (isFailure) this.#description = 'unknown'", ''),
+    bug('version raised by a stopped application', 'delivery/state.ts', 'if (isFailure) this.#release.forget()', ''),
   ),
   inHistories(bug('version never raised', duties, 'if (version > this.#instances.version)', 'if (false)')),
   inHistories(
@@ -53,8 +53,8 @@ const versionBugs: readonly PlantedBug[] = [
     'an application that is rolled back gets no command and no snapshot',
     bug(
       'outdated application gets commands',
-      loop,
-      'return this.#version > (this.#machine?.version ?? 1)',
+      'delivery/release.ts',
+      'return this.versionInForce > (this.#machine?.version ?? 1)',
       'return false',
     ),
   ),
@@ -64,12 +64,22 @@ const versionBugs: readonly PlantedBug[] = [
   shownBy(
     'versions',
     'an application that is rolled back while its node reads the log',
-    bug('rollback during a read missed', loop, 'if (this.#mustAskFirst) return', 'if (this.#isOutdated) return'),
+    bug(
+      'rollback during a read missed',
+      loop,
+      'if (this.#mustAskFirst) return',
+      'if (this.#parts.release.isOutdated) return',
+    ),
   ),
   shownBy(
     'versions',
     'an application that is rolled back during a restore',
-    bug('rollback during a restore missed', loop, "outcome.type === 'restored' && this.#machine !== null", 'false'),
+    bug(
+      'rollback during a restore missed',
+      'delivery/restorer.ts',
+      "outcome.type === 'restored' && release.machine !== null",
+      'false',
+    ),
   ),
   shownBy(
     'versions',
@@ -107,12 +117,7 @@ const comparisonBugs: readonly PlantedBug[] = [
     bug('unseen result taken for a difference', comparer, 'else if (own !== null && disputes', 'else if (disputes'),
   ),
   {
-    ...bug(
-      'repeated command compared',
-      loop,
-      'this.tellsPosition || (commands[0]?.index ?? 0) > (this.#mayRepeatThrough ?? 0)',
-      'true',
-    ),
+    ...bug('repeated command compared', 'delivery/sender.ts', 'return mayBeRepeat ?', 'return false ?'),
     directed: 'test/delivery/machine.test.ts: of an application without a position are compared only when',
   },
   shownBy(
@@ -249,7 +254,7 @@ const setAsideBugs: readonly PlantedBug[] = [
   shownBy(
     'differences',
     'requests that wait when their node is set aside',
-    bug('set-aside instance gives results', loop, 'rules.isSetAside ? null : results', 'results'),
+    bug('set-aside instance gives results', 'delivery/sender.ts', 'rules.isSetAside ? null : results', 'results'),
   ),
   shownBy(
     'differences',
@@ -274,8 +279,8 @@ const repairBugs: readonly PlantedBug[] = [
     'a node notices at the start of a repair that its application has lost commands',
     bug(
       'restart missed at the start of a repair',
-      loop,
-      "may have lost commands.\n    this.#description = 'stale'",
+      'delivery/restorer.ts',
+      'may have lost commands.\n    release.doubt()',
       '',
     ),
   ),

@@ -1,0 +1,36 @@
+// What the delivery loop gets from outside.
+
+import type { FatalError } from '../base/errors.ts'
+import type { Clock } from '../node/ports.ts'
+import type { Confirmations } from './confirmations.ts'
+import type { CursorSaver } from './cursor.ts'
+import type { HealthGate } from './health.ts'
+import type { ApplicationHooks } from './hooks.ts'
+import type { Logger } from './logger.ts'
+import type { ReplacedStates } from './repair.ts'
+import type { KeptResults } from './results.ts'
+import type { SnapshotMarker } from './snapshot-marker.ts'
+
+export interface LoopOptions {
+  readonly hooks: ApplicationHooks
+  readonly results: KeptResults
+  readonly marker: SnapshotMarker
+  readonly confirmations: Confirmations
+  readonly replacedStates: ReplacedStates
+  /** Saved position of an application that does not report its own. */
+  readonly cursor: CursorSaver
+  readonly clock: Pick<Clock, 'after' | 'defer' | 'monotonicMs'>
+  /** Returns a random number in [0, 1). */
+  readonly random: () => number
+  readonly maxBatchCommands: number
+  readonly maxBatchBytes: number
+  readonly logger: Logger
+  /** While the application is not known to be healthy, it gets no requests. Null when it has no health check. */
+  readonly gate: HealthGate | null
+  /** Called after the application may have been restarted, when it has every command that was committed by then. */
+  readonly onRefilled: () => void
+  /** Called when a repair has replaced the state, so that the kept results of the old state are wrong. */
+  readonly onRepaired: () => void
+  /** The log or a snapshot is damaged: nothing more is delivered, and the process must end. */
+  readonly onFatal: (error: FatalError) => void
+}

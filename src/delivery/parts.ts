@@ -1,0 +1,17 @@
+import type { DeliveryEvents, DeliverySource } from '../node/ports.ts'
+import type { Batches } from './batches.ts'
+import type { LoopOptions } from './options.ts'
+import type { ApplicationPosition } from './position.ts'
+import type { Release } from './release.ts'
+import type { Requests } from './requests.ts'
+import type { DeliveryState } from './state.ts'
+
+export interface Parts extends LoopOptions {
+  readonly source: DeliverySource
+  readonly events: DeliveryEvents
+  readonly state: DeliveryState
+  readonly at: ApplicationPosition
+  readonly batches: Batches
+  readonly release: Release
+  readonly requests: Requests
+}
