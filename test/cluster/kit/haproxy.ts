@@ -6,7 +6,11 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { freePorts } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import type { Machines } from './machines.ts'
+
+interface Machines {
+  readonly cluster: { readonly directory: string }
+  readonly all: readonly { readonly application: { readonly port: number }; readonly statusPort: number }[]
+}
 
 export const exampleUrl = new URL('../../../systemd/haproxy.cfg', import.meta.url)
 
