@@ -10,8 +10,13 @@ export function tokenOfService(): string | undefined {
   return /^[\x21-\x7e]{16,512}$/.test(token) ? token : undefined
 }
 
+/** Frameworks also use the name APP_SECRET, so only the form of a sidecar's secret counts. */
+export function secretOfEnvironment(): string | undefined {
+  return [process.env.APP_SECRET?.trim(), credentialOfService('APP_SECRET')].find((text) => text?.startsWith('whsec_'))
+}
+
 /** Undefined when the process has no such credential. */
-export function credentialOfService(name: string): string | undefined {
+function credentialOfService(name: string): string | undefined {
   const directory = process.env.CREDENTIALS_DIRECTORY
   if (!directory) return undefined
   try {

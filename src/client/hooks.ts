@@ -7,6 +7,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { finished } from 'node:stream/promises'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
+import { secretOfEnvironment } from './credential.ts'
 import { exactJson, type Json } from './exact-json.ts'
 import { readBatch } from './hooks/batch.ts'
 import { closeLast, liftTimeLimit } from './hooks/connections.ts'
@@ -17,7 +18,7 @@ import { type LeadershipChange, readLeadership } from './hooks/leadership.ts'
 import { checkDigest, describeMachine, type MachineOptions, unknownVersion } from './hooks/machine.ts'
 import { json, problem, Refusal, type Reply, send } from './hooks/reply.ts'
 import { SerialQueue } from './hooks/serial-queue.ts'
-import { SignatureCheck } from './hooks/signature.ts'
+import { missingSecretWarning, SignatureCheck } from './hooks/signature.ts'
 import { outgoing, RestoredState, sendParts } from './hooks/state.ts'
 import { isVersion, versionRange } from './version.ts'
 
@@ -74,6 +75,7 @@ interface OtherOptions extends MachineOptions {
   readonly leadership?: (change: LeadershipChange) => unknown
   /**
    * The node's `APP_SECRET`, which signs its requests. Give both the old and the new secret while you rotate it.
+   * Default: the environment variable or the systemd credential of that name.
    *
    * Without a secret, signatures are not checked. Any program on this machine can then apply commands, or replace the
    * whole state.
@@ -139,9 +141,9 @@ const known: Readonly<Record<keyof HooksOptions, true>> = {
 
 /** Throws TypeError for options that are invalid or contradict each other. */
 export function createHooks(options: HooksOptions): Hooks {
-  const { position = null, snapshot, restore, leadership, secret, maxBodyBytes = 32 * 1024 * 1024 } = options
+  const { position = null, snapshot, restore, leadership, maxBodyBytes = 32 * 1024 * 1024 } = options
   const { apply = null, applyBatch = null, onError = (error: unknown) => console.error(error) } = options
-  const { version = 1, digest } = options
+  const { version = 1, digest, secret = secretOfEnvironment() } = options
   const format = options.json ?? { stringify: exactJson.stringify, parse: JSON.parse }
   const stateFormat = options.json ?? JSON
   refuseUnknown('createHooks', options, known)
@@ -156,6 +158,7 @@ export function createHooks(options: HooksOptions): Hooks {
   const server = createServer(handle)
   const stateQueue = new SerialQueue()
   const leadershipQueue = new SerialQueue()
+  const warnIfSigned = signature === null ? missingSecretWarning() : null
 
   /** The JSON value of a body, after its signature was checked. */
   async function readJson(request: IncomingMessage): Promise<unknown> {
@@ -277,6 +280,7 @@ export function createHooks(options: HooksOptions): Hooks {
   }
 
   async function answer(hook: Hook, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    warnIfSigned?.(request.headers)
     let reply: Reply | null = null
     try {
       reply = await hook(request, response)

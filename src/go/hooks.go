@@ -50,8 +50,9 @@ type HooksOptions struct {
 	Deterministic bool
 	// Digest returns a text of 1 to 256 characters for the whole state, such as a hash. It is called between batches.
 	Digest func(ctx context.Context) (string, error)
-	// Secret is APP_SECRET of the sidecar, or the old and the new one with a comma between them. Without it, every
-	// program on this machine can apply commands, and replace the whole state.
+	// Secret is APP_SECRET of the sidecar, or the old and the new one with a comma between them.
+	// The default is the environment variable or the systemd credential of that name.
+	// Without a secret, every program on this machine can apply commands, and replace the whole state.
 	Secret string
 	// MaxBodyBytes is 32 MiB by default.
 	MaxBodyBytes int64
@@ -81,6 +82,8 @@ type Hooks struct {
 	// machine is nil when the application does not describe itself.
 	machine map[string]any
 
+	missingSecretWarning sync.Once
+
 	stateMutex, leadershipMutex sync.Mutex
 	delivery                    delivery
 }
@@ -95,6 +98,9 @@ func NewHooks(options HooksOptions) (*Hooks, error) {
 	}
 	if err := checkVersion(options.Version); err != nil {
 		return nil, err
+	}
+	if options.Secret == "" {
+		options.Secret = secretOfEnvironment()
 	}
 	secrets, err := secretsOf(options.Secret)
 	if err != nil {
@@ -130,6 +136,10 @@ func refusal(status int, format string, values ...any) *reply {
 }
 
 func (h *Hooks) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if len(h.secrets) == 0 && r.Header.Get("Webhook-Signature") != "" {
+		// The warning does not go to OnError, which may end an application that otherwise works.
+		h.missingSecretWarning.Do(func() { reporterOf(nil, h.options.Logger)(errMissingSecret, nil) })
+	}
 	var answer *reply
 	var snapshot *begunSnapshot
 	err := protect(func() (err error) {

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -129,21 +128,6 @@ func newNode(address string, options Options) (*node, error) {
 		}
 	}
 	return one, nil
-}
-
-// tokenOfService returns what systemd hands to a service with `LoadCredential=API_TOKEN:…`.
-func tokenOfService() string {
-	directory := os.Getenv("CREDENTIALS_DIRECTORY")
-	if directory == "" {
-		return ""
-	}
-	// Without the file, a node with tokens says that the token is missing.
-	content, _ := os.ReadFile(filepath.Join(directory, "API_TOKEN"))
-	// A credential of this name may be meant for another API, and must not make every request invalid.
-	if token := strings.TrimSpace(string(content)); len(token) >= 16 && len(token) <= 512 && isVisible(token) {
-		return token
-	}
-	return ""
 }
 
 func isVisible(text string) bool {

@@ -7,6 +7,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -18,6 +19,9 @@ const (
 	// While a secret is being replaced, there are two signatures. More than a few are never needed.
 	maxSignatures = 16
 )
+
+var errMissingSecret = errors.New("The sidecar signs its requests, but the hooks have no secret, " +
+	"so they accept requests from any program. Give this application the APP_SECRET of its sidecar.")
 
 // secrets is empty when requests need no signature.
 type secrets [][]byte

@@ -1,7 +1,5 @@
-// Where the hooks of an instance listen, and which secret they check. `raft-sidecar dev` and application@.service tell
-// both through the environment.
+// Where the hooks of an instance listen. `raft-sidecar dev` and application@.service tell it through the environment.
 
-import { credentialOfService } from '../client/credential.ts'
 import type { StartOptions } from './types.ts'
 import { shortText } from './values.ts'
 
@@ -28,9 +26,4 @@ export function addressOf({ port, host }: StartOptions): { readonly port: number
       "Cannot start the machine: RAFT_APP_URL does not begin with http://. Set it to the sidecar's APP_URL.",
     )
   return { port: Number(url.port || 80), host: host ?? url.hostname.replace(/^\[|\]$/g, '') }
-}
-
-/** Frameworks also use the name APP_SECRET, so only the form of a sidecar's secret counts. */
-export function secretOfEnvironment(): string | undefined {
-  return [process.env.APP_SECRET?.trim(), credentialOfService('APP_SECRET')].find((text) => text?.startsWith('whsec_'))
 }

@@ -14,7 +14,7 @@ import { createHooks, type Hooks } from '../client/hooks.ts'
 import { Alarm } from './alarm.ts'
 import { Chore, idle } from './chore.ts'
 import type { Contents } from './contents.ts'
-import { addressOf, secretOfEnvironment } from './hooks-address.ts'
+import { addressOf } from './hooks-address.ts'
 import { JobMover } from './job-mover.ts'
 import { beginOf, callError, type LogResult, messageOf, tick, timerError, upgradeOf } from './log-commands.ts'
 import type { MachineParts } from './parts.ts'
@@ -67,7 +67,7 @@ export class Running {
   }
 
   private constructor(rules: Rules, options: StartOptions) {
-    const { port, host, secret = secretOfEnvironment(), maxBodyBytes, onError, ...forClient } = options
+    const { port, host, secret, maxBodyBytes, onError, ...forClient } = options
     const report = reporterOf(onError)
     this.#rules = rules
     this.#replica = new Replica(rules, {

@@ -42,6 +42,19 @@ export class SignatureCheck {
   }
 }
 
+/** Warns at the first signed request. It does not call `onError`, which may end an application that otherwise works. */
+export function missingSecretWarning(): (headers: IncomingHttpHeaders) => void {
+  let hasWarned = false
+  return (headers) => {
+    if (hasWarned || headers['webhook-signature'] === undefined) return
+    hasWarned = true
+    console.warn(
+      'raft-sidecar: The sidecar signs its requests, but the hooks have no secret, ' +
+        'so they accept requests from any program. Give this application the APP_SECRET of its sidecar.',
+    )
+  }
+}
+
 function keyOf(secret: string): KeyObject {
   const base64 = /^whsec_([A-Za-z0-9+/]+={0,2})$/.exec(secret)?.[1]
   // The message must not show the secret.

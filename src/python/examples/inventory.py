@@ -9,7 +9,6 @@ Its sidecar needs APP_URL=http://127.0.0.1:8080/raft. APP_SECRET is the same for
 import argparse
 import hashlib
 import json
-import os
 import signal
 import sqlite3
 import tempfile
@@ -139,7 +138,6 @@ options = parser.parse_args()
 writer = connect()
 writer.executescript(SCHEMA)
 raft = Sidecar(options.sidecar)
-secret = os.environ.get("APP_SECRET") or None
 hooks = Hooks(
     apply_batch=apply_batch,
     position=position,
@@ -147,7 +145,6 @@ hooks = Hooks(
     restore=restore,
     deterministic=True,
     digest=digest,
-    secret=secret,
 )
 in_progress, is_closing = set(), False
 

@@ -7,9 +7,10 @@ import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
+
+from .._credentials import token_of_service
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -74,7 +75,7 @@ def _address_of(url: str, token: str | None, tls: SSLContext | None) -> Address:
         password = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
         headers = f"authorization: Basic {base64.b64encode(password.encode()).decode()}\r\n"
     else:
-        token = token or _token_of_service()
+        token = token or token_of_service()
         headers = f"authorization: Bearer {token}\r\n" if token else ""
     if parts.scheme == "unix" and parts.path:
         return Address(name, parts.path, None, "", f"host: localhost\r\n{headers}")
@@ -87,15 +88,3 @@ def _address_of(url: str, token: str | None, tls: SSLContext | None) -> Address:
     port, own_tls = (443, tls) if parts.scheme == "https" else (80, None)
     headers = f"host: {host}\r\n{headers}"
     return Address(name, parts.hostname, parts.port or port, parts.path.rstrip("/"), headers, own_tls)
-
-
-def _token_of_service() -> str | None:
-    """The token that systemd hands to a service with `LoadCredential=API_TOKEN:…`."""
-    if not (directory := os.environ.get("CREDENTIALS_DIRECTORY")):
-        return None
-    try:
-        token = Path(directory, "API_TOKEN").read_text("utf-8").strip()
-    except (OSError, ValueError):
-        return None
-    # A credential of this name may be meant for another API, and must not make every request invalid.
-    return token if re.fullmatch(r"[!-~]{16,512}", token) else None

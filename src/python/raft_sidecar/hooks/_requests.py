@@ -4,14 +4,22 @@ from __future__ import annotations
 
 import base64
 import hmac
+import logging
 import re
+import threading
 import time
 from collections.abc import Iterator, Sequence
 from email.message import Message
 from http.server import BaseHTTPRequestHandler
 
+from .._credentials import secret_of_environment
+
 _TOLERANCE = 5 * 60
 _PART_BYTES = 64 * 1024
+_MISSING_SECRET = (
+    "The sidecar signs its requests, but the hooks have no secret, so they accept requests from any program. "
+    "Give this application the APP_SECRET of its sidecar."
+)
 
 
 class Refusal(Exception):
@@ -28,13 +36,19 @@ class SenderIsGone(Exception):
 
 class Signatures:
     def __init__(self, secret: str | Sequence[str] | None) -> None:
+        if secret is None:
+            secret = secret_of_environment()
         texts = " ".join([secret] if isinstance(secret, str) else secret or ()).replace(",", " ").split()
         if secret is not None and not (texts and all(re.fullmatch("whsec_[A-Za-z0-9+/]+={0,2}", one) for one in texts)):
             raise ValueError("Cannot use this secret: give whsec_ and base64, or leave it out")
         self._keys = [base64.b64decode(text.removeprefix("whsec_") + "==") for text in texts]
+        self._warnings_left = threading.Semaphore(1)
 
     def check(self, headers: Message, content: bytes) -> None:
         if not self._keys:
+            # The warning does not go to `on_error`, which may end an application that otherwise works.
+            if "webhook-signature" in headers and self._warnings_left.acquire(blocking=False):
+                logging.getLogger("raft_sidecar").warning(_MISSING_SECRET)
             return
         name, moment, given = (headers.get(f"webhook-{part}") for part in ("id", "timestamp", "signature"))
         if name is None or moment is None or given is None:

@@ -58,7 +58,7 @@ class _BaseHooks:
 
         `position()` returns the index of the last command in a stored state. Without it, the state starts empty.
         `restore(file, position)` replaces the state, and is called only when all of it has arrived.
-        `secret` is APP_SECRET of the sidecar.
+        `secret` is APP_SECRET of the sidecar. Default: the environment variable or the systemd credential of that name.
 
         `snapshot()` returns bytes, a binary file, an iterator of bytes, or JSON. Parts must not show later commands, so
         commands wait until a file or an iterator is read to its end. A value that JSON would lose fails the snapshot,

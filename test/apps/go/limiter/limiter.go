@@ -124,7 +124,7 @@ func main() {
 	l := &limiter{raft: must(raftsidecar.New(raftsidecar.Options{URL: *sidecar})), limit: *limit}
 	defer l.raft.Close()
 	http.Handle("/raft/", must(raftsidecar.NewHooks(raftsidecar.HooksOptions{
-		Apply: l.apply, Snapshot: l.snapshot, Restore: l.restore, Secret: os.Getenv("APP_SECRET"),
+		Apply: l.apply, Snapshot: l.snapshot, Restore: l.restore,
 		Deterministic: true, Digest: l.digest,
 	})))
 	var inProgress sync.RWMutex
