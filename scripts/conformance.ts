@@ -1,6 +1,10 @@
-// npm run conformance -- http://127.0.0.1:8080/raft: checks whether a sidecar can keep an application consistent.
-// Usage: conformance/options.ts.
+// npm run conformance -- URL: runs `raft-sidecar check-hooks URL` from the source.
 
-import { main } from './conformance/main.ts'
+import { terminalEnvironment } from '../src/cli/environment.ts'
+import { cliExitCodes } from '../src/cli/exit-codes.ts'
+import { runCommandLine } from '../src/cli/program.ts'
+import { askNodes } from '../src/sidecar/ask-nodes.ts'
 
-process.exitCode = await main(process.argv.slice(2))
+const exitCode = await runCommandLine(process.argv.toSpliced(2, 0, 'check-hooks'), terminalEnvironment(askNodes))
+// Callers of this script expect 64 for wrong options, and for an application that holds data.
+process.exitCode = exitCode === cliExitCodes.usage ? 64 : exitCode

@@ -42,6 +42,9 @@ const offline = [
   'store/transaction-lines.ts',
 ]
 
+/** `check-hooks` judges an application's answers by the node's own rules. */
+const hookRules = ['delivery/answers.ts', 'delivery/machine.ts', 'json/json.ts']
+
 /** What `node/` declares for the parts around it. */
 const nodeTypes = ['node/application/views.ts', 'node/contract.ts', 'node/peer-messages.ts', 'node/ports.ts']
 
@@ -117,8 +120,17 @@ const folders: Readonly<Record<string, Folder>> = {
   machine: { values: ['client', 'protocol', 'store/ordered.ts'], types: [] },
   testing: { values: ['client', 'protocol', 'machine', 'config/child-environment.ts', 'base/package.ts'], types: [] },
   cli: {
-    values: ['client', 'protocol', 'config', 'base/errors.ts', 'base/package.ts', 'store/jobs/settings.ts', ...offline],
-    types: ['api', 'raft', 'store'],
+    values: [
+      'client',
+      'protocol',
+      'config',
+      'base/errors.ts',
+      'base/package.ts',
+      'store/jobs/settings.ts',
+      ...offline,
+      ...hookRules,
+    ],
+    types: ['api', 'delivery/hooks.ts', 'node/application/views.ts', 'raft', 'store'],
   },
   sidecar: { values: ['*'], types: [] },
   main: { values: ['*'], types: [] },

@@ -4,6 +4,7 @@
 import { Command, CommanderError, Option } from 'commander'
 import type { Client } from '../client/client.ts'
 import { newPeerSecret } from '../config/config.ts'
+import { addCheckHooksCommand } from './check-hooks-program.ts'
 import { addTokenCommands, showCaller } from './commands/access.ts'
 import { listActions } from './commands/audit.ts'
 import { defaultMaxAge, snapshot } from './commands/backup.ts'
@@ -278,6 +279,8 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     )
     .addHelpText('after', examples('repair n3', 'repair n2 --from n3', 'repair --accept'))
     .action(call(repair))
+
+  addCheckHooksCommand(program, environment, done)
 
   program.commandsGroup('Keys:')
 

@@ -1,12 +1,20 @@
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Finding } from '../../scripts/conformance/check.ts'
-import { allChecks } from '../../scripts/conformance/checks.ts'
-import { main } from '../../scripts/conformance/main.ts'
+import { promisify } from 'node:util'
+import { gunzipSync, gzipSync } from 'node:zlib'
+import Database from 'libsql'
+import { sidecarProgram } from '../../scripts/build/compile.ts'
+import { freePorts } from '../../scripts/harness/ports.ts'
+import type { Finding } from '../../src/cli/check-hooks/check.ts'
+import { allChecks } from '../../src/cli/check-hooks/checks.ts'
+import { findAppSecret } from '../../src/config/app-secret.ts'
+import { runAt, runCheckHooks } from '../cli/command-line.ts'
 import {
   type Answer,
   type DeliveredBatch,
@@ -18,7 +26,7 @@ import {
 } from './example-app.ts'
 import { temporaryDirectory } from './temporary-directory.ts'
 
-const secret = `whsec_${Buffer.from('of the conformance test').toString('base64')}`
+const secret = `whsec_${Buffer.from('the secret of the conformance test').toString('base64')}`
 
 interface Run {
   readonly exitCode: number
@@ -36,12 +44,9 @@ async function examine(t: TestContext, apps: readonly ExampleApp[], ...options: 
 }
 
 async function run(argv: readonly string[]): Promise<Run> {
-  const said: string[] = []
-  const complaints: string[] = []
-  const output = { say: (line: string) => said.push(line), complain: (line: string) => complaints.push(line) }
-  const exitCode = await main(argv, output)
-  const { findings = [] } = said.length === 0 ? {} : JSON.parse(said.join('\n'))
-  return { exitCode, findings, complaint: complaints.join('\n') }
+  const { exitCode, stdout, stderr } = await runCheckHooks(argv)
+  const { findings = [] } = JSON.parse(stdout || '{}')
+  return { exitCode, findings, complaint: stderr.replace(/^raft-sidecar: /, '') }
 }
 
 function sentences(findings: readonly Finding[], status: Finding['status']): Record<string, string> {
@@ -58,6 +63,37 @@ class ReorderingApp extends DescribedApp {
     if (command.index <= this.#newest) return { b: 2, a: 1 }
     this.#newest = command.index
     return { a: 1, b: 2 }
+  }
+}
+
+/** It sends its snapshots in chunks. `frame` gets the text of raft-end, and returns headers and a text to append. */
+function streamingApp(frame: (end: string) => readonly [Record<string, string>, string]): ExampleApp {
+  return new (class extends ExampleApp {
+    override async sendSnapshot(response: ServerResponse): Promise<void> {
+      const [headers, tail] = frame(String(response.req.headers['raft-end']))
+      response.writeHead(200, { 'raft-position': String(this.position), ...headers }).write(JSON.stringify(this.state))
+      response.end(tail)
+    }
+  })()
+}
+
+/** Both copies of a batch of `overlap` pass its comparison of `after` before either one is applied. */
+class RacingApp extends ExampleApp {
+  #release: (() => void) | null = null
+
+  override async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    if (request.url !== '/raft/apply') return await super.handle(request, response)
+    const batch = parse(await this.receive(request))
+    if (batch?.commands.length === 25 && batch.after === this.position) {
+      if (this.#release !== null) this.#release()
+      else
+        await new Promise<void>((resolve) => {
+          this.#release = resolve
+        })
+      this.#release = null
+      this.position = batch.after
+    }
+    send(response, this.apply(batch))
   }
 }
 
@@ -151,7 +187,49 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
     () => [
       new (class extends ExampleApp {
         override answer(hook: string, body: Buffer, raftPosition: number): Answer {
-          return body.length > 1024 * 1024 ? { status: 413 } : super.answer(hook, body, raftPosition)
+          return hook === 'POST /raft/apply' && body.length > 1024 * 1024
+            ? { status: 413 }
+            : super.answer(hook, body, raftPosition)
+        }
+      })(),
+    ],
+  ],
+  'refuses snapshots above 1 MiB': [
+    'large-snapshot',
+    /^PUT \/snapshot with 4 MiB was answered 413, .* client_max_body_size 0$/,
+    () => [
+      new (class extends ExampleApp {
+        override async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+          let sizeBytes = 0
+          // Like a proxy, it answers before the request has ended.
+          request.on('data', ({ length }) => {
+            sizeBytes += length
+            if (request.method === 'PUT' && sizeBytes > 1024 * 1024 && !response.headersSent)
+              send(response, { status: 413, headers: { connection: 'keep-alive' } })
+          })
+          await super.handle(request, response)
+        }
+      })(),
+    ],
+  ],
+  'streams a snapshot through a proxy without a proof of its end': [
+    'snapshot-end',
+    /^The snapshot has no proof of its end, and the proxy "nginx.*: send Content-Length, or repeat the header raft-end/,
+    () => [streamingApp(() => [{ server: 'nginx/1.22.1' }, ''])],
+  ],
+  'compares "after" before it holds the lock': [
+    'overlap',
+    /accepted both as new: take the write lock first/,
+    () => [new RacingApp()],
+  ],
+  'compares "after" before it holds the lock, and returns no results': [
+    'overlap',
+    /^Batches arrived twice at the same time: the state differs/,
+    () => [
+      new (class extends RacingApp {
+        override decide(command: DeliveredCommand): unknown {
+          super.decide(command)
+          return null
         }
       })(),
     ],
@@ -426,7 +504,7 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
         }
         override apply(batch: DeliveredBatch | null): Answer {
           if (batch?.after !== this.#acknowledged[0]?.after) this.#catchUp()
-          if (batch === null || batch.after !== this.position) return super.apply(batch)
+          if (batch?.commands.length !== 2 || batch.after !== this.position) return super.apply(batch)
           this.#acknowledged.push(batch)
           return { status: 204 }
         }
@@ -921,7 +999,7 @@ describe('conformance explains the consequences', () => {
     const ahead = applyOnly()
     const { complaint, exitCode } = await examine(t, [new ExampleApp(), ahead])
     assert.match(complaint, /does not report its position, so it may hold data/)
-    assert.equal(exitCode, 64)
+    assert.equal(exitCode, 2)
   })
 
   it('of a missing --secret when the application expects signatures', async (t) => {
@@ -932,20 +1010,157 @@ describe('conformance explains the consequences', () => {
   })
 
   it('of an application that is not running', async () => {
-    const { findings, exitCode } = await run(['http://127.0.0.1:9/raft', '--json'])
+    const { findings, exitCode } = await run([`http://127.0.0.1:${await freePorts(1)}/raft`, '--json'])
     assert.match(sentences(findings, 'failed').position ?? '', /got no complete answer: .*ECONNREFUSED/)
     assert.equal(exitCode, 1)
   })
 })
 
+describe('odd JSON', () => {
+  const unreadable = {
+    'half an emoji': '\\ud800',
+    'a huge number': '1e400',
+    'an empty key': '{"":',
+    'a NUL key': '{"\\u0000',
+    '500 levels': '['.repeat(500),
+    null: '"command":null',
+  }
+  for (const [what, text] of Object.entries(unreadable)) {
+    it(`fails an application that cannot read ${what}`, async (t) => {
+      const app = new (class extends ExampleApp {
+        override answer(hook: string, body: Buffer, raftPosition: number): Answer {
+          return body.includes(text) ? { status: 500 } : super.answer(hook, body, raftPosition)
+        }
+      })()
+      assert.deepEqual(Object.keys(sentences((await examine(t, [app])).findings, 'failed')), ['any-json'])
+    })
+  }
+})
+
+describe('a streamed snapshot', () => {
+  const cases: Record<string, [Parameters<typeof streamingApp>[0], Finding['status'], RegExp]> = {
+    'passes with raft-end behind a proxy': [(end) => [{ 'raft-end': end, via: '1.1 proxy' }, end], 'ok', /cut short$/],
+    'passes with a remark if it has no proof and no proxy': [() => [{}, ''], 'ok', /has no proof of its end/],
+    'fails with a line break after the text': [
+      (end) => [{ 'raft-end': end }, `${end}\n`],
+      'failed',
+      /does not end with/,
+    ],
+    'fails with the text but not the header': [(end) => [{}, end], 'failed', /repeat that header/],
+    'fails with a text of its own': [() => [{ 'raft-end': 'END' }, 'END'], 'failed', /repeat that header/],
+  }
+  for (const [title, [frame, status, sentence]] of Object.entries(cases)) {
+    it(title, async (t) => {
+      const { findings, exitCode } = await examine(t, [streamingApp(frame)])
+      assert.match(sentences(findings, status)['snapshot-end'] ?? '', sentence)
+      assert.equal(exitCode, status === 'ok' ? 0 : 1)
+    })
+  }
+})
+
+describe('a snapshot that is the file of a database', () => {
+  /** Each write changes a counter in the file. `table` is where a restore reads the state. */
+  async function sqliteApp(t: TestContext, { isZipped = false, table = 'received.state' } = {}): Promise<ExampleApp> {
+    const directory = await temporaryDirectory(t)
+    const [own, received] = [join(directory, 'own.db'), join(directory, 'received.db')]
+    const db = new Database(own)
+    t.after(() => db.close())
+    db.exec('PRAGMA synchronous = OFF; CREATE TABLE state (id INTEGER PRIMARY KEY, json TEXT)')
+    return new (class extends ExampleApp {
+      override apply(batch: DeliveredBatch | null): Answer {
+        const { position } = this
+        const answer = super.apply(batch)
+        if (this.position !== position) db.prepare('REPLACE INTO state VALUES (1, ?)').run(JSON.stringify(this.state))
+        return answer
+      }
+      override async sendSnapshot(response: ServerResponse): Promise<void> {
+        response
+          .setHeader('raft-position', this.position)
+          .end(isZipped ? gzipSync(readFileSync(own)) : readFileSync(own))
+      }
+      override restore(body: Buffer, raftPosition: number): void {
+        writeFileSync(received, isZipped ? gunzipSync(body) : body)
+        db.exec(`ATTACH '${received}' AS received; REPLACE INTO state SELECT * FROM ${table}; DETACH received; VACUUM`)
+        rmSync(received)
+        super.restore(Buffer.from(db.prepare('SELECT json FROM state').all()[0].json), raftPosition)
+      }
+    })()
+  }
+
+  for (const isZipped of [false, true]) {
+    it(`passes although a restore changes its bytes${isZipped ? ', also when it is compressed' : ''}`, async (t) => {
+      const { findings } = await examine(t, [await sqliteApp(t, { isZipped })])
+      assert.deepEqual(sentences(findings, 'failed'), {})
+      assert.match(sentences(findings, 'ok').restore ?? '', /the checks compare results and digests/)
+    })
+  }
+
+  it('fails when a restore keeps the old rows', async (t) => {
+    const { findings } = await examine(t, [await sqliteApp(t, { table: 'main.state' })])
+    assert.match(
+      sentences(findings, 'failed').restore ?? '',
+      /^After restoring the snapshot at \d+, command \d+ returns/,
+    )
+  })
+})
+
 describe('the command line of conformance', () => {
+  it('warns before the first write', async (t) => {
+    const app = new ExampleApp()
+    t.after(() => app.close())
+    const warnings: string[] = []
+    await runAt('', ['check-hooks', `${await app.listen()}/`], {
+      stderr: (text) => warnings.push(`${app.position} ${text}`),
+    })
+    assert.match(warnings.join(''), /^0 Warning: the checks overwrite the state of http:\S+\/raft\. /)
+  })
+
+  const places: Record<string, [env: Record<string, string>, files: Record<string, string>]> = {
+    'the environment, during a rotation': [{ APP_SECRET: `${secret} whsec_${'A'.repeat(32)}` }, {}],
+    'a .env from Windows': [{}, { '.env': `\uFEFFAPP_SECRET="${secret}"\r\n` }],
+    'a file, beside the APP_SECRET of a framework': [
+      { APP_SECRET_FILE: 'key' },
+      { key: `${secret}\r\n`, '.env': 'APP_SECRET=2ca64f8d' },
+    ],
+    'a credential': [{ CREDENTIALS_DIRECTORY: '.' }, { APP_SECRET: secret }],
+  }
+  for (const [place, [env, files]] of Object.entries(places)) {
+    it(`finds the secret in ${place}`, async (t) => {
+      const app = new ExampleApp(secret)
+      t.after(() => app.close())
+      const cwd = await temporaryDirectory(t)
+      for (const [name, text] of Object.entries(files)) await writeFile(join(cwd, name), text)
+      const { stdout } = await promisify(execFile)(
+        process.execPath,
+        [sidecarProgram, 'check-hooks', await app.listen()],
+        { cwd, env },
+      )
+      assert.match(stdout, /^ok +signature:/m)
+    })
+  }
+
+  it('finds the secret of a service', async (t) => {
+    const directory = await temporaryDirectory(t)
+    await writeFile(join(directory, 'shop.env'), 'NODE_ID=n1\n')
+    await writeFile(join(directory, 'shop.app-secret'), `${secret}\n`)
+    assert.equal(findAppSecret('shop', directory), secret)
+  })
+
+  it('runs as `npm run conformance` without a terminal, and exits with 64 when the application holds data', async (t) => {
+    const app = new ExampleApp()
+    t.after(() => app.close())
+    const args = ['run', '--silent', 'conformance', '--', await app.listen(), '--json']
+    assert.equal(JSON.parse((await promisify(execFile)('npm', args)).stdout).ok, true)
+    await assert.rejects(promisify(execFile)('npm', args), { code: 64 })
+  })
+
   it('does not change an application that has data, unless --allow-reset is given', async (t) => {
     const app = new ExampleApp()
     app.position = 41
     const url = await app.listen()
     t.after(() => app.close())
     const refused = await run([url])
-    assert.equal(refused.exitCode, 64)
+    assert.equal(refused.exitCode, 2)
     assert.match(
       refused.complaint,
       /is at position 41\. .* start a new instance, or allow the loss of its data with --allow-reset/,
@@ -958,7 +1173,7 @@ describe('the command line of conformance', () => {
 
   it('sends the given commands in turn, and numbers them', async (t) => {
     const file = join(await temporaryDirectory(t), 'commands.ndjson')
-    await writeFile(file, '{"op":"b","id":"{n}"}\n\n{"op":"c"}\n')
+    await writeFile(file, '\uFEFF{"op":"b","id":"{n}"}\r\n\r\n{"op":"c"}\n')
     const seen: unknown[] = []
     const app = new (class extends ExampleApp {
       override decide(command: DeliveredCommand): unknown {
@@ -975,8 +1190,7 @@ describe('the command line of conformance', () => {
     const app = new DescribedApp()
     const url = await app.listen()
     t.after(() => app.close())
-    const lines: string[] = []
-    await main([url], { say: (line) => lines.push(line), complain: assert.fail })
+    const { lines } = await runCheckHooks([url])
     assert.equal(lines.length, allChecks.length + 2)
     assert.match(lines[0] ?? '', /^http:.*, from index 1 on, with neutral commands like .*: the checks see more with/)
     assert.equal(
@@ -987,20 +1201,20 @@ describe('the command line of conformance', () => {
   })
 
   const refused: Readonly<Record<string, readonly [argv: readonly string[], complaint: RegExp]>> = {
-    'no URL': [[], /^Give one URL/],
+    'no URL': [[], /missing required argument 'url'/],
+    'a URL with a query': [['http://127.0.0.1:9/hook?a=1'], /^Cannot append \/apply to /],
     'an invalid URL': [['localhost:8080'], /^localhost:8080 is not an HTTP URL/],
     'an invalid secret': [['http://127.0.0.1:9', '--secret', 'geheim'], /^The secret is invalid/],
-    'a command that is not valid JSON': [['http://127.0.0.1:9', '--command', '{op}'], /^{op} is not a command/],
-    'a missing file': [['http://127.0.0.1:9', '--commands', '/nowhere'], /^Cannot read --commands/],
+    'a command that is not valid JSON': [['http://127.0.0.1:9', '--command', '{op}'], /^The command {op} is not JSON/],
+    'a missing file': [['http://127.0.0.1:9', '--commands', '/nowhere'], /^Cannot read \/nowhere/],
     'an invalid time-out': [['http://127.0.0.1:9', '--timeout-ms', '5s'], /^--timeout-ms is 5s/],
     'an unknown option': [['http://127.0.0.1:9', '--force'], /--force/],
   }
   for (const [what, [argv, expected]] of Object.entries(refused)) {
-    it(`answers ${what} with an explanation and the usage`, async () => {
+    it(`answers ${what} with an explanation`, async () => {
       const { exitCode, complaint } = await run(argv)
-      assert.equal(exitCode, 64)
+      assert.equal(exitCode, 2)
       assert.match(complaint, expected)
-      assert.match(complaint, /\n\nUsage: npm run conformance/)
     })
   }
 })

@@ -9,13 +9,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { after, before, describe, it, type TestContext } from 'node:test'
-import { allChecks } from '../../scripts/conformance/checks.ts'
-import { main } from '../../scripts/conformance/main.ts'
 import { until } from '../../scripts/harness/until.ts'
+import { allChecks } from '../../src/cli/check-hooks/checks.ts'
 import { createClient } from '../../src/client/client.ts'
 import { exactJson } from '../../src/client/exact-json.ts'
 import { appliedAt } from '../api/fake-node.ts'
 import { startApi } from '../api/running-api.ts'
+import { runCheckHooks } from '../cli/command-line.ts'
 import { startFakeSidecar } from '../cli/fake-sidecar.ts'
 import { FakeSidecar } from './fake-sidecar.ts'
 import { type Answer, pythonEnv, type ServiceOptions, ServiceProcess, whyNoGo, whyNoPython } from './service-process.ts'
@@ -125,10 +125,9 @@ function keepsTheContract({ commands, start, change, effects, startRejecting, ke
   it('passes every conformance check, with two instances and signatures', async (t) => {
     const options = { secrets: `${secret} whsec_b2xk` }
     const [one, other] = await Promise.all([start(t, options), start(t, options)])
-    const lines: string[] = []
     const known = commands.flatMap((command) => ['--command', command])
     const argv = [one.hooks, '--peer', other.hooks, '--secret', secret, ...known, '--timeout-ms', '60000']
-    const exitCode = await main(argv, { say: (line) => lines.push(line), complain: assert.fail })
+    const { exitCode, lines } = await runCheckHooks(argv)
     const notOk = lines.slice(1, -1).filter((line) => !line.startsWith('ok '))
     assert.equal(notOk.length, 1, notOk.join('\n'))
     assert.match(notOk[0] ?? '', /^skipped +leadership: there is no leadership hook/)

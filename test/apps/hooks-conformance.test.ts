@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import { allChecks } from '../../scripts/conformance/checks.ts'
-import { main } from '../../scripts/conformance/main.ts'
+import { allChecks } from '../../src/cli/check-hooks/checks.ts'
 import { createHooks } from '../../src/client/hooks.ts'
+import { runCheckHooks } from '../cli/command-line.ts'
 
 /** It answers each file with the first path that had the same digest. */
 async function startCatalog(t: TestContext, secret: string): Promise<string> {
@@ -43,9 +43,8 @@ test('a state machine on createHooks passes every conformance check, with two in
     '--command',
     json,
   ])
-  const lines: string[] = []
   const argv = [one, '--peer', other, '--secret', secret, ...commands, '--timeout-ms', '60000']
-  const exitCode = await main(argv, { say: (line) => lines.push(line), complain: assert.fail })
+  const { exitCode, lines } = await runCheckHooks(argv)
   const notOk = lines.slice(1, -1).filter((line) => !line.startsWith('ok '))
   assert.match(notOk.join('\n'), /^skipped +leadership: there is no leadership hook.*$/)
   assert.equal(lines.length, allChecks.length + 2)

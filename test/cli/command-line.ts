@@ -37,3 +37,9 @@ export async function runAt(
   })
   return { exitCode, stdout, stderr }
 }
+
+/** Runs `check-hooks`. The lines are a heading, one line per check, and a summary. */
+export async function runCheckHooks(args: readonly string[]): Promise<Outcome & { readonly lines: readonly string[] }> {
+  const outcome = await runAt('', ['check-hooks', ...args])
+  return { ...outcome, lines: outcome.stdout.trimEnd().split('\n') }
+}

@@ -13,7 +13,6 @@ import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { project } from '../../scripts/build/compile.ts'
 import { buildTypes } from '../../scripts/build/types.ts'
-import { main } from '../../scripts/conformance/main.ts'
 import { freePorts } from '../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
@@ -380,7 +379,20 @@ test('the hooks in the example of the manual pass every conformance check', asyn
   const url = `http://127.0.0.1:${appPort}/raft`
   await until('the hooks', async () => (await fetch(`${url}/position`).catch(() => null))?.ok)
   const commands = ['--command', '{"name":"a","by":{n}}', '--command', 'null']
-  const lines: string[] = []
-  const output = { say: (line: string) => lines.push(line), complain: assert.fail }
-  assert.equal(await main([url, ...commands, '--timeout-ms', '60000'], output), 0, lines.join('\n'))
+  assert.match(await sidecar({}, 'check-hooks', url, ...commands, '--timeout-ms', '60000'), /^\d+ ok, 0 failed/m)
+})
+
+test('a node runs without the bundle of check-hooks', async (t) => {
+  const copy = join(directory, 'without-checks')
+  await cp(join(directory, 'node_modules/raft-sidecar'), copy, { recursive: true })
+  const removed: string[] = []
+  for (const name of (await readdir(join(copy, 'dist'))).filter((name) => name.endsWith('.js'))) {
+    if (!(await readFile(join(copy, 'dist', name), 'utf8')).includes('// src/cli/check-hooks/')) continue
+    await rm(join(copy, 'dist', name))
+    removed.push(name)
+  }
+  assert.match(removed.join(), /^check-hooks-\w+\.js$/)
+  const cluster = await ClusterProcesses.start({ size: 1, program: join(copy, 'dist/main.js') })
+  t.after(() => cluster.close())
+  await cluster.leader()
 })

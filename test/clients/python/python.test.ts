@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { sidecarProgram } from '../../../scripts/build/compile.ts'
-import { main } from '../../../scripts/conformance/main.ts'
 import { createClient } from '../../../src/client/client.ts'
 import { pythonEnv, ServiceProcess, whyNoPython } from '../../apps/service-process.ts'
+import { runCheckHooks } from '../../cli/command-line.ts'
 import { pythonWith } from '../../python/python-with.ts'
 
 const run = promisify(execFile)
@@ -72,9 +72,8 @@ threading.Event().wait()`
     const secrets = `whsec_${Buffer.from('of the hooks in Python').toString('base64')}`
     const start = () => ServiceProcess.start(t, ['python3', '-c', program], { secrets })
     const [one, other] = await Promise.all([start(), start()])
-    const lines: string[] = []
     const argv = [one.hooks, '--peer', other.hooks, '--secret', secrets, '--command', '{n}', '--timeout-ms', '60000']
-    await main(argv, { say: (line) => lines.push(line), complain: assert.fail })
+    const { lines } = await runCheckHooks(argv)
     assert.ok(lines.length > 2)
     assert.deepEqual(
       lines.slice(1, -1).filter((line) => !line.startsWith('ok ')),

@@ -1,10 +1,11 @@
 // The application that is checked: its hooks, the log whose commands it gets, and its first result for each command.
 
+import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import type { ApplyOutcome } from '../../src/delivery/hooks.ts'
-import type { Description } from '../../src/delivery/machine.ts'
-import type { Entry } from '../../src/raft/entry.ts'
+import type { ApplyOutcome } from '../../delivery/hooks.ts'
+import type { Description } from '../../delivery/machine.ts'
+import type { Entry } from '../../raft/entry.ts'
 import { type ApplyBodyOptions, applyBody } from './apply-body.ts'
 import { clipped, Failure, Skip } from './finding.ts'
 import type { Hooks, Introduction, OpenedSnapshot, TakenSnapshot } from './hooks.ts'
@@ -35,6 +36,7 @@ export class Subject {
   digestsWell = false
   /** Null: not known yet. */
   #snapshotsAreRepeatable: boolean | null = null
+  #bytesShowState: boolean | null = null
 
   constructor(hooks: Hooks, log: Log, { position, ...description }: Introduction) {
     this.hooks = hooks
@@ -166,6 +168,26 @@ export class Subject {
       this.#snapshotsAreRepeatable = first !== null && first === second
     }
     return this.#snapshotsAreRepeatable
+  }
+
+  /**
+   * Whether equal states have equal snapshots, however they came about. The file of a database also holds counters of
+   * its writes, and free pages. The first call may restore the current state.
+   */
+  async bytesShowState(): Promise<boolean> {
+    this.#bytesShowState ??= (await this.snapshotsAreRepeatable()) && !(await this.#snapshotsHoldHistory())
+    return this.#bytesShowState
+  }
+
+  async #snapshotsHoldHistory(): Promise<boolean> {
+    const current = await this.snapshot()
+    if (current.body.toString('latin1', 0, 16) === 'SQLite format 3\0') return true
+    // A text that changes with each restore shows a fault, such as old rows that were not deleted.
+    if (isUtf8(current.body) && !current.body.includes(0)) return false
+    await this.restore(current)
+    const once = await this.#digest()
+    await this.restore(current)
+    return once !== (await this.#digest())
   }
 
   async #digest(): Promise<string | null> {

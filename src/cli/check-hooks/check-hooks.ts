@@ -1,36 +1,21 @@
-// The command line of the conformance suite. Before the checks, it reads the position of the application, and refuses
-// to overwrite existing data.
+// `raft-sidecar check-hooks`. Before the checks, it reads the position of the application, and refuses to overwrite
+// existing data.
 
+import type { CliEnvironment } from '../environment.ts'
+import { usageError } from '../failure.ts'
+import { printable } from '../terminal.ts'
 import { type Finding, type Peer, runChecks } from './check.ts'
 import { checksFor } from './checks.ts'
 import { Failure } from './finding.ts'
 import { Hooks, type Introduction } from './hooks.ts'
 import { Log } from './log.ts'
-import { type Options, readOptions, UsageError, usage } from './options.ts'
+import { type CheckFlags, type Options, readOptions } from './options.ts'
 import { Subject } from './subject.ts'
 
-export interface Output {
-  say(line: string): void
-  complain(line: string): void
-}
-
-/** Returns the exit code. */
-export async function main(argv: readonly string[], { say, complain }: Output = stdio): Promise<number> {
-  try {
-    const options = readOptions(argv)
-    if (options === null) {
-      say(usage)
-      return 0
-    }
-    return await examine(options, say)
-  } catch (error) {
-    if (!(error instanceof UsageError)) throw error
-    complain(`${error.message}\n\n${usage}`)
-    return 64
-  }
-}
-
-async function examine(options: Options, say: (line: string) => void): Promise<number> {
+/** Resolves with the exit code. */
+export async function checkHooks(target: string, flags: CheckFlags, environment: CliEnvironment): Promise<number> {
+  const options = await readOptions(target, flags, environment.stdin)
+  const say = (line: string) => void environment.stdout(`${printable(line)}\n`)
   const { url, peerUrl, secret, timeoutMs, isJson } = options
   const hooks = new Hooks({ url, secret, timeoutMs })
   const peerHooks = peerUrl === null ? null : new Hooks({ url: peerUrl, secret, timeoutMs })
@@ -44,6 +29,10 @@ async function examine(options: Options, say: (line: string) => void): Promise<n
     if (subject === null) return report(options, findings, say)
     if (!isJson) say(heading(options, subject.log.start))
     const peer = peerHooks === null ? null : await startPeer(peerHooks, subject, options)
+    const overwritten = peerUrl === null ? url : `${url} and ${peerUrl}`
+    environment.stderr(
+      `Warning: the checks overwrite the state of ${overwritten}. Delete the test data before a node delivers there.\n`,
+    )
     await runChecks(checksFor(subject.description), { subject, peer, secret }, found)
     return report(options, findings, say)
   } finally {
@@ -53,7 +42,7 @@ async function examine(options: Options, say: (line: string) => void): Promise<n
 }
 
 /**
- * Null, with a finding, when the application does not answer correctly. Throws UsageError when its state must not be
+ * Null, with a finding, when the application does not answer correctly. Throws when its state must not be
  * overwritten.
  */
 async function start(hooks: Hooks, options: Options, found: (finding: Finding) => void): Promise<Subject | null> {
@@ -78,7 +67,7 @@ async function startPeer(hooks: Hooks, subject: Subject, options: Options): Prom
     mayBeWritten(hooks.url, position, options)
     return { subject: new Subject(hooks, subject.log, introduction), position }
   } catch (error) {
-    if (error instanceof Failure) throw new UsageError(`Cannot use the second instance: ${error.message}`)
+    if (error instanceof Failure) throw usageError(`Cannot use the second instance: ${error.message}`)
     throw error
   }
 }
@@ -86,7 +75,7 @@ async function startPeer(hooks: Hooks, subject: Subject, options: Options): Prom
 function mayBeWritten(url: string, position: number | null, { allowReset }: Options): void {
   if (position === 0 || allowReset) return
   const why = position === null ? 'does not report its position, so it may hold data' : `is at position ${position}`
-  throw new UsageError(
+  throw usageError(
     `${url} ${why}. The checks overwrite the state of the application: start a new instance, or allow the loss of its data with --allow-reset`,
   )
 }
@@ -98,7 +87,6 @@ function heading({ url, commands, areOwnCommands }: Options, start: number): str
   return `${url}, from index ${start + 1} on, with ${kind}`
 }
 
-const stdio: Output = { say: (line) => console.log(line), complain: (line) => console.error(line) }
 const words = { ok: 'ok      ', failed: 'FAILED  ', skipped: 'skipped ' } as const
 
 function line({ check, status, sentence }: Finding): string {

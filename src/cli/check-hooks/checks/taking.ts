@@ -1,6 +1,7 @@
 // Commands and batches that every application must accept, and the form of its answers.
 
-import type { Entry } from '../../../src/raft/entry.ts'
+import { maxJsonDepth } from '../../../json/json.ts'
+import type { Entry } from '../../../raft/entry.ts'
 import { unknownFields } from '../apply-body.ts'
 import type { Check } from '../check.ts'
 import { clipped, Failure, Skip } from '../finding.ts'
@@ -21,8 +22,12 @@ const oddities = [
   '[]',
   '{}',
   '{"__proto__":{"op":1},"constructor":{"prototype":null}}',
-  '{"op":"\\ud800","n":1e400,"N":123456789012345678901234567890}',
-  `${'['.repeat(100)}${']'.repeat(100)}`,
+  '{"op":"\\ud800"}',
+  '{"\\udc00":1}',
+  '{"n":1e400,"N":123456789012345678901234567890}',
+  '{"":1}',
+  '{"\\u0000":"\\u0000"}',
+  `${'['.repeat(maxJsonDepth)}${']'.repeat(maxJsonDepth)}`,
 ]
 
 export const taking: readonly Check[] = [

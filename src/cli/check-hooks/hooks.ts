@@ -1,9 +1,10 @@
 // Calls the hooks of an application as a sidecar does, and judges the answers with the sidecar's own rules. A missing
 // answer, or one that breaks the contract, is a Failure.
 
+import { randomUUID } from 'node:crypto'
 import { Agent as HttpAgent, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
-import { messageOf } from '../../src/base/errors.ts'
+import { messageOf } from '../../base/errors.ts'
 import {
   descriptionIn,
   type HookAnswer,
@@ -12,10 +13,10 @@ import {
   judgePositionAnswer,
   judgeRestoreAnswer,
   judgeSnapshotAnswer,
-} from '../../src/delivery/answers.ts'
-import type { ApplyOutcome, RestoreOutcome } from '../../src/delivery/hooks.ts'
-import { type Description, undescribed } from '../../src/delivery/machine.ts'
-import type { Entry } from '../../src/raft/entry.ts'
+} from '../../delivery/answers.ts'
+import type { ApplyOutcome, RestoreOutcome } from '../../delivery/hooks.ts'
+import { type Description, undescribed } from '../../delivery/machine.ts'
+import type { Entry } from '../../raft/entry.ts'
 import { sender } from './apply-body.ts'
 import { Exchange, type ExchangeOptions } from './exchange.ts'
 import { Failure } from './finding.ts'
@@ -46,6 +47,8 @@ export interface TakenSnapshot {
 
 export interface OpenedSnapshot {
   readonly position: number
+  readonly headers: IncomingMessage['headers']
+  /** The state, without the text of `raft-end`. */
   read(): Promise<Buffer>
 }
 
@@ -123,15 +126,18 @@ export class Hooks {
 
   /** Null: the application does not offer the hook. The caller reads the body. */
   async openSnapshot(): Promise<OpenedSnapshot | null> {
-    const headers = this.signed(this.#freshId('snapshot'), nothing)
+    const end = randomUUID()
+    const headers = { ...this.signed(this.#freshId('snapshot'), nothing), 'raft-end': end }
     const exchange = this.#begin({ method: 'POST', hook: '/snapshot', headers, sizeBytes: 0 })
     const response = await exchange.head()
-    const isBounded = 'content-length' in response.headers || 'transfer-encoding' in response.headers
+    const isBounded = ['content-length', 'transfer-encoding', 'raft-end'].some((name) => name in response.headers)
     const status = response.statusCode ?? 0
     const answer = status === 200 ? { status, retryAfter: null, body: '' } : await read(exchange, response)
     const raftPosition = response.headers['raft-position']
     const position = judged(() => judgeSnapshotAnswer(answer, raftPosition, isBounded))
-    return position === null ? null : { position, read: () => exchange.read(response) }
+    if (position === null) return null
+    const readState = async () => withoutEnd(await exchange.read(response), end, response.headers['raft-end'])
+    return { position, headers: response.headers, read: readState }
   }
 
   async snapshot(): Promise<TakenSnapshot | null> {
@@ -222,6 +228,19 @@ export class Hooks {
     await exchange.write(body)
     return await answerOf(exchange)
   }
+}
+
+function withoutEnd(body: Buffer, end: string, repeated: unknown): Buffer {
+  const hasEnd = body.subarray(-end.length).toString() === end
+  if (repeated === undefined && !hasEnd) return body
+  if (repeated !== end)
+    throw new Failure(
+      'The snapshot lacks the header raft-end with the text of the request: repeat that header unchanged',
+    )
+  if (hasEnd) return body.subarray(0, -end.length)
+  throw new Failure(
+    'The snapshot has the header raft-end, but does not end with its text: append the text to the state, without a line break after it',
+  )
 }
 
 function restoreHeaders(position: number): Headers {

@@ -1,13 +1,13 @@
 // Signatures of Standard Webhooks. The application must refuse requests that are not from the sidecar, or that were
 // signed long ago.
 
-import type { Entry } from '../../../src/raft/entry.ts'
+import type { Entry } from '../../../raft/entry.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import { sign, signatureHeaders } from '../signature.ts'
 import { difference, type Subject } from '../subject.ts'
 
-const unsignedRun = 'the requests were not signed: if you use APP_SECRET, give the same secret with --secret'
+const unsignedRun = 'the requests were not signed: if the node has a secret, set APP_SECRET or give --secret'
 const otherSecret = `whsec_${Buffer.from('a secret of another sidecar').toString('base64')}`
 /** The libraries of Standard Webhooks accept signatures that are up to five minutes old. */
 const toleranceSeconds = 300

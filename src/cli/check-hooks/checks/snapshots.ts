@@ -1,11 +1,15 @@
 // Snapshots of the application's state. With them, the log can be compacted, and an instance can restart with empty
 // state.
 
-import type { Entry } from '../../../src/raft/entry.ts'
+import type { Entry } from '../../../raft/entry.ts'
 import type { Check } from '../check.ts'
-import { Failure, Skip } from '../finding.ts'
+import { clipped, Failure, Skip } from '../finding.ts'
 import type { TakenSnapshot } from '../hooks.ts'
 import { difference, range, type Subject } from '../subject.ts'
+
+const proxies = /nginx|openresty|apache|caddy|envoy|litespeed|lighttpd|iis/i
+/** More than the default limit of nginx and of most frameworks. */
+const largeSnapshotBytes = 4 * 1024 * 1024
 
 export const snapshots: readonly Check[] = [
   {
@@ -27,6 +31,21 @@ export const snapshots: readonly Check[] = [
     },
   },
   {
+    name: 'snapshot-end',
+    claim: 'a node notices a snapshot that was cut short',
+    async run({ subject }) {
+      const { headers, read } = await subject.openSnapshot()
+      await read()
+      if ('content-length' in headers || 'raft-end' in headers) return undefined
+      const remedy = 'send Content-Length, or repeat the header raft-end and append its text to the state'
+      const proxy = headers.via ?? String(headers.server).match(proxies)?.[0]
+      if (proxy === undefined) return `only without a proxy, because the snapshot has no proof of its end: ${remedy}`
+      throw new Failure(
+        `The snapshot has no proof of its end, and the proxy ${clipped(proxy)} can make a part of it look complete: ${remedy}`,
+      )
+    },
+  },
+  {
     name: 'restore',
     claim:
       'after restoring an older snapshot, the application has its position and state, and returns the same results as before',
@@ -41,7 +60,8 @@ export const snapshots: readonly Check[] = [
       await subject.retake(later, restoring)
       await expectSnapshot(subject, expected, `${restoring} and applying ${range(later)} again`)
       subject.restoresWell = true
-      return undefined
+      if (await subject.bytesShowState()) return undefined
+      return 'equal states can have different bytes in this format, so the checks compare results and digests: give commands whose results depend on the state'
     },
   },
   {
@@ -135,6 +155,38 @@ export const snapshots: readonly Check[] = [
   },
 ]
 
+/**
+ * The checks cannot build a large state in the application's format, so they append spaces to a small one. The
+ * application may refuse that content, but not its size.
+ */
+export const largeSnapshot: Check = {
+  name: 'large-snapshot',
+  claim: 'a snapshot of 4 MiB is not refused for its size',
+  async run({ subject }) {
+    const current = await subject.snapshot()
+    if (!subject.restoresWell) throw new Skip('this check needs a working restore hook')
+    const { position } = current
+    const body = Buffer.alloc(Math.max(largeSnapshotBytes, current.body.length), ' ')
+    current.body.copy(body)
+    const { status } = await subject.hooks
+      .putSnapshot({ position, body }, subject.log.versionAt(position))
+      .catch((error) => {
+        throw error instanceof Failure
+          ? new Skip(`a snapshot was padded with spaces to 4 MiB, and ${error.message}`)
+          : error
+      })
+    if (status === 413) {
+      throw new Failure(
+        'PUT /snapshot with 4 MiB was answered 413, so a new instance could not get a state of that size: remove the limit for this route, in nginx with client_max_body_size 0',
+      )
+    }
+    await subject.restore(current)
+    return status < 300
+      ? undefined
+      : `the answer was ${status}, perhaps because the check padded the snapshot with spaces`
+  },
+}
+
 async function takeWhileRead(subject: Subject, commands: readonly Entry[]): Promise<void> {
   try {
     await subject.take(commands)
@@ -158,7 +210,7 @@ async function expectSnapshot(subject: Subject, expected: TakenSnapshot, when: s
   await subject.expectPosition(expected.position, when)
   const found = await subject.snapshot()
   expectAt(found.position, expected.position, `${when}, the snapshot`)
-  if (!(await subject.snapshotsAreRepeatable()) || found.body.equals(expected.body)) return
+  if (!(await subject.bytesShowState()) || found.body.equals(expected.body)) return
   throw new Failure(
     `${when}, the snapshot differs from the expected one (${found.body.length} bytes, expected ${expected.body.length}): restore the whole state and nothing else`,
   )

@@ -1,14 +1,15 @@
 // All checks in order. Checks that restore snapshots come after the check that snapshots can be restored.
 
-import type { Description } from '../../src/delivery/machine.ts'
+import type { Description } from '../../delivery/machine.ts'
 import type { Check } from './check.ts'
 import { determinism, exactResults } from './checks/determinism.ts'
 import { digests } from './checks/digests.ts'
 import { faults } from './checks/faults.ts'
 import { leadership } from './checks/leadership.ts'
+import { overlap } from './checks/overlap.ts'
 import { replay } from './checks/replay.ts'
 import { signatures } from './checks/signatures.ts'
-import { snapshots } from './checks/snapshots.ts'
+import { largeSnapshot, snapshots } from './checks/snapshots.ts'
 import { taking } from './checks/taking.ts'
 import { versions } from './checks/versions.ts'
 
@@ -21,8 +22,11 @@ export const allChecks: readonly Check[] = [
   ...exactResults,
   ...replay,
   ...faults,
+  overlap,
   ...signatures,
   ...leadership,
+  // Last, because an application may not survive the padded snapshot.
+  largeSnapshot,
 ]
 
 const ofMachine: ReadonlySet<Check> = new Set([...versions, ...digests, ...exactResults])

@@ -1,0 +1,40 @@
+// The options and the help of `check-hooks`. The checks are loaded only when the command runs.
+
+import type { Command } from 'commander'
+import type { CheckFlags } from './check-hooks/options.ts'
+import type { CliEnvironment } from './environment.ts'
+import { examples } from './job-and-lock-program.ts'
+import { printFailure } from './sidecar-call.ts'
+
+export function addCheckHooksCommand(
+  program: Command,
+  environment: CliEnvironment,
+  done: (exitCode: number) => void,
+): void {
+  program
+    .command('check-hooks')
+    .description(
+      "call an application's hooks as a node does, and say what to change; this overwrites the application's state",
+    )
+    .argument('<url>', 'the APP_URL of a new instance that no node delivers to')
+    .option(
+      '--command <json>',
+      'a command that changes the state; {n} becomes a rising number; can be repeated',
+      (text, earlier: readonly string[] = []) => [...earlier, text],
+    )
+    .option('--commands <file>', 'a file with one such command per line; - is standard input')
+    .option('--peer <url>', 'the hooks of a second new instance, which must reach the same state')
+    .option('--secret <secret>', 'sign the requests with this secret (default: APP_SECRET or APP_SECRET_FILE)')
+    .option('--instance <name>', 'use the APP_SECRET of the service raft-sidecar@NAME')
+    .option(
+      '--allow-reset',
+      'run even if the application holds data, or does not report its position; the data is lost',
+    )
+    .option('--timeout-ms <ms>', 'how long an answer may take', '5000')
+    .option('--json', 'print one JSON document instead of lines')
+    .addHelpText('after', examples(`check-hooks http://127.0.0.1:8080/raft --command '{"add":{n}}'`))
+    .action(async (url: string, flags: CheckFlags) => {
+      const { checkHooks } = await import('./check-hooks/check-hooks.ts')
+      done(await checkHooks(url, flags, environment).catch((error) => printFailure(environment, flags, error)))
+    })
+}

@@ -1,0 +1,24 @@
+// Finds APP_SECRET for `check-hooks`: in the environment, `.env`, APP_SECRET_FILE or a credential of systemd.
+
+import { join } from 'node:path'
+import { Type } from 'typebox'
+import { credentialFile, instanceDirectory, readInstance } from './client-config.ts'
+import { type Environment, readEnvironment, readSettings } from './environment.ts'
+import { Problems } from './problems.ts'
+import { settings } from './settings.ts'
+
+/** `instance` is a systemd service. Undefined when there is no secret. */
+export function findAppSecret(instance: string | undefined, directory = instanceDirectory): string | undefined {
+  if (instance === undefined) return secretIn(process.env, process.cwd())
+  const given = readInstance(instance, directory)
+  const hasOwn = given.APP_SECRET || given.APP_SECRET_FILE
+  return secretIn(hasOwn ? given : credentialFile('APP_SECRET', join(directory, `${instance}.app-secret`)), directory)
+}
+
+function secretIn(env: Environment, directory: string): string | undefined {
+  const problems = new Problems()
+  const given = readEnvironment(env, directory, problems)
+  // Symfony keeps an APP_SECRET of its own in the `.env` of the application.
+  const ours = given.APP_SECRET?.includes('whsec_') ? given : { ...given, APP_SECRET: undefined }
+  return readSettings(Type.Pick(settings, ['APP_SECRET']), ours, directory, problems).APP_SECRET
+}
