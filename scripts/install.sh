@@ -11,6 +11,7 @@ Usage: raft-sidecar-install NAME [SETTING=VALUE ...]   install, change or start 
        raft-sidecar-install --uninstall                remove the services, and keep their data, settings and secrets
 
 The settings go to /etc/raft-sidecar/NAME.env. NODE_ID is the name of the machine, and CLUSTER is NAME, unless you give them.
+To get commands by webhook, give APP_WEBHOOK_URL for a listener, or APP_URL for a state machine. Quote a URL that has & or $.
 On machines that an autoscaler removes, give JOIN, ZONE and LEAVE_ON_STOP=true.
 PEER_SECRET_FILE, TLS_CERT, TLS_KEY, TLS_CA, API_TOKEN_FILE and APP_SECRET_FILE name files. They are copied to /etc/raft-sidecar, where only root can
 read them. PEER_SECRET_FILE=- reads standard input.
@@ -91,9 +92,39 @@ install_units() {
   systemctl daemon-reload
 }
 
+# systemd takes these characters literally in a file of settings, also $ and %.
+check_value() { # NAME VALUE
+  case $2 in *[!A-Za-z0-9_./:=,@%+~?\&\$\!\*\(\)\;\[\]-]*)
+    fail "Cannot write $1=$2, because it has a space, a quote or another special character: write it into $env yourself" ;;
+  esac
+}
+
+# Prints the value of a setting in `env`, without quotes and spaces.
+saved_value() { # NAME
+  [ ! -e "$env" ] || sed -n "s/^[[:space:]]*$1[[:space:]]*=//p" "$env" | tail -n 1 | tr -d "\"'[:space:]"
+}
+
+# Refuses addresses of the application with which the node would not start again.
+check_application_urls() { # [SETTING=VALUE ...]
+  hooks=$(saved_value APP_URL)
+  listener=$(saved_value APP_WEBHOOK_URL)
+  for setting; do
+    value=${setting#*=}
+    case $setting in APP_URL=*) hooks=$value ;; APP_WEBHOOK_URL=*) listener=$value ;; *) continue ;; esac
+    check_value "${setting%%=*}" "$value"
+    [ -z "$value" ] || printf '%s\n' "$value" | grep -Eiq '^https?://.' ||
+      fail "Cannot use $setting: begin the URL with http:// or https://"
+  done
+  [ -n "$listener" ] || return 0
+  [ -z "$(saved_value APP_URL)" ] || [ -n "$(saved_value APP_WEBHOOK_URL)" ] ||
+    fail "Cannot set APP_WEBHOOK_URL: raft-sidecar@$name has APP_URL, and a listener's node keeps no state of an application. To give up that state, first run \`raft-sidecar-install $name APP_URL=\` on every machine, and then \`raft-sidecar snapshot --instance $name\`"
+  [ -z "$hooks" ] ||
+    fail "Cannot set both APP_URL and APP_WEBHOOK_URL. Give one of them, and remove the other with an empty value, as in APP_WEBHOOK_URL="
+}
+
 # Changes one line of the settings in `env`, and removes the line that contradicts it.
 set_setting() { # NAME VALUE
-  case $2 in *[!A-Za-z0-9_./:=,@%+~?\[\]-]*) fail "Cannot write $1=$2: write it into $env yourself" ;; esac
+  check_value "$1" "$2"
   case $1 in MEMBERS) opposite=JOIN ;; JOIN) opposite=MEMBERS ;; *) opposite=$1 ;; esac
   grep -Fqx "$1=$2" "$env" || put "$env" 644 "$(grep -Ev "^($1|$opposite)=" "$env")
 $1=$2"
@@ -324,6 +355,7 @@ use_name() { # NAME
 install_instance() { # NAME [SETTING=VALUE ...]
   use_name "$1"
   shift
+  check_application_urls "$@"
   opens=
   install_units
   install -d -m 755 "$settings"

@@ -2,10 +2,14 @@
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { judgeStop } from '../../src/cli/commands/safe-to-stop.ts'
+import { readInstance } from '../../src/config/client-config.ts'
 import { newPeerSecret, parsePeerSecrets } from '../../src/config/config.ts'
+import { temporaryDirectory } from '../apps/temporary-directory.ts'
 import { fleet, lost, member, statusOf } from '../statuses.ts'
 import { readRunbooks } from './machines/runbooks.ts'
 
@@ -129,3 +133,70 @@ it('only a file that holds its kind of value replaces a credential', () => {
     [true, false, false],
   )
 })
+
+/** Installs `shop` with its settings in `directory`. Each step that would change the machine only prints its name. */
+function install(directory: string, ...given: readonly string[]) {
+  const real = [
+    'fail',
+    'put',
+    'use_name',
+    'check_value',
+    'saved_value',
+    'check_application_urls',
+    'set_setting',
+    'provide_application_url',
+    'install_instance',
+  ]
+  const faked =
+    'install_units write_drop_in provide_application_token systemctl is_outdated restart tokens_file single_token check_applications'
+  const run = [
+    `eval "$(sed -n '${real.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`,
+    ...faked.split(' ').map((name) => `${name}() { echo ${name}; }`),
+    'install_instance shop JOIN=127.0.0.1:4000 "$@"',
+  ]
+  const env = { PATH: process.env.PATH, settings: directory, package: directory }
+  return spawnSync('sh', ['-euc', run.join('\n'), script, ...given], { encoding: 'utf8', env })
+}
+
+const hooks = 'APP_URL=http://127.0.0.1:8080/raft'
+const listener = 'APP_WEBHOOK_URL=http://127.0.0.1:8080/commands'
+
+it('the URL of a listener reaches the node unchanged, and APP_URL can replace it', async (t) => {
+  const directory = await temporaryDirectory(t)
+  for (const url of ['http://127.0.0.1/a/', 'http://[::1]:80/a.php?b=%2F%s&c=$PATH&d[]=$(e);f=*!']) {
+    assert.equal(install(directory, `APP_WEBHOOK_URL=${url}`).stderr, '')
+    assert.equal(readInstance('shop', directory).APP_WEBHOOK_URL, url)
+  }
+  assert.equal(install(directory, hooks, 'APP_WEBHOOK_URL=').stderr, '')
+  assert.equal(readInstance('shop', directory).APP_WEBHOOK_URL, '')
+})
+
+it('an empty APP_URL does not keep a listener out', async (t) => {
+  const directory = await temporaryDirectory(t)
+  writeFileSync(join(directory, 'shop.env'), `# ${hooks}\r\nAPP_URL=""\r\n`)
+  assert.equal(install(directory, listener).status, 0)
+})
+
+const refusals: readonly (readonly [what: string, saved: string | null, given: string[], message: RegExp])[] = [
+  ['both URLs', null, [hooks, listener], /Cannot set both/],
+  ['APP_URL beside a saved listener', listener, [hooks], /Cannot set both/],
+  ['a listener beside a saved APP_URL', ' APP_URL = "http://127.0.0.1"\r\n', [listener], /has APP_URL/],
+  ['a change from APP_URL to a listener in one step', hooks, ['APP_URL=', listener], /first run .* snapshot/],
+  ['a URL without a scheme', null, ['APP_WEBHOOK_URL=localhost:8080/a'], /begin the URL with http/],
+  ...[' ', '"', "'", '\\', '\n'].map((character): (typeof refusals)[number] => [
+    `a URL with ${JSON.stringify(character)}`,
+    null,
+    [`${listener}${character}x`],
+    /special character/,
+  ]),
+]
+for (const [what, saved, given, message] of refusals) {
+  it(`the installer refuses ${what} before it changes anything`, async (t) => {
+    const directory = await temporaryDirectory(t)
+    const file = join(directory, 'shop.env')
+    if (saved !== null) writeFileSync(file, saved)
+    const { status, stdout, stderr } = install(directory, ...given)
+    assert.match(stderr, message)
+    assert.deepEqual([status, stdout, existsSync(file) ? readFileSync(file, 'utf8') : null], [1, '', saved])
+  })
+}
