@@ -34,6 +34,7 @@ const offline = [
   'storage/snapshots/snapshot-file.ts',
   'storage/snapshots/stored-snapshot.ts',
   'storage/directory/survivor.ts',
+  'store/application.ts',
   'store/command.ts',
   'store/commands',
   'store/renumber.ts',

@@ -34,6 +34,8 @@ export const since = {
   v10: 10,
   /** Release 0.7.0. Every node keeps the log that the listener of any member may lack. */
   listeners: 11,
+  /** The log records each instance that is restored from another member, whose finding it inherits. */
+  inheritedFindings: 11,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -1,6 +1,6 @@
 // The application's part of a snapshot:
 //
-//   {"format":"raft-sidecar-application","version":1,"position":41}
+//   {"format":"raft-sidecar-application","version":1,"position":41,"takenBy":"n1"}
 //   [12,"{\"ok\":true}"]        a kept result: the command's index, and its result as JSON text
 //   (an empty line)
 //   the application's state, as the application sent it
@@ -15,7 +15,11 @@ import type { ApplicationState } from './hooks.ts'
 export interface ApplicationPart {
   readonly state: ApplicationState
   readonly results: readonly KeptResult[]
+  /** The member whose instance had this state. Missing before release 0.7. */
+  readonly takenBy?: string | undefined
 }
+
+type Head = Pick<ApplicationPart, 'takenBy'> & { readonly position: number }
 
 const format = 'raft-sidecar-application'
 const version = 1
@@ -27,8 +31,8 @@ const newline = 0x0a
 /**
  * Callers must read the bytes to their end or call `return` of the iterator. Until then the state keeps its connection.
  */
-export function encodePart({ state, results }: ApplicationPart): AsyncIterableIterator<Uint8Array> {
-  const head = encodeHead(state.position, results)
+export function encodePart({ state, results, takenBy }: ApplicationPart): AsyncIterableIterator<Uint8Array> {
+  const head = encodeHead({ position: state.position, takenBy }, results)
   const body = state.body[Symbol.asyncIterator]()
   // This is not a generator, because `return` must close the body even when nothing was read.
   return {
@@ -46,8 +50,8 @@ export function encodePart({ state, results }: ApplicationPart): AsyncIterableIt
   }
 }
 
-function* encodeHead(position: number, results: readonly KeptResult[]): Generator<Uint8Array, void, undefined> {
-  yield Buffer.from(`${JSON.stringify({ format, version, position })}\n`)
+function* encodeHead(head: Head, results: readonly KeptResult[]): Generator<Uint8Array, void, undefined> {
+  yield Buffer.from(`${JSON.stringify({ format, version, ...head })}\n`)
   for (let from = 0; from < results.length; from += resultsInChunk) {
     const lines = results
       .slice(from, from + resultsInChunk)
@@ -64,21 +68,22 @@ function* encodeHead(position: number, results: readonly KeptResult[]): Generato
 export async function decodePart(bytes: AsyncIterable<Uint8Array>): Promise<ApplicationPart | null> {
   const chunks = bytes[Symbol.asyncIterator]()
   const results: KeptResult[] = []
-  let position: number | null = null
+  let head: Head | null = null
   let rest: Buffer = Buffer.alloc(0)
   while (true) {
     const end = rest.indexOf(newline)
     if (end === -1) {
       const { done, value } = await chunks.next()
-      if (done === true && position === null && rest.length === 0) return null
+      if (done === true && head === null && rest.length === 0) return null
       if (done === true || rest.length > maxLineBytes) throw invalid('its head is truncated')
       rest = Buffer.concat([rest, value])
       continue
     }
     const line = rest.toString('utf8', 0, end)
     rest = rest.subarray(end + 1)
-    if (position === null) position = decodePosition(line)
-    else if (line === '') return { state: { position, body: following(rest, chunks) }, results }
+    if (head === null) head = decodeHead(line)
+    else if (line === '')
+      return { state: { position: head.position, body: following(rest, chunks) }, results, takenBy: head.takenBy }
     else results.push(decodeResult(line))
   }
 }
@@ -88,10 +93,11 @@ async function* following(first: Uint8Array, chunks: AsyncIterator<Uint8Array>):
   yield* { [Symbol.asyncIterator]: () => chunks }
 }
 
-function decodePosition(line: string): number {
-  const head = fieldsOf<{ format: unknown; version: unknown; position: unknown }>(parseJson(line))
+function decodeHead(line: string): Head {
+  const head = fieldsOf<{ format: unknown; version: unknown; position: unknown; takenBy: unknown }>(parseJson(line))
   if (head.format !== format || !isIndex(head.position)) throw invalid(`it does not begin with ${format}`)
-  if (head.version === version) return head.position
+  const takenBy = typeof head.takenBy === 'string' ? head.takenBy : undefined
+  if (head.version === version) return { position: head.position, takenBy }
   throw invalid(`it has version ${JSON.stringify(head.version)}, and this release reads ${version}`)
 }
 

@@ -175,7 +175,8 @@ export class DeliveryLoop {
     // An application may have applied a command, and lost it again before the cluster skipped it.
     const resultsThrough = (last: number) => results.through(last).filter(({ index }) => !source.isSkipped(index))
     if (at.appliedIndex > marker.index) marker.refuse(`the application is already at ${at.appliedIndex}`)
-    else if (!(await marker.capture(hooks, at.position, resultsThrough))) state.doubt()
+    else if (!(await marker.capture(hooks, { position: at.position, takenBy: source.rules.member }, resultsThrough)))
+      state.doubt()
   }
 
   async #deliver(): Promise<void> {

@@ -15,6 +15,15 @@ export interface ReplacedStates {
   save(repairIndex: number, state: () => Promise<AsyncIterable<Uint8Array>>): Promise<string>
 }
 
+/** Saves the state that the entry at this index is about to replace. Resolves with the path of the file. */
+export function saveState(index: number, hooks: ApplicationHooks, states: ReplacedStates): Promise<string> {
+  return states.save(index, async () => {
+    const state = await hooks.snapshot()
+    if (state === null) throw new Error('the application has no snapshot hooks')
+    return state.body
+  })
+}
+
 const maxRestores = 3
 
 export class Repair {
@@ -33,11 +42,7 @@ export class Repair {
   async save(index: number, hooks: ApplicationHooks, states: ReplacedStates): Promise<void> {
     this.#failedRestores = 0
     try {
-      const path = await states.save(index, async () => {
-        const state = await hooks.snapshot()
-        if (state === null) throw new Error('the application has no snapshot hooks')
-        return state.body
-      })
+      const path = await saveState(index, hooks, states)
       this.progress = { index, step: 'waiting', detail: path }
     } catch (error) {
       this.progress = { index, step: 'failed', detail: `its state could not be saved: ${messageOf(error)}` }

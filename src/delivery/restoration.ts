@@ -7,7 +7,7 @@ import type { DeliverySource, StoredSnapshot } from '../node/ports.ts'
 import { decodePart } from './application-part.ts'
 import type { ApplicationHooks } from './hooks.ts'
 import { outdated } from './machine.ts'
-import { type FailedAttempt, slowRetryMs } from './obstacle.ts'
+import { type FailedAttempt, firstBackoffMs, slowRetryMs } from './obstacle.ts'
 
 /** A person may empty or restore the application at any time, and expects it to get commands then. */
 const checkEveryMs = 1000
@@ -23,6 +23,8 @@ export interface RestorationOptions {
   readonly isRepair: boolean
   /** Called before the snapshot through this index is sent to the application. */
   readonly begun: (snapshotIndex: number) => void
+  /** Called before a disputed state replaces that of the application, with the entry that says so. Never rejects. */
+  readonly saveReplaced: (index: number) => Promise<void>
   /** Whether this process is closing. Then the rest of the snapshot is not read. */
   readonly isClosing: () => boolean
 }
@@ -88,7 +90,15 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   // A snapshot of the leader may have raised the version while this one was being opened.
   const version = source.rules.versionAt(appliedIndex)
   if (version > (machine?.version ?? 1)) return outdated(machine, version)
+  let disputedAt: number | null
+  try {
+    disputedAt = await source.rules.recordCopy({ index: appliedIndex, takenBy: part.takenBy ?? null })
+  } catch (error) {
+    const reason = `The application waits for the snapshot at ${appliedIndex}, because the cluster must first record that it gets the state of another member: ${messageOf(error)}`
+    return { type: 'failed', kind: 'restoring', reason, retryAfterMs: firstBackoffMs }
+  }
   begun(appliedIndex)
+  if (disputedAt !== null && at.position > 0) await options.saveReplaced(disputedAt)
   const outcome = await hooks.restore({
     position,
     ...(machine !== null && { version }),

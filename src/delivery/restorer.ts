@@ -1,8 +1,9 @@
 // The steps of delivery that replace the state of the application: a restore from the newest snapshot, and a repair.
 
+import { messageOf } from '../base/errors.ts'
 import type { FailedAttempt } from './obstacle.ts'
 import type { Parts } from './parts.ts'
-import { Repair } from './repair.ts'
+import { Repair, saveState } from './repair.ts'
 import { restoreNewest } from './restoration.ts'
 
 /** Servers allow a request at least this long. */
@@ -58,6 +59,7 @@ export class Restorer {
         const failure = this.#failure === null ? '' : `. The last attempt failed: ${this.#failure}`
         state.block('restoring', `The application is being restored from the snapshot at ${index}${failure}`)
       },
+      saveReplaced: (index) => this.#saveReplaced(index),
       isClosing: () => state.phase !== 'running',
     })
     if (state.phase === 'stopped') return false
@@ -81,6 +83,19 @@ export class Restorer {
     }
     state.restored(before)
     return outcome.type === 'restored'
+  }
+
+  /** The log no longer has what the old state needs, so the restore continues even if this fails. */
+  async #saveReplaced(index: number): Promise<void> {
+    const { hooks, replacedStates, logger } = this.#parts
+    const outcome = await saveState(index, hooks, replacedStates).then(
+      (path) => `Its own state is saved in ${path}`,
+      (error: unknown) => `Its own state could not be saved: ${messageOf(error)}`,
+    )
+    logger.warn(
+      { event: 'state-replaced' },
+      `The application has a finding, and gets the state of another member. ${outcome}`,
+    )
   }
 
   async #saveState(repairIndex: number): Promise<void> {

@@ -41,7 +41,7 @@ export class SnapshotMarker {
    */
   async capture(
     hooks: ApplicationHooks,
-    position: number,
+    { position, takenBy }: { readonly position: number; readonly takenBy: string },
     resultsThrough: (index: number) => readonly KeptResult[],
   ): Promise<boolean> {
     const request = this.#request as Request
@@ -59,7 +59,7 @@ export class SnapshotMarker {
       request.resolve(null)
       this.#request = null
     } else if (isAtMarker) {
-      request.resolve(encodePart({ state, results: resultsThrough(request.index) }))
+      request.resolve(encodePart({ state, results: resultsThrough(request.index), takenBy }))
       this.#request = null
     } else {
       discard(state)

@@ -430,10 +430,11 @@ export class Loop implements Turns {
   }
 }
 
-function deliverySource(core: Core, { reads, storeApplier, readers, ownResults }: Loop['parts']): DeliverySource {
+function deliverySource(core: Core, parts: Loop['parts']): DeliverySource {
+  const { reads, storeApplier } = parts
   return {
     beginning: core.beginning,
-    rules: machineRules(core, readers, ownResults),
+    rules: machineRules(core, parts),
     read: (from, through, maxBytes) => core.readLog(from, through, maxBytes),
     get firstIndex() {
       return core.firstIndex

@@ -290,6 +290,13 @@ export interface Beginning {
 
 /** What the node tells delivery about versions, findings and repairs. */
 export interface MachineRules {
+  /** The id of this node, which its snapshots carry. */
+  readonly member: NodeId
+  /**
+   * Call it before a snapshot replaces the state. If another member took the snapshot, the log records that. Resolves
+   * with the index of that entry if the instance has a finding now, otherwise with null. Rejects without a majority.
+   */
+  recordCopy(snapshot: { readonly index: number; readonly takenBy: NodeId | null }): Promise<number | null>
   /** The application version that is in force at this index. */
   versionAt(index: number): number
   /** The instance differs from a majority. It still gets commands, but its results go to no client. */

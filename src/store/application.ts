@@ -1,11 +1,11 @@
 // What the log says about the application: the version of its rules at each index, and the instances that differ from
-// the others or are being repaired. The store only keeps these records. The leader decides what they say, in
-// node/application/findings.ts.
+// the others or are being repaired. The leader decides what these records say, in node/application/findings.ts. The
+// store itself only passes a finding on to a new copy.
 
 import { isIndex } from '../json/json.ts'
 import { name } from './commands/fields.ts'
 import type { Now } from './entry-context.ts'
-import { either, flag, integer, listOf, object, oneOf, orNull, text, tuple, type ValueOf } from './shape.ts'
+import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, tuple, type ValueOf } from './shape.ts'
 
 const version = integer(1, 2 ** 31 - 1)
 /** More than the members of a cluster, together with those that have departed. */
@@ -23,6 +23,10 @@ const Finding = object({
   isOutvoted: flag,
   isDeterministic: flag,
   isSetAside: flag,
+  /** The finding is inherited: the instance was restored from a snapshot of this member. */
+  copiedFrom: optional(name),
+  /** The other side has claimed a majority that may include copies. From then on, only named witnesses count. */
+  facesCopies: optional(flag),
 })
 export type Finding = ValueOf<typeof Finding>
 
@@ -37,6 +41,16 @@ const Repair = object({
 })
 export type Repair = ValueOf<typeof Repair>
 
+/** An instance was restored from a snapshot that another member took. */
+const Copy = object({
+  /** The entry that recorded the copy. */
+  index: isIndex,
+  from: name,
+  snapshotIndex: isIndex,
+  /** Digests or an operator have confirmed the state since, so the instance no longer depends on its source. */
+  isSettled: flag,
+})
+
 const Instance = object({
   member: name,
   /** Results of this instance through this index are not compared any more, because a finding about them has ended. */
@@ -46,6 +60,8 @@ const Instance = object({
   finding: orNull(Finding),
   /** The newest repair. */
   repair: orNull(Repair),
+  /** The newest copy. */
+  copy: optional(Copy),
 })
 export type Instance = ValueOf<typeof Instance>
 
@@ -54,6 +70,7 @@ export const ApplicationCommand = either(
   /** Replaces all records of instances, unless another entry has changed them since this revision. */
   object({ op: oneOf('instances'), revision: isIndex, instances: listOf(Instance, maxInstances) }),
   object({ op: oneOf('repair'), member: name, from: name }),
+  object({ op: oneOf('copy-instance'), member: name, from: name, snapshotIndex: isIndex }),
   /** Every instance is asked for the digest of its state at this entry. */
   object({ op: oneOf('compare-instances') }),
 )
@@ -79,7 +96,7 @@ export const noApplication: ApplicationRecord = { raises: [], revision: 0, diges
 export function withCommand(
   before: ApplicationRecord,
   command: ApplicationCommand,
-  now: Now,
+  now: Pick<Now, 'index' | 'clusterTimeMs'>,
 ): ApplicationRecord | null {
   const { index, clusterTimeMs } = now
   const revision = before.revision + 1
@@ -100,11 +117,29 @@ export function withCommand(
       const repair = { index, clusterTimeMs, from, state: 'running', detail: null } as const
       return { ...before, revision, instances: [...others, { ...instanceOf(before, member), repair }] }
     }
+    case 'copy-instance': {
+      const { member, from, snapshotIndex } = command
+      const others = before.instances.filter((instance) => instance.member !== member)
+      if (others.length >= maxInstances) return null
+      const own = instanceOf(before, member)
+      const finding = findingOfCopy(own.finding, instanceOf(before, from))
+      const changedIndex = finding === null ? own.changedIndex : index
+      const copy = { index, from, snapshotIndex, isSettled: false }
+      return { ...before, revision, instances: [...others, { ...own, changedIndex, finding, copy }] }
+    }
     case 'compare-instances':
       return { ...before, digestIndex: index }
     default:
       return command satisfies never
   }
+}
+
+/** A copy takes over the finding of its source, unless it has a graver one, or has inherited this one already. */
+export function findingOfCopy(own: Finding | null, { member, finding }: Instance): Finding | null {
+  if (finding === null) return own
+  const gravity = ({ isOutvoted, isSetAside }: Finding) => Number(isOutvoted) + Number(isSetAside)
+  const isKept = own !== null && gravity(own) + Number(own.copiedFrom === member) > gravity(finding)
+  return isKept ? own : { ...finding, copiedFrom: member }
 }
 
 /** The application version under which the command at this index runs. */

@@ -46,9 +46,10 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     case 'note':
     case 'application-version':
     case 'compare-instances':
-    // These two are about members of the old cluster, whose records the new leader drops.
+    // These three are about members of the old cluster, whose records the new leader drops.
     case 'instances':
     case 'repair':
+    case 'copy-instance':
     // The index of a backup is the one in its file.
     case 'backup':
       return payload

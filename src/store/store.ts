@@ -359,8 +359,9 @@ export class Store implements StoreView {
       case 'application-version':
       case 'instances':
       case 'repair':
+      case 'copy-instance':
       case 'compare-instances': {
-        if (tables.version < since.v10) return invalid
+        if (tables.version < (command.op === 'copy-instance' ? since.inheritedFindings : since.v10)) return invalid
         const changed = withCommand(tables.application, command, tables.now)
         tables.application = changed ?? tables.application
         return changed === null ? outdated : done

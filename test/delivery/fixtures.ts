@@ -83,6 +83,8 @@ export class FakeClock {
 export class FakeRules implements MachineRules {
   /** Each application version, by the index of the entry that raised it. */
   readonly raises = new Map<number, number>()
+  readonly member = 'n1'
+  recordCopy: MachineRules['recordCopy'] = async () => null
   isSetAside = false
   stoppedAt: number | null = null
   digestIndex = 0

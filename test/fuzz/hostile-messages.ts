@@ -76,6 +76,7 @@ const payloads = [
   '{"op":"skip","index":1e300}',
   '{"op":"limit","maxKeys":1}',
   '{"op":"application-version","version":2}',
+  '{"op":"copy-instance","member":"n1","from":"n2","snapshotIndex":1}',
   '{"op":"compare-instances"}',
   '{"op":"repair","member":"n1","from":"n2"}',
   '{"op":"repair","member":"n2","from":"n1"}',

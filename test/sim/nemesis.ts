@@ -1,6 +1,7 @@
 // Injects the faults of a history. Each kind of fault has its own random stream, so that a history without one kind
 // stays as similar as possible.
 
+import { since } from '../../src/base/cluster-version.ts'
 import { quorum, voterIds } from '../../src/raft/configuration.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { Member } from './member.ts'
@@ -147,9 +148,9 @@ export class Nemesis {
     const able = random.shuffled(this.#members.filter((member) => !member.disk.hasRotted && !member.hasForgotten))
     const needed = this.#withQuorums([], able) ?? able
     const others = able.filter((member) => !needed.includes(member))
-    const changesMembers = this.#profile.faults.has('membership')
-    // A leader that is set aside withholds its snapshots, so a follower that is behind needs another member.
-    const needsAll = changesMembers || this.#profile.app?.deviation !== undefined
+    // Under the rules of release 0.6, a leader that is set aside never sends its snapshot.
+    const mayWithhold = this.#profile.app?.deviation !== undefined && this.#invariants.model.version === since.v10
+    const needsAll = this.#profile.faults.has('membership') || mayWithhold
     const first = [
       ...needed,
       ...(needsAll || random.chance(0.5) ? others : others.slice(0, random.below(others.length + 1))),

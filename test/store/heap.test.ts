@@ -300,6 +300,7 @@ const coverage: Readonly<Record<StoreCommand['op'] | TransactionChange['op'], Co
   'application-version': ofApplication,
   instances: ofApplication,
   repair: ofApplication,
+  'copy-instance': ofApplication,
   'compare-instances': ofApplication,
 
   delete: { keepsNothing: (key) => only({ op: 'delete', key }) },

@@ -41,6 +41,12 @@ const FindingResponse = Type.Object({
   isOutvoted: Type.Boolean({ description: 'Whether a majority of the voters agrees on something else' }),
   isDeterministic: Type.Boolean(),
   isSetAside: Type.Boolean({ description: 'Its sidecar refuses commands, barriers and backups' }),
+  copiedFrom: Type.Optional(
+    Type.String({ description: 'It was restored from a snapshot of this member, and has inherited the finding' }),
+  ),
+  facesCopies: Type.Optional(
+    Type.Boolean({ description: 'Some of the other side were not counted, because they are copies' }),
+  ),
 })
 
 export const MachineResponse = Type.Object(

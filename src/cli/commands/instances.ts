@@ -23,6 +23,7 @@ export function comparisonOf({ id, machine, members }: Status): string {
   if (own === undefined) return 'nothing is compared while this node is not a member'
   // Later results may be equal again, so `sharedIndex` alone would hide a difference.
   const finding = machine.findings.find(({ member }) => member === id)
+  if (finding?.copiedFrom !== undefined) return `this one has inherited the finding of ${finding.copiedFrom}`
   if (finding?.by === 'digests') return `the state of this one differs at entry ${finding.index}`
   const differing = finding ?? own.pastDifference
   if (differing !== null) return `this one differs at command ${differing.index}`

@@ -4,7 +4,7 @@
 import { InvalidSnapshotError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { Survivor } from '../../storage/directory/survivor.ts'
-import type { Instance } from '../../store/application.ts'
+import { type ApplicationRecord, type Instance, noApplication, withCommand } from '../../store/application.ts'
 import { parseStoreCommand } from '../../store/command.ts'
 import { decodeStore } from '../../store/snapshot.ts'
 import { nextTurn } from './check-contents.ts'
@@ -18,12 +18,18 @@ export async function outvotedWarning(survivor: Survivor): Promise<string | null
   return `Warning: the application of ${nodeName(nodeId)} ${state} from the majority at entry ${finding.index}. Its state may be wrong, and every member of the new cluster gets that state. If you can, recover another member or restore a backup.`
 }
 
-/** Each of these entries holds all records, so the last one is enough. Null when the log has none. */
-async function fromLog({ snapshot, recovered, entriesAfter }: Survivor): Promise<readonly Instance[] | null> {
+/** The records after the last entry. Null when no entry changes the findings. */
+async function fromLog(survivor: Survivor): Promise<readonly Instance[] | null> {
+  const { snapshot, recovered, entriesAfter } = survivor
   let instances: readonly Instance[] | null = null
-  for await (const { kind, payload } of entriesAfter(snapshot?.metadata.lastIncluded.index ?? recovered.base.index)) {
+  for await (const { index, kind, payload } of entriesAfter(
+    snapshot?.metadata.lastIncluded.index ?? recovered.base.index,
+  )) {
     const command = kind === 'store' ? parseStoreCommand(payload) : null
     if (command?.op === 'instances') instances = command.instances
+    if (command?.op !== 'copy-instance') continue
+    const before: ApplicationRecord = { ...noApplication, instances: instances ?? (await fromSnapshot(survivor)) }
+    instances = (withCommand(before, command, { index, clusterTimeMs: 0 }) ?? before).instances
   }
   return instances
 }

@@ -10,6 +10,7 @@ import type { Core } from '../core.ts'
 import { DigestTally } from '../members/digest-tally.ts'
 import { type DigestVerdict, judgeInstances, type ReportedInstance } from './findings.ts'
 import type { Instances } from './instances.ts'
+import { hasInheritedFinding, witnessesAmong } from './witnesses.ts'
 
 export class ApplicationDuties {
   readonly #core: Core
@@ -50,10 +51,17 @@ export class ApplicationDuties {
     clusterTimeMs: number,
     nowMs: number,
   ): ApplicationCommand | null {
-    const { store, knownIds } = this.#core
+    const { store, knownIds, voters } = this.#core
     const { instances: before, revision } = store.application
     const verdicts = this.#verdicts(members, nowMs)
-    const instances = judgeInstances(before, { index: store.appliedIndex, clusterTimeMs, members, knownIds, verdicts })
+    const instances = judgeInstances(before, {
+      index: store.appliedIndex,
+      clusterTimeMs,
+      members,
+      knownIds,
+      voters,
+      verdicts,
+    })
     return isDeepStrictEqual(instances, before) ? null : { op: 'instances', revision, instances }
   }
 
@@ -86,6 +94,10 @@ export class ApplicationDuties {
       const { version = 0, digest = null } = report?.digest?.index === index ? report.digest : {}
       return { id, version: report?.comparison === 'off' ? 0 : version, digest }
     })
+    const votersWith = (version: number, digest: number | null) =>
+      voters.filter((id) =>
+        answers.some((each) => each.id === id && each.version === version && each.digest === digest),
+      )
     const idsOf = (names: readonly string[]): readonly NodeId[] =>
       members.flatMap(({ id }) => (names.includes(nodeName(id)) ? [id] : []))
     return [...new Set(answers.map(({ version }) => version))].flatMap((wanted) => {
@@ -93,9 +105,11 @@ export class ApplicationDuties {
       const tally = byVersion.get(wanted) ?? new DigestTally(2 * options.raft.electionTimeoutMaxMs)
       byVersion.set(wanted, tally)
       const witnesses = answers.map(({ id, version, digest }) => {
+        const isVoter = voters.includes(id)
         return {
           id,
-          isVoter: voters.includes(id),
+          isVoter,
+          isCopy: isVoter && this.#isCopy(id, votersWith(version, digest)),
           digests: version === wanted && digest !== null ? [{ index, digest }] : [],
         }
       })
@@ -103,5 +117,12 @@ export class ApplicationDuties {
       const { outliers = [], groups = [] } = difference ?? {}
       return [{ index, agreeing: idsOf(agreeing), outliers: idsOf(outliers), groups: groups.map(idsOf) }]
     })
+  }
+
+  /** When all voters agree, related ones count too. Otherwise copies of one founder would never be confirmed. */
+  #isCopy(id: NodeId, agreeing: readonly NodeId[]): boolean {
+    const { store, voters } = this.#core
+    if (agreeing.length === voters.length) return hasInheritedFinding(store.application, id)
+    return !witnessesAmong(store.application, agreeing).includes(id)
   }
 }

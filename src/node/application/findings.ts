@@ -1,9 +1,18 @@
 // Decides which instances differ, which of them are set aside, and when a finding ends. Pure. The leader writes the
 // decision to the log, so that every node knows it and no restart forgets it.
 
+import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
-import { type Finding, type Instance, instanceOf, maxDetailLength, type Repair } from '../../store/application.ts'
+import {
+  type Finding,
+  findingOfCopy,
+  type Instance,
+  instanceOf,
+  maxDetailLength,
+  type Repair,
+} from '../../store/application.ts'
 import type { InstanceReport } from './views.ts'
+import { areRelated, hasInheritedFinding, witnessesAmong } from './witnesses.ts'
 
 /** A member takes no snapshots of its own during a repair, so a repair that cannot finish must end. */
 export const maxRepairMs = 15 * 60_000
@@ -34,6 +43,7 @@ export interface Facts {
   readonly members: readonly ReportedInstance[]
   /** The members, and those that have departed: these may return with the same state. */
   readonly knownIds: readonly NodeId[]
+  readonly voters: readonly NodeId[]
   readonly verdicts: readonly DigestVerdict[]
 }
 
@@ -43,7 +53,8 @@ export function judgeInstances(before: readonly Instance[], facts: Facts): reado
   for (const { member, repair } of records.instances)
     if (repair?.state === 'running') followRepair(records, member, repair, facts)
   for (const verdict of facts.verdicts) followDigests(records, verdict)
-  for (const { id, report } of facts.members) if (report !== null) followReport(records, id, report, facts.index)
+  for (const { id, report } of facts.members) if (report !== null) followReport(records, id, report, facts)
+  for (const { member } of records.instances) passOnToCopies(records, member)
   // A difference from an instance that is outvoted, or gone, says nothing against the other side.
   records.dropOpponents((id) => !facts.knownIds.includes(id) || records.of(id).finding?.isOutvoted === true)
   setAside(records, facts.members)
@@ -78,6 +89,13 @@ class Records {
   /** Ends the finding. The instances are then asked for their digests again. */
   clear(id: NodeId, index: number): void {
     this.change(id, { finding: null, clearedIndex: index, changedIndex: index })
+    this.settleCopy(id, index)
+  }
+
+  /** The state that the instance had at this index is confirmed. */
+  settleCopy(id: NodeId, index: number): void {
+    const { copy } = this.of(id)
+    if (copy !== undefined && copy.snapshotIndex <= index) this.change(id, { copy: { ...copy, isSettled: true } })
   }
 
   /** Removes members from the findings without a majority. Such a finding ends with its last opponent. */
@@ -95,7 +113,12 @@ function followRepair(records: Records, member: NodeId, repair: Repair, facts: F
   const step = reported?.index === repair.index ? reported.step : null
   const detail = reported?.detail.slice(0, maxDetailLength) ?? null
   const fail = (why: string | null) => records.change(member, { repair: { ...repair, state: 'failed', detail: why } })
-  if (step === 'done') {
+  const { copy } = records.of(member)
+  // The member fell behind during the repair, and the snapshot that it got then is not that of the chosen source.
+  const isOvertaken = copy !== undefined && copy.index > repair.index && copy.snapshotIndex >= repair.index
+  if (step === 'done' && isOvertaken && records.of(copy.from).finding !== null)
+    fail(`it got the disputed state of ${nodeName(copy.from)} instead. Repeat the repair`)
+  else if (step === 'done') {
     records.change(member, { repair: { ...repair, state: 'done', detail } })
     records.clear(member, facts.index)
     records.dropOpponents((id) => id === member)
@@ -118,29 +141,73 @@ function followDigests(records: Records, { index, agreeing, outliers, groups }: 
     if (!counts(id) || others.length === 0) return
     records.change(id, { finding: merged(records.of(id).finding, { by: 'digests', index, others, isOutvoted }) })
   }
-  for (const id of agreeing.filter(counts))
+  for (const id of agreeing.filter(counts)) {
     if (records.of(id).finding !== null) records.change(id, { finding: null, clearedIndex: index })
+    records.settleCopy(id, index)
+  }
   // A digest can outvote only while every instance that gave the majority's digest still has that state.
   if (agreeing.every(counts)) for (const id of outliers) note(id, agreeing, true)
   for (const group of groups) {
     const others = groups.flatMap((other) => (other === group ? [] : other.filter(counts)))
     for (const id of group) note(id, others, false)
+    // Digests do not tell when a difference began, so it may be older than a copy.
+    for (const id of group.filter(counts)) {
+      const { copy, finding } = records.of(id)
+      if (finding === null || finding.isOutvoted || copy?.isSettled !== false || !group.includes(copy.from)) continue
+      records.change(id, { finding: { ...finding, copiedFrom: copy.from } })
+    }
   }
 }
 
-function followReport(records: Records, id: NodeId, { dissent, machine }: InstanceReport, lastIndex: number): void {
+/** A finding may begin, or get a majority, after the state was copied. */
+function passOnToCopies(records: Records, id: NodeId): void {
+  const source = records.of(id)
+  if (source.finding === null) return
+  for (const { member, copy, finding: before } of records.instances) {
+    if (copy?.from !== id || copy.isSettled || source.clearedIndex >= copy.index) continue
+    // The source has become a copy itself since then, so this finding is about another state.
+    if (hasInheritedFinding(records, id) && (source.copy?.snapshotIndex ?? 0) > copy.snapshotIndex) continue
+    if (source.finding.index > copy.snapshotIndex && before?.copiedFrom !== id) continue
+    const finding = findingOfCopy(before, source)
+    if (finding === before) continue
+    records.change(member, { finding })
+    passOnToCopies(records, member)
+  }
+}
+
+function followReport(records: Records, id: NodeId, { dissent, machine }: InstanceReport, facts: Facts): void {
   const { finding: before, clearedIndex } = records.of(id)
   let finding = before
   // A report may be older than the entry that has ended a finding.
   if (dissent !== null && dissent.index > clearedIndex) {
     const others = dissent.others.filter((other) => records.of(other).clearedIndex < dissent.index)
-    if (others.length > 0) finding = merged(before, { ...dissent, by: 'results', others })
+    const news = { ...dissent, by: 'results', others } as const
+    if (others.length > 0) finding = merged(before, news)
+    if (finding?.isOutvoted && !before?.isOutvoted && restsOnCopies(records, { id, finding }, facts.voters))
+      finding = { ...merged(before, { ...news, isOutvoted: false }), facesCopies: true }
   }
   if (finding === null) return
   // This never falls, because a rollback to a release that promises nothing does not heal the state.
   const isDeterministic = finding.isDeterministic || machine?.deterministic === true
   const isNews = before === null && finding.others.some((other) => !records.of(other).finding?.isOutvoted)
-  records.change(id, { finding: { ...finding, isDeterministic }, ...(isNews && { changedIndex: lastIndex }) })
+  records.change(id, { finding: { ...finding, isDeterministic }, ...(isNews && { changedIndex: facts.index }) })
+}
+
+/**
+ * Whether the majority against this instance may need a copy that was made after the difference began. A member does
+ * not always hear the whole majority: it also believes one voter that claims to have counted one.
+ */
+function restsOnCopies(
+  records: Records,
+  against: { id: NodeId; finding: Finding },
+  voters: readonly NodeId[],
+): boolean {
+  const { index, others, facesCopies = false } = against.finding
+  const named = others.filter((id) => voters.includes(id))
+  if (witnessesAmong(records, named, index).length > voters.length / 2) return false
+  const hasTwin = (id: NodeId) =>
+    voters.some((voter) => voter !== id && voter !== against.id && areRelated(records, [id, voter], index))
+  return facesCopies || others.some((id) => hasInheritedFinding(records, id) || hasTwin(id))
 }
 
 /** A finding keeps the earliest command, and a majority once it has one. */

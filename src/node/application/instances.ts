@@ -116,9 +116,21 @@ export class Instances {
     const { store, members, comparesApplications } = this.#core
     return (comparesApplications ? store.application.instances : []).flatMap(({ member, finding }) => {
       if (finding === null || !members.some(({ id }) => id === member)) return []
-      const { by, index, others, isOutvoted, isDeterministic, isSetAside } = finding
+      const { by, index, others, isOutvoted, isDeterministic, isSetAside, copiedFrom, facesCopies } = finding
       const names = { member: nodeName(member), others: others.map(nodeName) }
-      return [{ ...names, by, index, isOutvoted, isDeterministic, isSetAside }]
+      const source = copiedFrom === undefined ? {} : { copiedFrom: nodeName(copiedFrom) }
+      return [
+        {
+          ...names,
+          by,
+          index,
+          isOutvoted,
+          isDeterministic,
+          isSetAside,
+          ...source,
+          ...(facesCopies && { facesCopies }),
+        },
+      ]
     })
   }
 

@@ -12,6 +12,7 @@ import type { HashesRequest, HashesResponse } from '../peer-messages.ts'
 import type { OwnResults } from './own-results.ts'
 import { chunkBytes, forEachHash } from './result-hashes.ts'
 import type { Dissent } from './views.ts'
+import { hasInheritedFinding } from './witnesses.ts'
 
 /** One answer covers 16,384 indexes or more, in 80 KiB. */
 const chunksInAnswer = 64
@@ -86,7 +87,7 @@ export class ResultComparer {
       this.#comparedThrough.set(from, through)
       const { hashes } = this.#own
       const { voters, options } = this.#core
-      const needed = majorityOf(voters) - Number(voters.includes(options.id))
+      const needed = majorityOf(voters) - Number(this.#counted.includes(options.id))
       let disputes = 0
       forEachHash(bytes, after, through, (index, hash, isShared) => {
         const own = hashes.hashAt(index)
@@ -104,10 +105,18 @@ export class ResultComparer {
     })
   }
 
-  /** The other voters, without those whose instances are known to be wrong. */
+  /** The voters, without those whose instances are copies of a disputed state. */
+  get #countingVoters(): readonly NodeId[] {
+    const { voters, store } = this.#core
+    return voters.filter((id) => !hasInheritedFinding(store.application, id))
+  }
+
+  /** The other voters that count, without those whose instances are known to be wrong. */
   get #witnesses(): readonly NodeId[] {
-    const { voters, store, options } = this.#core
-    return voters.filter((id) => id !== options.id && !instanceOf(store.application, id).finding?.isOutvoted)
+    const { store, options } = this.#core
+    return this.#countingVoters.filter(
+      (id) => id !== options.id && !instanceOf(store.application, id).finding?.isOutvoted,
+    )
   }
 
   /** An outvoted instance is compared only to find an earlier command that differs. */
@@ -138,8 +147,7 @@ export class ResultComparer {
 
   /** Votes have no names. So when a voter leaves, all votes that have not made a majority yet are collected again. */
   #followVoters(): void {
-    const { voters } = this.#core
-    if (voters === this.#counted) return
+    const voters = this.#countingVoters
     const index = this.#counted.every((id) => voters.includes(id)) ? null : this.#own.hashes.firstUndecided()
     this.#counted = voters
     if (index !== null) this.#askAgainFrom(index)

@@ -4,10 +4,19 @@ import { versionAt } from '../../store/application.ts'
 import type { Readers } from '../applying/readers.ts'
 import type { Core } from '../core.ts'
 import type { MachineRules } from '../ports.ts'
+import { type CopyParts, recordCopy } from './copies.ts'
 import type { OwnResults } from './own-results.ts'
 
-export function machineRules(core: Core, readers: Readers, ownResults: OwnResults): MachineRules {
+interface Parts extends CopyParts {
+  readonly readers: Readers
+  readonly ownResults: OwnResults
+}
+
+export function machineRules(core: Core, parts: Parts): MachineRules {
+  const { readers, ownResults } = parts
   return {
+    member: core.options.id,
+    recordCopy: (snapshot) => recordCopy(core, parts, snapshot),
     versionAt: (index) => versionAt(core.store.application, index),
     get isSetAside() {
       return core.isSetAside

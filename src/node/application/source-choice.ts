@@ -7,6 +7,7 @@ import { instanceOf, versionAt } from '../../store/application.ts'
 import type { Core } from '../core.ts'
 import { sortedBy } from '../members/voter-plan.ts'
 import type { ReportedInstance } from './findings.ts'
+import { witnessesAmong } from './witnesses.ts'
 
 type All = readonly ReportedInstance[]
 
@@ -72,9 +73,17 @@ export class SourceChoice {
       // Another version may compute its digest in another way.
       const comparable = all.filter((each) => digestOf(each)?.version === own.version)
       const equal = comparable.filter((each) => digestOf(each)?.digest === own.digest)
-      const isDisputed = comparable.some((each) => each.id !== this.#member && !equal.includes(each))
-      return !isDisputed || equal.filter(({ id }) => voters.includes(id)).length > voters.length / 2
+      const isDisputed = comparable.some((each) => !this.#sharesFinding(each.id) && !equal.includes(each))
+      const agreeing = voters.filter((id) => equal.some((each) => each.id === id))
+      return !isDisputed || witnessesAmong(store.application, agreeing).length > voters.length / 2
     })
+  }
+
+  /** Whether this is the member to repair, or one of the two has inherited its finding from the other. */
+  #sharesFinding(id: NodeId): boolean {
+    const findingOf = (each: NodeId) => instanceOf(this.#core.store.application, each).finding
+    if (id === this.#member || findingOf(id)?.copiedFrom === this.#member) return true
+    return findingOf(id) !== null && findingOf(this.#member)?.copiedFrom === id
   }
 
   refusal(why: string): RepairError {

@@ -93,7 +93,9 @@ export interface VersionHolder {
   readonly reason: 'older' | 'not-answering' | 'unreachable' | 'older-sidecar' | 'no-application'
 }
 
-export interface FindingStatus extends Finding {
+export interface FindingStatus extends Omit<Finding, 'copiedFrom' | 'facesCopies'> {
+  readonly copiedFrom?: string
+  readonly facesCopies?: boolean
   readonly member: string
 }
 

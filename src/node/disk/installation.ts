@@ -43,6 +43,7 @@ export class Installation {
   readonly #core: Core
   readonly #events: Events
   #transfer: Transfer | null = null
+  #installed: Pick<Transfer, 'from' | 'file'> | null = null
   /** Disk operations, one after another. */
   #work: Promise<void> = Promise.resolve()
 
@@ -54,6 +55,12 @@ export class Installation {
   /** How much of a snapshot this node has received. Null while it receives none. */
   get percent(): number | null {
     return this.#transfer && Math.floor((100 * this.#transfer.receivedBytes) / this.#transfer.file.sizeBytes)
+  }
+
+  /** The member that sent the snapshot through this index. Null unless this process has received it. */
+  senderOf(index: number): NodeId | null {
+    const received = this.#transfer?.state === 'installing' ? [this.#transfer, this.#installed] : [this.#installed]
+    return received.find((each) => each?.file.lastIncluded.index === index)?.from ?? null
   }
 
   /** `source`: the node from which this one fetches the log. */
@@ -103,6 +110,7 @@ export class Installation {
     const { options } = this.#core
     assert(this.#transfer?.state === 'installing', 'A snapshot became durable before its installation began')
     const { from, file } = this.#transfer
+    this.#installed = { from, file }
     this.#transfer = null
     options.observer.event({ type: 'snapshotInstalled', from, file })
     this.#events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: nodeName(from) })

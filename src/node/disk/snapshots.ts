@@ -1,21 +1,23 @@
 // The snapshots that this node sends: to followers, to members that fetch the log from it, for repairs, and as backups.
-// While its application is set aside, a snapshot leaves only for a repair whose source an operator has chosen.
+// While its application is set aside, a snapshot leaves only for a repair, or when withholding.ts allows it.
 
 import { FatalError, messageOf, SnapshotError } from '../../base/errors.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { SnapshotToSend } from '../../raft/work.ts'
-import { instanceOf } from '../../store/application.ts'
+import { instanceOf, withCommand } from '../../store/application.ts'
 import { parseStoreCommand } from '../../store/command.ts'
 import type { Backup, SnapshotView } from '../contract.ts'
 import type { Core } from '../core.ts'
 import type { SnapshotAck } from '../peer-messages.ts'
 import type { SnapshotFile, StoredSnapshot } from '../ports.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
+import { Withholding } from './withholding.ts'
 
 const maxReadBytes = 1024 * 1024
 
 export class Snapshots {
   readonly #core: Core
+  readonly #withholding: Withholding
   readonly #senders = new Map<NodeId, SnapshotSender>()
   /**
    * `repeatMs` of the last sender for each follower. The next one begins with it. Otherwise, on a slow link, it would
@@ -31,6 +33,7 @@ export class Snapshots {
 
   constructor(core: Core) {
     this.#core = core
+    this.#withholding = new Withholding(core)
   }
 
   /** Sends a snapshot that the algorithm has requested. */
@@ -72,7 +75,7 @@ export class Snapshots {
     this.#opening.delete(to)
     if (this.#core.state === 'stopped' || !this.#isWanted(to)) {
       await snapshot?.close()
-    } else if (snapshot === null || snapshot.file.lastIncluded.index < lastIncluded.index || this.#isWithheld(to)) {
+    } else if (snapshot === null || snapshot.file.lastIncluded.index < lastIncluded.index || this.isWithheld(to)) {
       // The requested snapshot is withheld, or not durable yet. An older one would end before the log begins.
       this.#core.enqueue({ type: 'snapshotFailed', to })
       await snapshot?.close()
@@ -108,9 +111,10 @@ export class Snapshots {
 
   /** Called after each turn. Stops the senders that the algorithm no longer needs. */
   reconcile(): void {
+    this.#withholding.observe()
     if (this.#senders.size === 0) return
     for (const [to, sender] of this.#senders) {
-      if (this.#isWithheld(to)) this.#core.enqueue({ type: 'snapshotFailed', to })
+      if (this.isWithheld(to)) this.#core.enqueue({ type: 'snapshotFailed', to })
       else if (this.#isWanted(to) && sender.term === this.#core.raft.currentTerm) continue
       this.#end(to)
     }
@@ -133,17 +137,19 @@ export class Snapshots {
   async #isSetAsideInLog(): Promise<boolean> {
     const { raft, store, options, comparesApplications } = this.#core
     const lastIndex = comparesApplications ? raft.log.durableIndex : 0
-    let isSetAside = false
+    let records = store.application
     for (let next = store.appliedIndex + 1; next <= lastIndex; ) {
       const entries = await this.#core.readLog(next, lastIndex, maxReadBytes)
       if (entries.length === 0) break
-      for (const { kind, payload } of entries) {
+      for (const { index, kind, payload } of entries) {
         const command = kind === 'store' ? parseStoreCommand(payload) : null
-        if (command?.op === 'instances') isSetAside = instanceOf(command, options.id).finding?.isSetAside === true
+        if (command?.op === 'instances') records = { ...records, instances: command.instances }
+        if (command?.op === 'copy-instance')
+          records = withCommand(records, command, { index, clusterTimeMs: 0 }) ?? records
       }
       next += entries.length
     }
-    return isSetAside
+    return comparesApplications && instanceOf(records, options.id).finding?.isSetAside === true
   }
 
   /** Opens the newest snapshot as a backup. Rejects with SnapshotError. */
@@ -190,8 +196,8 @@ export class Snapshots {
     for (const id of this.#repeatMs.keys()) if (!members.some((member) => member.id === id)) this.#repeatMs.delete(id)
   }
 
-  #isWithheld(to: NodeId): boolean {
-    return this.#core.isSetAside && !this.#repaired.has(to)
+  isWithheld(to: NodeId): boolean {
+    return this.#withholding.appliesTo(to) && !this.#repaired.has(to)
   }
 
   #isWanted(to: NodeId): boolean {

@@ -9,6 +9,8 @@ import type { StoreComparison, StoreDigest } from '../contract.ts'
 export interface Witness {
   readonly id: NodeId
   readonly isVoter: boolean
+  /** Its state is a copy of another member's, so it counts towards no majority. */
+  readonly isCopy?: boolean
   /** Empty when it has reported none, or runs another release. */
   readonly digests: readonly StoreDigest[]
 }
@@ -121,7 +123,7 @@ function groupsByIndex(members: readonly Witness[]): readonly (readonly [index: 
  * them on its side, and more than are against it.
  */
 function isMajority(group: Group, groups: readonly Group[], voters: number): boolean {
-  if (2 * countVoters(group) <= voters) return false
+  if (2 * countVoters(group.filter(({ isCopy }) => !isCopy)) <= voters) return false
   return voters > 1 || (group.length > 1 && 2 * group.length > groups.flat().length)
 }
 

@@ -118,7 +118,7 @@ export class Relay {
       fetching.needsSnapshot = needsSnapshot
       fetching.answeredMs = nowMs
       // This node withholds its snapshots, so the member must turn to another source.
-      this.#send(fetching, hasEntries, needsSnapshot && this.#core.isSetAside ? null : leader)
+      this.#send(fetching, hasEntries, needsSnapshot && this.#snapshots.isWithheld(id) ? null : leader)
       if (needsSnapshot) this.#snapshots.relay(id)
       else this.#snapshots.endRelay(id)
     }

@@ -5,10 +5,15 @@ import { bug, bugs, type PlantedBug } from './bug.ts'
 const duties = 'node/application/application-duties.ts'
 const comparer = 'node/application/result-comparer.ts'
 const findings = 'node/application/findings.ts'
+const withholding = 'node/disk/withholding.ts'
 const ownResults = 'node/application/own-results.ts'
 const loop = 'delivery/loop.ts'
 
-function shownBy(file: 'versions' | 'differences' | 'repairs', title: string, planted: PlantedBug): PlantedBug {
+function shownBy(
+  file: 'versions' | 'differences' | 'repairs' | 'copies',
+  title: string,
+  planted: PlantedBug,
+): PlantedBug {
   return { ...planted, needsInstances: true, directed: `test/sim/instances/${file}.test.ts: ${title}` }
 }
 
@@ -217,7 +222,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     bug(
       'set-aside instance sends snapshots',
       'node/disk/snapshots.ts',
-      'return this.#core.isSetAside && !this.#repaired.has(to)',
+      'return this.#withholding.appliesTo(to) && !this.#repaired.has(to)',
       'return false',
     ),
   ),
@@ -331,4 +336,78 @@ const repairBugs: readonly PlantedBug[] = [
   ),
 ]
 
-export const instanceBugs: readonly PlantedBug[] = [...versionBugs, ...comparisonBugs, ...setAsideBugs, ...repairBugs]
+const copyBugs: readonly PlantedBug[] = [
+  shownBy(
+    'copies',
+    'a copy of a disputed state outvotes no',
+    bug(
+      'copy inherits nothing',
+      'store/application.ts',
+      'findingOfCopy(own.finding, instanceOf(before, from))',
+      'own.finding',
+    ),
+  ),
+  shownBy(
+    'copies',
+    'a copy of a disputed state outvotes no',
+    bug('results of a copy counted', comparer, '!hasInheritedFinding(store.application, id)', 'true'),
+  ),
+  shownBy(
+    'copies',
+    'a finding follows a snapshot that is passed on',
+    bug('sender taken for the source of a copy', 'node/application/copies.ts', 'takenBy ?? ', ''),
+  ),
+  shownBy(
+    'copies',
+    'a node saves the state that a disputed one',
+    bug('copy replaces an unsaved state', 'delivery/restoration.ts', 'disputedAt !== null && at.position > 0', 'false'),
+  ),
+  shownBy(
+    'copies',
+    'a copy outvotes no instance that finds',
+    bug('earlier copy outvotes', findings, '!before?.isOutvoted && restsOnCopies', 'false && restsOnCopies'),
+  ),
+  shownBy(
+    'copies',
+    'a copy outvotes no instance that finds',
+    bug('vote of a repaired copy outvotes', findings, 'return facesCopies || ', 'return '),
+  ),
+  shownBy(
+    'copies',
+    'a copy outvotes no instance that finds',
+    bug('later finding misses the copy', findings, 'if (finding === before) continue', 'continue'),
+  ),
+  shownBy(
+    'copies',
+    'the first digest of a copy',
+    bug('digest of a copy counted', 'node/members/digest-tally.ts', '=> !isCopy', '=> true'),
+  ),
+  shownBy(
+    'copies',
+    'a copy of an undisputed state is a witness',
+    bug('copy never confirmed', findings, 'records.settleCopy(id, index)', ''),
+  ),
+  shownBy(
+    'copies',
+    'a leader that is set aside withholds its snapshot until',
+    bug('writes stop for lack of a copy', withholding, 'Math.min(committedMs, otherSourceMs)', 'otherSourceMs'),
+  ),
+  shownBy(
+    'copies',
+    'a leader that is set aside withholds its snapshot until',
+    bug(
+      'set-aside state sent as a needless copy',
+      withholding,
+      'before === null || this.#hasOtherSource(nowMs)',
+      'before === null',
+    ),
+  ),
+]
+
+export const instanceBugs: readonly PlantedBug[] = [
+  ...versionBugs,
+  ...comparisonBugs,
+  ...setAsideBugs,
+  ...repairBugs,
+  ...copyBugs,
+]

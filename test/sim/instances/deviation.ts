@@ -154,7 +154,7 @@ export class Deviation {
   async #compare(core: readonly Member[]): Promise<void> {
     if (!this.#profile.machine?.digest) return
     const { world } = this.#site
-    const running = core.filter((member) => !member.pastDifference?.isStopped && !waitsForRepair(member, core))
+    const running = core.filter((member) => !member.pastDifference?.isStopped)
     const isEqual = running.every(({ app }) => app?.flaw === running[0]?.app?.flaw)
     for (;;) {
       const compared = await this.#requests.ask(core, (node) => node.compareStates(1000 * world.pace))
@@ -194,7 +194,6 @@ export class Deviation {
     const position = invariants.lastTaken(invariants.commitIndex)
     const isCurrent = (member: Member) =>
       member.pastDifference?.isStopped ||
-      waitsForRepair(member, core) ||
       (member.app?.position === position && (member.node?.appliedIndex('application') ?? 0) >= position)
     return core.every(isCurrent) ? null : this.#describe(core)
   }
@@ -218,14 +217,4 @@ export class Deviation {
     })
     return `${states.join('; ')}; ${this.#site.invariants.model.application.lines}`
   }
-}
-
-/**
- * A voter that is set aside sends no snapshot. Members without a vote do, but they name no leader, so the receiver
- * turns away from them before a slow snapshot has arrived.
- */
-export function waitsForRepair({ node }: Member, core: readonly Member[]): boolean {
-  const next = (node?.status().lastIndex ?? Number.POSITIVE_INFINITY) + 1
-  const voters = core.filter(({ isVoter }) => isVoter)
-  return voters.length > 0 && voters.every((voter) => voter.isSetAside && next < (voter.node?.status().firstIndex ?? 0))
 }

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeSet } from '../../../src/store/command.ts'
 import type { Scene } from '../scene.ts'
-import { waitsForRepair } from './deviation.ts'
 import {
   command,
   findingOf,
@@ -301,8 +300,7 @@ test('the vote of a former voter makes no wrong result that of a majority', () =
 
 const slowSnapshots = { bytesPerSecond: 100, chunkBytes: 16 }
 
-// Seed 611202859 reached a limit that docs/repairing.md names. The checker had not known it.
-test('a member that needs a slow snapshot catches up once the only voter is no longer set aside', () =>
+test('a member that needs a slow snapshot catches up although the only voter is set aside', () =>
   play({ members: 4, learners: 1, raft: { maxLogEntries: 0 }, snapshots: slowSnapshots }, (scene, leader) => {
     const lagging = scene.members[3] as Host
     const [wrong, other] = scene.members.filter((each) => each !== leader) as [Host, Host]
@@ -315,10 +313,7 @@ test('a member that needs a slow snapshot catches up once the only voter is no l
     for (const host of [other, leader]) change(scene, leader, 'demote', host)
     scene.until('the only voter leads', () => scene.leader === wrong)
     scene.run(5000)
-    assert.equal(waitsForRepair(leader, scene.members), false)
     lagging.start()
-    scene.run(20_000)
-    assert.deepEqual([waitsForRepair(lagging, scene.members), lagging.app.position], [true, 0])
-    scene.result(wrong.node?.repair(wrong.id, other.id, 30_000))
     scene.until('it catches up', () => lagging.isAt(scene.invariants.commitIndex), 90_000)
+    assert.ok(lagging.isSetAside)
   }))

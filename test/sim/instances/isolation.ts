@@ -3,12 +3,15 @@
 
 import { since } from '../../../src/base/cluster-version.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
+import type { Member } from '../member.ts'
 import type { Site, Watcher } from '../site.ts'
 
 const newTypes: readonly PeerMessage['type'][] = ['HashesRequest', 'HashesResponse', 'QuoteRequest', 'QuoteResponse']
 
 export class Isolation implements Watcher {
   readonly #site: Site
+  /** When each member was first set aside. */
+  readonly #setAsideMs = new Map<string, number>()
 
   constructor(site: Site) {
     this.#site = site
@@ -20,7 +23,23 @@ export class Isolation implements Watcher {
     const repair = sender?.recordOf(to)?.repair
     // An operator may choose this instance as the source of a repair.
     const isChosen = type !== 'ResultsResponse' && repair?.state === 'running' && repair.from === from
-    if (!isChosen) sender?.gives(`a ${type} to ${to}`)
+    const isLastResort = type !== 'ResultsResponse' && sender?.isSetAside && this.#hasLedForLong(sender)
+    if (!isChosen && !isLastResort) sender?.gives(`a ${type} to ${to}`)
+  }
+
+  committed(): void {
+    const { invariants, world } = this.#site
+    for (const { member, finding } of invariants.model.application.instances) {
+      if (!finding?.isSetAside || this.#setAsideMs.has(member)) continue
+      this.#setAsideMs.set(member, world.trueMs)
+    }
+  }
+
+  /** Only a leader may send its snapshot so that writes continue, and only after a wait. See copies.test.ts. */
+  #hasLedForLong({ id, node }: Member): boolean {
+    const { world, profile } = this.#site
+    const forMs = world.trueMs - (this.#setAsideMs.get(id) ?? world.trueMs)
+    return node?.status().role === 'leader' && forMs >= profile.raft.electionTimeoutMaxMs
   }
 
   received({ type, from, to }: PeerMessage): void {

@@ -32,7 +32,7 @@ export function play(cast: Cast, script: (scene: Scene, ...hosts: Host[]) => voi
   const settings = { raft: { ...calm.raft, ...cast.raft }, snapshots: { ...calm.snapshots, ...cast.snapshots } }
   return Scene.play({ ...calm, ...settings, learners, app }, (scene) => {
     const leader = scene.untilManaged()
-    scene.until('instances are compared', () => scene.invariants.model.version >= since.v10)
+    scene.until('instances are compared', () => scene.invariants.model.version >= since.inheritedFindings)
     script(scene, ...([leader, ...scene.members.filter((member) => member !== leader)] as Host[]))
     scene.repairs.check()
     scene.run(0)

@@ -2,12 +2,14 @@
 // as flawed, so these checks know which side is right.
 
 import { isDeepStrictEqual } from 'node:util'
+import { since } from '../../../src/base/cluster-version.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { NodeEvent } from '../../../src/node/ports.ts'
 import { quorum, voterIds } from '../../../src/raft/configuration.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
 import type { Finding, Instance } from '../../../src/store/application.ts'
 import type { ModelApplication } from '../model/application.ts'
+import type { Flaw } from './state-text.ts'
 import type { Truth } from './truth.ts'
 
 /** What an instance has answered. */
@@ -21,14 +23,18 @@ class Answers {
 }
 
 export class Instances {
-  /** The members that have ever held a wrong state. It spreads with a snapshot that leaves before the finding. */
+  /** The members that have ever held a wrong state. It spreads with snapshots. */
   readonly flawed = new Set<NodeId>()
   /** Checksums of the snapshots that hold a wrong state. */
   readonly flawedSnapshots = new Set<number>()
+  /** The flawed members that the cluster must take for independent witnesses. */
+  readonly #wrongWitnesses = new Set<NodeId>()
   readonly #truth: Truth
   readonly #model: ModelApplication
   readonly #isDeterministic: boolean
   readonly #answers = new Map<NodeId, Answers>()
+  /** The members whose newest copy came from a member with a finding. */
+  readonly #disputedCopies = new Set<NodeId>()
   #records: readonly Instance[] = []
 
   constructor(truth: Truth, model: ModelApplication, isDeterministic: boolean) {
@@ -38,12 +44,30 @@ export class Instances {
   }
 
   /**
-   * Whether the flawed instances are a majority of the voters of any configuration, as the only voter is by itself.
+   * Whether the wrong witnesses are a majority of the voters of any configuration, as the only voter is by itself.
    * Nothing can then tell that the others are right, so they may be outvoted, and a right replay may be stopped.
    */
   get hasWrongMajority(): boolean {
-    const isWrong = (ids: readonly NodeId[]) => ids.filter((id) => this.flawed.has(id)).length >= quorum(ids.length)
+    const isWrong = (ids: readonly NodeId[]) =>
+      ids.filter((id) => this.#wrongWitnesses.has(id)).length >= quorum(ids.length)
     return this.flawed.size > 0 && this.#truth.configurations.all.map(voterIds).some(isWrong)
+  }
+
+  wentWrong(id: NodeId): void {
+    this.flawed.add(id)
+    this.#wrongWitnesses.add(id)
+  }
+
+  /**
+   * A copy is a witness only if no finding was known about its source. Wrong results that begin after such a copy look
+   * the same as a fault of the other side. Digests never have that excuse.
+   */
+  copiedFlaw(id: NodeId, flaw: Flaw, clusterVersion: number): void {
+    const isDisputed = this.#disputedCopies.has(id)
+    if (isDisputed) this.#truth.world.reached('disputed state copied')
+    else if (clusterVersion < since.inheritedFindings || (flaw === 'shown' && this.#model.of(id).copy !== undefined))
+      this.#wrongWitnesses.add(id)
+    this.flawed.add(id)
   }
 
   /** Whether the newest result of each command was wrong, for the results that the running node has received. */
@@ -107,9 +131,12 @@ export class Instances {
     this.#records = this.#model.instances
     if (this.#records === before) return
     const { world } = this.#truth
-    for (const { member, finding, clearedIndex } of this.#records) {
+    for (const { member, finding, clearedIndex, copy } of this.#records) {
+      if (copy?.index === this.#model.lastIndex)
+        this.#disputedCopies[this.#model.of(copy.from).finding === null ? 'delete' : 'add'](member)
       const earlier = before.find((each) => each.member === member)?.finding ?? null
       if (finding === null || isDeepStrictEqual(finding, earlier)) continue
+      if (finding.copiedFrom !== undefined && this.#isInherited(member, finding, earlier)) continue
       this.#check(member, finding)
       world.reached(finding.by === 'digests' ? 'digests differed' : 'results differed')
       if (!finding.isOutvoted) world.reached('difference without a majority')
@@ -120,6 +147,13 @@ export class Instances {
       if (!finding.isOutvoted) this.#blamed(`${member} is set aside without a majority`)
       if (!this.#isDeterministic) this.#unpromised(`${member} is set aside`)
     }
+  }
+
+  /** A copy may be right, because the snapshot may be older than the flaw. It is blamed only with its source. */
+  #isInherited(id: NodeId, { copiedFrom = '', isOutvoted }: Finding, earlier: Finding | null): boolean {
+    const isNew = earlier?.copiedFrom !== copiedFrom
+    if (isNew && this.#model.of(id).copy?.from !== copiedFrom) this.#falseAlarm(`${id} is not a copy of ${copiedFrom}`)
+    return !isOutvoted || earlier?.isOutvoted === true || this.#model.of(copiedFrom).finding?.isOutvoted === true
   }
 
   /** Without a majority, a finding also names the healthy side. */

@@ -216,8 +216,10 @@ export class ReferenceStore {
       case 'application-version':
       case 'instances':
       case 'repair':
+      case 'copy-instance':
       case 'compare-instances':
-        if (model.version < since.v10) this.#findings.violated('new entries wait for their version', head)
+        if (model.version < (op === 'copy-instance' ? since.inheritedFindings : since.v10))
+          this.#findings.violated('new entries wait for their version', head)
         return model.application.execute(JSON.parse(head) as ApplicationCommand, at, clusterTimeMs)
       case 'transaction-lines':
         if (model.version < (value.some(hasTexts) ? since.v9 : since.v8))

@@ -48,12 +48,28 @@ export class ModelApplication {
         this.#replace([...others, { ...this.of(command.member), repair }])
         return done
       }
+      case 'copy-instance':
+        this.#replace([...this.instances.filter(({ member }) => member !== command.member), this.#copy(command, index)])
+        return done
       case 'compare-instances':
         this.#digestIndex = index
         return done
       default:
         return command satisfies never
     }
+  }
+
+  #copy(
+    { member, from, snapshotIndex }: Extract<ApplicationCommand, { op: 'copy-instance' }>,
+    index: number,
+  ): Instance {
+    const before = this.of(member)
+    const [own, source] = [before.finding, this.of(from).finding]
+    const inherited = source && { ...source, copiedFrom: from }
+    const both = own?.copiedFrom === from ? [own, inherited] : [inherited, own]
+    const finding = both.find((each) => each?.isSetAside) ?? both.find((each) => each?.isOutvoted) ?? both[0] ?? own
+    const copy = { index, from, snapshotIndex, isSettled: false }
+    return { ...before, ...(finding && { finding, changedIndex: index }), copy }
   }
 
   #replace(instances: readonly Instance[]): void {

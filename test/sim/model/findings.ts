@@ -161,6 +161,7 @@ export const instanceSituations = [
   'instance set aside',
   'instance repaired',
   'wrong state spread',
+  'disputed state copied',
 ] as const
 
 export const situations = [

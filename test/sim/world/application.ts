@@ -141,7 +141,7 @@ export class Application {
   goWrong(flaw: Flaw): void {
     if (this.#flaw === undefined) this.#world.tell(this.#name, `app   goes WRONG at ${this.#position}: ${flaw}`)
     this.#flaw = flaw
-    this.#invariants.instances.flawed.add(this.#name)
+    this.#invariants.instances.wentWrong(this.#name)
   }
 
   get #knownVersion(): number {
@@ -278,8 +278,8 @@ export class Application {
     if (this.#older.flaw !== flaw) this.#older = { items: items.copy(), position, flaw }
     if (flaw !== undefined && !this.#invariants.instances.flawed.has(this.#name))
       this.#world.reached('wrong state spread')
-    if (flaw === undefined) this.#flaw = undefined
-    else this.goWrong(flaw)
+    this.#flaw = flaw
+    if (flaw !== undefined) this.#invariants.instances.copiedFlaw(this.#name, flaw, this.#invariants.model.version)
   }
 
   #pause(owner: Owner): Promise<void> {

@@ -108,6 +108,7 @@ function comparisonOf({ id, report }: Member, { machine }: Status): string | nul
   if (instance === undefined || machine === undefined) return null
   if (!machine.isAvailable) return 'not compared before cluster version 10'
   const finding = machine.findings.find(({ member }) => member === id)
+  if (finding?.copiedFrom !== undefined) return `copy of ${finding.copiedFrom}`
   if (finding?.by === 'digests') return `state differs at ${finding.index}`
   const differing = finding ?? instance.pastDifference
   if (differing !== null) return `differ at ${differing.index}`

@@ -16,6 +16,7 @@ interface Difference {
   readonly others: readonly string[]
   /** Whether no majority says which side is right. */
   readonly isUndecided: boolean
+  readonly copiedFrom?: string
 }
 
 type Answers = CommandResults['results']
@@ -128,7 +129,8 @@ function Side({ id, difference, answers }: SideProps) {
   )
 }
 
-function standingOf({ by, isUndecided }: Difference): string {
+function standingOf({ by, isUndecided, copiedFrom }: Difference): string {
+  if (copiedFrom !== undefined) return `copy of ${copiedFrom}`
   if (by === 'replay') return 'differs from its past'
   return isUndecided ? 'no majority' : 'outvoted'
 }

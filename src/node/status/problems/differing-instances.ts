@@ -25,11 +25,11 @@ export function differingInstances(status: NodeStatus, { findings, repairs }: Ma
     ...own.map((finding) =>
       critical('instance-set-aside', describeFinding(finding), howToRepair(finding), ['application']),
     ),
-    ...together(
+    ...bySource(
       setAside.filter((finding) => !own.includes(finding)),
       (first) => warning('instance-set-aside', describeFinding(first), howToRepair(first)),
     ),
-    ...together(
+    ...bySource(
       findings.filter(({ isDeterministic, isSetAside }) => isDeterministic && !isSetAside),
       (first) => critical('instances-differ', describeFinding(first), howToRepair(first), []),
     ),
@@ -81,6 +81,21 @@ function mayDiffer(findings: readonly FindingStatus[], pasts: readonly PastOfMem
   return together(all, ({ what }) => warning('results-differ', what, next))
 }
 
+/** Like `together`. A copy has not given the answers of its source, so one sentence names the copies. */
+function bySource(
+  findings: readonly FindingStatus[],
+  problemOf: (first: FindingStatus) => FoundProblem,
+): readonly FoundProblem[] {
+  const sources = findings.filter(({ copiedFrom }) => copiedFrom === undefined)
+  const copies = findings.filter((finding) => !sources.includes(finding)).map(({ member }) => member)
+  if (sources.length === 0 || copies.length === 0) return together(findings, problemOf)
+  return together(sources, problemOf).map((problem) => ({
+    ...problem,
+    others: [...(problem.others ?? []), ...copies],
+    what: `${problem.what} A snapshot has passed such a finding on to ${some(copies)}. A copy counts towards no majority.`,
+  }))
+}
+
 /** One problem for all these members. It describes the first of them, because there may be 200. */
 function together<Item extends { readonly member: string }>(
   items: readonly Item[],
@@ -93,14 +108,21 @@ function together<Item extends { readonly member: string }>(
   return [others.length === 0 ? problem : { ...problem, others, what: `${problem.what} ${alsoFor(some(others))}` }]
 }
 
-export function describeFinding({ member, by, index, others, isOutvoted, isDeterministic, isSetAside }: FindingStatus) {
+export function describeFinding(finding: FindingStatus): string {
+  const { member, by, index, others, isOutvoted, isDeterministic, isSetAside, copiedFrom } = finding
   const names = some(others.toSorted())
   const against = isOutvoted ? `the majority${others.length === 0 ? '' : ` (${names})`}` : names
-  const what =
+  const difference =
     by === 'results'
       ? `The application of ${member} answered command ${index} differently from ${against}.`
       : `The state of the application of ${member} differs from that of ${against} at entry ${index}.`
+  const what =
+    copiedFrom === undefined
+      ? difference
+      : `The application of ${member} was restored from a snapshot of ${copiedFrom}, and has inherited the finding at entry ${index}. A copy counts towards no majority.`
   if (isSetAside) return `${what} It is set aside: its sidecar refuses commands and barriers.`
+  if (!isOutvoted && finding.facesCopies)
+    return `${what} Without copies, no majority agrees, so it is unknown which side is right.`
   if (!isOutvoted) return `${what} No majority agrees, so it is unknown which side is right.`
   return isDeterministic ? `${what} It still serves, because too few other instances run.` : what
 }

@@ -1,0 +1,37 @@
+// Which instances count towards a majority. Pure. A copy repeats the faults of its source, so it is no second witness.
+//
+// Example: n1 and n2 answer command 40 differently, and n3 is then restored from a snapshot of n1. That n1 and n3 agree
+// on command 50 says nothing against n2. This holds even if the difference at 40 is found only after the restore.
+
+import type { NodeId } from '../../raft/entry.ts'
+import { type ApplicationRecord, instanceOf } from '../../store/application.ts'
+
+type Records = Pick<ApplicationRecord, 'instances'>
+
+export function hasInheritedFinding(records: Records, id: NodeId): boolean {
+  return instanceOf(records, id).finding?.copiedFrom !== undefined
+}
+
+/** Whether two instances have their states from the same one, by unsettled copies from this index on. */
+export function areRelated(records: Records, [a, b]: readonly [NodeId, NodeId], sinceIndex = 0): boolean {
+  const ofA = lineOf(records, a, sinceIndex)
+  return lineOf(records, b, sinceIndex).some((id) => ofA.includes(id))
+}
+
+/** Of instances that agree, those that count: none with an inherited finding, and only one of any that are related. */
+export function witnessesAmong(records: Records, ids: readonly NodeId[], sinceIndex = 0): readonly NodeId[] {
+  return ids
+    .filter((id) => !hasInheritedFinding(records, id))
+    .filter((id, at, all) => !all.slice(0, at).some((other) => areRelated(records, [id, other], sinceIndex)))
+}
+
+/** The instance, its source, the source of that one, and so on. */
+function lineOf(records: Records, first: NodeId, sinceIndex: number): readonly NodeId[] {
+  const line = new Set([first])
+  for (const id of line) {
+    const { copy } = instanceOf(records, id)
+    if (copy === undefined || copy.isSettled) break
+    if (copy.index >= sinceIndex || hasInheritedFinding(records, id)) line.add(copy.from)
+  }
+  return [...line]
+}
