@@ -76,12 +76,13 @@ export class DeliveryLoop {
   }
 
   get instance(): DeliveredInstance {
-    return { ...this.#parts.release.view, digest: this.#digestMarker.digest, repair: this.#restorer.repairProgress }
+    return { ...this.#parts.release.view, digest: this.#digestMarker.digest, ...this.#restorer.view }
   }
 
   commit(index: number): void {
     const { state } = this.#parts
     state.commit(index)
+    this.#restorer.noticeRepair()
     const isAwaited = state.stage.type === 'paused' && state.commitIndex >= state.stage.untilCommitted
     if (isAwaited && !this.#locator.isChecking) state.resume()
     else this.wake()

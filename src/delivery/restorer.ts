@@ -1,6 +1,7 @@
 // The steps of delivery that replace the state of the application: a restore from the newest snapshot, and a repair.
 
 import { messageOf } from '../base/errors.ts'
+import type { DeliveredInstance } from '../node/application/views.ts'
 import type { FailedAttempt } from './obstacle.ts'
 import type { Parts } from './parts.ts'
 import { Repair, saveState } from './repair.ts'
@@ -17,13 +18,25 @@ export class Restorer {
    * meanwhile.
    */
   #failure: string | null = null
+  /** The entry of the last repair that has ended a pause. */
+  #noticedIndex = 0
 
   constructor(parts: Parts) {
     this.#parts = parts
   }
 
-  get repairProgress(): Repair['progress'] {
-    return this.#repair.progress
+  get view(): Pick<DeliveredInstance, 'repair' | 'refusesSnapshot'> {
+    return { repair: this.#repair.progress, ...(this.#failure !== null && { refusesSnapshot: true }) }
+  }
+
+  /** A new repair does not wait for the pause after a failed restore, which may last 30 s. */
+  noticeRepair(): void {
+    if (this.#failure === null) return
+    const { source, state } = this.#parts
+    const index = source.rules.repair?.index ?? 0
+    if (index <= this.#noticedIndex) return
+    this.#noticedIndex = index
+    state.resume()
   }
 
   get isRepairDue(): boolean {
@@ -69,6 +82,8 @@ export class Restorer {
       // Delivery cannot continue for an application whose position is unknown now.
       if (isRepair && !at.usesCursor) this.#repair.restoreFailed(reason)
       state.pause({ ...outcome, reason })
+      // The repair may have begun, or its snapshot may have arrived, during this attempt.
+      if (!isRepair && this.isRepairDue) state.resume()
       return false
     }
     this.#failure = null

@@ -75,6 +75,7 @@ export const InstanceResponse = Type.Object(
     ),
     machineProblem: orNull(Type.String(), 'What is wrong with that description'),
     knownVersion: orNull(Type.Integer(), 'The newest version that it knows; null while it gives no valid answer'),
+    refusesSnapshot: Type.Optional(Type.Boolean({ description: 'The last attempt to restore it has failed' })),
     comparison: Type.Enum(['on', 'no-results', 'only-null', 'off', 'failed', 'skipped'], {
       description:
         'no-results and only-null: nothing has been compared since the node started. failed: a bug has ended it. skipped: the state holds a skipped command',

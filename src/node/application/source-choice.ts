@@ -96,12 +96,12 @@ export class SourceChoice {
   }
 
   #refuseUnable(all: All): void {
-    const { machineProblem, knownVersion = null } = all.find(({ id }) => id === this.#member)?.report ?? {}
+    const { machineProblem, knownVersion = null, machine, refusesSnapshot } = all.find(({ id }) => id === this.#member)?.report ?? {}
     const version = versionAt(this.#core.store.application, Number.POSITIVE_INFINITY)
     if (machineProblem) throw this.refusal('its application describes itself wrongly. Run `raft-sidecar why` there')
-    if (knownVersion === null)
+    if (knownVersion === null && !refusesSnapshot)
       throw this.refusal('its application does not answer. Start the application and its sidecar, and try again')
-    if (knownVersion < version)
+    if ((knownVersion ?? machine?.version ?? 1) < version)
       throw this.refusal(`its application does not know version ${version}. Deploy that first`)
   }
 

@@ -38,6 +38,8 @@ export interface DeliveredInstance {
   readonly machineProblem: string | null
   /** The newest version that it knows. Null while it does not answer, or describes itself wrongly. */
   readonly knownVersion: number | null
+  /** The last attempt to restore it has failed. `knownVersion` may then be null although it answers. */
+  readonly refusesSnapshot?: boolean
   /** Its newest digest, and its newest repair since this node started. */
   readonly digest: InstanceDigest | null
   readonly repair: RepairProgress | null

@@ -50,6 +50,7 @@ const instance = Type.Object({
   digest: orNull(Type.Object({ index: whole, version: machineVersion, digest: wholeOrNull, problem: sentenceOrNull })),
   repair: orNull(Type.Object({ index: whole, step: literals(['waiting', 'done', 'failed']), detail: sentence })),
   comparison: literals(['on', 'no-results', 'only-null', 'off', 'failed', 'skipped']),
+  refusesSnapshot: Type.Optional(Type.Boolean()),
   sharedIndex: whole,
   pastDifference: orNull(Type.Object({ index: whole, isStopped: Type.Boolean() })),
   dissent: orNull(Type.Object({ index: whole, others: memberIds, isOutvoted: Type.Boolean() })),

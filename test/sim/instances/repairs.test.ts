@@ -121,3 +121,18 @@ test('a node notices at the start of a repair that its application has lost comm
     )
     assert.ok(follower.app.position > 0)
   }))
+
+test('a repair helps an application that refuses the snapshot of its node', async () => {
+  for (const namesSource of [true, false])
+    await play({ memory: 'none', machine: { digest: true } }, (scene, leader, stuck) => {
+      const { index } = propose(scene, stuck)
+      stuck.app.goWrong('hidden')
+      scene.result(stuck.node?.takeSnapshot())
+      stuck.app.refusesFlaws = true
+      stuck.app.restart()
+      scene.run(5000)
+      assert.equal(stuck.app.position, 0)
+      assert.equal(scene.result(leader.node?.repair(stuck.id, namesSource ? leader.id : null, 15_000)).state, 'done')
+      assert.deepEqual([stuck.app.position, stuck.hasFlawedSnapshot], [index, false])
+    })
+})

@@ -70,6 +70,8 @@ export class Application {
   hasToldRelease = false
   /** Each command makes the state wrong, also on a replay. */
   hasWrongRules = false
+  /** It cannot read a snapshot that holds a wrong state. */
+  refusesFlaws = false
   isDown = false
   delayMs = 0.2
   /** Probability that a request fails, or that its answer is lost or malformed. */
@@ -260,6 +262,7 @@ export class Application {
     }
     if (this.#refuses(version)) return unavailable
     const text = Buffer.concat(parts).toString()
+    if (this.refusesFlaws && decodeState(text)?.flaw) return { ...unavailable, retryAfterMs: 30_000 }
     this.#invariants.versions.restoring(this.#name, position, version)
     this.#invariants.restored(this.#name, position, text)
     const state = decodeState(text)
