@@ -28,7 +28,7 @@ export class DeliveryLoop {
   readonly #locator: Locator
   readonly #restorer: Restorer
   readonly #sender: Sender
-  readonly #digestMarker = new DigestMarker()
+  readonly #digestMarker: DigestMarker
   readonly #running: Promise<void>
 
   constructor(options: LoopOptions, source: DeliverySource, events: DeliveryEvents) {
@@ -43,6 +43,7 @@ export class DeliveryLoop {
       batches: new Batches(),
       requests: new Requests(options.clock),
     }
+    this.#digestMarker = new DigestMarker(source.rules)
     this.#locator = new Locator(this.#parts)
     this.#restorer = new Restorer(this.#parts)
     this.#sender = new Sender(this.#parts, this.#locator, this.#restorer)
@@ -161,8 +162,8 @@ export class DeliveryLoop {
   }
 
   get #digestIndex(): number {
-    const { release, source, at } = this.#parts
-    return this.#digestMarker.indexFor(release.machine?.digest ? source.rules.digestIndex : 0, at.appliedIndex)
+    const { release, at } = this.#parts
+    return this.#digestMarker.indexFor(release.machine, at.appliedIndex)
   }
 
   async #askForDigest(): Promise<void> {

@@ -305,6 +305,10 @@ export interface MachineRules {
   readonly stoppedAt: number | null
   /** The entry at which the instances are asked for their digests, or 0. */
   readonly digestIndex: number
+  /** An earlier digest. A replay of the same version is asked for it again. */
+  readonly replayedDigest: TakenDigest | null
+  /** Takes each digest. This ends `replayedDigest`. */
+  digested(taken: TakenDigest): void
   /** The running repair of this instance. `hasSnapshot`: the newest snapshot is the one that replaces its state. */
   readonly repair: { readonly index: number; readonly hasSnapshot: boolean } | null
   /** Takes the results of a batch. Returns the command at which they differ so that delivery must stop, or null. */
@@ -322,12 +326,29 @@ export interface Past {
   readonly stoppedAt: number | null
 }
 
+/** See InstanceDigest. `position` is the last command before `index`. */
+export interface TakenDigest {
+  readonly index: number
+  readonly position: number
+  readonly version: number
+  readonly digest: number | null
+}
+
+export interface PastDigest extends TakenDigest {
+  /** Whether the last replay has given another digest. */
+  readonly hasDiffered: boolean
+}
+
 /** Keeps the past across restarts. */
 export interface PastStore {
   /** What was saved last, or null. Later calls return null. */
   load(): Past | null
   /** Replaces what was saved before, in the order of the calls. Never rejects. */
   save(past: Past | null): Promise<void>
+  /** The digest of the last call of `saveDigest`, also from an earlier run. `save` does not change it. */
+  readonly digest: PastDigest | null
+  /** Never rejects. */
+  saveDigest(digest: PastDigest): Promise<void>
 }
 
 /** What delivery reads from the log and the store. */

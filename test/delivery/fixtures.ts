@@ -88,6 +88,8 @@ export class FakeRules implements MachineRules {
   isSetAside = false
   stoppedAt: number | null = null
   digestIndex = 0
+  readonly replayedDigest = null
+  readonly digested = () => {}
   repair: MachineRules['repair'] = null
   /** The indexes of the commands whose results were compared. */
   readonly compared: number[] = []

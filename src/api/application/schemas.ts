@@ -85,6 +85,9 @@ export const InstanceResponse = Type.Object(
       Type.Object({ index: Type.Integer(), isStopped: Type.Boolean() }),
       'The command that it answered differently on a replay, and whether it gets no more commands',
     ),
+    digestDiffersAt: Type.Optional(
+      Type.Integer({ description: 'The entry at which a replay has given another digest than before' }),
+    ),
     dissent: orNull(
       Type.Object({
         index: Type.Integer(),

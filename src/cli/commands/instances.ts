@@ -27,6 +27,7 @@ export function comparisonOf({ id, machine, members }: Status): string {
   if (finding?.by === 'digests') return `the state of this one differs at entry ${finding.index}`
   const differing = finding ?? own.pastDifference
   if (differing !== null) return `this one differs at command ${differing.index}`
+  if (own.digestDiffersAt !== undefined) return `a replay has changed the digest at entry ${own.digestDiffersAt}`
   switch (own.comparison) {
     case 'off':
       return 'nothing is compared: COMPARE_APPLICATIONS is false'

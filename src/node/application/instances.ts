@@ -43,8 +43,10 @@ export class Instances {
     if (delivery === null) return null
     const { instance, unanswered } = delivery
     const isHung = unanswered !== null && nowMs - unanswered.sinceMs >= maxAnswerMs
+    const { differsAt } = this.#own.digest
     return {
       ...instance,
+      ...(differsAt !== null && { digestDiffersAt: differsAt }),
       knownVersion: isHung ? null : instance.knownVersion,
       comparison: this.#own.state,
       sharedIndex: this.#own.hashes.sharedIndex,

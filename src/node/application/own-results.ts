@@ -5,6 +5,7 @@ import { crc32 } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { Core } from '../core.ts'
+import { OwnDigest } from './own-digest.ts'
 import { Quotes } from './quotes.ts'
 import { ResultHashes } from './result-hashes.ts'
 import type { ComparisonState, PastDifference } from './views.ts'
@@ -12,6 +13,7 @@ import type { ComparisonState, PastDifference } from './views.ts'
 export class OwnResults {
   readonly hashes = new ResultHashes()
   readonly quotes = new Quotes()
+  readonly digest: OwnDigest
   readonly #core: Core
   #pastDifference: PastDifference | null = null
   /** The hashes through this index are forgotten. */
@@ -25,6 +27,7 @@ export class OwnResults {
 
   constructor(core: Core) {
     this.#core = core
+    this.digest = new OwnDigest(core)
     this.guard(() => {
       const past = core.options.past?.load() ?? null
       if (past === null) return
@@ -103,6 +106,7 @@ export class OwnResults {
 
   /** The application has reported its position. Before the command that differed, its next replay is compared again. */
   located(position: number): void {
+    this.digest.located(position)
     if (this.#skippedIndex !== null && position < this.#skippedIndex) {
       this.#forgetFrom(this.#skippedIndex)
       this.#skippedIndex = null

@@ -27,6 +27,10 @@ export function machineRules(core: Core, parts: Parts): MachineRules {
     get digestIndex() {
       return core.store.application.digestIndex
     },
+    get replayedDigest() {
+      return ownResults.digest.wanted
+    },
+    digested: (taken) => ownResults.digest.digested(taken),
     get repair() {
       // While the store replays the log, it passes repairs that have ended long ago.
       const repair = readers.isCaughtUp ? core.runningRepair : null

@@ -18,7 +18,7 @@ export function owesDigest({ store }: Core, { report, isRunning }: ReportedInsta
 
 /** False when its own node knows that the state does not follow from the log. */
 function followsLog({ report }: ReportedInstance): boolean {
-  return !report?.pastDifference && report?.comparison !== 'skipped'
+  return !report?.pastDifference && !report?.digestDiffersAt && report?.comparison !== 'skipped'
 }
 
 export class SourceChoice {
@@ -96,7 +96,12 @@ export class SourceChoice {
   }
 
   #refuseUnable(all: All): void {
-    const { machineProblem, knownVersion = null, machine, refusesSnapshot } = all.find(({ id }) => id === this.#member)?.report ?? {}
+    const {
+      machineProblem,
+      knownVersion = null,
+      machine,
+      refusesSnapshot,
+    } = all.find(({ id }) => id === this.#member)?.report ?? {}
     const version = versionAt(this.#core.store.application, Number.POSITIVE_INFINITY)
     if (machineProblem) throw this.refusal('its application describes itself wrongly. Run `raft-sidecar why` there')
     if (knownVersion === null && !refusesSnapshot)

@@ -51,6 +51,8 @@ export interface InstanceReport extends DeliveredInstance {
   /** The last command whose result a majority of the voters is known to share with this instance, or 0. */
   readonly sharedIndex: number
   readonly pastDifference: PastDifference | null
+  /** After a replay, its digest at this entry was another one than before. */
+  readonly digestDiffersAt?: number
   readonly dissent: Dissent | null
 }
 

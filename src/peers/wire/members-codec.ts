@@ -53,6 +53,7 @@ const instance = Type.Object({
   refusesSnapshot: Type.Optional(Type.Boolean()),
   sharedIndex: whole,
   pastDifference: orNull(Type.Object({ index: whole, isStopped: Type.Boolean() })),
+  digestDiffersAt: Type.Optional(whole),
   dissent: orNull(Type.Object({ index: whole, others: memberIds, isOutvoted: Type.Boolean() })),
 })
 

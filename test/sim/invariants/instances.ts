@@ -119,6 +119,7 @@ export class Instances {
     const { from, report } = message
     const { dissent = null, pastDifference = null } = report.instance ?? {}
     if (dissent !== null) this.#check(from, { by: 'results', ...dissent })
+    if (report.instance?.digestDiffersAt && !this.flawed.has(from)) this.#falseAlarm(`${from} reports a changed digest`)
     if (pastDifference === null) return
     if (!this.#of(from).wrong.has(pastDifference.index))
       this.#falseAlarm(`${from} reports that a replay differs at ${pastDifference.index}`)

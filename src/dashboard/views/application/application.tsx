@@ -111,6 +111,7 @@ function comparisonOf({ id, report }: Member, { machine }: Status): string | nul
   if (finding?.copiedFrom !== undefined) return `copy of ${finding.copiedFrom}`
   if (finding?.by === 'digests') return `state differs at ${finding.index}`
   const differing = finding ?? instance.pastDifference
+  if (!differing && instance.digestDiffersAt) return `replay changed the digest at ${instance.digestDiffersAt}`
   if (differing !== null) return `differ at ${differing.index}`
   return {
     on: instance.sharedIndex === 0 ? 'not compared yet' : `compared through ${instance.sharedIndex}`,

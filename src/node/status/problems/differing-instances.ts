@@ -46,6 +46,7 @@ export function differingInstances(status: NodeStatus, { findings, repairs }: Ma
         (first) => warning('replay-differs', describePast(first), howToResume(first)),
       ),
       mayDiffer(findings, pastDifferences),
+      changedDigests(status),
       failedComparison(status),
       together(
         status.members.flatMap(({ id, report }) =>
@@ -61,6 +62,18 @@ export function differingInstances(status: NodeStatus, { findings, repairs }: Ma
         },
       ),
     )
+}
+
+function changedDigests({ members }: NodeStatus): readonly FoundProblem[] {
+  const changed = members.flatMap(({ id: member, report }) => {
+    const index = report?.instance?.digestDiffersAt
+    return index === undefined ? [] : [{ member, index }]
+  })
+  return together(changed, ({ member, index }) => {
+    const what = `After a replay, the application of ${member} has another digest at entry ${index} than before.`
+    const next = `Its rules or its digest may have changed without a new version. Restart it with the earlier code. If the warning stays, run \`raft-sidecar repair ${member}\`. If the new state is right, run \`raft-sidecar repair --accept\` once all instances run the same code.`
+    return warning('results-differ', what, next)
+  })
 }
 
 function failedComparison({ members }: NodeStatus): readonly FoundProblem[] {
