@@ -6,6 +6,7 @@ import { differingInstances } from '../../../src/node/status/problems/differing-
 import { decodeState } from '../invariants/state-text.ts'
 import type { Scene } from '../scene.ts'
 import { findingOf, type Host, play, propose, proposeTelling, restart, setAside, untilApplied } from './kit.ts'
+import { whatIsUnnamed } from './naming.ts'
 
 const shortLog = { raft: { maxLogEntries: 0 } }
 const withDigests = { ...shortLog, machine: { digest: true } }
@@ -109,6 +110,19 @@ test('a copy outvotes no instance that finds the difference only later', () =>
     scene.result(right.node?.repair(copy.id, right.id, 20_000))
     scene.run(5000)
     assert.equal(findingOf(scene, right)?.isOutvoted, false)
+  }))
+
+// Seed 62200178: the checker had counted a right instance and its copy as a majority.
+test('a copy of the right side decides no dispute either', () =>
+  play(shortLog, (scene, leader, wrong, copy) => {
+    copy.crash()
+    wrong.app.goWrong('shown')
+    proposeTelling(scene, leader)
+    compact(scene, leader)
+    copy.start()
+    untilApplied(scene)
+    assertUndecided(scene, wrong)
+    assert.equal(whatIsUnnamed(scene, scene.members), null)
   }))
 
 test('the first digest of a copy does not confirm its source', () =>

@@ -76,11 +76,12 @@ export class Deviation {
     do await this.#requests.pause(profile.safetyMs / 4)
     while (invariants.model.version < since.v10 && !this.#site.isHealed)
     if (this.#site.isHealed) return
-    const { app } = (this.#random.chance(0.3) ? this.#site.leader : undefined) ?? this.#random.pick(members)
+    const { app } = (this.#random.chance(0.5) ? this.#site.leader : undefined) ?? this.#random.pick(members)
     const { deviation } = this.#profile
     if (deviation === 'rules') app?.changeRules(true)
     else app?.goWrong(deviation === 'results' ? 'shown' : 'hidden')
     this.#hasBegun = true
+    void this.#leaveBehind(members.filter((member) => member.app !== app))
     if (this.#random.chance(0.4)) return
     for (;;) {
       await this.#requests.pause(profile.safetyMs / 10)
@@ -90,6 +91,18 @@ export class Deviation {
       this.#isRepairing = true
       await this.#repair(named, members)
       this.#isRepairing = false
+    }
+  }
+
+  /** Keeps a member down for a while, so that it may need a snapshot of the wrong state. */
+  async #leaveBehind(members: readonly Member[]): Promise<void> {
+    const { world, profile } = this.#site
+    if (members.length < 2 || this.#random.chance(0.5)) return
+    const member = this.#random.pick(members)
+    const untilMs = world.nowMs + this.#random.between(0.1, 0.5) * profile.safetyMs
+    while (world.nowMs < untilMs && !this.#site.isHealed) {
+      member.crash()
+      await this.#requests.pause(10)
     }
   }
 

@@ -4,10 +4,10 @@ import { quorum, voterIds } from '../../../src/raft/configuration.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
 
-/** A wrong result, and how many healthy voters hold the right one. */
+/** A wrong result, and the healthy voters that hold the right one. */
 interface Evidence {
   readonly index: number
-  readonly witnesses: number
+  readonly witnesses: readonly Member[]
 }
 
 /** Says what is missing. Null when each wrong result that can be found is named, and has had its consequences. */
@@ -24,8 +24,14 @@ export function whatIsUnnamed(site: Site, core: readonly Member[]): string | nul
     if (past && past.index <= first.index) continue
     if (finding === null || finding.index > first.index)
       return `${id} has answered ${first.index} wrongly, and its finding is ${JSON.stringify(finding)}`
+    // A copy that was made after the difference began may only repeat its source.
+    const counts = (witness: Member) => {
+      const { copy } = invariants.model.application.of(witness.id)
+      return copy === undefined || copy.isSettled || copy.index < finding.index
+    }
     // An only voter outvotes no member. A replay that differs from the past causes no finding.
-    if (past || majority === 1 || !evidence.some(({ witnesses }) => witnesses >= majority)) continue
+    if (past || majority === 1 || !evidence.some(({ witnesses }) => witnesses.filter(counts).length >= majority))
+      continue
     if (!finding.isOutvoted) return `${id} differs from a majority, and is not outvoted`
     if (!profile.app?.machine?.deterministic || invariants.instances.flawed.size > 1) continue
     if (!member.isSetAside) return `${id} is outvoted, and not set aside`
@@ -44,14 +50,15 @@ export function evidenceAgainst({ invariants }: Site, { id, isVoter }: Member, c
   const { instances, model, configuration } = invariants
   const holds = (id: string, index: number, isWrong: boolean) =>
     instances.received(id).get(index) === isWrong && index > model.application.of(id).clearedIndex
-  const voters = core.filter(
-    (each) => each.isVoter && !instances.flawed.has(each.id) && !model.application.of(each.id).finding?.isOutvoted,
-  )
+  const voters = core.filter((each) => {
+    const { finding } = model.application.of(each.id)
+    return each.isVoter && !instances.flawed.has(each.id) && !finding?.isOutvoted && finding?.copiedFrom === undefined
+  })
   const needed = isVoter ? 1 : voterIds(configuration).length
   return [...instances.received(id).keys()]
     .filter((index) => holds(id, index, true))
-    .map((index) => ({ index, witnesses: voters.filter((voter) => holds(voter.id, index, false)).length }))
-    .filter(({ witnesses }) => witnesses >= needed)
+    .map((index) => ({ index, witnesses: voters.filter((voter) => holds(voter.id, index, false)) }))
+    .filter(({ witnesses }) => witnesses.length >= needed)
     .sort((a, b) => a.index - b.index)
 }
 
