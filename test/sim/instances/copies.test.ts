@@ -125,6 +125,26 @@ test('a copy of the right side decides no dispute either', () =>
     assert.equal(whatIsUnnamed(scene, scene.members), null)
   }))
 
+// Seed 62300474: the simulated operator had repaired only the source.
+test('a copy of a snapshot from before the flaw keeps its finding until it is repaired, or digests agree', async () => {
+  for (const digest of [false, true])
+    await play({ ...shortLog, machine: { digest } }, (scene, leader, right, copy) => {
+      copy.crash()
+      propose(scene, leader)
+      compact(scene, leader)
+      leader.app.goWrong('shown')
+      proposeTelling(scene, leader)
+      scene.until('there is a finding', () => findingOf(scene, leader) !== null)
+      copy.start()
+      untilApplied(scene)
+      scene.result(right.node?.repair(leader.id, right.id, 20_000))
+      scene.run(15_000)
+      assert.equal(findingOf(scene, copy)?.copiedFrom, digest ? undefined : leader.id)
+      scene.result(right.node?.repair(copy.id, right.id, 20_000))
+      assert.deepEqual(right.node?.status().machine?.findings, [])
+    })
+})
+
 test('the first digest of a copy does not confirm its source', () =>
   play(withDigests, (scene, leader, right, copy) => {
     copy.crash()

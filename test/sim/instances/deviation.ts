@@ -183,6 +183,7 @@ export class Deviation {
   /** A node that is killed loses its hashes, so only the finding of a healthy instance may name the wrong one. */
   #isNamed({ id, pastDifference }: Member): boolean {
     const { instances, model } = this.#site.invariants
+    if (model.application.of(id).finding?.copiedFrom !== undefined) return true
     const isInFinding = model.application.instances.some(
       ({ member, finding }) =>
         finding !== null && (member === id || (!finding.isOutvoted && finding.others.includes(id))),
