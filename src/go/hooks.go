@@ -316,6 +316,11 @@ func (h *Hooks) snapshot(header http.Header, r *http.Request) (snapshot *begunSn
 func (h *Hooks) sendSnapshot(w http.ResponseWriter, r *http.Request, snapshot *begunSnapshot) {
 	defer snapshot.close()
 	w.Header().Set("Content-Type", "application/octet-stream")
+	// A proxy can make a broken stream look complete. So this text follows the state, and only if all of it was read.
+	end := r.Header.Get("Raft-End")
+	if end != "" {
+		w.Header().Set("Raft-End", end)
+	}
 	if _, err := io.Copy(w, snapshot); err != nil {
 		if r.Context().Err() == nil {
 			h.report(err, nil)
@@ -323,6 +328,7 @@ func (h *Hooks) sendSnapshot(w http.ResponseWriter, r *http.Request, snapshot *b
 		// An orderly end would make a part of the state pass for all of it.
 		panic(http.ErrAbortHandler)
 	}
+	io.WriteString(w, end)
 }
 
 func (h *Hooks) restore(r *http.Request) error {

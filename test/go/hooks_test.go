@@ -108,3 +108,25 @@ func TestASnapshotThatBreaksOffDoesNotLookComplete(t *testing.T) {
 	defer answer.Body.Close()
 	is(t, errorOf(io.ReadAll(answer.Body)), io.ErrUnexpectedEOF)
 }
+
+func TestOnlyAWholeSnapshotEndsWithTheTextThatTheSidecarAsksFor(t *testing.T) {
+	take := func(state io.Reader, end ...string) string {
+		hooks := must(rs.NewHooks(rs.HooksOptions{
+			OnError:  func(error) {},
+			Apply:    func(context.Context, rs.Command) (any, error) { return nil, nil },
+			Restore:  func(context.Context, io.Reader, int64) error { return nil },
+			Snapshot: func(context.Context) (io.Reader, error) { return state, nil },
+		}))
+		answer, request := httptest.NewRecorder(), httptest.NewRequest("POST", "/snapshot", nil)
+		request.Header["Raft-End"] = end
+		func() {
+			defer func() { recover() }()
+			hooks.ServeHTTP(answer, request)
+		}()
+		return fmt.Sprintf("%q %s", answer.Result().Header["Raft-End"], answer.Body)
+	}
+	equal(t, take(strings.NewReader("state"), "END"), `["END"] stateEND`)
+	equal(t, take(strings.NewReader(""), "END"), `["END"] END`)
+	equal(t, take(strings.NewReader("state")), `[] state`)
+	equal(t, take(io.MultiReader(strings.NewReader("st"), iotest.ErrReader(errors.New("disk"))), "END"), `["END"] st`)
+}

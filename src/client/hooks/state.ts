@@ -49,14 +49,20 @@ function textOf(state: unknown, json: Json): string | undefined {
 /**
  * Resolves when the first part is made, or when the response has ended. A generator runs only when it is read, so the
  * state must not change before then. The other parts are sent afterwards.
+ *
+ * A proxy can make a broken stream look complete. So the text of the request's `raft-end` follows the last part, and
+ * only if no part has failed.
  */
 export function sendParts(parts: Parts, response: ServerResponse, onError: (error: unknown) => void): Promise<void> {
+  const end = response.req.headers['raft-end']
+  if (end) response.setHeader('raft-end', end)
   return new Promise((resolve) => {
     const noteFirst = new Transform({
       transform(part, _encoding, done) {
         resolve()
         done(null, part)
       },
+      flush: (done) => done(null, end),
     })
     if (response.destroyed) resolve()
     response.once('close', resolve).flushHeaders()

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { request as httpRequest } from 'node:http'
 import { PassThrough, Readable } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import { describe, it, type TestContext, test } from 'node:test'
 import { runInNewContext } from 'node:vm'
 import { until } from '../../../scripts/harness/until.ts'
@@ -133,6 +134,37 @@ for (const [name, serve] of servers) {
         assert.equal((await later).status, 200)
       })
     }
+
+    it('a snapshot has its length, or ends with the text that the sidecar asks for', async (t) => {
+      async function take(state: unknown, headers: Record<string, string> = { 'raft-end': 'END' }) {
+        const served = await serve(t, { ...inert, snapshot: () => state })
+        const answer = await served.send('POST', '/snapshot', { headers })
+        return [answer.headers['content-length'], answer.headers['raft-end'], answer.text]
+      }
+      assert.deepEqual(await take([1]), ['3', undefined, '[1]'])
+      assert.deepEqual(await take(['st', 'ate'].values()), [undefined, 'END', 'stateEND'])
+      assert.deepEqual(await take([].values()), [undefined, 'END', 'END'])
+      assert.deepEqual(await take(['st', 'ate'].values(), {}), [undefined, undefined, 'state'])
+    })
+
+    it('a snapshot that breaks off lacks the text of its end', async (t) => {
+      const wraps = [(stream: Readable) => stream, (stream: Readable) => stream[Symbol.asyncIterator]()]
+      for (const wrap of wraps) {
+        for (const error of [new Error('disk'), undefined]) {
+          const stream = new PassThrough()
+          stream.write('st')
+          const served = await serve(t, { ...inert, snapshot: () => wrap(stream) })
+          const { body } = await served.open('POST', '/snapshot', { headers: { 'raft-end': 'END' } })
+          let text = ''
+          body.on('data', (part) => {
+            text += part
+            stream.destroy(error)
+          })
+          await assert.rejects(finished(body))
+          assert.equal(text, 'st')
+        }
+      }
+    })
 
     it('commands continue after a snapshot without parts, and after one that fails before its first part', async (t) => {
       const empty = await serve(t, { ...inert, snapshot: () => [].values() })

@@ -22,6 +22,7 @@ class Application:
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port)) as connection:
             connection.request(method, f"/raft/{hook}", body, dict(headers))
             answer = connection.getresponse()
+            self.headers = answer.headers
             return answer.status, answer.read().decode()
 
     def deliver(self, *fields):
@@ -85,6 +86,11 @@ class Machine(Case):
 class Snapshots(Case):
     def snapshot_of(self, state, **options):
         return Application(self, snapshot=lambda: state, restore=print, **options).ask("POST", "snapshot")
+
+    def test_a_snapshot_in_parts_proves_its_end_by_its_length(self):
+        application = Application(self, snapshot=lambda: iter((b"st", b"ate")), restore=print)
+        self.assertEqual(application.ask("POST", "snapshot", None, {"raft-end": "END"}), (200, "state"))
+        self.assertEqual((application.headers["content-length"], application.headers["raft-end"]), ("5", None))
 
     def test_an_application_that_does_not_describe_itself_keeps_its_number_keys_unless_two_collide(self):
         self.assertEqual(self.snapshot_of({"seats": {7: "ada"}}), (200, '{"seats":{"7":"ada"}}'))
