@@ -8,7 +8,7 @@ import { reporterOf } from '../client/calls/reports.ts'
 import { isTransient } from '../client/calls/retries.ts'
 import { deferred, within } from '../client/calls/waiting.ts'
 import { type Client, createClient } from '../client/client.ts'
-import { nextTurn, nowMs } from '../client/clock.ts'
+import { nowMs } from '../client/clock.ts'
 import { closedError, ownError, SidecarError } from '../client/error.ts'
 import { createHooks, type Hooks } from '../client/hooks.ts'
 import { Alarm } from './alarm.ts'
@@ -18,6 +18,7 @@ import { addressOf } from './hooks-address.ts'
 import { JobMover } from './job-mover.ts'
 import { beginOf, callError, type LogResult, messageOf, tick, timerError, upgradeOf } from './log-commands.ts'
 import type { MachineParts } from './parts.ts'
+import { takePortions } from './portions.ts'
 import { Replica } from './replica.ts'
 import type { Rules } from './rules.ts'
 import type { CommandOptions, ReadOptions, StartOptions } from './types.ts'
@@ -93,12 +94,12 @@ export class Running {
       },
       snapshot: async () => {
         const parts: Buffer[] = []
-        await this.#inPortions((text) => parts.push(Buffer.from(text)))
+        await takePortions(this.#replica.write(), (text) => parts.push(Buffer.from(text)))
         return parts.values()
       },
       digest: async () => {
         const hash = createHash('sha256')
-        await this.#inPortions((text) => hash.update(text))
+        await takePortions(this.#replica.write(), (text) => hash.update(text))
         return hash.digest('hex')
       },
       restore: async (snapshot) => {
@@ -171,14 +172,6 @@ export class Running {
     if (--this.#calls > 0) return
     if (this.#thrown.size > 0) this.#thrown.clear()
     this.#closing?.callsEnded()
-  }
-
-  /** The hooks apply no command meanwhile, but the application's own requests are served. */
-  async #inPortions(take: (text: string) => void): Promise<void> {
-    for (const text of this.#replica.write()) {
-      if (text !== '') take(text)
-      await nextTurn()
-    }
   }
 
   #failed(command: string, timer: string | null, thrown: { readonly error: unknown }): void {
