@@ -9,10 +9,10 @@ import { project } from '../../../scripts/build/compile.ts'
 import { until } from '../../../scripts/harness/until.ts'
 import { printedBlocks, RecipeCluster } from './recipe-cluster.ts'
 
-async function start(t: TestContext, size: number): Promise<RecipeCluster> {
+async function start(t: TestContext, size: number, adapt = (code: string) => code): Promise<RecipeCluster> {
   const cluster = await RecipeCluster.start(t, size, [process.execPath, 'stock.mjs'])
   const { directory } = cluster.nodes
-  await writeFile(join(directory, 'stock.mjs'), printedBlocks('docs/sqlite.md', 'js')[0])
+  await writeFile(join(directory, 'stock.mjs'), adapt(printedBlocks('docs/sqlite.md', 'js')[0]))
   await mkdir(join(directory, 'node_modules'))
   await symlink(project, join(directory, 'node_modules/raft-sidecar'))
   await symlink(join(project, 'node_modules/libsql'), join(directory, 'node_modules/libsql'))
@@ -65,6 +65,12 @@ test('the recipe for SQLite answers invalid commands, and undoes a batch whose p
   edit(cluster, 'n1', 'DROP TRIGGER fail')
   cluster.startApplication('n1')
   assert.equal(await cluster.resultOf({ article: 'bolt', by: 0 }), 8)
+})
+
+test('the statements of the recipe for SQLite return plain rows, and bind booleans and null', async (t) => {
+  const result = "[setCount('yes', true), setCount('no', false), getCount('yes'), getCount('no'), getCount(null)]"
+  const cluster = await start(t, 1, (code) => code.replace('return count', `return ${result}`))
+  assert.deepEqual(await cluster.resultOf({ article: 'bolt', by: 7 }), [[], [], [{ count: 1 }], [{ count: 0 }], []])
 })
 
 test('the recipe for SQLite continues after another program has held the write lock', async (t) => {
