@@ -15,7 +15,7 @@ import { until } from '../../../scripts/harness/until.ts'
 import { createClient } from '../../../src/client/client.ts'
 import { pythonEnv } from '../service-process.ts'
 
-const secret = `whsec_${Buffer.from('the secret of the recipes').toString('base64')}`
+export const secret = `whsec_${Buffer.from('the secret of the recipes').toString('base64')}`
 /** The tests replay fewer entries than this before they ask for a snapshot. */
 const snapshotThreshold = 40
 
@@ -34,11 +34,11 @@ export class RecipeCluster {
   readonly raft: ReturnType<typeof createClient>
   /** What the applications have written to standard error. */
   errors = ''
-  readonly #command: Command
+  readonly #command: Command | null
   readonly #ports: readonly number[]
   readonly #applications = new Map<string, ChildProcess>()
 
-  private constructor(nodes: ClusterProcesses, command: Command, ports: readonly number[]) {
+  private constructor(nodes: ClusterProcesses, command: Command | null, ports: readonly number[]) {
     this.nodes = nodes
     this.ids = nodes.sidecars.map(({ id }) => id)
     this.raft = createClient({ url: nodes.sidecars.map(({ apiUrl }) => apiUrl), onError: () => {} })
@@ -46,8 +46,8 @@ export class RecipeCluster {
     this.#ports = ports
   }
 
-  /** Starts only the sidecars. All processes end with the test. */
-  static async start(t: TestContext, size: number, command: Command): Promise<RecipeCluster> {
+  /** Starts only the sidecars of the founders. All processes end with the test. */
+  static async start(t: TestContext, size: number, command: Command | null, founders = size): Promise<RecipeCluster> {
     const ports = await freePorts(size)
     const env = (_id: string, at: number) => ({
       APP_URL: `http://127.0.0.1:${ports[at]}/raft`,
@@ -55,7 +55,7 @@ export class RecipeCluster {
       SNAPSHOT_THRESHOLD: String(snapshotThreshold),
       MAX_LOG_ENTRIES: '5',
     })
-    const cluster = new RecipeCluster(await ClusterProcesses.start({ size, env }), command, ports)
+    const cluster = new RecipeCluster(await ClusterProcesses.start({ size, founders, env }), command, ports)
     t.after(async () => {
       await Promise.all([cluster.raft.close(), ...cluster.ids.map((id) => cluster.killApplication(id))])
       await cluster.nodes.close()
@@ -66,7 +66,7 @@ export class RecipeCluster {
   }
 
   startApplication(id: string, sidecarUrl = this.nodes.get(id).apiUrl): void {
-    const [program, ...args] = this.#command
+    const [program, ...args] = this.#command ?? assert.fail('This test starts its own applications')
     const port = String(this.#ports[this.ids.indexOf(id)])
     const env = { RAFT_SIDECAR_URL: sidecarUrl, RAFT_NODE: id, PORT: port, APP_SECRET: secret }
     const child = spawn(program, args, {
@@ -108,7 +108,8 @@ export class RecipeCluster {
     const { modifiedIndex: index } = await this.raft.kv.set('filler', 0)
     await until(`every log to begin after ${index}`, async () => {
       for (let count = 0; count < snapshotThreshold / 4; count++) await this.raft.kv.set('filler', count)
-      const statuses = await Promise.all(this.ids.map((id) => this.nodes.status(id)))
+      const running = this.nodes.sidecars.filter(({ child }) => child !== null)
+      const statuses = await Promise.all(running.map(({ id }) => this.nodes.status(id)))
       return statuses.every((status) => status !== null && status.firstIndex > index)
     })
   }

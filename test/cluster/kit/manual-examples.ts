@@ -18,7 +18,7 @@ export interface Example {
   readonly testedBy: string | null
 }
 
-const programLanguages = ['js', 'ts', 'python', 'go', 'sh']
+const programLanguages = ['js', 'ts', 'python', 'go', 'php', 'sh']
 /** Blocks in these languages are not programs. Any other name is a mistake, which would keep a block from its test. */
 const otherLanguages = ['mermaid', 'text', 'json', 'sql', 'ini', 'nginx', 'yaml', 'http', 'promql']
 const blockWithComments = /((?:^<!--(?:(?!-->).)*-->\n+)*)^```(\w*)\n(.*?)^```$/gms
