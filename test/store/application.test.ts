@@ -64,3 +64,13 @@ test('a snapshot holds all of it, and one that no log can have caused is refused
   ])
     await assert.rejects(storeFrom(text.replace(right as string, wrong as string), 6), /is not a valid row/)
 })
+
+test('a copy inherits the finding of its source, but only from its cluster version on', () => {
+  for (const version of [since.v10, since.inheritedFindings]) {
+    const store = storeOf(version)
+    change(store, replace(0))
+    change(store, commandOf({ op: 'copy-instance', member: 'n3', from: 'n1', snapshotIndex: 1 }))
+    const expected = version === since.v10 ? null : { ...finding, copiedFrom: 'n1' }
+    assert.deepEqual(instanceOf(store.application, 'n3').finding, expected)
+  }
+})

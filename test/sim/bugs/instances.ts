@@ -10,7 +10,7 @@ const ownResults = 'node/application/own-results.ts'
 const loop = 'delivery/loop.ts'
 
 function shownBy(
-  file: 'versions' | 'differences' | 'repairs' | 'copies',
+  file: 'versions' | 'differences' | 'repairs' | 'copies' | 'replayed-digests',
   title: string,
   planted: PlantedBug,
 ): PlantedBug {
@@ -213,6 +213,26 @@ const comparisonBugs: readonly PlantedBug[] = [
       'changedIndex > 0',
     ),
   ),
+  shownBy(
+    'replayed-digests',
+    'a replay with another digest only warns',
+    bug(
+      'last digest lost in a restart',
+      'storage/small-files/past-file.ts',
+      'if (this.#digest === null) return',
+      'return',
+    ),
+  ),
+  shownBy(
+    'replayed-digests',
+    'a repair and an acceptance end',
+    bug('last digest outlasts a repair', 'node/application/own-digest.ts', 'isCleared ? null : past', 'past'),
+  ),
+  shownBy(
+    'replayed-digests',
+    'a replay that begins with its node',
+    bug('change of the last digest outvoted', 'delivery/digest-marker.ts', 'before.digest !== digest', 'false'),
+  ),
 ]
 
 const setAsideBugs: readonly PlantedBug[] = [
@@ -333,6 +353,16 @@ const repairBugs: readonly PlantedBug[] = [
     'repairs',
     'a repair replaces the state, the snapshot and the kept results',
     bug('finding outlasts its repair', findings, 'records.clear(member, facts.index)', ''),
+  ),
+  shownBy(
+    'repairs',
+    'a repair helps an application that refuses',
+    bug('repair refused after a failed restore', 'node/application/source-choice.ts', ' && !refusesSnapshot', ''),
+  ),
+  shownBy(
+    'repairs',
+    'a repair helps an application that refuses',
+    bug('repair waits after a failed restore', 'delivery/restorer.ts', 'index <= this.#noticedIndex', 'true'),
   ),
 ]
 

@@ -193,6 +193,16 @@ test('a finding follows a snapshot that is passed on, and a copy of a copy', asy
     })
 })
 
+test('a member without a vote inherits the finding of the follower that relays its snapshot', () =>
+  play({ ...shortLog, learners: 1 }, (scene, leader, wrong, learner) => {
+    learner.crash()
+    wrong.app.goWrong('shown')
+    proposeTelling(scene, leader)
+    compact(scene, leader, wrong)
+    returnAsCopy(scene, learner)
+    assert.equal(findingOf(scene, learner)?.copiedFrom, wrong.id)
+  }))
+
 test('a leader that is set aside sends its snapshot when writes would stop', () =>
   play(withDigests, (scene, right, wrong, copy) => {
     setAside(scene, wrong)
