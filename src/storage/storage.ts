@@ -11,7 +11,7 @@ import type { Recovered, Save } from '../raft/work.ts'
 import { diskFailure } from './damage.ts'
 import type { DirectoryOptions, OpenedDirectory } from './directory/open-directory.ts'
 import { holdsNothing, openDirectory } from './directory/open-directory.ts'
-import type { Disk } from './disk/disk.ts'
+import { type Disk, isDiskFull } from './disk/disk.ts'
 import { serialDisk } from './disk/serial-disk.ts'
 import { Space } from './disk/space.ts'
 import { Group } from './group.ts'
@@ -138,7 +138,12 @@ export class DurableStorage implements Storage {
     const { metafile, recovered, run, promisedMs, isNew, isLogSuperseded } = opened
     this.#options = options
     this.#metafile = metafile
-    this.background = background
+    // A caller may ignore the failure of its own file. But the directory also holds the names of the log's files.
+    const syncDirectory = (path: string) =>
+      background.syncDirectory(path).catch((error: unknown) => {
+        throw isDiskFull(error) ? error : this.fail(error)
+      })
+    this.background = { ...background, syncDirectory }
     this.#space = space
     this.#log = log
     this.#snapshots = snapshots

@@ -1,5 +1,5 @@
 // The hashes of the application's results, saved for the next start: at an orderly stop, and when a replay has stopped
-// delivery. Other nodes have the same hashes, so no error here stops the process. The first line may also hold the
+// delivery. Other nodes have the same hashes, so an error of this file only warns. The first line may also hold the
 // application's last digest, which is saved immediately.
 //
 //   {"version":1,"incarnation":"…","stoppedAt":null}<newline>   the hashes   CRC-32 of all before it (uint32)

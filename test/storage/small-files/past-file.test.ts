@@ -6,7 +6,7 @@ import { readWhole } from '../../../src/storage/disk/disk.ts'
 import { replacedStatesIn } from '../../../src/storage/replaced-states.ts'
 import { PastFile, pastName } from '../../../src/storage/small-files/past-file.ts'
 import { MemoryDisk } from '../memory-disk.ts'
-import { directory } from '../storage-kit.ts'
+import { directory, open as openStorage } from '../storage-kit.ts'
 
 const hashes = Buffer.from([1, 10, 0, 255])
 
@@ -64,4 +64,30 @@ test('a repair that is repeated keeps the state that it saved first, and a broke
   const path = await states.save(5, async () => parts('old'))
   assert.equal(await states.save(5, async () => parts('new')), path)
   assert.deepEqual([`${await readWhole(disk, path)}`, await disk.list(directory)], ['old', ['replaced-state-5']])
+})
+
+const digest = { index: 9, position: 7, version: 1, digest: 0, hasDiffered: false }
+
+test('the digest and a stop keep each other, and the digest outlasts the hashes', async () => {
+  const { open } = newDisk()
+  await (await open()).save({ hashes, stoppedAt: 7 })
+  await (await open()).saveDigest(digest)
+  const stopped = await open()
+  assert.deepEqual(stopped.load(), { hashes, stoppedAt: 7 })
+  await stopped.save({ hashes, stoppedAt: null })
+  await open()
+  const last = await open()
+  assert.deepEqual([last.load()?.hashes.length, last.digest], [0, digest])
+})
+
+// Seed 62302861 of the simulator: the node continued after this failure.
+test('a failed sync of the directory stops the storage, although a failure of the past only warns', async () => {
+  const { disk } = newDisk()
+  const { storage, failures } = await openStorage(disk)
+  // The storage syncs the directory too, while it prepares the next segment.
+  await storage.close()
+  const file = await PastFile.open({ disk: storage.background, directory, incarnation: 'a', warn: () => {} })
+  disk.syncDirectory = () => Promise.reject(new Error('i/o error'))
+  await file.saveDigest(digest)
+  assert.match(failures[0]?.message ?? '', /i\/o error/)
 })
