@@ -125,9 +125,9 @@ function parse(
     const text = given[name]
     return text === undefined ? null : (parseAddress(text) ?? unfit(name))
   }
-  const url = (name: 'APP_URL' | 'ADVERTISE_APP_URL'): string | null => {
+  const url = (name: Extract<SettingName, `${string}_URL`>, parseUrl = parseBaseUrl): string | null => {
     const text = given[name]
-    return text === undefined ? null : (parseHttpUrl(text) ?? unfit(name))
+    return text === undefined ? null : (parseUrl(text) ?? unfit(name))
   }
   const sizeBytes = (name: keyof typeof sizeRanges): number => {
     const [minBytes, maxBytes] = sizeRanges[name]
@@ -170,6 +170,8 @@ function parse(
     apiTokensFile: given.API_TOKENS_FILE === undefined ? null : resolve(workingDirectory, given.API_TOKENS_FILE),
     statusListen: address('STATUS_LISTEN'),
     appUrl: url('APP_URL'),
+    /** With its query and its final slash. */
+    appWebhookUrl: url('APP_WEBHOOK_URL', parseHttpUrl),
     /** Secrets that sign requests to the application. Without any, requests are not signed. */
     appSecrets: given.APP_SECRET?.split(/[ ,]+/) ?? [],
     /** Path of the health check on the application's origin, with or without a query. */
@@ -252,14 +254,19 @@ function peerCredentials(
   }
 }
 
-/** The URL without a slash at the end. */
+/** A URL to which paths are appended, without a slash at the end. */
+function parseBaseUrl(text: string): string | null {
+  const href = parseHttpUrl(text)
+  return href === null || new URL(href).search !== '' ? null : href.replace(/\/+$/, '')
+}
+
 function parseHttpUrl(text: string): string | null {
   // `new URL` accepts spaces, such as those before a comment. Those at the end are harmless.
   if (/\s/.test(text.trim()) || !URL.canParse(text)) return null
   const url = new URL(text)
-  const plain = url.username === '' && url.password === '' && url.search === '' && url.hash === ''
+  const plain = url.username === '' && url.password === '' && url.hash === ''
   if (!plain || (url.protocol !== 'http:' && url.protocol !== 'https:')) return null
-  return url.href.replace(/\/+$/, '')
+  return url.href.replace(/#$/, '')
 }
 
 /** Finds settings that are valid alone but not in combination. */
@@ -279,8 +286,13 @@ function checkCombinations(config: Config, problems: Problems): void {
       'is open to other machines: set API_TOKENS_FILE or API_TOKEN, or listen on 127.0.0.1',
     )
   }
-  if (config.appHealth !== null && config.appUrl === null) {
-    problems.add('APP_HEALTH', config.appHealth, 'needs an application: set APP_URL, or remove APP_HEALTH')
+  if (config.appHealth !== null && config.appUrl === null && config.appWebhookUrl === null) {
+    const reason = 'needs an application: set APP_URL or APP_WEBHOOK_URL, or remove APP_HEALTH'
+    problems.add('APP_HEALTH', config.appHealth, reason)
+  }
+  if (config.appUrl !== null && config.appWebhookUrl !== null) {
+    const change = 'To change from hooks to a listener, first run all members with neither, and take a snapshot on each'
+    problems.add('APP_WEBHOOK_URL', undefined, `is set together with APP_URL: keep one of them. ${change}`)
   }
   if (config.electionTimeoutMaxMs <= config.electionTimeoutMinMs) {
     // Without a spread, nodes start elections together and split the vote again and again (§5.2).

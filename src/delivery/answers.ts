@@ -28,8 +28,21 @@ export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[],
   if (status === 422) return judgeRejected(answer, commands)
   if (isTransient(status)) return unavailable(answer, unixMs)
   const sentence = `${describe(answer)}, ${remedy(status, 'an apply hook')}`
+  // A web server answers 404 for a moment while the files of a release are replaced.
+  if (status === 404) return { ...misconfigured(sentence), retryAfterMs: null }
   // Any other answer may be about one command: 400 from a framework that cannot read it, or 413 for a large one.
   return isAboutHook(status) ? misconfigured(sentence) : malformed(sentence)
+}
+
+export type ListenerOutcome = { readonly type: 'acknowledged' } | Extract<ApplyOutcome, { type: 'elsewhere' }> | Failure
+
+export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
+  const { status } = answer
+  if (status >= 200 && status < 300) return { type: 'acknowledged' }
+  if (status === 409) return judgeElsewhere(answer)
+  const isExplained = !isTransient(status) && (isAboutHook(status) || status === 413)
+  const failure = unavailable(answer, unixMs, isExplained ? `, ${remedy(status, 'its route', 'APP_WEBHOOK_URL')}` : '')
+  return isAboutHook(status) ? { ...failure, kind: 'misconfigured' } : failure
 }
 
 /**
@@ -39,9 +52,19 @@ const refusedRetryMs = 1000
 
 /** The application did not answer, for this reason. */
 export function unanswered(error: unknown, prefix = ''): Failure {
-  const isRefused = error instanceof Error && hasCode(error.cause, 'ECONNREFUSED')
-  const retryAfterMs = isRefused ? refusedRetryMs : null
-  return { type: 'failed', kind: 'unavailable', reason: `${prefix}${messageOf(error)}`, retryAfterMs }
+  const cause = error instanceof Error ? error.cause : null
+  const reason = `${prefix}${messageOf(error)}`
+  const failure: Failure = { type: 'failed', kind: 'unavailable', reason, retryAfterMs: null }
+  if (hasCode(cause, 'ECONNREFUSED')) return { ...failure, retryAfterMs: refusedRetryMs, cause: 'refused' }
+  const isTimeout = ['ETIMEDOUT', 'UND_ERR_HEADERS_TIMEOUT', 'UND_ERR_BODY_TIMEOUT'].some((code) => hasCode(cause, code))
+  return isTimeout ? { ...failure, cause: 'timeout' } : failure
+}
+
+/** A 409 that names the position which the request has named, too. Sending the batch again would change nothing. */
+export function refusedInPlace(position: number): Failure {
+  return malformed(
+    `The application answered 409 although it is at ${position}, as expected. It may be unable to decode the request`,
+  )
 }
 
 /**
@@ -123,6 +146,10 @@ export function judgeRestoreAnswer(answer: HookAnswer, isWhole: boolean, unixMs:
   if ((status >= 200 && status < 300) || status === 409 || status === 422) {
     return malformed(`${describe(answer)} to a snapshot: answer 204 after the state is restored`)
   }
+  if (status === 413)
+    return misconfigured(
+      `${describe(answer)} to a snapshot: raise the limit of its server for the body of PUT /snapshot (in nginx: client_max_body_size)`,
+    )
   return misconfigured(`${describe(answer)} to a snapshot, ${remedy(status, 'a snapshot hook')}`)
 }
 
@@ -177,7 +204,7 @@ function unreadable(answer: HookAnswer, body: string): Failure {
   return unfit(answer, `its body ${depthProblem(Buffer.from(body), maxAnswerDepth)}`)
 }
 
-function judgeElsewhere(answer: HookAnswer): ApplyOutcome {
+function judgeElsewhere(answer: HookAnswer): Extract<ApplyOutcome, { type: 'elsewhere' | 'failed' }> {
   const { position } = fieldsIn(answer)
   if (isIndex(position)) return { type: 'elsewhere', position }
   return unfit(answer, 'answer 409 {"position":N} with the index of the last applied command')
@@ -214,7 +241,9 @@ function isTransient(status: number): boolean {
 function unavailable(answer: HookAnswer, unixMs: number, asked = ''): Failure {
   const waitMs = parseRetryAfter(answer.retryAfter, unixMs)
   const retryAfterMs = waitMs === null ? null : Math.max(waitMs, firstBackoffMs)
-  return { type: 'failed', kind: 'unavailable', reason: `${describe(answer)}${asked}`, retryAfterMs }
+  const failure: Failure = { type: 'failed', kind: 'unavailable', reason: `${describe(answer)}${asked}`, retryAfterMs }
+  // The timeout of a proxy may be shorter than that of the node.
+  return answer.status === 504 ? { ...failure, cause: 'timeout' } : failure
 }
 
 function malformed(reason: string): Failure {
@@ -225,11 +254,12 @@ function misconfigured(reason: string): Failure {
   return { type: 'failed', kind: 'misconfigured', reason, retryAfterMs: slowRetryMs }
 }
 
-function remedy(status: number, wanted: string): string {
+function remedy(status: number, wanted: string, setting = 'APP_URL'): string {
   if (status >= 300 && status < 400)
-    return 'and redirects are not followed: set APP_URL to the address of the application itself'
+    return `and redirects are not followed: set ${setting} to the address of the application itself`
   if (status === 401 || status === 403) return 'so it denies access: configure it to accept requests from this node'
-  if (status === 404 || status === 405 || status === 410) return `so ${wanted} was not found: check the path of APP_URL`
+  if (status === 404 || status === 405 || status === 410)
+    return `so ${wanted} was not found: check the path of ${setting}`
   if (status === 413)
     return 'so the request is too large: raise the limit of the application, or lower APPLY_BATCH_BYTES'
   return 'which the contract does not define: check APP_URL and the application'

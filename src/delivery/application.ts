@@ -9,8 +9,11 @@ import { type AcquiredStore, type LeadershipEvent, LeadershipHook } from './lead
 import type { Logger } from './logger.ts'
 import type { ReplacedStates } from './repair.ts'
 import type { ResultStore } from './results.ts'
+import type { SuspicionStore } from './suspects.ts'
 import { Webhook } from './webhook.ts'
 import { WebhookSigner } from './webhook-signature.ts'
+
+export { connectListener } from './listener/connect.ts'
 
 export interface ApplicationOptions {
   /** APP_URL: http or https, with or without a path. */
@@ -26,6 +29,7 @@ export interface ApplicationOptions {
   readonly maxBatchBytes: number
   readonly cursor: CursorStore
   readonly acquired: AcquiredStore
+  readonly suspicion: SuspicionStore
   /** The newest term that this node knows. */
   readonly startTerm: number
   readonly results: ResultStore

@@ -28,8 +28,10 @@ export class ApplyBodyEncoder {
   // Commands that were appended together share these fields, and printing them costs more than the rest of the frame.
   #shared = { term: 0, timestampMs: Number.NaN, version: 0, bytes: Buffer.alloc(0) }
 
-  constructor(cluster: string, node: string) {
-    this.#head = `{"cluster":${JSON.stringify(cluster)},"node":${JSON.stringify(node)},"after":`
+  /** `isMissed`: the bodies tell a listener that it has missed commands. */
+  constructor(cluster: string, node: string, isMissed = false) {
+    const missed = isMissed ? '"missed":true,' : ''
+    this.#head = `{"cluster":${JSON.stringify(cluster)},"node":${JSON.stringify(node)},${missed}"after":`
   }
 
   /** Without `versionAt`, the commands have no version. */

@@ -1,13 +1,13 @@
 // Cuts batches from the entries that were read but not acknowledged. After a failure, the same batch is delivered
-// again. A batch that keeps failing, for whatever reason, is delivered one command at a time: then only the command
-// that fails waits, and its index is known. A batch ends before a command that the application rejects.
+// again, unless suspects.ts splits it. A batch ends before a command that the application rejects.
 
 import type { DeliverySource } from '../node/ports.ts'
 import { type Entry, isCommand } from '../raft/entry.ts'
 import { maxRequestBytes, requestBytesOf } from './apply-request.ts'
 import { BatchSize } from './batch-size.ts'
 import type { Failure } from './hooks.ts'
-import { type FailedAttempt, slowRetryMs } from './obstacle.ts'
+import { slowRetryMs } from './obstacle.ts'
+import type { Range, Suspects } from './suspects.ts'
 
 export interface Batch {
   readonly type: 'batch'
@@ -33,26 +33,16 @@ interface Rejection {
   readonly retryAtMs: number
 }
 
-/** A command from `first` through `last` makes batches fail. */
-interface Suspects {
-  readonly first: number
-  readonly last: number
-  readonly failures: number
-}
-
-/** After this many failures of a batch, its commands are delivered one at a time. */
-const maxBatchFailures = 3
-
 export class Batches {
   /** Entries after the applied index, without gaps. */
   #entries: readonly Entry[] = []
-  /**
-   * Kept until the last of them is delivered, also while the application is at another position. Otherwise a command
-   * that makes the application restart without its state would never be found.
-   */
-  #suspects: Suspects | null = null
+  readonly suspects: Suspects
   readonly #size = new BatchSize()
   #rejection: Rejection | null = null
+
+  constructor(suspects: Suspects) {
+    this.suspects = suspects
+  }
 
   get isEmpty(): boolean {
     return this.#entries.length === 0
@@ -72,7 +62,7 @@ export class Batches {
    * after `through`.
    */
   next(through: number, source: Pick<DeliverySource, 'isSkipped' | 'isHeld'>, nowMs: number): Batch | Stop {
-    const rejection = this.#rejection
+    const { rejection, suspects } = this
     const { maxCommands } = this.#size
     const commands: Entry[] = []
     let requestBytes = 0
@@ -86,7 +76,7 @@ export class Batches {
         if (lastIndex === null && isHeld) return held(index)
         if (lastIndex === null && isRejected) return rejected(rejection)
         if (isHeld || isRejected || commands.length === maxCommands) break
-        if (commands.length > 0 && (this.#isAlone(index) || this.#isAlone(commands[0]?.index ?? 0))) break
+        if (commands.length > 0 && (suspects.goesAlone(index) || suspects.goesAlone(commands[0]?.index ?? 0))) break
         requestBytes += requestBytesOf(entry)
         if (commands.length > 0 && requestBytes > maxRequestBytes) break
         commands.push(entry)
@@ -106,7 +96,7 @@ export class Batches {
   advance(appliedIndex: number): void {
     this.#entries = this.#entries.filter(({ index }) => index > appliedIndex)
     if (this.#rejection !== null && this.#rejection.index <= appliedIndex) this.#rejection = null
-    if (this.#suspects !== null && this.#suspects.last <= appliedIndex) this.#suspects = null
+    this.suspects.passed(appliedIndex)
   }
 
   /** Removes all entries, because the application is at another position. */
@@ -120,30 +110,24 @@ export class Batches {
     this.#size.answered(commands.length, load)
   }
 
-  /** Counts a failure of the batch. The result names the command that keeps failing, when it was delivered alone. */
-  fail({ commands }: Batch, failure: Failure): FailedAttempt {
-    const [{ index: first }, { index: last }] = [commands[0] as Entry, commands.at(-1) as Entry]
-    const before = this.#suspects
-    const isRepeated = before !== null && first <= before.last && last >= before.first
-    const suspects = isRepeated ? { ...before, failures: before.failures + 1 } : { first, last, failures: 1 }
-    this.#suspects = suspects
-    if (first < last || suspects.failures < maxBatchFailures) return failure
-    return {
-      ...failure,
-      reason: `The application keeps failing command ${first}: ${failure.reason}. ${waysOut(first)}`,
-    }
+  /** Counts a failure of the batch, unless its commands cannot be the cause. */
+  fail(batch: Batch, { kind, cause }: Failure): void {
+    if (cause === 'timeout') this.suspects.hangs(rangeOf(batch))
+    else if (cause !== 'refused' && kind !== 'misconfigured') this.suspects.failed(rangeOf(batch))
   }
 
-  #isAlone(index: number): boolean {
-    const suspects = this.#suspects
-    return (
-      suspects !== null && suspects.failures >= maxBatchFailures && index >= suspects.first && index <= suspects.last
-    )
+  /** The application was away, so a release that accepts the rejected command may run now. */
+  retryRejected(): void {
+    this.#rejection &&= { ...this.#rejection, retryAtMs: Number.NEGATIVE_INFINITY }
   }
 
   reject(index: number, reason: string, nowMs: number): void {
     this.#rejection = { index, reason, retryAtMs: nowMs + slowRetryMs }
   }
+}
+
+export function rangeOf({ commands }: Batch): Range {
+  return { first: commands[0]?.index ?? 0, last: commands.at(-1)?.index ?? 0 }
 }
 
 function held(index: number): Stop {

@@ -40,6 +40,10 @@ export class CursorSaver {
     return this.#position
   }
 
+  get saved(): number {
+    return this.#saved
+  }
+
   note(position: number): void {
     this.#position = position
     // After a crash, a saved position that is too high would leave out commands. So a lower position is saved

@@ -72,7 +72,7 @@ export class ApplicationDelivery implements Delivery {
   }
 
   get warning(): string | null {
-    if (this.#started?.loop.tellsPosition ?? true) return null
+    if (this.#started?.loop.tellsPosition ?? true) return this.#marker.doubt
     return 'The application has no GET /position hook, so a restart that empties its state goes unnoticed: add that hook'
   }
 
@@ -80,12 +80,16 @@ export class ApplicationDelivery implements Delivery {
     return this.#started?.loop.rejected ?? null
   }
 
+  get stopsAt(): number | null {
+    return this.#started?.loop.stopsAt ?? null
+  }
+
   get instance(): DeliveredInstance {
     return this.#started?.loop.instance ?? unknownInstance
   }
 
   confirm(): Promise<void> | null {
-    if (this.#started?.loop.tellsPosition === false) return null
+    if (this.#started?.loop.tellsPosition === false && !this.#started.loop.hasToldPosition) return null
     const confirmation = this.#confirmations.wait()
     if (this.#closing === null) this.#started?.loop.wake()
     else this.#confirmations.refuse('all', 'this node is closing')

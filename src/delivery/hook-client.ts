@@ -68,13 +68,16 @@ export class HookClient {
     const reader = new AnswerReader()
     // undici's own time-outs begin again with every part of an answer. This one bounds the whole answer.
     const cancel = this.#clock.after(this.#timeoutMs, () =>
-      reader.abort(new Error(`no complete answer within ${this.#timeoutMs} ms`)),
+      reader.abort(Object.assign(new Error(`no complete answer within ${this.#timeoutMs} ms`), { code: 'ETIMEDOUT' })),
     )
     try {
       this.#client.dispatch({ method, path, headers: this.#headers(request), body }, reader)
       return await reader.answer
     } catch (error) {
-      throw new Error(`${method} ${this.#origin}${path} got no answer: ${messageOf(error)}`, { cause: error })
+      // A query may hold a token, and this sentence goes to the log and to every member.
+      throw new Error(`${method} ${this.#origin}${path.split('?')[0]} got no answer: ${messageOf(error)}`, {
+        cause: error,
+      })
     } finally {
       cancel()
     }

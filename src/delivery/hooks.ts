@@ -11,6 +11,8 @@ import type { FailedAttempt } from './obstacle.ts'
  */
 export interface Failure extends FailedAttempt {
   readonly kind: 'unavailable' | 'malformed' | 'misconfigured'
+  /** `refused`: the request has not reached the application. `timeout`: the application may still work on it. */
+  readonly cause?: 'refused' | 'timeout'
 }
 
 /** Only `applied` counts as delivered. */
@@ -39,6 +41,8 @@ export interface ApplicationState {
   readonly position: number
   /** The application version of the state. Only for `restore` of an application that describes itself. */
   readonly version?: number
+  /** Why the state may be cut short unnoticed, as a sentence. Only from `snapshot`. */
+  readonly doubt?: string | null
   /** Callers must read the body to its end or call `return` of its iterator. Until then it keeps a connection open. */
   readonly body: AsyncIterable<Uint8Array>
 }

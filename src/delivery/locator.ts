@@ -6,9 +6,19 @@ import { failed, pollMs } from './obstacle.ts'
 import type { Parts } from './parts.ts'
 import type { Stage } from './state.ts'
 
+/** A hook that has been missing for this long was removed on purpose. */
+const maxMissingMs = 60_000
+
+/**
+ * What the last request for the position has shown. `missing`: the hook has answered before, and now gives 404, as
+ * during a deployment. `absent`: the application works without the hook.
+ */
+type Hook = { readonly type: 'works' | 'absent' } | { readonly type: 'missing'; readonly sinceMs: number }
+
 export class Locator {
-  /** Monotonic time at which the application last reported its position or acknowledged a batch. */
-  answeredMs = 0
+  #hook: Hook = { type: 'absent' }
+  #hasFailed = false
+  #answeredMs = 0
   readonly #parts: Parts
   /** A majority is being asked whether this position is committed. */
   #checked: number | null = null
@@ -22,21 +32,48 @@ export class Locator {
     this.#parts = parts
   }
 
+  /** Monotonic time at which the application last reported its position or acknowledged a batch. */
+  get answeredMs(): number {
+    return this.#answeredMs
+  }
+
+  /** The instance may have lost its state. It is still offered commands, but no barrier passes. */
+  get isHookMissing(): boolean {
+    return this.#hook.type === 'missing'
+  }
+
+  /** Whether the last request for the position has failed. */
+  get isDown(): boolean {
+    return this.#hasFailed || this.isHookMissing
+  }
+
+  acknowledged(nowMs: number): void {
+    this.#answeredMs = nowMs
+    if (!this.isHookMissing) return
+    this.#hook = { type: 'absent' }
+    // If the deployment has ended, the hook is back.
+    this.#parts.release.doubt()
+  }
+
   get isChecking(): boolean {
     return this.#checked !== null
   }
 
   /** Resolves with the position. Null when there is no usable answer, or when this node stops. */
   async ask(): Promise<number | null> {
-    const { hooks, requests, state, release, at, source, clock } = this.#parts
+    const { hooks, requests, state, release, at, source, batches, clock } = this.#parts
     let told: number | null
     try {
       told = await requests.answerTo(null, hooks.position())
     } catch (error) {
+      this.#hasFailed = true
+      batches.retryRejected()
       state.pause(unanswered(error, 'Cannot learn the position of the application: '))
       return null
     }
     if (state.phase !== 'running') return null
+    this.#hasFailed = false
+    this.#hook = told === null ? afterNotFound(this.#hook, clock.monotonicMs()) : { type: 'works' }
     release.described(clock.monotonicMs())
     if (told !== null) source.rules.located(told)
     return at.locate(told)
@@ -48,7 +85,7 @@ export class Locator {
    */
   continueAfter(position: number, before: Stage): boolean {
     const { state, at, batches, source, clock } = this.#parts
-    this.answeredMs = clock.monotonicMs()
+    this.#answeredMs = clock.monotonicMs()
     if (position === this.#foreignPosition) {
       state.pause(failed('foreign', foreign(position), pollMs))
       return false
@@ -85,6 +122,11 @@ export class Locator {
       if (position === this.#foreignPosition || position <= state.commitIndex) state.resume()
     }
   }
+}
+
+function afterNotFound(hook: Hook, nowMs: number): Hook {
+  if (hook.type === 'works') return { type: 'missing', sinceMs: nowMs }
+  return hook.type === 'missing' && nowMs - hook.sinceMs < maxMissingMs ? hook : { type: 'absent' }
 }
 
 function unconfirmed(position: number): string {

@@ -13,6 +13,7 @@ import { differs, outdated } from './machine.ts'
 import { pollMs } from './obstacle.ts'
 import type { LoopOptions } from './options.ts'
 import type { Parts } from './parts.ts'
+import { probeDuringPause } from './pause-probe.ts'
 import { ApplicationPosition } from './position.ts'
 import { readEntries } from './read-entries.ts'
 import { Release } from './release.ts'
@@ -20,8 +21,10 @@ import { Requests } from './requests.ts'
 import { Restorer } from './restorer.ts'
 import { Sender } from './sender.ts'
 import { DeliveryState } from './state.ts'
+import { Suspects } from './suspects.ts'
 
 const stopTimeoutMs = 2000
+const missingHook = 'GET /position has answered before, and is not found now. The application may have lost its state'
 
 export class DeliveryLoop {
   readonly #parts: Parts
@@ -33,6 +36,7 @@ export class DeliveryLoop {
 
   constructor(options: LoopOptions, source: DeliverySource, events: DeliveryEvents) {
     const release = new Release(options.hooks, source.rules)
+    const suspects = new Suspects(options.suspicion)
     this.#parts = {
       ...options,
       source,
@@ -40,8 +44,8 @@ export class DeliveryLoop {
       release,
       state: new DeliveryState(options, release),
       at: new ApplicationPosition(options.cursor, events),
-      batches: new Batches(),
-      requests: new Requests(options.clock),
+      batches: new Batches(suspects),
+      requests: new Requests(options.clock, suspects),
     }
     this.#digestMarker = new DigestMarker(source.rules)
     this.#locator = new Locator(this.#parts)
@@ -62,8 +66,17 @@ export class DeliveryLoop {
     return !this.#parts.at.usesCursor
   }
 
+  get hasToldPosition(): boolean {
+    return this.#parts.at.hasReported
+  }
+
   get obstacle(): string | null {
-    return this.#parts.state.obstacle.sentence
+    return this.#parts.state.obstacle.sentence ?? (this.#locator.isHookMissing ? missingHook : null)
+  }
+
+  get stopsAt(): number | null {
+    const { stopsAt } = this.#parts.batches.suspects
+    return stopsAt === null || this.#parts.source.isSkipped(stopsAt) ? null : stopsAt
   }
 
   get unanswered(): Delivery['unanswered'] {
@@ -106,12 +119,14 @@ export class DeliveryLoop {
 
   /** Stops the loop. The request in progress still counts if the application answers soon. */
   async stop(): Promise<void> {
-    const { state, clock } = this.#parts
+    const { state, requests, batches, clock } = this.#parts
     if (state.phase === 'running') state.phase = 'stopping'
     this.wake()
     await atMost(stopTimeoutMs, this.#running, clock)
     state.phase = 'stopped'
     state.obstacle.stopTimer()
+    requests.suspect()
+    await atMost(stopTimeoutMs, batches.suspects.saved, clock)
   }
 
   /** Decides what comes next. Each step makes one request or waits. */
@@ -119,14 +134,17 @@ export class DeliveryLoop {
     const { state, at, source, gate, marker, confirmations } = this.#parts
     while (state.phase === 'running') {
       const { stage } = state
+      const isPositionWanted = confirmations.isWanted && !this.#locator.isHookMissing
       if (stage.type === 'refilling' && at.appliedIndex >= stage.through) {
         state.refilled()
-      } else if (stage.type === 'paused' || gate?.health.type === 'unknown') {
+      } else if (stage.type === 'paused') {
+        await probeDuringPause(this.#parts, this.#locator.isDown)
+      } else if (gate?.health.type === 'unknown') {
         await state.sleeper.sleep()
       } else if (gate?.health.type === 'unhealthy') {
         state.unhealthy(gate.health.sentence)
         await state.sleeper.sleep()
-      } else if (stage.type === 'unlocated' || confirmations.isWanted || this.#mustAskFirst) {
+      } else if (stage.type === 'unlocated' || isPositionWanted || this.#mustAskFirst) {
         await this.#askAndDecide()
       } else if (stage.type === 'empty' || at.appliedIndex + 1 < source.firstIndex) {
         await this.#restorer.restore()
@@ -158,7 +176,7 @@ export class DeliveryLoop {
     if (release.isOutdated) state.pause(outdated(release.machine, release.versionInForce))
     else if (this.#restorer.isRepairDue) await this.#restorer.repair()
     else if (source.rules.stoppedAt !== null) state.pause(differs(source.rules.stoppedAt))
-    else if (this.#locator.continueAfter(position, before)) confirm()
+    else if (this.#locator.continueAfter(position, before) && !this.#locator.isHookMissing) confirm()
   }
 
   get #digestIndex(): number {
@@ -208,7 +226,7 @@ export class DeliveryLoop {
   /** Waits while nothing can be delivered. Asks for the position about every second, to notice a restart. */
   async #rest(): Promise<void> {
     const { state, release, clock } = this.#parts
-    const restMs = this.tellsPosition ? this.#locator.answeredMs + pollMs - clock.monotonicMs() : pollMs
+    const restMs = this.hasToldPosition ? this.#locator.answeredMs + pollMs - clock.monotonicMs() : pollMs
     if (restMs <= 0) return await this.#askAndDecide()
     await state.sleeper.sleep(restMs)
     release.watchConnection()

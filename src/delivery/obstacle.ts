@@ -24,7 +24,6 @@ export type ObstacleKind =
 
 /** First limit of the backoff, and the shortest `Retry-After`. Otherwise an application could cause a tight loop. */
 export const firstBackoffMs = 100
-const maxBackoffMs = 30_000
 /** Pause after an error that an operator must fix. */
 export const slowRetryMs = 30_000
 /** How often an idle or blocked application is asked for its position. It may be restarted or replaced at any time. */
@@ -51,6 +50,8 @@ export interface ObstacleOptions {
   readonly logger: Logger
   /** Blocked activity, as named in the log. */
   readonly activity: 'delivery' | 'leadership'
+  /** Default: 30 s. */
+  readonly maxBackoffMs?: number
 }
 
 export class Obstacle {
@@ -96,6 +97,7 @@ export class Obstacle {
 
   /** Next delay, with full jitter. Otherwise many nodes would return to a shared service at the same time. */
   #backoffMs(): number {
+    const { maxBackoffMs = 30_000 } = this.#options
     const ceilingMs = Math.min(maxBackoffMs, firstBackoffMs * 2 ** this.#failures)
     if (ceilingMs < maxBackoffMs) this.#failures++
     return this.#options.random() * ceilingMs

@@ -10,6 +10,7 @@ import type { Logger } from './logger.ts'
 import type { ReplacedStates } from './repair.ts'
 import type { KeptResults } from './results.ts'
 import type { SnapshotMarker } from './snapshot-marker.ts'
+import type { SuspicionStore } from './suspects.ts'
 
 export interface LoopOptions {
   readonly hooks: ApplicationHooks
@@ -19,6 +20,7 @@ export interface LoopOptions {
   readonly replacedStates: ReplacedStates
   /** Saved position of an application that does not report its own. */
   readonly cursor: CursorSaver
+  readonly suspicion: SuspicionStore
   readonly clock: Pick<Clock, 'after' | 'defer' | 'monotonicMs'>
   /** Returns a random number in [0, 1). */
   readonly random: () => number

@@ -12,6 +12,7 @@ export class ApplicationPosition {
   #position = 0
   #isLocated = false
   #usesCursor = false
+  #hasReported = false
 
   constructor(cursor: CursorSaver, events: DeliveryEvents) {
     this.#cursor = cursor
@@ -21,6 +22,11 @@ export class ApplicationPosition {
   /** Whether the saved cursor is used, because the application has no GET /position hook. */
   get usesCursor(): boolean {
     return this.#usesCursor
+  }
+
+  /** Whether GET /position has ever answered this process. */
+  get hasReported(): boolean {
+    return this.#hasReported
   }
 
   get appliedIndex(): number {
@@ -41,6 +47,7 @@ export class ApplicationPosition {
    */
   locate(position: number | null): number {
     this.#usesCursor = position === null
+    this.#hasReported ||= position !== null
     if (position !== null) return position
     return this.#isLocated ? this.#position : this.#cursor.position
   }

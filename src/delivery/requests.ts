@@ -1,26 +1,42 @@
-// Since when the application has been silent.
+// The request that the application has not answered yet.
 
 import type { Clock, Delivery } from '../node/ports.ts'
+import { type Batch, rangeOf } from './batches.ts'
+import type { Suspects } from './suspects.ts'
+
+/** A batch is suspected long before its timeout, because an operator may restart the node meanwhile. */
+const hangsAfterMs = 5000
 
 export class Requests {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
-  #unanswered: Delivery['unanswered'] = null
+  readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>
+  readonly #suspects: Suspects
+  #open: { readonly batch: Batch | null; readonly sinceMs: number } | null = null
+  #cancelTimer = () => {}
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: Pick<Clock, 'monotonicMs' | 'after'>, suspects: Suspects) {
     this.#clock = clock
+    this.#suspects = suspects
   }
 
   get unanswered(): Delivery['unanswered'] {
-    return this.#unanswered
+    return this.#open && { index: this.#open.batch?.commands[0]?.index ?? null, sinceMs: this.#open.sinceMs }
   }
 
-  /** `index` is that of the first command in the request. */
-  async answerTo<T>(index: number | null, request: Promise<T>): Promise<T> {
-    this.#unanswered = { index, sinceMs: this.#clock.monotonicMs() }
+  /** Takes the batch in progress, if there is one, for hanging. */
+  suspect(): void {
+    this.#cancelTimer()
+    if (this.#open?.batch) this.#suspects.hangs(rangeOf(this.#open.batch))
+  }
+
+  /** `batch` is null for a request without commands. */
+  async answerTo<T>(batch: Batch | null, request: Promise<T>): Promise<T> {
+    this.#open = { batch, sinceMs: this.#clock.monotonicMs() }
+    if (batch !== null) this.#cancelTimer = this.#clock.after(hangsAfterMs, () => this.suspect())
     try {
       return await request
     } finally {
-      this.#unanswered = null
+      if (batch !== null) this.#cancelTimer()
+      this.#open = null
     }
   }
 }

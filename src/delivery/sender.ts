@@ -1,5 +1,6 @@
 // Sends one batch to the application, and acts on its answer.
 
+import { refusedInPlace } from './answers.ts'
 import type { Batch } from './batches.ts'
 import type { ApplyOutcome } from './hooks.ts'
 import type { Locator } from './locator.ts'
@@ -31,14 +32,15 @@ export class Sender {
     const { state, clock, release, source, requests, hooks, at, events, batches } = this.#parts
     const before = state.stage
     const askedMs = clock.monotonicMs()
-    const index = batch.commands[0]?.index ?? null
     const versionAt = release.machine === null ? undefined : source.rules.versionAt
     this.#mayRepeatThrough ??= state.commitIndex
     release.watchConnection()
-    const outcome = await requests.answerTo(index, hooks.apply(at.position, batch.commands, versionAt))
+    const answer = await requests.answerTo(batch, hooks.apply(at.position, batch.commands, versionAt))
+    const outcome =
+      answer.type === 'elsewhere' && answer.position === at.position ? refusedInPlace(at.position) : answer
     if (outcome.type !== 'applied') this.#mayRepeatThrough = Math.max(this.#mayRepeatThrough, batch.lastIndex)
     events.answered(outcome.type, clock.monotonicMs() - askedMs)
-    batches.answered(batch, outcome.load ?? 0)
+    batches.answered(batch, answer.load ?? 0)
     if (state.phase !== 'stopped') this.#judge(outcome, batch, before)
   }
 
@@ -61,7 +63,8 @@ export class Sender {
         batches.reject(outcome.index, outcome.reason, clock.monotonicMs())
         break
       case 'failed':
-        state.pause(outcome.kind === 'misconfigured' ? outcome : batches.fail(batch, outcome))
+        batches.fail(batch, outcome)
+        state.pause(outcome)
         break
       default:
         outcome satisfies never
@@ -83,8 +86,8 @@ export class Sender {
     if (!rules.isSetAside) kept.keepAll(commands, results)
     kept.sweep(source)
     kept.trim(source.oldestKeyIndex)
-    this.#locator.answeredMs = nowMs
-    if (!at.usesCursor) release.doubtIfOld(nowMs)
+    this.#locator.acknowledged(nowMs)
+    if (at.hasReported) release.doubtIfOld(nowMs)
     this.#moves = 0
     this.#restorer.forgetFailure()
     state.obstacle.overcome()

@@ -13,6 +13,8 @@ interface Request {
 }
 
 export class SnapshotMarker {
+  /** Why the state that was captured last may be cut short, as a sentence. */
+  doubt: string | null = null
   #request: Request | null = null
   #isSecondTry = false
 
@@ -60,6 +62,7 @@ export class SnapshotMarker {
       this.#request = null
     } else if (isAtMarker) {
       request.resolve(encodePart({ state, results: resultsThrough(request.index), takenBy }))
+      this.doubt = state.doubt ?? null
       this.#request = null
     } else {
       discard(state)

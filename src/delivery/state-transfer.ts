@@ -2,11 +2,13 @@
 // never delays a batch. The time-out applies to the beginning of the answer and to each part of the state, because a
 // large state may take long.
 
+import { randomBytes } from 'node:crypto'
 import type { Readable } from 'node:stream'
 import { Client, type Dispatcher } from 'undici'
 import { messageOf } from '../base/errors.ts'
 import type { Clock } from '../node/ports.ts'
 import { type HookAnswer, judgeRestoreAnswer, judgeSnapshotAnswer, unanswered } from './answers.ts'
+import { doubtAboutEnd, withoutEndMark } from './end-mark.ts'
 import type { ApplicationState, RestoreOutcome } from './hooks.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
 
@@ -34,13 +36,18 @@ export class StateTransfers {
     const transfer = this.#begin('POST')
     const { signer } = this.#options
     try {
-      const headers = signer === null ? {} : signer.sign(`snapshot-${signer.moment()}`, '')
+      const mark = randomBytes(16).toString('hex')
+      const headers = { 'raft-end': mark, ...signer?.sign(`snapshot-${signer.moment()}`, '') }
       const response = await transfer.request(headers, null)
       const { statusCode } = response
       const answer = statusCode === 200 ? { status: 200, retryAfter: null, body: '' } : await transfer.answer(response)
-      const isBounded = 'content-length' in response.headers || 'transfer-encoding' in response.headers
+      const isMarked = 'raft-end' in response.headers
+      const isBounded = isMarked || 'content-length' in response.headers || 'transfer-encoding' in response.headers
       const position = judgeSnapshotAnswer(answer, response.headers['raft-position'], isBounded)
-      if (position !== null) return { position, body: download(transfer, response.body) }
+      if (position !== null) {
+        const body = download(transfer, response.body)
+        return { position, body: isMarked ? withoutEndMark(body, mark) : body, doubt: doubtAboutEnd(response.headers) }
+      }
       await transfer.end()
       return null
     } catch (error) {
@@ -167,7 +174,9 @@ class Transfer {
     this.#cancelTimer()
     const { clock, timeoutMs } = this.#options
     this.#cancelTimer = clock.after(timeoutMs, () =>
-      this.#abort.abort(new Error(`the application neither sent nor read anything for ${timeoutMs} ms`)),
+      this.#abort.abort(
+        new Error(`the application neither sent nor read anything for ${timeoutMs} ms (APP_TIMEOUT_MS)`),
+      ),
     )
   }
 

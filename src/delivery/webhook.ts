@@ -3,15 +3,9 @@
 
 import type { Clock } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
-import {
-  descriptionIn,
-  type HookAnswer,
-  judgeApplyAnswer,
-  judgeDigestAnswer,
-  judgePositionAnswer,
-  unanswered,
-} from './answers.ts'
-import { ApplyBodyEncoder, sharedTraceparent } from './apply-request.ts'
+import { descriptionIn, judgeApplyAnswer, judgeDigestAnswer, judgePositionAnswer } from './answers.ts'
+import { ApplyBodyEncoder } from './apply-request.ts'
+import { BatchPoster } from './batch-poster.ts'
 import { HookClient } from './hook-client.ts'
 import type { ApplicationHooks, ApplicationState, ApplyAnswer, RestoreOutcome } from './hooks.ts'
 import { undescribed } from './machine.ts'
@@ -35,15 +29,9 @@ export class Webhook implements ApplicationHooks {
   readonly #client: HookClient
   readonly #transfers: StateTransfers
   readonly #encoder: ApplyBodyEncoder
-  readonly #clock: Pick<Clock, 'monotonicMs' | 'unixMs'>
-  readonly #timeoutMs: number
-  readonly #maxResponseBytes: number
+  readonly #poster: BatchPoster
+  readonly #clock: Pick<Clock, 'unixMs'>
   readonly #basePath: string
-  /**
-   * Size of the smallest request that the application has refused as too large. Infinity when it has since taken one of
-   * that size.
-   */
-  #refusedBytes = Number.POSITIVE_INFINITY
   description = undescribed
   #disconnectsBefore = 0
 
@@ -59,11 +47,11 @@ export class Webhook implements ApplicationHooks {
     const { origin, pathname } = new URL(url)
     this.#basePath = pathname.replace(/\/+$/, '')
     this.#clock = clock
-    this.#timeoutMs = timeoutMs
-    this.#maxResponseBytes = maxResponseBytes
     this.#transfers = new StateTransfers({ origin, path: `${this.#basePath}/snapshot`, clock, timeoutMs, signer })
     this.#encoder = new ApplyBodyEncoder(cluster, node)
     this.#client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer })
+    const path = `${this.#basePath}/apply`
+    this.#poster = new BatchPoster({ client: this.#client, path, clock, timeoutMs, maxResponseBytes })
   }
 
   async position(): Promise<number | null> {
@@ -88,27 +76,7 @@ export class Webhook implements ApplicationHooks {
 
   async apply(after: number, commands: readonly Entry[], versionAt?: (index: number) => number): Promise<ApplyAnswer> {
     const body = this.#encoder.encode(after, commands, versionAt)
-    const name = `${commands[0]?.index}-${commands.at(-1)?.index}`
-    const traceparent = sharedTraceparent(commands)
-    const sentMs = this.#clock.monotonicMs()
-    const timeShare = () => (this.#clock.monotonicMs() - sentMs) / this.#timeoutMs
-    let answer: HookAnswer
-    try {
-      const path = `${this.#basePath}/apply`
-      answer = await this.#client.request({ method: 'POST', path, name, body, traceparent })
-    } catch (error) {
-      return { ...unanswered(error), load: timeShare() }
-    }
-    const load = Math.max(timeShare(), this.#sizeShare(body.length, answer))
-    return { ...judgeApplyAnswer(answer, commands, this.#clock.unixMs()), load }
-  }
-
-  /** Part of the limits for size that a request and its answer have used. */
-  #sizeShare(requestBytes: number, { status, body }: HookAnswer): number {
-    if (status === 413) this.#refusedBytes = Math.min(this.#refusedBytes, requestBytes)
-    else if (requestBytes >= this.#refusedBytes) this.#refusedBytes = Number.POSITIVE_INFINITY
-    const answerBytes = body === null ? this.#maxResponseBytes : Buffer.byteLength(body)
-    return Math.max(requestBytes / this.#refusedBytes, answerBytes / this.#maxResponseBytes)
+    return await this.#poster.post(commands, body, (answer) => judgeApplyAnswer(answer, commands, this.#clock.unixMs()))
   }
 
   snapshot(): Promise<ApplicationState | null> {

@@ -164,6 +164,10 @@ export interface MemberReport {
   readonly digests?: readonly StoreDigest[]
   /** Absent without an application, and before release 0.6. */
   readonly instance?: InstanceReport
+  /** Present while it takes a snapshot of its application, or waits to do so. */
+  readonly snapshotTurn?: SnapshotTurn
+  /** Absent without APP_WEBHOOK_URL. */
+  readonly listener?: ListenerStatus
 }
 
 /** The digest of a store after the `compare` entry at this index. */
@@ -326,6 +330,8 @@ export interface NodeStatus {
   readonly application: ApplicationStatus | null
   /** Absent without an application. */
   readonly machine?: MachineStatus
+  /** Absent without APP_WEBHOOK_URL. */
+  readonly listener?: ListenerStatus
   readonly lastIndex: number
   readonly durableIndex: number
   readonly firstIndex: number
@@ -432,7 +438,38 @@ export interface QueueStatus {
   readonly droppedFailed?: { readonly count: number; readonly ageMs: number }
 }
 
+export interface ListenerStatus {
+  /** No command through this index is left to deliver. */
+  readonly deliveredIndex: number
+  /** The same, but also after a crash. Every node keeps the log after this index. */
+  readonly safeIndex: number
+  /** The last command at or before `deliveredIndex`. */
+  readonly position: number
+  /** Time since the listener last had every committed command. */
+  readonly lagMs: number
+  /** False while APP_HEALTH does not answer with 2xx. */
+  readonly isHealthy: boolean
+  /** Why no commands are delivered, as a sentence. */
+  readonly blocked: string | null
+  /** Age of the request in progress. */
+  readonly unansweredMs: number | null
+  /** See ApplicationStatus. */
+  readonly stopsAt: number | null
+  /** Time since the listener missed commands. Null when it has missed none for a day. */
+  readonly missedAgoMs: number | null
+}
+
+/** See disk/snapshot-turns.ts. */
+export interface SnapshotTurn {
+  /** False while the member waits. */
+  readonly isTaking: boolean
+  /** Index of its newest snapshot. */
+  readonly newestIndex: number
+}
+
 export interface ApplicationStatus {
+  /** The command that has failed or hung alone, until it passes. Absent when there is none. */
+  readonly stopsAt?: number
   /** The application has applied every command through this index. */
   readonly appliedIndex: number
   /**

@@ -18,6 +18,7 @@ import type {
   Delivery,
   KnownConfigurations,
   KnownPeerStore,
+  Listener,
   NodeObserver,
   PastStore,
   Peer,
@@ -46,6 +47,8 @@ export interface NodeOptions {
   readonly transport: Transport
   /** Null: this node has no application. */
   readonly delivery: Delivery | null
+  /** Only a node without an application can have one. */
+  readonly listener?: Listener | null
   /** Keeps the hashes of the application's results. Without it, this node takes no part in the comparison. */
   readonly past?: PastStore | null
   /** Distinguishes commands with the same idempotency key. */

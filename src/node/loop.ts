@@ -7,6 +7,7 @@ import type { Work } from '../raft/work.ts'
 import { ApplicationDuties } from './application/application-duties.ts'
 import { Inquiries } from './application/inquiries.ts'
 import { Instances } from './application/instances.ts'
+import { Listeners } from './application/listeners.ts'
 import { OwnResults } from './application/own-results.ts'
 import { Repairs } from './application/repairs.ts'
 import { ResultComparer } from './application/result-comparer.ts'
@@ -20,6 +21,7 @@ import { DiskWatch } from './disk/disk-watch.ts'
 import { Installation } from './disk/installation.ts'
 import { Saves } from './disk/saves.ts'
 import { SnapshotTaker } from './disk/snapshot-taker.ts'
+import { SnapshotTurns } from './disk/snapshot-turns.ts'
 import { Snapshots } from './disk/snapshots.ts'
 import { IdlePause } from './idle-pause.ts'
 import { Contacts } from './members/contacts.ts'
@@ -32,7 +34,7 @@ import { Roster } from './members/roster.ts'
 import { StoreComparer } from './members/store-comparer.ts'
 import { UsefulLeader } from './members/useful-leader.ts'
 import { PeerEvents } from './peer-events.ts'
-import type { DeliverySource } from './ports.ts'
+import type { DeliverySource, ListenerSource } from './ports.ts'
 import { Reads } from './reads/reads.ts'
 import { Sessions } from './sessions/sessions.ts'
 import { Fetcher } from './standby/fetcher.ts'
@@ -73,11 +75,12 @@ function createParts(core: Core) {
   const dueTimes = new DueTimes()
   const scheduler = new Scheduler(core, routing, dueTimes)
   const scheduleWatch = new ScheduleWatch(dueTimes)
-  const snapshotTaker = new SnapshotTaker(core, events)
+  const snapshotTaker = new SnapshotTaker(core, events, new SnapshotTurns(core, reports))
   const diskWatch = new DiskWatch(core, snapshotTaker)
   const installation = new Installation(core, events)
   const saves = new Saves(core, diskWatch, installation)
-  const readers = new Readers(core, proposals, routing, reads, events, snapshotTaker, lags, sessions)
+  const listeners = new Listeners(core, { reports, diskWatch, lags })
+  const readers = new Readers(core, { proposals, routing, reads, events, snapshotTaker, lags, sessions, listeners })
   const storeDigests = new StoreDigests(core)
   const storeComparer = new StoreComparer(core, reports, storeDigests)
   const ownResults = new OwnResults(core)
@@ -87,7 +90,8 @@ function createParts(core: Core) {
   const inquiries = new Inquiries(core, { instances, ownResults, repairs, contacts })
   const storeApplier = new StoreApplier(core, readers, scheduleWatch, storeDigests, ownResults)
   const skipping = new Skipping(core, routing, snapshotTaker, contacts)
-  const leaderDuties = new LeaderDuties(core, routing, storeDigests, new ApplicationDuties(core, instances))
+  const application = new ApplicationDuties(core, instances)
+  const leaderDuties = new LeaderDuties(core, { routing, digests: storeDigests, application, listeners })
   const usefulLeader = new UsefulLeader(core, reports)
   const knownPeers = new KnownPeers({
     id,
@@ -97,6 +101,7 @@ function createParts(core: Core) {
     onFailure: (error) => core.fail(error),
   })
   const status = new Status(core, {
+    listeners,
     proposals,
     readers,
     lags,
@@ -149,6 +154,7 @@ function createParts(core: Core) {
   })
   return {
     lags,
+    listeners,
     proposals,
     resultsOfOthers,
     snapshots,
@@ -224,6 +230,8 @@ export class Loop implements Turns {
     }
     if (this.core.state !== 'new') return
     delivery?.start(deliverySource(this.core, this.parts), readers)
+    this.parts.listeners.storeLoaded()
+    this.#options.listener?.start(deliverySource(this.core, this.parts))
     await transport.start(peerEvents)
     // The node may have been stopped, or have failed, in the meantime.
     if (this.core.state !== 'new') return
@@ -282,7 +290,8 @@ export class Loop implements Turns {
   get #isStoreDue(): boolean {
     const { proposals, reads, sessions, fetcher, storeApplier } = this.parts
     if (this.core.raft.role.name !== 'follower' || fetcher.source !== undefined) return true
-    if (this.#options.delivery !== null || proposals.size > 0 || storeApplier.hasManyPostponed) return true
+    if (this.#options.delivery !== null || this.#options.listener) return true
+    if (proposals.size > 0 || storeApplier.hasManyPostponed) return true
     return reads.isUsed(this.#options.clock.monotonicMs()) || sessions.needsNotices
   }
 
@@ -297,7 +306,7 @@ export class Loop implements Turns {
     this.#tickedMs = nowMs
     routing.tick()
     diskWatch.tick(nowMs)
-    const neededFrom = Math.min(snapshotTaker.neededFrom, relay.neededFrom(nowMs))
+    const neededFrom = Math.min(snapshotTaker.neededFrom, relay.neededFrom(nowMs), this.parts.listeners.neededFrom)
     raft.step(nowMs, { type: 'tick', isFull: storage.isFull, neededFrom, fetchedFrom: relay.fetchedFrom })
     snapshotTaker.tick()
     const { role } = raft
@@ -392,7 +401,7 @@ export class Loop implements Turns {
     }
     if (this.core.state === 'stopped') return
     this.core.halt()
-    await Promise.allSettled([delivery?.close()])
+    await Promise.allSettled([delivery?.close(), this.#options.listener?.close()])
     await Promise.allSettled([transport.close(), knownPeers.close(), this.parts.ownResults.save()])
     await Promise.allSettled([storage.close()])
   }
@@ -430,14 +439,17 @@ export class Loop implements Turns {
   }
 }
 
-function deliverySource(core: Core, parts: Loop['parts']): DeliverySource {
-  const { reads, storeApplier } = parts
+function deliverySource(core: Core, parts: Loop['parts']): DeliverySource & ListenerSource {
+  const { reads, storeApplier, listeners } = parts
   return {
     beginning: core.beginning,
     rules: machineRules(core, parts),
     read: (from, through, maxBytes) => core.readLog(from, through, maxBytes),
     get firstIndex() {
       return core.firstIndex
+    },
+    get commandBeforeLog() {
+      return listeners.commandBeforeLog
     },
     openSnapshot: async () => {
       await storeApplier.loaded()

@@ -26,7 +26,6 @@ import type {
   TakenSnapshot,
 } from './contract.ts'
 import type { Core, NodeOptions } from './core.ts'
-import { lackOfSnapshots } from './disk/snapshot-taker.ts'
 import { viewOf } from './disk/snapshots.ts'
 import { Loop } from './loop.ts'
 import { transferLeadership } from './members/leadership-transfer.ts'
@@ -204,7 +203,7 @@ export class RaftNode implements Node {
     if (this.#core.state !== 'running')
       throw new SnapshotError('shutting-down', 'Cannot take a snapshot: this node is shutting down')
     const file = await this.#parts.snapshotTaker.take()
-    return { ...viewOf(file), warning: lackOfSnapshots(this.#core.options) }
+    return { ...viewOf(file), warning: this.#parts.snapshotTaker.lack }
   }
 
   async openBackup(): Promise<Backup> {

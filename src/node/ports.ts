@@ -7,7 +7,7 @@ import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import type { LostLeader, Recovered, RoleName, Save } from '../raft/work.ts'
 import type { AuditLine } from '../store/audit/audit.ts'
 import type { DeliveredInstance } from './application/views.ts'
-import type { DiskRoom } from './contract.ts'
+import type { DiskRoom, ListenerStatus } from './contract.ts'
 import type { KeptResult, PeerMessage, SnapshotFile } from './peer-messages.ts'
 import type { WorkflowEvent } from './status/workflow-events.ts'
 
@@ -441,6 +441,8 @@ export interface Delivery {
   readonly warning: string | null
   /** The command that the application rejects, so that delivery stops before it. Null when there is none. */
   readonly rejected: { readonly index: number; readonly reason: string } | null
+  /** The command that has failed or hung alone, until it passes. It need not be the cause. */
+  readonly stopsAt: number | null
   readonly instance: DeliveredInstance
   /**
    * Asks the application for its position, because it may have been restarted unnoticed. Resolves when the application
@@ -469,6 +471,25 @@ export interface Delivery {
    */
   installed(): void
   close(): Promise<void>
+}
+
+/** What a listener's delivery reads from the log and the store. */
+export interface ListenerSource
+  extends Pick<DeliverySource, 'beginning' | 'read' | 'firstIndex' | 'isSkipped' | 'isHeld'> {
+  /** The last command before `firstIndex`, or 0 when none is known to exist. Null when its index is unknown. */
+  readonly commandBeforeLog: number | null
+}
+
+export interface ListenerProgress extends Omit<ListenerStatus, 'lagMs' | 'unansweredMs' | 'missedAgoMs'> {
+  readonly unanswered: Delivery['unanswered']
+  /** Unix time at which the listener last missed commands that it should have got. */
+  readonly missedAtMs: number | null
+}
+
+/** Posts committed commands to APP_WEBHOOK_URL. No request of a client waits for it. */
+export interface Listener extends Pick<Delivery, 'commit' | 'close'> {
+  start(source: ListenerSource): void
+  readonly progress: ListenerProgress
 }
 
 /** Events for logs and metrics. Commands are reported in batches, so that many commands do not cause as many events. */

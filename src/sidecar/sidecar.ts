@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto'
 import { constants } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { getHeapStatistics } from 'node:v8'
 import { type Api, createApi } from '../api/server.ts'
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { version } from '../base/package.ts'
@@ -27,12 +27,9 @@ import { lockDirectory } from '../storage/directory/directory-lock.ts'
 import { beginningOf, isFounded, type WantedIdentity } from '../storage/directory/open-directory.ts'
 import { nodeDisk } from '../storage/disk/node-disk.ts'
 import { encodeEntry } from '../storage/log/record.ts'
-import { replacedStatesIn } from '../storage/replaced-states.ts'
-import { Cursor } from '../storage/small-files/cursor.ts'
 import { KnownPeersFile } from '../storage/small-files/known-peers.ts'
 import type { Identity } from '../storage/small-files/metafile.ts'
 import { PastFile } from '../storage/small-files/past-file.ts'
-import { ResultsFile, type ResultsFileOptions } from '../storage/small-files/results-file.ts'
 import { type DurableStorage, openStorage } from '../storage/storage.ts'
 import { Activity, sampleEveryMs } from '../telemetry/activity.ts'
 import { openAuditJournal } from '../telemetry/audit-journal.ts'
@@ -45,6 +42,7 @@ import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { awaitOwnNames } from './late-names.ts'
 import { openFileLimit } from './open-file-limit.ts'
 import { CredentialFiles, readCredentials } from './peer-credentials.ts'
+import { loadDelivery, openReceivers, resultsFileOptions } from './receivers.ts'
 import { TokenFile } from './token-file.ts'
 
 const stopSignals = ['SIGTERM', 'SIGINT'] as const
@@ -171,13 +169,12 @@ async function assemble(
     const { apiTokensFile } = config
     const tokens = apiTokensFile === null ? [] : readTokens(apiTokensFile)
     // A new node may wait long for its cluster, and an upgrade of the package may replace its files meanwhile.
-    if (config.appUrl !== null) await loadDelivery()
+    if ((config.appUrl ?? config.appWebhookUrl) !== null) await loadDelivery()
     const firstStart = isNew ? await findCluster(config, credentials, logger, notifier) : null
     const storage = await open(config, firstStart?.identity ?? knownIdentity(config), logger, onFatal)
     firstStart?.announce(storage.identity)
     const knownPeers = await KnownPeersFile.open(storage.background, config.dataDir)
-    const application =
-      config.appUrl === null ? null : await openApplication(config, config.appUrl, storage, logger, onFatal)
+    const { application, listener } = await openReceivers(config, { storage, logger, onFatal })
     const isCompared = application !== null && config.compareApplications
     const past = isCompared ? await PastFile.open(resultsFileOptions(config, storage, logger)) : null
     const { identity } = storage
@@ -210,6 +207,7 @@ async function assemble(
       knownPeers,
       transport,
       delivery: application?.delivery ?? null,
+      listener,
       past,
       digest: commandDigest,
       clock: systemClock,
@@ -355,48 +353,6 @@ async function open(
     },
     onFailure,
   })
-}
-
-/** Loaded only if there is an application, because the HTTP client slows down the start. */
-function loadDelivery() {
-  return import('../delivery/application.ts')
-}
-
-async function openApplication(
-  config: Config,
-  url: string,
-  storage: DurableStorage,
-  logger: Logger,
-  onFatal: (error: FatalError) => void,
-): Promise<Application> {
-  const { connectApplication } = await loadDelivery()
-  // Its parser is WebAssembly. To optimise that, V8 takes 40 MiB, which the process may never give back.
-  setFlagsFromString('--no-wasm-dynamic-tiering --no-wasm-tier-up')
-  const cursor = await Cursor.open(storage.background, config.dataDir)
-  return connectApplication({
-    url,
-    healthPath: config.appHealth,
-    cluster: config.cluster,
-    node: config.nodeId,
-    timeoutMs: config.appTimeoutMs,
-    secrets: config.appSecrets,
-    maxBatchCommands: config.applyBatchCommands,
-    maxBatchBytes: config.applyBatchBytes,
-    cursor,
-    acquired: cursor.leadership,
-    startTerm: storage.recovered.hardState.currentTerm,
-    results: await ResultsFile.open(resultsFileOptions(config, storage, logger)),
-    replacedStates: replacedStatesIn(storage.background, config.dataDir),
-    clock: systemClock,
-    random: Math.random,
-    logger,
-    onFatal,
-  })
-}
-
-function resultsFileOptions({ dataDir }: Config, storage: DurableStorage, logger: Logger): ResultsFileOptions {
-  const warn = (message: string) => logger.warn({ event: 'results-lost' }, message)
-  return { disk: storage.background, directory: dataDir, incarnation: storage.identity.incarnation, warn }
 }
 
 /** Null when the links between peers are not protected. */

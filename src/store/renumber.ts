@@ -70,6 +70,8 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
       if (hasLines(payload)) return encodeLines(list, isKnownAt(payload, since.v8) ? since.v8 : since.v9)
       return encodeStoreCommand({ ...command, list, digest: command.digest ?? digestOf('store', payload) })
     }
+    case 'listeners':
+      return encodeStoreCommand({ ...command, lastCommand: moved(command.lastCommand) })
     case 'unlock':
       return command.token === undefined ? payload : encodeStoreCommand({ ...command, token: moved(command.token) })
     case 'hold':

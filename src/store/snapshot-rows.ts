@@ -26,6 +26,10 @@
 //   o {RoomHead}
 //   w {RefusedAttempt}
 //   v {ApplicationRecord}
+//
+// Version 11 has added:
+//
+//   t {ListenerRecord}
 
 import { since } from '../base/cluster-version.ts'
 import { isIndex, stringJson } from '../json/json.ts'
@@ -53,6 +57,7 @@ import { type Queue, type QueueCopy, QueueHead } from './jobs/queue.ts'
 import { RefusedAttempt } from './jobs/refused.ts'
 import { RoomHead } from './jobs/room.ts'
 import { StoppingAttempt } from './jobs/stopping.ts'
+import { ListenerRecord } from './listeners.ts'
 import { Claim } from './locks.ts'
 import { type Schedule, ScheduleHead } from './schedules.ts'
 import { Session } from './sessions.ts'
@@ -71,6 +76,7 @@ export interface RowsCopy {
   readonly room: RoomHead | undefined
   readonly refused: Iterable<RefusedAttempt>
   readonly application: ApplicationRecord
+  readonly listeners: ListenerRecord
 }
 
 const NumberedRecord = tuple(name, isIndex, isIndex)
@@ -78,7 +84,16 @@ const identity = [name, flag, isIndex, orNull(name), priority] as const
 const ShortJobHead = tuple(...identity)
 const JobHead = tuple(...identity, oneOf(...jobStates), isIndex, orNull(Runs))
 
-export function copyRows({ sessions, locks, schedules, queues, backups, audit, application }: Tables): RowsCopy {
+export function copyRows({
+  sessions,
+  locks,
+  schedules,
+  queues,
+  backups,
+  audit,
+  application,
+  listeners,
+}: Tables): RowsCopy {
   return {
     sessions: sessions.all(),
     claims: locks.copy(),
@@ -89,13 +104,13 @@ export function copyRows({ sessions, locks, schedules, queues, backups, audit, a
     audit: audit.lines,
     ...queues.room.copy(),
     application,
+    listeners: { ...listeners },
   }
 }
 
-export function* encodeRows(
-  { sessions, claims, schedules, families, links, queues, backups, audit, room, refused, application }: RowsCopy,
-  version: number,
-): Generator<string, void, undefined> {
+export function* encodeRows(copy: RowsCopy, version: number): Generator<string, void, undefined> {
+  const { sessions, claims, schedules, families, links, queues, backups, audit, room, refused } = copy
+  const { application, listeners } = copy
   for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
   for (const claim of claims) yield `l ${JSON.stringify(claim)}\n`
   for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
@@ -115,6 +130,7 @@ export function* encodeRows(
   if (room !== undefined) yield `o ${JSON.stringify(room)}\n`
   for (const attempt of refused) yield `w ${JSON.stringify(attempt)}\n`
   if (application !== noApplication) yield `v ${JSON.stringify(application)}\n`
+  if (listeners.lastCommand > 0 || listeners.members.length > 0) yield `t ${JSON.stringify(listeners)}\n`
 }
 
 /** Neighbours usually share their time and their runs, which take most of the time to print. */
@@ -182,6 +198,10 @@ export class RowReader {
         return this.#tables.version >= since.v10 && RoomHead(head) && this.#tables.queues.room.loadHead(head)
       case 'w ':
         return this.#tables.version >= since.v10 && RefusedAttempt(head) && this.#tables.queues.room.loadRefused(head)
+      case 't ':
+        if (this.#tables.version < since.listeners || !ListenerRecord(head)) return false
+        Object.assign(this.#tables.listeners, { members: head.members, lastCommand: head.lastCommand })
+        return head.lastCommand <= this.#tables.now.index
       case 'v ':
         if (this.#tables.version < since.v10 || !ApplicationRecord(head)) return false
         this.#tables.application = head

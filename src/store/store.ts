@@ -19,6 +19,7 @@ import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './id
 import type { Queues } from './jobs/queues.ts'
 import { withTrace } from './jobs/traces.ts'
 import type { KeyValue } from './key-values.ts'
+import type { ListenerRecord } from './listeners.ts'
 import type { Locks } from './locks.ts'
 import { dueOf, type Schedules } from './schedules.ts'
 import type { Sessions } from './sessions.ts'
@@ -171,6 +172,10 @@ export class Store implements StoreView {
     return this.#tables.application
   }
 
+  get listeners(): ListenerRecord {
+    return this.#tables.listeners
+  }
+
   get countsTime(): boolean {
     return this.#tables.countsTime
   }
@@ -274,6 +279,8 @@ export class Store implements StoreView {
     const isReadable = kind === 'store' && isKnownAt(entry.payload, this.version)
     const command = isReadable ? parseStoreCommand(entry.payload) : null
     const result = kind === 'store' ? this.#executeAndRecord(command, entry) : null
+    if ((kind === 'json' || kind === 'bytes') && this.version >= since.listeners)
+      this.#tables.listeners.lastCommand = index
     const due = kind === 'json' ? dueOf(entry) : null
     if (due !== null) this.schedules.advance(due)
     else if (kind !== 'noop' && kind !== 'configuration') this.#remember(entry, command, result)
@@ -355,6 +362,11 @@ export class Store implements StoreView {
         return tables.version < since.v9 ? invalid : { ok: true, comparedIndex: entry.index }
       case 'version':
         tables.raiseVersion(command.version)
+        return done
+      case 'listeners':
+        if (tables.version < since.listeners || command.lastCommand >= entry.index) return invalid
+        tables.listeners.members = command.members
+        tables.listeners.lastCommand = Math.max(tables.listeners.lastCommand, command.lastCommand)
         return done
       case 'application-version':
       case 'instances':

@@ -51,6 +51,8 @@ export class Tables {
   resumedMs = 0
   backups = noBackups
   application = noApplication
+  /** See listeners.ts. */
+  readonly listeners: { members: readonly string[]; lastCommand: number } = { members: [], lastCommand: 0 }
 
   /** Empty tables after the entry at this index. */
   constructor(index: number) {

@@ -126,7 +126,7 @@ for (const [name, random, waits] of [
       delivery.commit(log.entries.length)
       assert.match(delivery.blocked ?? '', /down/)
       await clock.advance(waitMs - 1)
-      assert.deepEqual(hooks.takeCalls(), [])
+      assert.deepEqual(hooks.takeCalls(), waitMs > 1000 ? ['position'] : [])
       await clock.advance(1)
     }
     assert.deepEqual(hooks.takeCalls().slice(0, 2), ['position', '0: 1'])
@@ -145,7 +145,7 @@ test('the backoff starts over after a success, and each obstacle is logged once'
   assert.equal(delivery.appliedIndex, 1)
   delivery.commit(2)
   await clock.settle()
-  assert.deepEqual(clock.dueInMs, [100])
+  assert.deepEqual(clock.dueInMs, [100, 1000])
   await clock.advance(100)
   assert.deepEqual(alarms, ['unavailable: down', 'resumed', 'unavailable: down', 'resumed'])
 })
@@ -158,7 +158,7 @@ for (const kind of ['unavailable', 'malformed', 'misconfigured'] as const) {
     start()
     delivery.commit(2)
     await clock.advance(6999)
-    assert.deepEqual(hooks.takeCalls(), ['position', '0: 1 2'])
+    assert.deepEqual(hooks.takeCalls(), ['position', '0: 1 2', 'position'])
     assert.equal(delivery.blocked, 'not now')
     await clock.advance(1)
     assert.deepEqual(hooks.takeCalls(), ['position', '0: 1 2'])
@@ -212,7 +212,7 @@ const failing =
     batch.some((each) => each.index === index) ? failure(kind, 'answered 500') : take(after, batch)
 
 for (const kind of ['unavailable', 'malformed'] as const) {
-  test(`a batch that keeps failing (${kind}) is delivered one command at a time, and the obstacle names the failing command`, async () => {
+  test(`a batch that keeps failing (${kind}) is delivered one command at a time, and the failing command is named`, async () => {
     const { hooks, log, clock, delivery, start } = setUp()
     log.append(...commands(1, 5))
     hooks.script.push(...Array(7).fill(failing(kind, 3)))
@@ -227,7 +227,7 @@ for (const kind of ['unavailable', 'malformed'] as const) {
       hooks.takeCalls().filter((call) => call !== 'position'),
       ['0: 1 2 3 4 5', '0: 1 2 3 4 5', '0: 1 2 3 4 5', '0: 1', '1: 2', '2: 3'],
     )
-    assert.match(delivery.blocked ?? '', /keeps failing command 3: answered 500\. Fix .* "raft-sidecar skip 3"/)
+    assert.deepEqual([delivery.stopsAt, delivery.blocked], [3, 'answered 500'])
     assert.equal(delivery.rejected, null)
     await clock.advance(300)
     assert.deepEqual(hooks.takeCalls(), ['position', '2: 3', 'position', '2: 3', '3: 4', '4: 5', '5: 6'])
@@ -247,7 +247,7 @@ test('a command that makes an application in memory restart empty is named, and 
   start()
   delivery.commit(6)
   await clock.advance(1000)
-  assert.match(delivery.blocked ?? '', /keeps failing command 4: down\. Fix .* "raft-sidecar skip 4"/)
+  assert.deepEqual([delivery.stopsAt, delivery.blocked], [4, 'down'])
   log.skipped.add(4)
   await clock.advance(10_000)
   assert.equal(delivery.appliedIndex, 6)

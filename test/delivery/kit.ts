@@ -14,6 +14,7 @@ import type {
 import type { Logger } from '../../src/delivery/logger.ts'
 import { type Description, undescribed } from '../../src/delivery/machine.ts'
 import type { ResultStore } from '../../src/delivery/results.ts'
+import type { Suspicion, SuspicionStore } from '../../src/delivery/suspects.ts'
 import type { DeliveryEvents, KeptResult } from '../../src/node/ports.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import { collect, FakeClock, FakeLog, jsonEntry } from './fixtures.ts'
@@ -152,6 +153,18 @@ export class MemoryCursor implements CursorStore {
   }
 }
 
+export class MemorySuspicion implements SuspicionStore {
+  saved: Suspicion | null = null
+
+  load(): Suspicion | null {
+    return this.saved
+  }
+
+  async save(suspicion: Suspicion | null): Promise<void> {
+    this.saved = suspicion
+  }
+}
+
 export class MemoryResults implements ResultStore {
   saved: readonly KeptResult[]
 
@@ -203,6 +216,7 @@ export function recordLog(alarms: string[]): Logger {
 export interface Setup {
   readonly cursor?: CursorStore
   readonly results?: ResultStore
+  readonly suspicion?: SuspicionStore
   readonly log?: FakeLog
   readonly clock?: FakeClock
   readonly random?: () => number
@@ -220,6 +234,7 @@ export function setUpWith<Hooks extends ApplicationHooks>(
   {
     cursor = new MemoryCursor(),
     results = new MemoryResults(),
+    suspicion = new MemorySuspicion(),
     log = new FakeLog(),
     clock = new FakeClock(),
     random = () => 1,
@@ -236,6 +251,7 @@ export function setUpWith<Hooks extends ApplicationHooks>(
     hooks,
     cursor: new CursorSaver(cursor, clock, logger),
     resultStore: results,
+    suspicion,
     clock,
     random,
     maxBatchCommands: 1000,

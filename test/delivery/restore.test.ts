@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { pollMs } from '../../src/delivery/obstacle.ts'
 import { exitCodes, FatalError, InvalidSnapshotError } from '../../src/base/errors.ts'
 import { entry } from '../entries.ts'
 import { FakeLog, FakeSnapshot } from './fixtures.ts'
@@ -312,7 +313,7 @@ for (const [name, outcome, alarm, waitMs] of [
     assert.equal(alarms.at(-1), alarm)
     assert.equal(delivery.appliedIndex, 0)
     assert.deepEqual(events, [])
-    assert.deepEqual(clock.dueInMs, [waitMs])
+    assert.deepEqual(new Set(clock.dueInMs), new Set([waitMs, pollMs]))
     log.snapshot = new FakeSnapshot(9, 9, 'state at 9')
     await clock.advance(waitMs)
     assert.deepEqual(hooks.restored, ['state at 9'])
@@ -387,7 +388,7 @@ for (const [name, prepare, sentence, retryMs = 1000] of [
     assert.match(delivery.blocked ?? '', /needs those from 3 on, the log begins at 8/)
     assert.match(delivery.blocked ?? '', sentence)
     assert.match(alarms.at(-1) ?? '', /^unreadable: /)
-    assert.deepEqual(clock.dueInMs, [retryMs])
+    assert.deepEqual(clock.dueInMs, [pollMs, retryMs])
     // An operator has restored the application.
     hooks.told = 9
     await clock.advance(retryMs)

@@ -104,7 +104,7 @@ const table: readonly [name: string, answer: Answer, outcome: Outcome][] = [
   ['503 with an invalid Retry-After', reply(503, '', { 'retry-after': 'soon' }), retry()],
   ['500', reply(500, 'oops'), retry()],
   ['502', reply(502), retry()],
-  ['504', reply(504), retry()],
+  ['504', reply(504), { ...retry(), cause: 'timeout' }],
   ['599', reply(599), retry()],
   ['408', reply(408), retry()],
   ['425', reply(425), retry()],
@@ -122,7 +122,8 @@ const table: readonly [name: string, answer: Answer, outcome: Outcome][] = [
   ['302 to a login', reply(302, '', { location: '/login' }), misconfigured],
   ['304', reply(304), misconfigured],
   ['307', reply(307, '', { location: '/' }), misconfigured],
-  ...[401, 403, 404, 405, 410].map((status): [string, Answer, Outcome] => [`${status}`, reply(status), misconfigured]),
+  ['404', reply(404), { ...misconfigured, retryAfterMs: null }],
+  ...[401, 403, 405, 410].map((status): [string, Answer, Outcome] => [`${status}`, reply(status), misconfigured]),
   // Another command may get another answer.
   ...[400, 406, 413, 415, 418, 431, 451].map((status): [string, Answer, Outcome] => [
     `${status}`,
@@ -197,7 +198,7 @@ test('a request that times out can be retried', async () => {
     () => {},
     async (webhook) => {
       const outcome = await webhook.apply(40, batch)
-      assertOutcome(outcome, retry())
+      assertOutcome(outcome, { ...retry(), cause: 'timeout' })
       assert.match(JSON.stringify(outcome), /no complete answer within 50 ms/)
     },
     { timeoutMs: 50 },
@@ -212,7 +213,7 @@ test('the time-out applies to the whole answer, not to each part of it', async (
       response.on('close', () => clearInterval(timer))
     },
     async (webhook) => {
-      assertOutcome(await webhook.apply(40, batch), retry())
+      assertOutcome(await webhook.apply(40, batch), { ...retry(), cause: 'timeout' })
     },
     { timeoutMs: 100 },
   )
@@ -244,7 +245,7 @@ test('a request whose connection is refused is retried after a second, because t
   await server.stop()
   const webhook = new Webhook({ url: server.url, cluster: 'c', node: 'n1', clock: realClock })
   const outcome = await webhook.apply(40, batch)
-  assertOutcome(outcome, retry(1000))
+  assertOutcome(outcome, { ...retry(1000), cause: 'refused' })
   assert.match(JSON.stringify(outcome), /ECONNREFUSED/)
   await assert.rejects(webhook.position(), /ECONNREFUSED/)
   await webhook.close()

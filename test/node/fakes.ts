@@ -277,6 +277,7 @@ export class FakeTransport implements Transport {
 }
 
 export class FakeDelivery implements Delivery {
+  stopsAt: number | null = null
   appliedIndex = 0
   unanswered: Delivery['unanswered'] = null
   blocked: string | null = null

@@ -10,6 +10,7 @@ import type { Site } from './site.ts'
 import type { Application } from './world/application.ts'
 import { epochMs } from './world/clock.ts'
 import type { DiskImage } from './world/disk.ts'
+import type { SimListener } from './world/listener.ts'
 import type { Network } from './world/network.ts'
 import type { Random } from './world/random.ts'
 import { rot } from './world/rot.ts'
@@ -122,6 +123,7 @@ export class Nemesis {
     for (const member of this.#members) {
       member.disk.heal()
       member.app?.heal()
+      member.listener?.heal()
       member.clock.latenessMs = 0
       if (member.owner !== null) this.#world.resume(member.owner)
     }
@@ -338,7 +340,8 @@ export class Nemesis {
   }
 
   #strikeMachine(kind: FaultKind, member: Member, random: Random): Undo | null {
-    const { disk, app, clock } = member
+    const { disk, clock } = member
+    const app = member.app ?? member.listener
     switch (kind) {
       case 'slow-disk':
         disk.slowness = random.pick([5, 30])
@@ -530,7 +533,7 @@ export class Nemesis {
   }
 }
 
-function strikeApplication(kind: FaultKind, app: Application, random: Random): Undo {
+function strikeApplication(kind: FaultKind, app: Application | SimListener, random: Random): Undo {
   if (kind === 'slow-application') app.delayMs = random.pick([5, 60])
   if (kind === 'failing-application') app.failureChance = random.pick([0.1, 0.5])
   if (kind === 'restarting-application') {

@@ -50,6 +50,10 @@ export class DeliveryState {
     return this.#delivery.instance
   }
 
+  get stopsAt(): Delivery['stopsAt'] {
+    return this.#delivery.stopsAt
+  }
+
   get rejected(): Delivery['rejected'] {
     return this.#delivery.rejected
   }

@@ -100,6 +100,8 @@ export interface Profile extends NodeSettings {
   readonly calmReplaceAfterMs: number
   /** Application of every member. Null: the members have none. */
   readonly app: AppProfile | null
+  /** Listener of every member. A strict one answers a repeat with its position. Null: the members have none. */
+  readonly listener: 'plain' | 'strict' | null
   readonly network: NetworkOptions
   /**
    * Mean duration of a sync. In a slow cluster it comes close to the election timeout, and stays there when the faults
@@ -291,6 +293,7 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
     safetyMs: (app?.deviation ? 1200 : 700) * tickMs,
     calmReplaceAfterMs: 500 * tickMs,
     app,
+    listener: app === null ? new Random(seed, 'listener').pick([null, null, 'plain', 'strict'] as const) : null,
     network: {
       latencyMs: random.pick([0.1, 0.5, 2]),
       jitterMs: random.pick([0.1, 1, 4]),
@@ -420,6 +423,7 @@ export function describeProfile({
   members,
   learners,
   app,
+  listener,
   raft,
   snapshots,
   limits,
@@ -428,7 +432,7 @@ export function describeProfile({
 }: Profile): string {
   const application =
     app === null
-      ? 'no application'
+      ? `no application${listener === null ? '' : `, a ${listener} listener`}`
       : `an application (${app.memory}${app.hidesPosition ? ', hides its position' : ''}${app.offersSnapshots ? '' : ', without snapshots'}${app.rejectedShare > 0 ? `, ${app.rejecting} reject commands` : ''}${describeInstances(app)})`
   const share = Math.round(idempotency.keyedShare * 100)
   const { maxIdempotencyKeys: maxKeys } = limits

@@ -18,6 +18,7 @@ export function calmProfile(members: number): Profile {
     members,
     learners: 0,
     app: null,
+    listener: null,
     calmReplaceAfterMs: 60_000,
     network: {
       ...{ latencyMs: 0.2, jitterMs: 0.1, refusesStrangers: true },

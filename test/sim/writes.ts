@@ -85,7 +85,7 @@ export class Writes {
     const prefix = isKeyed && idempotency.keysExpire ? 'e' : ''
     const key = `${prefix}k${this.#random.below(keys)}`
     // Without an application, its commands are still committed, but have no effect.
-    const reader = this.#random.chance(app === null ? 0.05 : 0.5) ? 'application' : 'store'
+    const reader = this.#random.chance((app ?? this.#profile.listener) === null ? 0.05 : 0.5) ? 'application' : 'store'
     if (reader === 'application' && this.#random.chance(app?.rejectedShare ?? 0)) return this.#rejected()
     const dice = this.#random.next()
     if (dice < 0.7) return this.#set(reader, key, undefined)

@@ -5,6 +5,24 @@ import type { MemberStatus, StoreDigest, UnreachedMember } from '../../node/cont
 import { InstanceResponse } from '../application/schemas.ts'
 import { ApplicationOrNone, DiskResponse, FoundCluster, MemberRole, orNull, Sentence } from '../http/schemas.ts'
 
+export const ListenerResponse = Type.Object(
+  {
+    deliveredIndex: Type.Integer({ description: 'No command through this index is left to deliver' }),
+    safeIndex: Type.Integer({ description: 'Every node keeps the log after this index for the listener' }),
+    position: Type.Integer({ description: 'The value of `after` in the next request' }),
+    lagMs: Type.Number({ description: 'Time since the listener last had every committed command' }),
+    isHealthy: Type.Boolean({ description: 'False while APP_HEALTH does not answer with 2xx' }),
+    blocked: orNull(Type.String(), 'Why no commands are delivered'),
+    unansweredMs: orNull(Type.Number(), 'Age of the request in progress'),
+    stopsAt: orNull(Type.Integer(), 'The command that has failed or hung alone, until it passes'),
+    missedAgoMs: orNull(
+      Type.Number(),
+      'Time since the listener missed commands; null when it has missed none for a day',
+    ),
+  },
+  { description: 'Missing without APP_WEBHOOK_URL' },
+)
+
 export const MemberResponse = Type.Object({
   id: Type.String(),
   peerAddress: Type.String(),
@@ -73,6 +91,13 @@ export const MemberResponse = Type.Object({
           ),
         ),
         instance: Type.Optional(InstanceResponse),
+        listener: Type.Optional(ListenerResponse),
+        snapshotTurn: Type.Optional(
+          Type.Object(
+            { isTaking: Type.Boolean(), newestIndex: Type.Integer() },
+            { description: 'Present while it takes a snapshot of its application, or waits for its turn' },
+          ),
+        ),
         isStopping: Type.Optional(
           Type.Literal(true, { description: 'Present while it was told to stop, but still serves workers' }),
         ),

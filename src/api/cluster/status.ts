@@ -23,7 +23,7 @@ import {
   WaitQuery,
 } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { MemberResponse, memberOf } from './member-response.ts'
+import { ListenerResponse, MemberResponse, memberOf } from './member-response.ts'
 import { problemFields } from './problem-response.ts'
 import { SelectionQuery, selectQueues, sharing } from './queue-selection.ts'
 import { StoreResponse } from './status-store.ts'
@@ -92,6 +92,7 @@ export const StatusResponse = Type.Object(
     store: Type.Optional(StoreResponse),
     application: ApplicationOrNone,
     machine: Type.Optional(MachineResponse),
+    listener: Type.Optional(ListenerResponse),
     lastIndex: Type.Integer(),
     durableIndex: Type.Integer(),
     firstIndex: Type.Integer(),

@@ -122,6 +122,11 @@ export const ApplicationOrNone = orNull(
       { description: 'The request that it has not answered yet' },
     ),
     blocked: orNull(Type.String(), 'Why no commands are delivered'),
+    stopsAt: Type.Optional(
+      Type.Integer({
+        description: 'The command that has failed or hung alone, until it passes. It need not be the cause',
+      }),
+    ),
     warning: orNull(Type.String(), 'What the application lacks to be operated safely'),
     rejected: orNull(
       Type.Object({ index: Type.Integer(), reason: Type.String() }),

@@ -201,7 +201,9 @@ function reportOf(member: Member, status: Status, nowMs: number): readonly strin
   const name = report?.isLeaving ? 'leaving' : leader ? 'leader' : role === 'voter' ? 'follower' : role
   if (report === null) return [name, '-', ...unknown]
   const missing = lag === null ? '-' : lagMs === null || lagMs < 1000 ? 'nothing' : `${lag} entries`
-  const state = impairmentOf(member, status)?.toUpperCase() ?? applicationState(report.application, status.commitIndex)
+  const state = report.listener
+    ? `listener ${listenerState(report.listener, status.commitIndex)}`
+    : (impairmentOf(member, status)?.toUpperCase() ?? applicationState(report.application, status.commitIndex))
   const version = report.instance?.knownVersion ?? null
   return [
     name,
@@ -218,6 +220,14 @@ function freeDisk({ isFull, isStalled, room }: Status['disk']): string {
   if (isFull) return 'FULL'
   if (isStalled) return 'NO ANSWER'
   return room === null ? '-' : size(room.freeBytes)
+}
+
+function listenerState(
+  { blocked, lagMs, deliveredIndex }: NonNullable<Status['listener']>,
+  commitIndex: number,
+): string {
+  if (blocked !== null) return 'FAILS'
+  return lagMs < 1000 || deliveredIndex >= commitIndex ? 'ok' : `${duration(Math.round(lagMs / 1000))} behind`
 }
 
 function applicationState(application: Status['application'], commitIndex: number): string {
@@ -317,7 +327,8 @@ function counted(count: number, thing: string): string {
   return `${count} ${thing}${count === 1 ? '' : 's'}`
 }
 
-function applicationOf({ application, commitIndex }: Status): string {
+function applicationOf({ application, listener, commitIndex }: Status): string {
+  if (listener !== undefined) return `a listener, with nothing left to deliver through ${listener.deliveredIndex}`
   if (application === null) return 'none'
   const { appliedIndex, lagMs } = application
   return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : age(lagMs)}`

@@ -73,6 +73,10 @@ export function Members({ status, showsAll }: { readonly status: Status; readonl
           { name: 'Role', cell: roleOf },
           { name: 'Log', cell: (member) => member.report && logOf(member) },
           { name: 'Disk', cell: ({ report }) => report && diskOf(report) },
+          members.some(({ report }) => report?.listener) && {
+            name: 'Listener',
+            cell: (member) => member.report && listenerOf(member, status),
+          },
           members.some(({ report }) => report?.application) && {
             name: 'Application',
             cell: (member) => member.report && applicationOf(member, status),
@@ -131,6 +135,14 @@ function logOf({ lag, lagMs, snapshotPercent }: Member) {
 function diskOf({ disk: { isFull, isStalled, room, syncMs } }: NonNullable<Member['report']>) {
   if (isFull || isStalled) return <Badge tone="critical">{isFull ? 'full' : 'does not answer'}</Badge>
   return `${room === null ? 'unknown' : `${size(room.freeBytes)} free`}${syncMs === null ? '' : `, ${duration(syncMs)} per write`}`
+}
+
+function listenerOf({ report }: Member, { commitIndex }: Status) {
+  if (!report?.listener) return 'none'
+  const { blocked, missedAgoMs, lagMs, deliveredIndex } = report.listener
+  if (blocked !== null) return <Badge tone="warning">gets no commands</Badge>
+  if (missedAgoMs !== null) return <Badge tone="warning">has missed commands</Badge>
+  return lagMs < 1000 || deliveredIndex >= commitIndex ? 'up to date' : `${duration(lagMs)} behind`
 }
 
 export function applicationOf({ id, report }: Member, { machine, commitIndex }: Status) {

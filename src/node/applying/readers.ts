@@ -5,6 +5,7 @@ import { assert } from '../../raft/assert.ts'
 import { type Entry, isCommand, type NodeId } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import type { StoreResult } from '../../store/store.ts'
+import type { Listeners } from '../application/listeners.ts'
 import type { Core } from '../core.ts'
 import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { DeliveryEvents, DeliveryOutcome } from '../ports.ts'
@@ -15,6 +16,17 @@ import type { Proposals } from '../writes/proposals.ts'
 import type { Routing } from '../writes/routing.ts'
 import type { Lags } from './lag.ts'
 
+interface Neighbours {
+  readonly proposals: Proposals
+  readonly routing: Routing
+  readonly reads: Reads
+  readonly events: Events
+  readonly snapshotTaker: SnapshotTaker
+  readonly lags: Lags
+  readonly sessions: Sessions
+  readonly listeners: Listeners
+}
+
 export class Readers implements DeliveryEvents {
   readonly #core: Core
   readonly #proposals: Proposals
@@ -24,6 +36,7 @@ export class Readers implements DeliveryEvents {
   readonly #snapshotTaker: SnapshotTaker
   readonly #lags: Lags
   readonly #sessions: Sessions
+  readonly #listeners: Listeners
   #commitIndex: number
   /** The last index that was passed to delivery. */
   #deliverableIndex = 0
@@ -33,16 +46,7 @@ export class Readers implements DeliveryEvents {
   #leader: NodeId | null = null
   #term = 0
 
-  constructor(
-    core: Core,
-    proposals: Proposals,
-    routing: Routing,
-    reads: Reads,
-    events: Events,
-    snapshotTaker: SnapshotTaker,
-    lags: Lags,
-    sessions: Sessions,
-  ) {
+  constructor(core: Core, { proposals, routing, reads, events, snapshotTaker, lags, sessions, listeners }: Neighbours) {
     this.#core = core
     this.#proposals = proposals
     this.#routing = routing
@@ -51,6 +55,7 @@ export class Readers implements DeliveryEvents {
     this.#snapshotTaker = snapshotTaker
     this.#lags = lags
     this.#sessions = sessions
+    this.#listeners = listeners
     this.#commitIndex = core.raft.commitIndex
   }
 
@@ -112,6 +117,7 @@ export class Readers implements DeliveryEvents {
     const nowMs = options.clock.monotonicMs()
     this.#proposals.answersLost('store', store.appliedIndex, 'a snapshot has replaced its entry', nowMs)
     options.delivery?.installed()
+    this.#listeners.storeLoaded()
     this.#sessions.compareAll()
     this.#followStore()
   }
@@ -132,6 +138,7 @@ export class Readers implements DeliveryEvents {
   #deliverThrough(index: number): void {
     this.#deliverableIndex = index
     this.#core.options.delivery?.commit(index)
+    this.#listeners.deliverThrough(index)
   }
 
   // Catching up. After a start, a lost connection or a change of leader, delivery waits until the store has applied

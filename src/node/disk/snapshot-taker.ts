@@ -6,9 +6,11 @@ import { FatalError, messageOf, SnapshotError, StorageFullError } from '../../ba
 import type { Entry } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { encodeStore } from '../../store/snapshot.ts'
-import type { Core, NodeOptions } from '../core.ts'
+import type { SnapshotTurn } from '../contract.ts'
+import type { Core } from '../core.ts'
 import type { SnapshotFile } from '../ports.ts'
 import type { Events } from '../status/events.ts'
+import type { SnapshotTurns } from './snapshot-turns.ts'
 import { viewOf } from './snapshots.ts'
 
 /**
@@ -61,10 +63,32 @@ export class SnapshotTaker {
   /** Set while the snapshot waits for the application's state. */
   #wait: Wait | null = null
   #problem: string | null = null
+  readonly #turns: SnapshotTurns
+  /** The application has answered this process that it has no snapshot hook. */
+  #isHookMissing = false
 
-  constructor(core: Core, events: Events) {
+  constructor(core: Core, events: Events, turns: SnapshotTurns) {
     this.#core = core
     this.#events = events
+    this.#turns = turns
+  }
+
+  get turn(): SnapshotTurn | null {
+    return this.#turns.report(this.#taking !== null)
+  }
+
+  /** What the snapshots lack, as a sentence. Null when the newest one holds everything, and before the first one. */
+  get lack(): string | null {
+    if (!this.#lacksState) return null
+    if (!this.#isHookMissing)
+      return 'The newest snapshot does not hold the state of the application. The node asks for that state after the next write'
+    return 'Snapshots and backups do not hold the state of the application, because it has no snapshot hook: add the hook, or back up the application separately'
+  }
+
+  get #lacksState(): boolean {
+    const { beginning, options } = this.#core
+    // The log may begin with a snapshot that holds nothing.
+    return options.delivery !== null && this.#newestIndex > beginning.index && !options.storage.hasApplicationState
   }
 
   /**
@@ -83,20 +107,28 @@ export class SnapshotTaker {
 
   /** Takes a snapshot when one is due. */
   tick(): void {
-    const { store, options } = this.#core
-    const { storage, clock, snapshots } = options
-    if (storage.isFull) this.#endLongWait(clock.monotonicMs())
-    const isLogSmall = this.#logBytes + smallBytes < (storage.newestSnapshot?.sizeBytes ?? 0)
-    if (isLogSmall && !storage.isFull) return
-    const dueIndex = storage.isFull
-      ? this.#newestIndex + 1
-      : Math.max(this.#newestIndex + snapshots.threshold, this.#notBefore)
-    if (this.#taking !== null || store.appliedIndex < dueIndex || clock.monotonicMs() < this.#restUntilMs) return
+    const { storage, clock, observer } = this.#core.options
+    const nowMs = clock.monotonicMs()
+    if (storage.isFull) this.#endLongWait(nowMs)
+    const isDue = this.#taking === null && nowMs >= this.#restUntilMs && this.#core.store.appliedIndex >= this.#dueIndex
+    if (isDue && !storage.isFull && !this.#turns.ask(nowMs)) return
+    this.#turns.leave()
+    if (!isDue) return
     this.#begin().catch((error: unknown) => {
       const reason = messageOf(error)
       this.#problem = reason
-      options.observer.event({ type: 'snapshotSkipped', reason })
+      observer.event({ type: 'snapshotSkipped', reason })
     })
+  }
+
+  get #dueIndex(): number {
+    const { storage, snapshots, delivery } = this.#core.options
+    if (storage.isFull) return this.#newestIndex + 1
+    // The newest snapshot may be from before the cluster had an application. Only another one shows that.
+    const mayAsk = this.#lacksState && !this.#isHookMissing && delivery?.blocked === null
+    if (mayAsk && this.#applicationDifference() === null) return Math.max(this.#newestIndex + 1, this.#notBefore)
+    const isLogSmall = this.#logBytes + smallBytes < (storage.newestSnapshot?.sizeBytes ?? 0)
+    return isLogSmall ? Number.POSITIVE_INFINITY : Math.max(this.#newestIndex + snapshots.threshold, this.#notBefore)
   }
 
   /**
@@ -162,7 +194,8 @@ export class SnapshotTaker {
     const { base, lastIndex } = raft.log
     const snapshotIndex = options.storage.newestSnapshot?.lastIncluded.index ?? 0
     if (snapshotIndex - base.index <= options.raft.maxLogEntries || this.neededFrom > snapshotIndex) return null
-    return `The application offers no snapshots. So the log keeps all ${lastIndex - base.index} entries, as the only copy of its state`
+    const why = this.#isHookMissing ? 'The application offers no snapshots' : 'No snapshot holds the application yet'
+    return `${why}. So the log keeps all ${lastIndex - base.index} entries, as the only copy of its state`
   }
 
   /**
@@ -276,6 +309,7 @@ export class SnapshotTaker {
       const sentence = 'the application no longer offers its state, and the newest snapshot is the only copy of it'
       throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${sentence}`)
     }
+    this.#isHookMissing = part === null
     yield* this.#untilStopped(part ?? [])
   }
 
@@ -300,19 +334,4 @@ function asSnapshotError(error: unknown): SnapshotError {
   if (error instanceof StorageFullError) return new SnapshotError('storage-full', error.message, { cause: error })
   const message = messageOf(error).replace(/^(?!Cannot take a snapshot)/, 'Cannot take a snapshot: ')
   return new SnapshotError('snapshot-failed', message, { cause: error })
-}
-
-/**
- * What the snapshots of this node lack, as a sentence. Null when the newest snapshot holds everything, and before the
- * first one.
- */
-export function lackOfSnapshots({
-  delivery,
-  storage,
-  beginning,
-}: Pick<NodeOptions, 'delivery' | 'storage' | 'beginning'>): string | null {
-  const newestIndex = storage.newestSnapshot?.lastIncluded.index ?? 0
-  // The log may begin with a snapshot that holds nothing.
-  if (delivery === null || newestIndex <= (beginning?.index ?? 0) || storage.hasApplicationState) return null
-  return 'Snapshots and backups do not hold the state of the application, because it has no snapshot hook: add the hook, or back up the application separately'
 }

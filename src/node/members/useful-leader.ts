@@ -86,6 +86,7 @@ export class UsefulLeader {
       if (progress === undefined || progress.lost || !progress.hasCaughtUp || report === null) continue
       const { disk, application } = report
       if (disk.isFull || disk.isStalled || (application === null) !== (options.delivery === null)) continue
+      if (report.listener?.isHealthy === false) continue
       if (application !== null && (!isWorking(application) || application.appliedIndex < appliedIndex)) continue
       if (instanceOf(this.#core.store.application, id).finding?.isSetAside) continue
       const rank = [Number(report.isLeaving === true), Number(this.#isFailing(report.zone)), -progress.matchIndex]
@@ -114,8 +115,11 @@ export class UsefulLeader {
 
   #observe(nowMs: number): void {
     const { raft, options } = this.#core
-    const { delivery } = options
-    const isBlocked = delivery !== null && (delivery.blocked !== null || delivery.rejected !== null)
+    const { delivery, listener } = options
+    const isBlocked =
+      delivery === null
+        ? listener?.progress.isHealthy === false
+        : delivery.blocked !== null || delivery.rejected !== null
     const sinceMs =
       isBlocked || this.#core.isSetAside ? (this.#failure?.sinceMs ?? nowMs) : (delivery?.unanswered?.sinceMs ?? null)
     if (sinceMs === null) this.#failure = null

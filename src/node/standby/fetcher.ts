@@ -180,7 +180,8 @@ export class Fetcher {
     const { raft, members, options } = this.#core
     const complete = this.#source?.open === null ? this.#source.complete : null
     if (complete === null || complete.leader !== raft.leader) return 0
-    if (options.delivery !== null || this.#reads.isUsed(nowMs) || nowMs - this.#eagerMs < usedForMs) return 0
+    if ((options.delivery ?? options.listener) || this.#reads.isUsed(nowMs) || nowMs - this.#eagerMs < usedForMs)
+      return 0
     if (!members.some(({ id, role }) => id === raft.id && (role === 'standby' || role === 'learner'))) return 0
     return Math.max(complete.atMs + pauseShare * options.raft.electionTimeoutMinMs - nowMs, 0)
   }

@@ -7,6 +7,7 @@ import { applicationProblems } from './problems/application.ts'
 import { versionProblems } from './problems/application-version.ts'
 import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
 import { differingInstances } from './problems/differing-instances.ts'
+import { listenerProblems } from './problems/listener.ts'
 import { memberProblems } from './problems/members.ts'
 import { diskProblems, logProblems } from './problems/own-node.ts'
 import { queueProblems } from './problems/queues.ts'
@@ -83,12 +84,14 @@ function keyOf({ name, member }: Problem): string {
 export function findProblems(status: NodeStatus, settings: DiagnosisSettings): readonly FoundProblem[] {
   const { id, leader, members, commitIndex, disk, application, machine } = status
   if (!members.some((member) => member.self)) return [notAMember(status)]
+  const view = { commitIndex, url: settings.appUrl, waitingProposals: status.pendingProposals }
   const problems = [
     ...clusterProblems(status),
     ...diskProblems(id, disk, leader === null || leader.self),
     ...logProblems(status),
-    ...(application === null ? [] : applicationProblems('The application', application, commitIndex, settings.appUrl)),
+    ...(application === null ? [] : applicationProblems('The application', application, view)),
     ...(machine === undefined ? [] : [...differingInstances(status, machine), ...versionProblems(status, machine)]),
+    ...(status.listener === undefined ? [] : listenerProblems('The listener', status.listener, status)),
     ...memberProblems(status),
     ...storeProblems(status, settings.heapLimitBytes),
     ...queueProblems(status.store.queues),

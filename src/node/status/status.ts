@@ -6,6 +6,7 @@ import type { NodeId } from '../../raft/entry.ts'
 import { keyLifetimeMs } from '../../store/idempotency-table.ts'
 import type { Store } from '../../store/store.ts'
 import type { Instances } from '../application/instances.ts'
+import type { Listeners } from '../application/listeners.ts'
 import type { Lags } from '../applying/lag.ts'
 import type { Readers } from '../applying/readers.ts'
 import type { StoreDigests } from '../applying/store-digests.ts'
@@ -21,7 +22,6 @@ import type { Core } from '../core.ts'
 import type { DiskWatch } from '../disk/disk-watch.ts'
 import type { Installation } from '../disk/installation.ts'
 import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
-import { lackOfSnapshots } from '../disk/snapshot-taker.ts'
 import type { Snapshots } from '../disk/snapshots.ts'
 import { viewOf } from '../disk/snapshots.ts'
 import type { Contacts } from '../members/contacts.ts'
@@ -57,6 +57,7 @@ interface Neighbours {
   readonly storeDigests: StoreDigests
   readonly storeComparer: StoreComparer
   readonly instances: Instances
+  readonly listeners: Listeners
 }
 
 export class Status {
@@ -75,6 +76,7 @@ export class Status {
     const { readers, lags, snapshotTaker, diskWatch, proposals, rivals } = this.#neighbours
     const { raft, store, members, options } = this.#core
     const { newestSnapshot } = options.storage
+    const listener = this.#neighbours.listeners.describe(nowMs)
     const machine = this.#neighbours.instances.describe(nowMs)
     const peers = new Map(options.transport.peers().map((peer) => [peer.id, peer]))
     const isLearner = members.some((member) => member.id === raft.id && member.role !== 'voter')
@@ -92,6 +94,7 @@ export class Status {
       store: this.#store(nowMs),
       application: this.#application(nowMs),
       ...(machine !== null && { machine }),
+      ...(listener !== null && { listener }),
       lastIndex: raft.log.lastIndex,
       durableIndex: raft.log.durableIndex,
       firstIndex: this.#core.firstIndex,
@@ -102,7 +105,7 @@ export class Status {
         hasDeparted(raft.log.configuration.configuration, raft.id) ||
         raft.log.configuration.index < options.joinedIndex,
       snapshot: newestSnapshot === null ? null : viewOf(newestSnapshot),
-      compactionBlocked: snapshotTaker.compactionBlocked,
+      compactionBlocked: snapshotTaker.compactionBlocked ?? this.#neighbours.listeners.holders(nowMs),
       disk: diskWatch.status,
       pendingProposals: proposals.size,
       otherCluster: rivals.status,
@@ -129,7 +132,8 @@ export class Status {
 
   /** Changes when any member should report without delay. */
   get instanceNews(): string {
-    return this.#neighbours.instances.news
+    const { instances, snapshotTaker } = this.#neighbours
+    return `${instances.news} ${snapshotTaker.turn?.isTaking}`
   }
 
   #store(nowMs: number): StoreStatus {
@@ -178,6 +182,8 @@ export class Status {
     const peers = options.transport.peers().filter(({ id }) => present.has(id))
     const missed = peers.filter(({ id, connected }) => !connected && this.#isMissed(id, nowMs))
     const { source } = fetcher
+    const listener = this.#neighbours.listeners.describe(nowMs)
+    const { turn: snapshotTurn } = this.#neighbours.snapshotTaker
     const instance = this.#neighbours.instances.ownReport(nowMs)
     return {
       version: options.release,
@@ -196,6 +202,8 @@ export class Status {
       ...(storeDigests.newest.length > 0 && { digests: storeDigests.newest }),
       ...(this.#core.isStopping && { isStopping: true }),
       ...(instance !== null && { instance }),
+      ...(listener !== null && { listener }),
+      ...(snapshotTurn !== null && { snapshotTurn }),
     }
   }
 
@@ -203,11 +211,11 @@ export class Status {
     const { options } = this.#core
     const { delivery } = options
     if (delivery === null) return null
-    const { appliedIndex, unanswered: asked, blocked, rejected } = delivery
+    const { appliedIndex, unanswered: asked, blocked, rejected, stopsAt } = delivery
     const lagMs = this.#neighbours.lags.ofApplication(appliedIndex, nowMs)
     const unanswered = asked === null ? null : { index: asked.index, forMs: nowMs - asked.sinceMs }
-    const warning = delivery.warning ?? lackOfSnapshots(options)
-    return { appliedIndex, lagMs, unanswered, blocked, warning, rejected }
+    const warning = delivery.warning ?? this.#neighbours.snapshotTaker.lack
+    return { appliedIndex, lagMs, unanswered, blocked, warning, rejected, ...(stopsAt !== null && { stopsAt }) }
   }
 
   #member(member: Member, peer: Peer | undefined, nowMs: number): MemberStatus {

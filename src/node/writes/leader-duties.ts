@@ -3,31 +3,43 @@
 import { since } from '../../base/cluster-version.ts'
 import type { ApplicationCommand } from '../../store/application.ts'
 import { encodeStoreCommand, type StoreCommand } from '../../store/command.ts'
+import type { ListenersCommand } from '../../store/listeners.ts'
 import type { ApplicationDuties } from '../application/application-duties.ts'
+import type { Listeners } from '../application/listeners.ts'
 import type { StoreDigests } from '../applying/store-digests.ts'
 import type { Core } from '../core.ts'
 import type { Routing } from './routing.ts'
 
 type Duty =
   | ApplicationCommand
+  | ListenersCommand
   | Extract<StoreCommand, { readonly op: 'limit' | 'limit-bytes' | 'disk-full' | 'release' | 'version' | 'compare' }>
 
 /** A hold is released after this time, because the node that should have decided about the command has failed. */
 const maxHoldMs = 30_000
 const timeoutMs = 10_000
 
+interface Neighbours {
+  readonly routing: Routing
+  readonly digests: StoreDigests
+  readonly application: ApplicationDuties
+  readonly listeners: Listeners
+}
+
 export class LeaderDuties {
   readonly #core: Core
   readonly #routing: Routing
   readonly #digests: StoreDigests
   readonly #application: ApplicationDuties
+  readonly #listeners: Listeners
   #isProposing = false
 
-  constructor(core: Core, routing: Routing, digests: StoreDigests, application: ApplicationDuties) {
+  constructor(core: Core, { routing, digests, application, listeners }: Neighbours) {
     this.#core = core
     this.#routing = routing
     this.#digests = digests
     this.#application = application
+    this.#listeners = listeners
   }
 
   /** Call this only on a leader that a quorum confirms, and whose store has applied the first entry of its term. */
@@ -56,7 +68,8 @@ export class LeaderDuties {
     if (store.version >= since.v9 && store.isDiskFull !== isFull) return { op: 'disk-full', isFull }
     if (this.#digests.isDue(clusterTimeMs)) return { op: 'compare' }
     const abandoned = store.skips.held.find((hold) => clusterTimeMs - hold.clusterTimeMs >= maxHoldMs)
-    return abandoned === undefined ? this.#application.next(clusterTimeMs) : { op: 'release', index: abandoned.index }
+    if (abandoned !== undefined) return { op: 'release', index: abandoned.index }
+    return this.#listeners.nextDuty() ?? this.#application.next(clusterTimeMs)
   }
 
   /**

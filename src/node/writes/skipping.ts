@@ -94,7 +94,10 @@ export class Skipping {
     const { id, transport, clock } = options
     const members = this.#core.members.map((member) => member.id)
     this.#contacts.reach(members, timeoutMs)
-    const states = new Map<NodeId, CommandState>()
+    // Listeners need not stay equal, so an absent member that has one does not block the decision.
+    const states = new Map<NodeId, CommandState>(
+      this.#core.store.listeners.members.map((each) => [each, 'no-application']),
+    )
     this.#asked.set(heldAt, states)
     const deadlineMs = clock.monotonicMs() + timeoutMs
     void this.#ownState(index).then((state) => states.set(id, state))

@@ -86,6 +86,20 @@ const laterFields = {
   isStopping: Type.Optional(Type.Literal(true)),
   digests: Type.Optional(Type.Array(Type.Object({ index: whole, digest: whole }), { maxItems: 16 })),
   instance: Type.Optional(instance),
+  listener: Type.Optional(
+    Type.Object({
+      deliveredIndex: whole,
+      safeIndex: whole,
+      position: whole,
+      lagMs: amount,
+      isHealthy: Type.Boolean(),
+      blocked: sentenceOrNull,
+      unansweredMs: amountOrNull,
+      stopsAt: wholeOrNull,
+      missedAgoMs: amountOrNull,
+    }),
+  ),
+  snapshotTurn: Type.Optional(Type.Object({ isTaking: Type.Boolean(), newestIndex: whole })),
 }
 
 const report = Type.Object({
@@ -106,6 +120,7 @@ const report = Type.Object({
         lagMs: amountOrNull,
         unanswered: Type.Union([Type.Object({ index: wholeOrNull, forMs: amount }), Type.Null()]),
         blocked: sentenceOrNull,
+        stopsAt: Type.Optional(whole),
         warning: sentenceOrNull,
         rejected: Type.Union([Type.Object({ index: whole, reason: sentence }), Type.Null()]),
       }),
@@ -176,7 +191,7 @@ export function decodeRelayedReports(term: number, body: Uint8Array, { from, to 
 }
 
 function shortened(report: RelayedReport['report']): object {
-  const { application, unreached, instance } = report
+  const { application, unreached, instance, listener } = report
   const cut = (text: string) => text.slice(0, maxSentenceLength)
   const ofApplication = application && {
     ...application,
@@ -190,7 +205,8 @@ function shortened(report: RelayedReport['report']): object {
     digest: instance.digest && { ...instance.digest, problem: instance.digest.problem && cut(instance.digest.problem) },
     repair: instance.repair && { ...instance.repair, detail: cut(instance.repair.detail) },
   }
-  return { ...report, application: ofApplication, unreached: refusals, instance: ofInstance }
+  const ofListener = listener && { ...listener, blocked: listener.blocked && cut(listener.blocked) }
+  return { ...report, application: ofApplication, unreached: refusals, instance: ofInstance, listener: ofListener }
 }
 
 export function decodeMemberReport(term: number, body: Uint8Array, ends: Ends): MemberReportMessage {

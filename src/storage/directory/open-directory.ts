@@ -18,6 +18,7 @@ import type { LogIdentity } from '../log/segment.ts'
 import { encodeSegmentHeader, logIdentity, segmentName, segmentNumber } from '../log/segment.ts'
 import { isReplacedStateName } from '../replaced-states.ts'
 import { cursorName } from '../small-files/cursor.ts'
+import { listenerName } from '../small-files/listener-file.ts'
 import type { Identity, MetafileContent } from '../small-files/metafile.ts'
 import { Metafile, metafileName } from '../small-files/metafile.ts'
 import { newcomerFiles } from '../small-files/newcomer-file.ts'
@@ -200,7 +201,7 @@ function refuseOnFullDisk(
 export function isRemains(name: string): boolean {
   const finished = name.endsWith(temporaryEnding) ? name.slice(0, -temporaryEnding.length) : name
   return (
-    [metafileName, cursorName, resultsName, pastName, restoringName].includes(finished) ||
+    [metafileName, cursorName, listenerName, resultsName, pastName, restoringName].includes(finished) ||
     (finished !== name && isReplacedStateName(name)) ||
     segmentNumber(finished) !== null ||
     snapshotId(finished) !== null ||

@@ -16,6 +16,7 @@ import { Log, maxBatchBytes } from '../log/log.ts'
 import { findLog } from '../log/recover-log.ts'
 import { logIdentity } from '../log/segment.ts'
 import { Cursor } from '../small-files/cursor.ts'
+import { openListenerFile } from '../small-files/listener-file.ts'
 import { Metafile } from '../small-files/metafile.ts'
 import { newcomerFiles } from '../small-files/newcomer-file.ts'
 import type { VerifiedSnapshot } from '../snapshots/snapshot-file.ts'
@@ -49,6 +50,8 @@ export interface RestoreOptions {
   readonly entries: AsyncIterable<Entry>
   /** Position of an application that does not report its own, or 0. */
   readonly position: number
+  /** Position of a listener. Default: it begins with the new log. */
+  readonly listenerPosition?: number
   readonly segmentBytes: number
   /** Throws when the directory may no longer be written. */
   readonly mayGoOn: () => void
@@ -98,6 +101,7 @@ export async function restoreDirectory(options: RestoreOptions): Promise<Snapsho
     await createLog(options, snapshot.lastIncluded)
     mayGoOn()
     await savePosition(options)
+    await saveListenerPosition(options)
     const { cluster, name, incarnation } = identity
     const foundingConfiguration = aloneIn(identity)
     const digest = foundingDigest(foundingConfiguration, snapshot)
@@ -183,6 +187,13 @@ async function createLog(options: RestoreOptions, base: EntryId): Promise<void> 
   } finally {
     await log.close()
   }
+}
+
+async function saveListenerPosition({ disk, directory, listenerPosition }: RestoreOptions): Promise<void> {
+  if (!listenerPosition) return
+  const file = await openListenerFile(disk, directory)
+  await file.save({ index: listenerPosition, position: listenerPosition, missed: 1 })
+  await file.close()
 }
 
 async function savePosition({ disk, directory, position }: RestoreOptions): Promise<void> {

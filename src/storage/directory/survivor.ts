@@ -7,6 +7,7 @@ import type { Recovered } from '../../raft/work.ts'
 import { misplaced } from '../damage.ts'
 import type { ReadOnlyDisk } from '../disk/disk.ts'
 import { readCursor } from '../small-files/cursor.ts'
+import { readListenerPosition } from '../small-files/listener-file.ts'
 import { type Identity, metafileName } from '../small-files/metafile.ts'
 import { hasApplicationState, snapshotName, type VerifiedSnapshot } from '../snapshots/snapshot-file.ts'
 import { OpenSnapshot } from '../snapshots/stored-snapshot.ts'
@@ -22,6 +23,8 @@ export interface Survivor {
   readonly hasApplicationState: boolean
   /** Position of an application that does not report its own, or 0. */
   readonly position: number
+  /** Position of its listener, or 0. */
+  readonly listenerPosition: number
   /** All entries in the log after this index, committed or not. */
   entriesAfter(index: number): AsyncGenerator<Entry>
 }
@@ -42,6 +45,7 @@ export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promi
       snapshot: newest && (await open(disk, directory, newest)),
       hasApplicationState: newest !== null && hasApplicationState(newest),
       position: await readCursor(disk, directory),
+      listenerPosition: await readListenerPosition(disk, directory),
       entriesAfter: (index) => entriesOf(disk, directory, contents, index + 1, Number.MAX_SAFE_INTEGER),
     }
   } catch (error) {

@@ -1,48 +1,38 @@
 // How far the log was delivered to an application that cannot report its own position. The cursor may be lower than the
-// true position, but never higher, because delivery is at least once. It also keeps whether the application was told
-// that this node leads.
+// true position, but never higher, because delivery is at least once. The file also keeps the little else that delivery
+// remembers about the application of APP_URL.
 
-import { diskFailure } from '../damage.ts'
 import type { Disk, ReadOnlyDisk } from '../disk/disk.ts'
-import { isU48, readU48, writeU48 } from '../little-endian.ts'
-import type { SlotFormat } from './slot-file.ts'
-import { readSlotValue, SlotFile } from './slot-file.ts'
+import { NumbersFile, readNumbers } from './numbers-file.ts'
 
 export const cursorName = 'delivery'
 
-const format: SlotFormat = { version: 1, slotBytes: 4096 }
-const positionBytes = 6
-/** Version 0.4 writes only the position, and reads no more than that. */
-const valueBytes = positionBytes + 6
+/** `detached` is 1 after a run without APP_URL. */
+const names = ['position', 'acquiredTerm', 'first', 'last', 'stopsAt', 'detached'] as const
+const format = { file: cursorName, title: 'the delivery cursor', names }
+const noSuspicion = { first: 0, last: 0, stopsAt: 0 }
 
 export class Cursor {
-  readonly #slots: SlotFile
-  #position: number
-  #acquiredTerm: number
+  readonly #file: NumbersFile<(typeof names)[number]>
 
-  private constructor(slots: SlotFile) {
-    this.#slots = slots
-    this.#position = readU48(slots.value, 0)
-    this.#acquiredTerm = slots.value.length < valueBytes ? 0 : readU48(slots.value, positionBytes)
+  private constructor(file: NumbersFile<(typeof names)[number]>) {
+    this.#file = file
   }
 
   static async open(disk: Disk, directory: string): Promise<Cursor> {
-    try {
-      return new Cursor(await SlotFile.openOrCreate(disk, directory, cursorName, format, encode(0, 0)))
-    } catch (error) {
-      throw diskFailure(`open the delivery cursor in ${directory}`, error)
-    }
+    const file = await NumbersFile.open(disk, directory, format)
+    if (file.load().detached === 1) await file.save({ detached: 0 })
+    return new Cursor(file)
   }
 
   /** Index of the last command that was delivered, or 0. */
   load(): number {
-    return this.#position
+    return this.#file.load().position
   }
 
   /** Resolves when the position is durable. Rejects with FatalError. */
   save(position: number): Promise<void> {
-    this.#position = position
-    return this.#write()
+    return this.#file.save({ position })
   }
 
   /**
@@ -50,34 +40,37 @@ export class Cursor {
    * node lost leadership.
    */
   readonly leadership = {
-    load: (): number => this.#acquiredTerm,
-    save: (term: number): Promise<void> => {
-      this.#acquiredTerm = term
-      return this.#write()
-    },
+    load: (): number => this.#file.load().acquiredTerm,
+    save: (acquiredTerm: number): Promise<void> => this.#file.save({ acquiredTerm }),
   }
 
-  #write(): Promise<void> {
-    return this.#slots.write(encode(this.#position, this.#acquiredTerm)).catch((error: unknown) => {
-      throw diskFailure('save the delivery cursor', error)
-    })
+  /** See delivery/suspects.ts. */
+  readonly suspicion = {
+    load: (): typeof noSuspicion | null => {
+      const { first, last, stopsAt } = this.#file.load()
+      return first === 0 ? null : { first, last, stopsAt }
+    },
+    save: (suspicion: typeof noSuspicion | null): Promise<void> => this.#file.save(suspicion ?? noSuspicion),
   }
 
   close(): Promise<void> {
-    return this.#slots.close()
+    return this.#file.close()
   }
 }
 
 /** Returns or throws what `open` and `load` would, but only reads. */
 export async function readCursor(disk: ReadOnlyDisk, directory: string): Promise<number> {
-  if (!(await disk.list(directory)).includes(cursorName)) return 0
-  return readU48(await readSlotValue(disk, `${directory}/${cursorName}`, format), 0)
+  return (await readNumbers(disk, directory, format))?.position ?? 0
 }
 
-function encode(position: number, acquiredTerm: number): Buffer {
-  if (!isU48(position)) throw new RangeError(`A position is a whole number of 48 bits, not ${position}`)
-  const value = Buffer.alloc(valueBytes)
-  writeU48(value, 0, position)
-  writeU48(value, positionBytes, acquiredTerm)
-  return value
+/** Whether APP_URL was set at the last run. */
+export async function hadApplication(disk: ReadOnlyDisk, directory: string): Promise<boolean> {
+  return (await readNumbers(disk, directory, format))?.detached === 0
+}
+
+/** Notes a run without APP_URL. The position stays, because the setting may be missing by mistake. */
+export async function detachApplication(disk: Disk, directory: string): Promise<void> {
+  if (!(await hadApplication(disk, directory))) return
+  const file = await NumbersFile.open(disk, directory, format)
+  await file.save({ detached: 1 }).finally(() => file.close())
 }

@@ -36,6 +36,7 @@ class Bench {
   readonly core = some<Core & { state: 'running' | 'stopped' }>({
     state: 'running',
     runningRepair: null,
+    beginning: { index: 0 },
     options: {
       storage: this.storage,
       delivery: this.delivery,
@@ -53,6 +54,7 @@ class Bench {
   readonly taker = new SnapshotTaker(
     this.core,
     some({ publish: (change) => change.type === 'snapshot' && this.taken.push(change.snapshot.index) }),
+    some({ ask: () => true, leave: () => {} }),
   )
 
   /** Each entry sets the key `last` to its index. */

@@ -342,10 +342,13 @@ export class Machine {
     const disk = this.disk.of(owner)
     const logger = { info: () => {}, warn: () => {} }
     const { incarnation } = storage.identity
+    const resultStore = await ResultsFile.open({ disk, directory, incarnation, warn: () => {} })
+    const cursor = await Cursor.open(disk, directory)
     return new ApplicationDelivery({
       hooks: database.hooksFor(owner),
-      resultStore: await ResultsFile.open({ disk, directory, incarnation, warn: () => {} }),
-      cursor: new CursorSaver(await Cursor.open(disk, directory), clock, logger),
+      resultStore,
+      cursor: new CursorSaver(cursor, clock, logger),
+      suspicion: cursor.suspicion,
       clock,
       random: () => this.#random.next(),
       maxBatchCommands: 20,

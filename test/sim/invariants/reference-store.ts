@@ -213,6 +213,9 @@ export class ReferenceStore {
         if (version > model.version) model.versionIndex = at
         model.version = Math.max(model.version, version)
         return { ok: true }
+      case 'listeners':
+        if (model.version < since.listeners) this.#findings.violated('new entries wait for their version', head)
+        return { ok: true }
       case 'application-version':
       case 'instances':
       case 'repair':

@@ -2,6 +2,9 @@
 // sends and receives its state in parts, and may fail at each of them. It rejects some commands. It checks that
 // commands are committed and come in order, and that only skipped ones are missing.
 //
+// It has the habits of a web server: a broken snapshot may end like a whole one, every route may answer 404 while it is
+// down, and a batch may take effect after the node has given up on it.
+//
 // It may describe itself, run one release after the other, and go wrong. A wrong state keeps the right items, and has a
 // flaw beside them, which snapshots carry along. So the checks of the items also hold for an instance that deviates.
 
@@ -12,6 +15,8 @@ import type {
   Failure,
   RestoreOutcome,
 } from '../../../src/delivery/hooks.ts'
+import { judgeApplyAnswer } from '../../../src/delivery/answers.ts'
+import { withoutEndMark } from '../../../src/delivery/end-mark.ts'
 import { type Description, undescribed } from '../../../src/delivery/machine.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import type { Invariants } from '../invariants/invariants.ts'
@@ -26,6 +31,7 @@ export const rejectedMark = 'rejected!'
 
 /** Size of the parts in which the body of a snapshot is sent. */
 const partBytes = 700
+const endMark = 'the end of the state'
 
 /** The position that an application has reported, and when. */
 export interface Told {
@@ -72,6 +78,8 @@ export class Application {
   hasWrongRules = false
   /** It cannot read a snapshot that holds a wrong state. */
   refusesFlaws = false
+  /** While it is down, a web server answers every request with 404. */
+  isBehindProxy: boolean
   isDown = false
   delayMs = 0.2
   /** Probability that a request fails, or that its answer is lost or malformed. */
@@ -83,6 +91,7 @@ export class Application {
     this.#invariants = invariants
     this.#profile = profile
     this.#name = name
+    this.isBehindProxy = world.random(`proxy ${name}`).chance(0.5)
     this.#release = profile.machine?.firstRelease ?? 0
     this.#isFaulty = profile.rejecting === 'all' || random.chance(0.5)
   }
@@ -235,7 +244,8 @@ export class Application {
         else if (!this.#profile.offersSnapshots) resolve(null)
         else {
           const text = encodeState({ items: this.#items, position: this.#position, flaw: this.#flaw })
-          resolve({ position: this.#position, body: this.#parts(owner, Buffer.from(text)) })
+          const body = withoutEndMark(this.#parts(owner, Buffer.from(text + endMark)), endMark)
+          resolve({ position: this.#position, body })
         }
       })
     })
@@ -245,8 +255,10 @@ export class Application {
     const starts = this.#starts
     for (let from = 0; from < text.length; from += partBytes) {
       await this.#pause(owner)
-      if (this.isDown || this.#starts !== starts || this.#random.chance(this.failureChance * 0.3))
+      if (this.isDown || this.#starts !== starts || this.#random.chance(this.failureChance * 0.3)) {
+        if (this.isBehindProxy) return
         throw new Error('the connection was closed')
+      }
       yield text.subarray(from, from + partBytes)
     }
   }
@@ -294,7 +306,10 @@ export class Application {
   #ask(owner: Owner, connection: Connection): Promise<number | null> {
     return new Promise((resolve, reject) => {
       this.#world.after(owner, this.#latencyMs(), () => {
-        if (this.isDown || this.#random.chance(this.failureChance)) reject(new Error('connection refused'))
+        if (this.isDown && this.isBehindProxy) {
+          connection.description = undescribed
+          resolve(null)
+        } else if (this.isDown || this.#random.chance(this.failureChance)) reject(new Error('connection refused'))
         else {
           this.#told = { position: this.#position, atMs: this.#world.nowMs }
           this.#describe(connection)
@@ -317,6 +332,15 @@ export class Application {
 
   #request(owner: Owner, batch: Batch): Promise<ApplyOutcome> {
     return new Promise((resolve) => {
+      // A command that may be skipped is never late, because GET /position must wait for its batch.
+      if (this.#random.chance(this.failureChance * 0.2) && !batch.commands.some(({ payload }) => isMarked(payload))) {
+        const starts = this.#starts
+        this.#world.after(owner, this.#latencyMs(), () => resolve({ ...unavailable, cause: 'timeout' }))
+        this.#world.after(this.#world.nature, this.#random.exponential(100), () => {
+          if (this.#starts === starts) this.#take(owner, batch)
+        })
+        return
+      }
       // A request on its way arrives, even if the node that sent it dies.
       this.#world.after(this.#world.nature, this.#latencyMs(), () => {
         const outcome = this.#take(owner, batch)
@@ -336,6 +360,7 @@ export class Application {
   }
 
   #take(owner: Owner, { after, commands, versions }: Batch): ApplyOutcome {
+    if (this.isDown && this.isBehindProxy) return judgeApplyAnswer({ status: 404, retryAfter: null, body: '' }, commands, 0)
     if (this.isDown || this.#refuses(Math.max(...versions))) return unavailable
     const failure = this.#random.chance(this.failureChance) ? this.#random.pick(['before', 'after', 'malformed']) : null
     if (failure === 'before') return unavailable

@@ -13,14 +13,24 @@ const maxAnswerMs = 5_000
 
 const withoutHooks = 'If it has no hooks, remove APP_URL: jobs, locks and keys need none.'
 
-/** `whose` begins the sentences. `url` is where this node reaches the application. */
+const fullPool =
+  'Proposals of this machine are waiting. If they occupy all workers of the application, none is left for the hooks. ' +
+  'Then give the hooks a pool of their own, or propose with `wait=committed`.'
+
+interface View {
+  readonly commitIndex: number
+  /** Where this node reaches the application. Null for the application of another member. */
+  readonly url: string | null
+  readonly waitingProposals: number
+}
+
+/** `whose` begins the sentences. */
 export function applicationProblems(
   whose: string,
   application: ApplicationStatus,
-  commitIndex: number,
-  url: string | null,
+  { commitIndex, url, waitingProposals }: View,
 ): readonly FoundProblem[] {
-  const { appliedIndex, lagMs, unanswered, blocked, rejected, warning: lack } = application
+  const { appliedIndex, lagMs, unanswered, blocked, rejected, stopsAt, warning: lack } = application
   const check = url === null ? null : `To see whether it answers, run \`curl -im5 ${url}/position\`.`
   const problems: FoundProblem[] = []
   if (rejected !== null) {
@@ -36,9 +46,11 @@ export function applicationProblems(
     )
   } else if (unanswered !== null && unanswered.forMs >= maxAnswerMs) {
     const { index, forMs: ageMs } = unanswered
-    const oldest = index === null ? '' : ` The oldest command that it has not applied is ${index}.`
+    const oldest =
+      index === null || stopsAt !== undefined ? '' : ` The oldest command that it has not applied is ${index}.`
     const what = `${whose} does not answer.${oldest}`
-    problems.push({ ...critical('application-hung', what, check, ['application']), ageMs })
+    const next = waitingProposals > 0 ? `${fullPool} ${check}` : check
+    problems.push({ ...critical('application-hung', what, next, ['application']), ageMs })
   }
   // Without a leader, the state of an application that has applied everything also grows old.
   if (lagMs === null || (lagMs >= maxLagMs && appliedIndex < commitIndex)) {
@@ -46,6 +58,18 @@ export function applicationProblems(
     const what = `${whose} ${age}. It has applied everything through index ${appliedIndex}.`
     problems.push({ ...warning('application-behind', what, check, ['caught-up']), ageMs: lagMs ?? 0 })
   }
+  if (stopsAt !== undefined && rejected === null) {
+    // Between two crashes, the application replays the log without any other problem.
+    const problem = problems[0] ?? warning('application-behind', `${whose} has not passed a failure yet.`, null)
+    problems[0] = stoppingAt(stopsAt, problem)
+  }
   if (lack !== null) problems.push(warning('application-incomplete', sentence(lack), null))
   return problems
+}
+
+/** The advice has a condition, because the command may be innocent, and a skipped command is lost. */
+export function stoppingAt(index: number, problem: FoundProblem): FoundProblem {
+  const skip = `If the application's log shows that this command is the cause, fix the application, or run \`raft-sidecar skip ${index}\`.`
+  const next = problem.next === null ? skip : `${problem.next} ${skip}`
+  return { ...problem, what: `${problem.what} Delivery stops at command ${index}.`, next }
 }

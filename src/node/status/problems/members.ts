@@ -5,6 +5,7 @@ import type { MemberReport, MemberStatus, NodeStatus } from '../../contract.ts'
 import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../problem.ts'
 import { applicationProblems } from './application.ts'
 import { countVoters } from './cluster.ts'
+import { listenerProblems } from './listener.ts'
 import { diskProblems } from './own-node.ts'
 
 /** Lag that a healthy member never has, however busy it is. */
@@ -102,6 +103,10 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
     // The application of a member that joins or leaves is not expected to work.
     const application = role === 'joining' || report.isLeaving ? null : report.application
     problems.push(...reported(id, leader, { ...report, application }, commitIndex))
+    if (report.listener !== undefined && role !== 'joining' && !report.isLeaving) {
+      const ofListener = listenerProblems(`The listener of ${id}`, report.listener, status)
+      problems.push(...ofListener.map((problem) => ({ ...problem, fails: [] })))
+    }
   }
   return problems.map((problem) => ({ ...problem, member: id }))
 }
@@ -131,7 +136,9 @@ function reported(
   commitIndex: number,
 ): readonly FoundProblem[] {
   const ofApplication =
-    application === null ? [] : applicationProblems(`The application of ${id}`, application, commitIndex, null)
+    application === null
+      ? []
+      : applicationProblems(`The application of ${id}`, application, { commitIndex, url: null, waitingProposals: 0 })
   // Each node shows what its own application lacks. An application that has just started soon catches up.
   const shown = ofApplication.filter(({ name, ageMs }) => {
     return name !== 'application-incomplete' && (name !== 'application-behind' || ageMs > 0)

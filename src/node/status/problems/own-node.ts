@@ -41,11 +41,15 @@ export function diskProblems(
     const what = `The disk of ${id} is slow: it takes more than ${maxSyncMs} ms to make a write durable.`
     problems.push(warning('disk-slow', what, 'To see which programs use it, run `iotop -o`.'))
   }
-  if (room !== null && room.freeBytes < Math.min(room.totalBytes / 10, enoughRoomBytes)) {
+  if (isNearlyFull(room)) {
     const what = `The disk of ${id} is nearly full. When it is full, ${id} accepts no new keys, jobs or commands.`
     problems.push(warning('disk-nearly-full', what, 'Free some space. `df -h` shows the disks.'))
   }
   return problems
+}
+
+export function isNearlyFull(room: DiskStatus['room']): boolean {
+  return room !== null && room.freeBytes < Math.min(room.totalBytes / 10, enoughRoomBytes)
 }
 
 /** Whether the log and the store of this node have what the others have. */

@@ -1,0 +1,47 @@
+// Proves that a snapshot has arrived whole. When an application dies amid its answer, a proxy such as nginx may still
+// end that answer in the regular way. So the node sends a random text, which the application appends to its state.
+
+/** The state without the mark. Throws at its end when the mark is missing. */
+export function withoutEndMark(body: AsyncIterable<Uint8Array>, mark: string): AsyncIterableIterator<Uint8Array> {
+  const chunks = body[Symbol.asyncIterator]()
+  const wanted = Buffer.from(mark)
+  let tail = Buffer.alloc(0)
+  let sizeBytes = 0
+  // This is not a generator, because `return` must close the body even when nothing was read.
+  return {
+    async next() {
+      for (let step = await chunks.next(); step.done !== true; step = await chunks.next()) {
+        sizeBytes += step.value.length
+        const bytes = Buffer.concat([tail, step.value])
+        tail = bytes.subarray(-wanted.length)
+        if (bytes.length > tail.length) return { done: false, value: bytes.subarray(0, -tail.length) }
+      }
+      if (tail.equals(wanted)) return { done: true, value: undefined }
+      throw new Error(
+        `the state of the application ends after ${sizeBytes} bytes without the text of raft-end, so it may be cut short. ` +
+          'Look for an error in the log of the application, and send nothing after that text',
+      )
+    },
+    async return() {
+      await chunks.return?.()
+      return { done: true, value: undefined }
+    },
+    [Symbol.asyncIterator]() {
+      return this
+    },
+  }
+}
+
+type Headers = Readonly<Record<string, string | readonly string[] | undefined>>
+
+const proxies = /nginx|openresty|angie|apache(?!-coyote)|caddy|envoy|traefik|haproxy|varnish|litespeed|lighttpd|-iis/i
+
+/** Why a snapshot with these headers may be cut short unnoticed, as a sentence. Null when nothing suggests that. */
+export function doubtAboutEnd(headers: Headers): string | null {
+  if ('content-length' in headers || 'raft-end' in headers) return null
+  if (headers.via === undefined && !proxies.test(String(headers.server))) return null
+  return (
+    'Snapshots of the application come through a proxy, which can make a broken one look complete. ' +
+    'Answer POST /snapshot with Content-Length, or repeat the header raft-end and append its text to the state'
+  )
+}

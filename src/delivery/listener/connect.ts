@@ -1,0 +1,42 @@
+// A listener over HTTP: one route, on one connection that is kept alive.
+
+import type { Listener } from '../../node/ports.ts'
+import { judgeListenerAnswer } from '../answers.ts'
+import { ApplyBodyEncoder } from '../apply-request.ts'
+import { BatchPoster } from '../batch-poster.ts'
+import { HealthCheck } from '../health.ts'
+import { HookClient } from '../hook-client.ts'
+import { WebhookSigner } from '../webhook-signature.ts'
+import { ListenerDelivery, type ListenerHook, type ListenerOptions } from './listener.ts'
+
+export interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
+  /** APP_WEBHOOK_URL */
+  readonly url: string
+  /** See ApplicationOptions for these. */
+  readonly healthPath: string | null
+  readonly cluster: string
+  readonly node: string
+  readonly timeoutMs: number
+  readonly secrets: readonly string[]
+}
+
+/** The rest of a longer answer is not read. Its status still counts. */
+const maxResponseBytes = 1024 * 1024
+
+export function connectListener(options: ConnectOptions): Listener {
+  const { url, healthPath, cluster, node, timeoutMs, secrets, clock } = options
+  const { origin, href } = new URL(url)
+  const signer = secrets.length === 0 ? null : new WebhookSigner({ secrets, cluster, node, clock })
+  const gate = healthPath === null ? null : new HealthCheck({ origin, path: healthPath, clock, timeoutMs, signer })
+  const client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer })
+  const poster = new BatchPoster({ client, path: href.slice(origin.length), clock, timeoutMs, maxResponseBytes: null })
+  const encoders = { usual: new ApplyBodyEncoder(cluster, node), missed: new ApplyBodyEncoder(cluster, node, true) }
+  const hook: ListenerHook = {
+    post({ after, isMissed, commands }) {
+      const body = encoders[isMissed ? 'missed' : 'usual'].encode(after, commands)
+      return poster.post(commands, body, (answer) => judgeListenerAnswer(answer, clock.unixMs()))
+    },
+    close: () => client.close(),
+  }
+  return new ListenerDelivery({ ...options, hook, gate })
+}

@@ -1,0 +1,51 @@
+// Where delivery to a listener can continue, given what is left of the log.
+
+import type { ListenerSource } from '../../node/ports.ts'
+import { isCommand } from '../../raft/entry.ts'
+import type { SavedPlace } from './place.ts'
+
+type Start = Pick<SavedPlace, 'index' | 'position'>
+
+const maxReadBytes = 1024 * 1024
+
+/**
+ * The earliest place in the log whose previous command is known. That is the start of the log, or otherwise its first
+ * command. Null when the log has changed meanwhile, or when that command is after `commitIndex`.
+ */
+export async function oldestStart(source: ListenerSource, commitIndex: number): Promise<Start | null> {
+  const { firstIndex, commandBeforeLog } = source
+  if (commandBeforeLog !== null) return { index: firstIndex - 1, position: commandBeforeLog }
+  for (let from = firstIndex; from <= commitIndex; ) {
+    const entries = await source.read(from, commitIndex, maxReadBytes)
+    const command = entries.find(isCommand)
+    if (command !== undefined) return { index: command.index, position: command.index }
+    if (entries.length === 0) break
+    from += entries.length
+  }
+  return null
+}
+
+/** The place after the position that a listener has named, or the reason why there is none. */
+export async function startAfter(
+  source: ListenerSource,
+  position: number,
+  commitIndex: number,
+): Promise<Start | 'gone' | 'ahead' | 'foreign'> {
+  if (position > commitIndex) return 'ahead'
+  const [entry] = position < source.firstIndex ? [] : await source.read(position, position, 0)
+  if (entry !== undefined) return isCommand(entry) ? { index: position, position } : 'foreign'
+  const index = source.firstIndex - 1
+  if (position === index || position === source.commandBeforeLog) return { index, position }
+  return position > 0 && position <= source.beginning.index ? 'foreign' : 'gone'
+}
+
+export function whyNoStart(reason: 'gone' | 'ahead' | 'foreign', position: number, expected: number): string {
+  const state = `The listener is at ${position}`
+  if (reason === 'ahead') return `${state}, and this node does not know yet that the cluster has committed that much`
+  const cause =
+    reason === 'gone'
+      ? 'and the log no longer has the commands after that'
+      : 'which belongs to another cluster, or to this one before it was restored'
+  const remedy = "Keep its database aside, and copy another instance's database to it"
+  return `${state}, ${cause}. ${remedy}. If no instance works, set its position to ${expected} to accept the gap`
+}

@@ -1,0 +1,50 @@
+// Where a listener is in the log. Invariant: the saved place is never ahead of what the listener has acknowledged,
+// unless it also says that commands were missed. So a crash may repeat commands, but leaves none out in silence.
+
+import type { Clock } from '../../node/ports.ts'
+import { CursorSaver } from '../cursor.ts'
+import type { Logger } from '../logger.ts'
+
+export interface SavedPlace {
+  /** No entry through this index is left to deliver. 0 before the first delivery. */
+  readonly index: number
+  /** The last command at or before `index`, which is `after` in the next request. */
+  readonly position: number
+  /** 1 from a gap until the next acknowledgement. */
+  readonly missed: number
+  /** Unix time of the last gap of which the status warns, or 0. */
+  readonly missedAtMs: number
+}
+
+export interface PlaceStore {
+  load(): SavedPlace
+  save(place: SavedPlace): Promise<void>
+}
+
+export class Place {
+  readonly #saver: CursorSaver
+  #now: SavedPlace
+
+  constructor(store: PlaceStore, clock: Pick<Clock, 'after'>, logger: Logger) {
+    this.#now = store.load()
+    this.#saver = new CursorSaver({ load: () => this.#now.index, save: () => store.save(this.#now) }, clock, logger)
+  }
+
+  get now(): SavedPlace {
+    return this.#now
+  }
+
+  /** No entry through this index is needed again, also after a crash. */
+  get safeIndex(): number {
+    return Math.min(this.#saver.saved, this.#now.index)
+  }
+
+  move(to: Pick<SavedPlace, 'index'> & Partial<SavedPlace>): void {
+    this.#now = { ...this.#now, ...to }
+    this.#saver.note(to.index)
+  }
+
+  close(): Promise<void> {
+    return this.#saver.close()
+  }
+}

@@ -1,0 +1,51 @@
+// Protects the state of an application from a start without APP_URL. Such a node takes snapshots that lack the state,
+// and they replace its only saved copy.
+
+import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
+import type { Config } from '../config/config.ts'
+import { decodePart } from '../delivery/application-part.ts'
+import { replacedStatesIn } from '../storage/replaced-states.ts'
+import { detachApplication, hadApplication } from '../storage/small-files/cursor.ts'
+import type { DurableStorage } from '../storage/storage.ts'
+import type { Logger } from '../telemetry/logger.ts'
+
+/** Call it at a start without APP_URL. Rejects with FatalError when the node must not run. */
+export async function leaveApplication(config: Config, storage: DurableStorage, logger: Logger): Promise<void> {
+  const { dataDir, appWebhookUrl } = config
+  const disk = storage.background
+  if (appWebhookUrl !== null && (await hadApplication(disk, dataDir))) throw refusal('APP_URL was set at its last run')
+  const snapshot = storage.hasApplicationState ? await storage.openSnapshot() : null
+  try {
+    const part = snapshot && (await decodePart(snapshot.application()))
+    // The state before the first command holds nothing.
+    if (snapshot && part && part.state.position > 0) {
+      if (appWebhookUrl !== null) throw refusal('its snapshot holds the state of an application')
+      const saved = replacedStatesIn(disk, dataDir).save(snapshot.file.lastIncluded.index, async () => part.state.body)
+      const path = await saved.catch((error: unknown) => Promise.reject(notKept(error)))
+      const kept = `The application's state through command ${part.state.position} is kept in ${path}`
+      logger.warn(
+        { event: 'state-kept', path },
+        `APP_URL is not set, so the next snapshot will lack the application. ${kept}`,
+      )
+    }
+  } finally {
+    await snapshot?.close()
+  }
+  await detachApplication(disk, dataDir)
+}
+
+function refusal(why: string): FatalError {
+  const sentences = [
+    `Cannot start this node with APP_WEBHOOK_URL: ${why}, and a listener's node keeps no such state.`,
+    'If the application has hooks, set APP_URL instead.',
+    'To give up its state, run all members with neither setting, and run `raft-sidecar snapshot` on each.',
+    'Then set APP_WEBHOOK_URL.',
+  ]
+  return new FatalError(exitCodes.configuration, sentences.join(' '))
+}
+
+function notKept(cause: unknown): FatalError {
+  if (cause instanceof FatalError) return cause
+  const what = `Cannot keep the application's state before a run without APP_URL: ${messageOf(cause)}`
+  return new FatalError(exitCodes.ioError, `${what}. Set APP_URL again, or free some disk space.`, { cause })
+}

@@ -1,0 +1,74 @@
+// Opens what receives the commands of this node: an application with hooks, a listener, or nothing.
+
+import { setFlagsFromString } from 'node:v8'
+import type { FatalError } from '../base/errors.ts'
+import type { Config } from '../config/config.ts'
+import type { Application } from '../delivery/application.ts'
+import type { Listener } from '../node/ports.ts'
+import { systemClock } from '../node/system-clock.ts'
+import { replacedStatesIn } from '../storage/replaced-states.ts'
+import { Cursor } from '../storage/small-files/cursor.ts'
+import { openListenerFile } from '../storage/small-files/listener-file.ts'
+import { ResultsFile, type ResultsFileOptions } from '../storage/small-files/results-file.ts'
+import type { DurableStorage } from '../storage/storage.ts'
+import type { Logger } from '../telemetry/logger.ts'
+import { leaveApplication } from './former-application.ts'
+
+interface Surroundings {
+  readonly storage: DurableStorage
+  readonly logger: Logger
+  readonly onFatal: (error: FatalError) => void
+}
+
+/** Loaded only if commands are delivered, because the HTTP client slows down the start. */
+export function loadDelivery() {
+  return import('../delivery/application.ts')
+}
+
+/** At least one of the two is null. */
+export async function openReceivers(
+  config: Config,
+  { storage, logger, onFatal }: Surroundings,
+): Promise<{ readonly application: Application | null; readonly listener: Listener | null }> {
+  const { appUrl, appWebhookUrl, dataDir } = config
+  if (appUrl === null) await leaveApplication(config, storage, logger)
+  const url = appUrl ?? appWebhookUrl
+  if (url === null) return { application: null, listener: null }
+  const { connectApplication, connectListener } = await loadDelivery()
+  // Its parser is WebAssembly. To optimise that, V8 takes 40 MiB, which the process may never give back.
+  setFlagsFromString('--no-wasm-dynamic-tiering --no-wasm-tier-up')
+  const common = {
+    url,
+    healthPath: config.appHealth,
+    cluster: config.cluster,
+    node: config.nodeId,
+    timeoutMs: config.appTimeoutMs,
+    secrets: config.appSecrets,
+    maxBatchCommands: config.applyBatchCommands,
+    maxBatchBytes: config.applyBatchBytes,
+    clock: systemClock,
+    random: Math.random,
+    logger,
+    onFatal,
+  }
+  if (appUrl === null) {
+    const place = await openListenerFile(storage.background, dataDir)
+    return { application: null, listener: connectListener({ ...common, place }) }
+  }
+  const cursor = await Cursor.open(storage.background, dataDir)
+  const application = connectApplication({
+    ...common,
+    cursor,
+    acquired: cursor.leadership,
+    suspicion: cursor.suspicion,
+    startTerm: storage.recovered.hardState.currentTerm,
+    results: await ResultsFile.open(resultsFileOptions(config, storage, logger)),
+    replacedStates: replacedStatesIn(storage.background, dataDir),
+  })
+  return { application, listener: null }
+}
+
+export function resultsFileOptions({ dataDir }: Config, storage: DurableStorage, logger: Logger): ResultsFileOptions {
+  const warn = (message: string) => logger.warn({ event: 'results-lost' }, message)
+  return { disk: storage.background, directory: dataDir, incarnation: storage.identity.incarnation, warn }
+}
