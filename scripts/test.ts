@@ -44,8 +44,8 @@ const slow = [
   'test/bullmq/',
 ]
 
-/** `npm test` keeps this one, so that it runs a real cluster at least once. */
-const quick = ['test/cluster/failures']
+/** `npm test` keeps these, so that it runs the main job with real processes. */
+const quick = ['test/cluster/failures', 'test/cluster/listeners']
 
 /** These do not fit into the 25 minutes of CI. Run them before a release, and after a change of what they test. */
 const long = [

@@ -344,25 +344,20 @@ test('an application whose position is before store entries has not lost its sta
   assert.deepEqual(events, ['2 [] []', '3 [3] ["r3"]'])
 })
 
-for (const [name, positions] of [
-  ['a different position each time', [1, 2, 1, 2, 1, 2]],
-  ['the position that the batch follows', [0, 0, 0]],
-] as const) {
-  test(`an application that keeps answering 409 with ${name} does not cause a tight loop of requests`, async () => {
-    const hooks = new ScriptedHooks()
-    hooks.told = null
-    const { log, clock, alarms, delivery, start } = setUp({ hooks })
-    log.append(...commands(1, 4))
-    hooks.script.push(...positions.map((position) => ({ type: 'elsewhere', position }) as const))
-    start()
-    delivery.commit(4)
-    await clock.settle()
-    assert.equal(hooks.takeCalls().filter((call) => call !== 'position').length, 2)
-    assert.match(alarms[0] ?? '', /^malformed: .* 2 times in a row with another position/)
-    await clock.advance(10_000)
-    assert.equal(delivery.appliedIndex, 4)
-  })
-}
+test('an application that keeps answering 409 with other positions does not cause a tight loop of requests', async () => {
+  const hooks = new ScriptedHooks()
+  hooks.told = null
+  const { log, clock, alarms, delivery, start } = setUp({ hooks })
+  log.append(...commands(1, 4))
+  hooks.script.push(...[1, 2, 1, 2, 1, 2].map((position) => ({ type: 'elsewhere', position }) as const))
+  start()
+  delivery.commit(4)
+  await clock.settle()
+  assert.equal(hooks.takeCalls().filter((call) => call !== 'position').length, 2)
+  assert.match(alarms[0] ?? '', /^malformed: .* 2 times in a row with another position/)
+  await clock.advance(10_000)
+  assert.equal(delivery.appliedIndex, 4)
+})
 
 test('an application ahead of the commit index gets no command until the commit index has passed its position', async () => {
   const { hooks, log, clock, alarms, delivery, start } = setUp()

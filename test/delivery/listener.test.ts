@@ -1,0 +1,179 @@
+// Delivery to a listener, with a scripted route and a fake clock.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { judgeListenerAnswer } from '../../src/delivery/answers.ts'
+import { ListenerDelivery, type ListenerRequest } from '../../src/delivery/listener/listener.ts'
+import { entry } from '../entries.ts'
+import { FakeClock, FakeLog } from './fixtures.ts'
+import { command, commands, recordLog } from './kit.ts'
+
+type Answer = readonly [status: number, body?: string, retryAfter?: string]
+
+/** The log has the commands 1 to 6, but entry 3 is not a command. */
+function setUp(position = 0) {
+  const log = Object.assign(new FakeLog(), { commandBeforeLog: 0 as number | null })
+  log.append(...commands(1, 2), entry({ term: 3, index: 3, kind: 'noop' }), ...commands(4, 6))
+  const clock = new FakeClock()
+  const route = { calls: [] as string[], answer: (_request: ListenerRequest): Answer => [200] }
+  let saved = { index: position, position, missed: 0, missedAtMs: 0 }
+  async function post(request: ListenerRequest) {
+    const { after, isMissed, commands } = request
+    route.calls.push(`${isMissed ? 'missed ' : ''}${after}: ${commands.map(({ index }) => index).join(' ')}`)
+    const [status, body = '', retryAfter = null] = route.answer(request)
+    return judgeListenerAnswer({ status, body, retryAfter }, 0)
+  }
+  async function start() {
+    const listener = new ListenerDelivery({
+      hook: { post, close: async () => {} },
+      place: {
+        load: () => saved,
+        async save(place) {
+          saved = place
+        },
+      },
+      ...{ gate: null, clock, random: () => 1, logger: recordLog([]), onFatal: assert.fail },
+      ...{ maxBatchCommands: 100, maxBatchBytes: 1000 },
+    })
+    listener.start(log)
+    listener.commit(log.entries.length)
+    await clock.settle()
+    return listener
+  }
+  function compact(through: number, commandBeforeLog: number | null) {
+    log.compact(through)
+    log.commandBeforeLog = commandBeforeLog
+  }
+  return { log, clock, route, start, compact }
+}
+
+function strictAt(position: number) {
+  return ({ after }: ListenerRequest): Answer => (after === position ? [204] : [409, JSON.stringify({ position })])
+}
+
+test('any 2xx acknowledges a batch whatever its body, and a restart continues after it', async () => {
+  for (const answer of [[200, '{"ok":true}'], [201, '<html>'], [202], [204]] as const) {
+    const { log, route, start } = setUp()
+    route.answer = () => answer
+    await (await start()).close()
+    log.append(command(7))
+    await start()
+    assert.deepEqual(route.calls, ['0: 1 2 4 5 6', '6: 7'])
+  }
+})
+
+test('the other nodes are told only a place that is saved', async () => {
+  const { log, clock, start } = setUp()
+  const listener = await start()
+  log.append(command(7))
+  listener.commit(7)
+  await clock.settle()
+  assert.deepEqual([listener.progress.deliveredIndex, listener.progress.safeIndex], [7, 6])
+  await clock.advance(1000)
+  assert.equal(listener.progress.safeIndex, 7)
+})
+
+test('every failure is retried within two seconds, however long it has lasted', async () => {
+  for (const status of [301, 400, 401, 404, 409, 422, 500]) {
+    const { clock, route, start } = setUp()
+    route.answer = () => [status]
+    const listener = await start()
+    await clock.advance(60_000)
+    assert.match(listener.progress.blocked ?? '', new RegExp(`answered ${status}`))
+    route.answer = () => [200]
+    await clock.advance(2000)
+    assert.deepEqual([listener.progress.deliveredIndex, listener.progress.blocked], [6, null])
+  }
+})
+
+test('Retry-After holds for up to 30 seconds', async () => {
+  for (const [retryAfter, waitMs] of [
+    ['7', 7000],
+    ['3600', 30_000],
+  ] as const) {
+    const { clock, route, start } = setUp()
+    route.answer = () => [503, '', retryAfter]
+    await start()
+    assert.deepEqual(clock.dueInMs, [waitMs])
+  }
+})
+
+test('a command that fails is named, and delivery continues when it is skipped', async () => {
+  const { log, clock, route, start } = setUp()
+  route.answer = ({ commands }) => [commands.some(({ index }) => index === 4) ? 500 : 200]
+  const listener = await start()
+  await clock.advance(5000)
+  assert.equal(listener.progress.stopsAt, 4)
+  log.skipped.add(4)
+  await clock.advance(2000)
+  assert.deepEqual([route.calls.slice(-2), listener.progress.stopsAt], [['2: 5', '5: 6'], null])
+})
+
+test('after a gap, requests say missed until one is acknowledged, also across a restart', async () => {
+  const { log, clock, route, start, compact } = setUp(1)
+  compact(3, 2)
+  route.answer = () => [500]
+  await (await start()).close()
+  route.answer = () => [200]
+  const listener = await start()
+  log.append(command(7))
+  listener.commit(7)
+  await clock.settle()
+  assert.deepEqual(route.calls, ['missed 2: 4 5 6', 'missed 2: 4 5 6', '6: 7'])
+  assert.equal(listener.progress.missedAtMs, clock.unixMs())
+})
+
+for (const [name, position, commandBeforeLog, call] of [
+  ['a new listener is told of the gap', 0, 2, 'missed 2: 4 5 6'],
+  ['a gap without commands is not a loss', 2, 2, '2: 4 5 6'],
+  ['a command whose predecessor is unknown becomes after', 0, null, 'missed 4: 5 6'],
+] as const) {
+  test(`${name}, without a warning`, async () => {
+    const { route, start, compact } = setUp(position)
+    compact(3, commandBeforeLog)
+    const listener = await start()
+    assert.deepEqual([route.calls, listener.progress.missedAtMs], [[call], null])
+  })
+}
+
+test('a 409 moves delivery back or ahead', async () => {
+  for (const [position, call] of [
+    [0, '0: 1 2 4 5 6'],
+    [1, '1: 2 4 5 6'],
+    [5, '5: 6'],
+  ] as const) {
+    const { route, start } = setUp(4)
+    route.answer = strictAt(position)
+    await start()
+    assert.deepEqual(route.calls, ['4: 5 6', call])
+  }
+})
+
+test('a listener that needs commands which are gone is retried until it has the database of another instance', async () => {
+  const { clock, route, start, compact } = setUp(4)
+  compact(3, 2)
+  route.answer = strictAt(1)
+  const listener = await start()
+  await clock.advance(60_000)
+  assert.match(
+    listener.progress.blocked ?? '',
+    /is at 1, and the log no longer has .* copy another instance's database/,
+  )
+  route.answer = strictAt(2)
+  await clock.advance(2000)
+  assert.deepEqual([route.calls.at(-1), listener.progress.blocked], ['2: 4 5 6', null])
+})
+
+test('a position that is not a committed command moves nothing', async () => {
+  for (const [position, why] of [
+    [3, /another cluster/],
+    [99, /does not know yet/],
+  ] as const) {
+    const { clock, route, start } = setUp()
+    route.answer = strictAt(position)
+    const listener = await start()
+    await clock.advance(10_000)
+    assert.match(listener.progress.blocked ?? '', why)
+    assert.equal(listener.progress.deliveredIndex, 0)
+  }
+})

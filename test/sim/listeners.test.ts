@@ -1,0 +1,112 @@
+// Which part of the log a cluster keeps for its listeners.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { findProblems } from '../../src/node/status/diagnosis.ts'
+import { propose } from './instances/kit.ts'
+import type { Member } from './member.ts'
+import { calmProfile, Scene } from './scene.ts'
+import type { SimListener } from './world/listener.ts'
+
+type Host = Member & { readonly listener: SimListener }
+
+/** The script gets the leader first. Each listener has a first command. */
+function play(script: (scene: Scene, ...hosts: Host[]) => void): Promise<void> {
+  const calm = calmProfile(3)
+  const short = { raft: { ...calm.raft, maxLogEntries: 2 }, snapshots: { ...calm.snapshots, threshold: 10 } }
+  return Scene.play({ ...calm, ...short, listener: 'plain' }, (scene) => {
+    const leader = scene.untilManaged()
+    untilDelivered(scene, propose(scene, leader).index)
+    script(scene, ...([leader, ...scene.members.filter((member) => member !== leader)] as Host[]))
+  })
+}
+
+function proposeMany(scene: Scene, through: Member): number {
+  const last = Math.max(...Array.from({ length: 40 }, () => propose(scene, through).index))
+  scene.run(12_000)
+  return last
+}
+
+function untilDelivered(scene: Scene, index: number): void {
+  scene.until('all listeners have the command', () =>
+    scene.members.every(({ listener }) => listener?.position === index),
+  )
+}
+
+function problemsOf({ node }: Member): string[] {
+  const settings = { allowsInsecurePeers: false, appUrl: null, heapLimitBytes: 2 ** 40, tokenFile: null }
+  return findProblems(node?.status() ?? assert.fail(), settings).map(({ name, what }) => `${name}: ${what}`)
+}
+
+function isShort({ node }: Member): boolean {
+  const { firstIndex = 0, lastIndex = Infinity } = node?.status() ?? {}
+  return lastIndex - firstIndex < 15
+}
+
+test('the log stays for an absent member across restarts of the others, and shrinks when it has caught up', () =>
+  play((scene, leader, follower, absent) => {
+    absent.losePower()
+    proposeMany(scene, leader)
+    for (const member of [leader, follower]) {
+      member.losePower()
+      member.start()
+    }
+    const last = proposeMany(scene, scene.untilManaged())
+    for (const member of [leader, follower])
+      assert.match(problemsOf(member).join(), new RegExp(`log-grows: .* for the listener of ${absent.id}`))
+    absent.start()
+    untilDelivered(scene, last)
+    assert.equal(absent.listener.hasMissed, false)
+    scene.until('the logs are short', () => scene.members.every(isShort))
+    assert.deepEqual(scene.members.flatMap(problemsOf), [])
+  }))
+
+test('the removal of an absent member frees the log', () =>
+  play((scene, leader, follower, absent) => {
+    absent.losePower()
+    proposeMany(scene, leader)
+    assert.equal(isShort(follower), false)
+    scene.result(leader.node?.changeMembers({ kind: 'remove', name: absent.id }, 5000, false))
+    scene.until('the logs are short', () => isShort(leader) && isShort(follower))
+  }))
+
+test('a failing listener moves no leader, and a command can be skipped without force while a member is down', () =>
+  play((scene, leader, _follower, absent) => {
+    absent.losePower()
+    leader.listener.isDown = true
+    const { index, result } = propose(scene, leader)
+    scene.run(20_000)
+    assert.deepEqual([result, scene.leader], [null, leader])
+    assert.match(problemsOf(leader).join(), new RegExp(`listener-failing: .* stops at command ${index}`))
+    scene.result(leader.node?.skip(index, false, 5000))
+    scene.until('the warning ends', () => !problemsOf(leader).join().includes('listener-'))
+  }))
+
+test('a nearly full disk frees the log, and the status warns of the gap for a day', () =>
+  play((scene, leader, follower) => {
+    follower.listener.isDown = true
+    propose(scene, leader)
+    scene.run(1000)
+    proposeMany(scene, leader)
+    follower.disk.isNearlyFull = true
+    scene.until('its log is short', () => isShort(follower))
+    assert.equal(isShort(leader), false)
+    follower.listener.heal()
+    untilDelivered(scene, propose(scene, leader).index)
+    assert.equal(follower.listener.hasMissed, true)
+    assert.match(problemsOf(follower).join(), /listener-missed/)
+    follower.clock.wallOffsetMs = 24 * 3_600_000
+    assert.doesNotMatch(problemsOf(follower).join(), /listener-missed/)
+  }))
+
+test('a new machine learns the previous command from its snapshot, and causes no warning', () =>
+  play((scene, leader) => {
+    proposeMany(scene, leader)
+    for (let count = 0; count < 40; count++) scene.result(scene.write(leader))
+    scene.run(5000)
+    scene.grow(1)
+    untilDelivered(scene, propose(scene, leader).index)
+    assert.equal(scene.members[3]?.listener?.hasMissed, true)
+    scene.run(5000)
+    assert.deepEqual(scene.members.flatMap(problemsOf), [])
+  }))
