@@ -28,6 +28,22 @@ describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
     await printed('Sent a mail to carol@example.com')
   })
 
+  it('at the top of README.md bring a webhook to three listeners, and find the leader', async (t) => {
+    const [listener, start, calls] = examplesOf('README.md').filter(({ testedBy }) => testedBy?.includes('tutorials'))
+    assert.ok(listener && start && calls)
+    const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
+    await installInto(directory)
+    await writeFile(join(directory, 'listener.mjs'), listener.code)
+    const terminal = startDev(start.code.split('npx ')[1] ?? '', directory)
+    t.after(() => terminal.stop().then(() => rm(directory, { recursive: true })))
+    const places = await terminal.places('and n3 at')
+    const output = await type(calls.code.replaceAll('http://127.0.0.1:4001', '$RAFT_SIDECAR_URL'), directory, places)
+    for (const text of promisedBy(calls)) assert.ok(output.includes(text), output)
+    const index = /"index":\d+/.exec(output)?.[0]
+    for (const node of ['n1', 'n2', 'n3'])
+      await terminal.printed(`{"cluster":"dev","node":"${node}","after":0,"commands":[{${index},`)
+  })
+
   it('for a state machine sells each ticket once, and adds one job in spite of the replay', async (t) => {
     const { raft } = await follow(t, 'docs/tutorial-machine.md')
     await until('the mail', async () => (await raft.queue('mails').count({ state: 'done' })) > 0)
@@ -85,8 +101,8 @@ function startDev(command: string, cwd: string) {
   const printed = (text: string) => until(() => output.includes(text)).catch(() => assert.fail(`No ${text}: ${output}`))
   return {
     printed,
-    async places(): Promise<readonly Place[]> {
-      await printed('The data stays in')
+    async places(lastWords = 'The data stays in'): Promise<readonly Place[]> {
+      await printed(lastWords)
       const lines = [...output.matchAll(/has PORT=(\d+), and n\d at (\S+)/g)]
       return lines.map(([, port, url = '']) => ({ appPort: Number(port), url }))
     },
