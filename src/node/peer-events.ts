@@ -82,7 +82,7 @@ export class PeerEvents implements TransportEvents {
         resultsOfOthers.answer(message)
         return
       case 'ResultsResponse':
-        if (options.delivery?.learn(message.results)) proposals.lookUp(nowMs)
+        proposals.learned(message.results, nowMs)
         return
       case 'CommandStateRequest':
         skipping.requested(message)

@@ -8,6 +8,7 @@ import type { KeyedCommand } from '../../store/idempotency-table.ts'
 import type { CommandResult, CommittedCommand, NewCommand, ProposalCounters, Reader } from '../contract.ts'
 import type { Core } from '../core.ts'
 import type { ForwardedProposal, ForwardRefused } from '../peer-messages.ts'
+import type { KeptResult } from '../ports.ts'
 import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
 import { type Answer, type Batch, type Pending, PendingProposals } from './pending.ts'
@@ -270,6 +271,18 @@ export class Proposals {
     for (const pending of this.#pending.lookups) this.#lookUp(pending, nowMs)
   }
 
+  /** Another member has sent these results. They are the only ones that a node which is set aside passes on. */
+  learned(results: readonly KeptResult[], nowMs: number): void {
+    if (this.#core.options.delivery?.learn(results)) this.lookUp(nowMs)
+    if (!this.#core.isSetAside) return
+    for (const pending of this.#pending.lookups) {
+      const { stage, kind } = pending
+      if (stage.state !== 'committed' || kind === 'store') continue
+      const told = results.find(({ index }) => index === stage.command.index)
+      if (told !== undefined) this.#outcomes.answerResult(pending, stage.command, told.resultJson)
+    }
+  }
+
   /** Indexes of the application's commands whose results only other nodes can know. */
   get unanswered(): readonly number[] {
     const appliedIndex = this.#core.options.delivery?.appliedIndex ?? 0
@@ -301,6 +314,8 @@ export class Proposals {
   #answerAsKnown(pending: Pending, command: CommittedCommand): void {
     const { store, options } = this.#core
     const known = knownResult(pending, command, store, options.delivery)
+    // A kept result may come from the wrong state, before that was found. See `learned`.
+    if (known.type === 'known' && pending.kind !== 'store' && this.#core.isSetAside) return
     if (known.type === 'known') this.#outcomes.answerResult(pending, command, known.result)
     else if (known.type === 'skipped') this.#outcomes.skipped(pending, command.index, known.reason)
     else if (known.type === 'lost') this.#outcomes.resultUnknown(pending, known.why)

@@ -32,6 +32,33 @@ export const deliveryBugs: readonly PlantedBug[] = [
     directed:
       'test/delivery/results.test.ts: a result of more than 4096 bytes is not kept, and delivery reports that it was too long',
   },
+  {
+    ...bug(
+      'kept result of a set-aside instance given',
+      'node/writes/proposals.ts',
+      "pending.kind !== 'store' && this.#core.isSetAside",
+      'false',
+    ),
+    directed: 'test/sim/instances/kept-results.test.ts: a repeat that waits while its node is set aside',
+  },
+  // Listeners and web servers
+  {
+    ...bug(
+      'absent listener forgotten in a restart',
+      'node/application/listeners.ts',
+      'members.includes(id) ? 0 :',
+      'members.includes(id) ? Infinity :',
+    ),
+    directed: 'test/sim/listeners.test.ts: the log stays for an absent member across restarts',
+  },
+  {
+    ...bug('listener not told of a gap', 'delivery/listener/listener.ts', 'isMissed: missed === 1', 'isMissed: false'),
+    directed: 'test/sim/listeners.test.ts: a nearly full disk frees the log',
+  },
+  {
+    ...bug('cut snapshot accepted', 'delivery/end-mark.ts', 'if (tail.equals(wanted))', 'if (true)'),
+    directed: 'test/delivery/end-mark.test.ts: the mark is removed wherever the chunks end',
+  },
   // Skips
   {
     ...bug(
