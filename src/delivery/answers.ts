@@ -56,7 +56,9 @@ export function unanswered(error: unknown, prefix = ''): Failure {
   const reason = `${prefix}${messageOf(error)}`
   const failure: Failure = { type: 'failed', kind: 'unavailable', reason, retryAfterMs: null }
   if (hasCode(cause, 'ECONNREFUSED')) return { ...failure, retryAfterMs: refusedRetryMs, cause: 'refused' }
-  const isTimeout = ['ETIMEDOUT', 'UND_ERR_HEADERS_TIMEOUT', 'UND_ERR_BODY_TIMEOUT'].some((code) => hasCode(cause, code))
+  const isTimeout = ['ETIMEDOUT', 'UND_ERR_HEADERS_TIMEOUT', 'UND_ERR_BODY_TIMEOUT'].some((code) =>
+    hasCode(cause, code),
+  )
   return isTimeout ? { ...failure, cause: 'timeout' } : failure
 }
 

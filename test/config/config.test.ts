@@ -173,7 +173,10 @@ describe('an invalid variable gives one line with its name, its value and the fi
           `APP_HEALTH="${APP_HEALTH}" is invalid: give a path on the host of APP_URL or APP_WEBHOOK_URL, such as /healthz`,
         ] as const,
     ),
-    [{ APP_HEALTH: '/healthz' }, 'APP_HEALTH="/healthz" needs an application: set APP_URL or APP_WEBHOOK_URL, or remove APP_HEALTH'],
+    [
+      { APP_HEALTH: '/healthz' },
+      'APP_HEALTH="/healthz" needs an application: set APP_URL or APP_WEBHOOK_URL, or remove APP_HEALTH',
+    ],
     [
       { ADVERTISE_APP_URL: 'h:8080\nx' },
       'ADVERTISE_APP_URL="h:8080\\nx" is invalid: give a URL such as http://10.0.0.1:8080',

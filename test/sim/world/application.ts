@@ -8,6 +8,8 @@
 // It may describe itself, run one release after the other, and go wrong. A wrong state keeps the right items, and has a
 // flaw beside them, which snapshots carry along. So the checks of the items also hold for an instance that deviates.
 
+import { judgeApplyAnswer } from '../../../src/delivery/answers.ts'
+import { withoutEndMark } from '../../../src/delivery/end-mark.ts'
 import type {
   ApplicationHooks,
   ApplicationState,
@@ -15,8 +17,6 @@ import type {
   Failure,
   RestoreOutcome,
 } from '../../../src/delivery/hooks.ts'
-import { judgeApplyAnswer } from '../../../src/delivery/answers.ts'
-import { withoutEndMark } from '../../../src/delivery/end-mark.ts'
 import { type Description, undescribed } from '../../../src/delivery/machine.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import type { Invariants } from '../invariants/invariants.ts'
@@ -360,7 +360,8 @@ export class Application {
   }
 
   #take(owner: Owner, { after, commands, versions }: Batch): ApplyOutcome {
-    if (this.isDown && this.isBehindProxy) return judgeApplyAnswer({ status: 404, retryAfter: null, body: '' }, commands, 0)
+    if (this.isDown && this.isBehindProxy)
+      return judgeApplyAnswer({ status: 404, retryAfter: null, body: '' }, commands, 0)
     if (this.isDown || this.#refuses(Math.max(...versions))) return unavailable
     const failure = this.#random.chance(this.failureChance) ? this.#random.pick(['before', 'after', 'malformed']) : null
     if (failure === 'before') return unavailable
