@@ -30,6 +30,7 @@ import {
 import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
 import { floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
 import { loads, measureThroughput } from './bench/throughput.ts'
+import { measureDisk, measureListeners, measurePauses } from './bench/webhooks.ts'
 import { measureLongWorkflow, measureWaiting, measureWorkflows } from './bench/workflows.ts'
 import { project } from './build/compile.ts'
 import { buildPreviousRelease, previousClusterVersion } from './harness/previous-release.ts'
@@ -42,16 +43,16 @@ interface Part {
 
 const options = readOptions(process.argv.slice(2))
 const part = options.part === 'throughput' && options.load === 'application' ? 'application' : options.part
-const hasCases = ['application', 'headline', 'jobs', 'clients', 'machine', 'store', 'fleet'].includes(part)
+const hasCases = ['application', 'headline', 'jobs', 'clients', 'machine', 'webhooks', 'store', 'fleet'].includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
-  refuse('--case without --load application, or --part headline, jobs, machine, store or fleet')
+  refuse('--case without --load application, or --part headline, jobs, machine, webhooks, store or fleet')
 const rounds = count(
   'rounds',
   options.rounds ?? (part === 'fail-over' ? '50' : part === 'jobs' ? '7' : hasCases ? '6' : '12'),
 )
 const seconds = positive('seconds', options.seconds ?? (hasCases && part !== 'jobs' && part !== 'headline' ? '2' : '1'))
 const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive('warm-up', options['warm-up']) * 1000 }
-const usualClients = part === 'application' ? '256' : hasCases ? '64' : '1,64,256'
+const usualClients = part === 'application' || part === 'webhooks' ? '256' : hasCases ? '64' : '1,64,256'
 const clients = (options.clients ?? usualClients).split(',').map((text) => count('clients', text))
 const size = options.size === undefined ? null : count('size', options.size)
 const without = listOf(options.without ?? (part === 'headline' ? 'bullmq-replicas' : ''))
@@ -106,6 +107,18 @@ the start of its job. \`npm run bench -- --help\` describes the cases.`,
     columns: 'µs: CPU time per command, of one node or of all instances. block: the longest block of the event loop.',
     measure: () =>
       measureCases(['counter', 'entries'], (name) => measureMachine(ours, name, size ?? 100_000, clients, turns)),
+  },
+  webhooks: {
+    columns: `In the cases listeners and disk, only the first line has listeners. µs: CPU time per command. MiB: the largest node.
+at once: the most instances that were taking a snapshot. snapshots: the fewest that one instance took.`,
+    measure: (systems) =>
+      measureCases(['every-node', 'listeners', 'disk', 'pauses'], (name) => {
+        const earlier = others.map((system) => ({ ...system, cores }))
+        if (name === 'listeners') return measureListeners(ours, earlier, slots(), turns)
+        if (name === 'disk') return measureDisk(ours, earlier, size ?? 1_000_000, Math.ceil(rounds / 3))
+        if (name === 'pauses') return measurePauses([ours, ...earlier], size ?? 500, slots(), turns)
+        return measureApplication(systems, name, clients, turns)
+      }),
   },
   store: {
     columns: `CPU %: share of one core. new entries: growth of the log. events %: changes that one watch got as events; after

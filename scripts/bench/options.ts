@@ -9,11 +9,12 @@ const usage = `npm run bench -- [OPTIONS]
   --no-build        takes the checkouts of --against as they were last built
   --without NAMES   leaves out some of floor, etcd, bullmq-adapter, bullmq and bullmq-replicas: --without floor,etcd
                     floor is a tiny Node.js program that only writes each request to three disks
-  --part PART       throughput (default), headline, jobs, clients, machine, store, fleet, fail-over, log or snapshots
+  --part PART       throughput (default), headline, jobs, clients, machine, webhooks, store, fleet, fail-over, log
+                    or snapshots
   --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
-Only for --part throughput, headline, jobs, clients, machine, store and fleet:
+Only for --part throughput, headline, jobs, clients, machine, webhooks, store and fleet:
   --load KIND       for throughput: application (one process with the client library), or plain connections that
                     send commands (default), keys, reads or batches
   --clients N,N,…   calls at a time: default 1,64,256, or 256 for each application, or 64 for other cases
@@ -51,6 +52,11 @@ Cases of --part jobs:
 Cases of --part machine, with an instance on every node:
   counter             a counter on defineMachine, beside one on createHooks
   entries             100,000 entries and as many timers in the state, beside 1,000; and a snapshot of that state
+Cases of --part webhooks, with an instance on every node:
+  every-node          as for --load application: commands per second with APP_URL, and memory
+  listeners           commands per second that reach all three listeners, beside applications with APP_URL
+  disk                1,000,000 commands, in a third as many rounds: disk with listeners, beside no application
+  pauses              500 ms for each automatic snapshot: the most instances that pause at once
 Cases of --part store:
   expiry              1,000,000 expiring keys, of which none is due
   locks               10,000 idle locks, ten in each session
