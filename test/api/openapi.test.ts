@@ -43,6 +43,25 @@ test('the document describes the commands that the sidecar sends to the applicat
   assertFits(document, schema, sent, 'POST {APP_URL}/apply')
 })
 
+test('the document describes the requests to a listener, also after missed commands', async () => {
+  const document = await readDocument()
+  const schema = document.webhooks.listener?.post?.requestBody?.content['application/json']?.schema
+  assert.ok(schema !== undefined)
+  for (const isMissed of [false, true]) {
+    const sent = JSON.parse(
+      new ApplyBodyEncoder('test', 'n1', isMissed).encode(7, new Log(7, ['{n}']).append(2)).toString(),
+    )
+    assert.equal('missed' in sent, isMissed)
+    assertFits(document, schema, sent, 'POST {APP_WEBHOOK_URL}')
+  }
+})
+
+test('the document describes raft-end in the request for a snapshot, and in its answer', async () => {
+  const operation = (await readDocument()).webhooks.snapshot?.post
+  assert.ok(operation?.parameters?.some(({ name }) => name === 'raft-end'))
+  assert.ok(operation?.responses[200]?.headers?.['raft-end'])
+})
+
 test('every problem code is described by a route, except the codes of requests that reach no route', async () => {
   const { paths } = await readDocument()
   const answers = Object.values(paths).flatMap((methods) =>

@@ -1,4 +1,4 @@
-// The hooks of the application in the OpenAPI document: what the sidecar sends to APP_URL, and what each answer means.
+// The webhooks in the OpenAPI document: what the sidecar sends to an application, and what each answer means.
 
 import { type TSchema, Type } from 'typebox'
 import { orNull } from '../http/schemas.ts'
@@ -48,14 +48,26 @@ const DeliveredCommand = Type.Object({
 const State = Type.Unknown({ description: 'The whole state of the application, in a format of its own' })
 const positionHeader = { description: 'Index of the last command in the state', schema: Type.String() }
 
+const inOrder = {
+  minItems: 1,
+  description: 'In the order of the log. Indexes rise, and some may be missing: the log also holds other entries.',
+}
 const ApplyRequest = Type.Object({
   cluster: Type.String({ description: 'Name of the cluster' }),
   node: Type.String({ description: 'Name of the node that sends the request' }),
   after: Type.Integer({ description: 'Position that the application must have before it applies the commands' }),
-  commands: Type.Array(DeliveredCommand, {
-    minItems: 1,
-    description: 'In the order of the log. Indexes rise, and some may be missing: the log also holds other entries.',
-  }),
+  commands: Type.Array(DeliveredCommand, inOrder),
+})
+const ListenerRequest = Type.Object({
+  ...ApplyRequest.properties,
+  after: Type.Integer({ description: 'Index of the previous command' }),
+  commands: Type.Array(Type.Object(delivered), inOrder),
+  missed: Type.Optional(
+    Type.Literal(true, {
+      description:
+        'The listener has not received some earlier commands, and the log no longer holds them. Sent until a request is acknowledged.',
+    }),
+  ),
 })
 const ApplyAnswer = Type.Object({
   results: Type.Array(Type.Unknown(), {
@@ -85,6 +97,7 @@ const signatureHeaders = {
   'webhook-signature':
     'One or more signatures, separated by spaces. Each is `v1,` and the base64 of an HMAC-SHA256 over `webhook-id.webhook-timestamp.body`. Its key is the base64 in APP_SECRET after `whsec_`. Accept the message if one signature is valid.',
 }
+const traceHeader = { traceparent: 'W3C trace context, if all commands have the same' }
 const retried = {
   429: { description: 'The sidecar sends the request again, after Retry-After if that is set.' },
   '5XX': { description: 'The same as 429. No answer within APP_TIMEOUT_MS also means this.' },
@@ -93,13 +106,34 @@ const retried = {
 const notOffered = { 404: { description: 'The application does not offer this hook. 405 and 501 mean the same.' } }
 
 export const webhooks = {
+  listener: {
+    post: hook('onCommands', 'Receive committed commands as a listener', {
+      target: 'exactly {APP_WEBHOOK_URL}, which is set instead of APP_URL',
+      description:
+        'Each node sends all commands to its listener, in order and at least once. A repeated command has the same `index`, but may be in another batch. After a timeout, two requests can overlap.',
+      body: json(ListenerRequest),
+      headers: traceHeader,
+      answers: {
+        '2XX': { description: 'The batch is acknowledged. The sidecar ignores the body.' },
+        409: {
+          description:
+            'The listener saves its own position, and that differs from `after`. Delivery continues after that position. If the log no longer holds those commands, the sidecar keeps retrying.',
+          content: json(Position),
+        },
+        default: {
+          description:
+            'A failure, like no answer within APP_TIMEOUT_MS. The sidecar retries within two seconds, or after a Retry-After of up to 30 seconds.',
+        },
+      },
+    }),
+  },
   apply: {
     post: hook('onApply', 'Apply commands in order', {
       target: '{APP_URL}/apply',
       description:
-        'Compare `after` with the position of the application, and save the new position together with the changes. Then each command takes effect exactly once.',
+        'After a timeout, two requests can overlap, so take the write lock first. Compare `after` with the position of the application, and save the new position together with the changes. Then each command takes effect exactly once.',
       body: json(ApplyRequest),
-      headers: { traceparent: 'W3C trace context, if all commands have the same' },
+      headers: traceHeader,
       answers: {
         200: { description: 'All commands are applied.', content: json(ApplyAnswer) },
         204: { description: 'All commands are applied, and their results are null.' },
@@ -145,10 +179,19 @@ export const webhooks = {
       target: '{APP_URL}/snapshot',
       description:
         'Without this hook, the log is never shortened, because it is the only copy of the state, and backups lack the state.',
+      headers: { 'raft-end': 'A random ASCII text, with which the application can prove that its state is complete' },
       answers: {
         200: {
-          description: 'The state at one position, with a Content-Length or in chunks.',
-          headers: { 'raft-position': positionHeader },
+          description:
+            'The state at one position. Send Content-Length or raft-end. Chunks without either are accepted, but a proxy can make a truncated state look complete.',
+          headers: {
+            'raft-position': positionHeader,
+            'raft-end': {
+              description:
+                'The text from the request. With this header, the body must end with that text, which the sidecar removes.',
+              schema: Type.String(),
+            },
+          },
           content: { 'application/octet-stream': { schema: State } },
         },
         ...notOffered,
@@ -191,7 +234,7 @@ export const webhooks = {
   },
   health: {
     get: hook('onHealth', 'Report whether the application is healthy', {
-      target: '{APP_HEALTH}, on the host of APP_URL, if that is set',
+      target: '{APP_HEALTH}, on the host of APP_URL or APP_WEBHOOK_URL, if that is set',
       description: 'Delivery pauses while the answer is not 2xx.',
       answers: { 200: { description: 'The application can get commands.' } },
     }),
