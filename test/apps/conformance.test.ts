@@ -214,7 +214,7 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
   ],
   'streams a snapshot through a proxy without a proof of its end': [
     'snapshot-end',
-    /^The snapshot has no proof of its end, and the proxy "nginx.*: send Content-Length, or repeat the header raft-end/,
+    /through a proxy, .* Content-Length, or repeat the header raft-end/,
     () => [streamingApp(() => [{ server: 'nginx/1.22.1' }, ''])],
   ],
   'compares "after" before it holds the lock': [

@@ -1,13 +1,13 @@
 // Snapshots of the application's state. With them, the log can be compacted, and an instance can restart with empty
 // state.
 
+import { doubtAboutEnd } from '../../../delivery/end-mark.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import type { Check } from '../check.ts'
-import { clipped, Failure, Skip } from '../finding.ts'
+import { Failure, Skip } from '../finding.ts'
 import type { TakenSnapshot } from '../hooks.ts'
 import { difference, range, type Subject } from '../subject.ts'
 
-const proxies = /nginx|openresty|apache|caddy|envoy|litespeed|lighttpd|iis/i
 /** More than the default limit of nginx and of most frameworks. */
 const largeSnapshotBytes = 4 * 1024 * 1024
 
@@ -37,12 +37,9 @@ export const snapshots: readonly Check[] = [
       const { headers, read } = await subject.openSnapshot()
       await read()
       if ('content-length' in headers || 'raft-end' in headers) return undefined
-      const remedy = 'send Content-Length, or repeat the header raft-end and append its text to the state'
-      const proxy = headers.via ?? String(headers.server).match(proxies)?.[0]
-      if (proxy === undefined) return `only without a proxy, because the snapshot has no proof of its end: ${remedy}`
-      throw new Failure(
-        `The snapshot has no proof of its end, and the proxy ${clipped(proxy)} can make a part of it look complete: ${remedy}`,
-      )
+      const doubt = doubtAboutEnd(headers)
+      if (doubt !== null) throw new Failure(doubt)
+      return 'only without a proxy, because the snapshot has no proof of its end: send Content-Length, or repeat the header raft-end and append its text to the state'
     },
   },
   {
