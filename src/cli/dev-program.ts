@@ -3,7 +3,7 @@
 import { type Command, Option } from 'commander'
 import type { DevOptions } from './dev/plan.ts'
 import type { CliEnvironment } from './environment.ts'
-import { parseHooksPath, parseKillMs, parseNodes, parsePort } from './input.ts'
+import { parseHooksPath, parseKillMs, parseNodes, parsePort, parseWebhookPath } from './input.ts'
 import { examples } from './job-and-lock-program.ts'
 import { printFailure } from './sidecar-call.ts'
 
@@ -31,16 +31,21 @@ export function addDevCommand(program: Command, environment: CliEnvironment, don
       'send webhooks to a second port of each copy, for defineMachine; a path such as /raft uses PORT instead',
       parseHooksPath,
     )
+    .addOption(
+      new Option('--webhook <path>', 'post every command to this path on PORT of each copy, for a listener')
+        .argParser(parseWebhookPath)
+        .conflicts('hooks'),
+    )
     .option('--verbose', 'show every line of the nodes, not only leaders and problems')
     .option('--json', 'print only {"url":…,"urls":[…]} when writes succeed, and end when a piped standard input closes')
     .showHelpAfterError('Put -- before the program, so that its options are not taken for those of dev.')
     .addHelpText(
       'after',
       `
-Each copy gets RAFT_SIDECAR_URL, RAFT_NODE and PORT, and with --hooks RAFT_APP_URL and APP_SECRET.
-Without a program, --hooks alone sends them to port 8080, or to --app-port.
+Each copy gets RAFT_SIDECAR_URL, RAFT_NODE and PORT, with --hooks RAFT_APP_URL, and with --hooks or --webhook APP_SECRET.
+Without a program, --hooks alone sends webhooks to port 8080, or to --app-port.
 The nodes read neither .env nor the settings in your environment.
-${examples('dev', 'dev --data .raft -- npm start', 'dev --nodes 3 --kill -- node app.js', 'dev --nodes 3 --hooks -- node machine.js')}`,
+${examples('dev', 'dev --data .raft -- npm start', 'dev --nodes 3 --kill -- node app.js', 'dev --nodes 3 --webhook /commands -- node listener.js', 'dev --nodes 3 --hooks -- node machine.js')}`,
     )
     .action(async (application: string[], options: DevOptions) => {
       const { dev } = await import('./dev/dev.ts')

@@ -181,6 +181,12 @@ export function parseHooksPath(text: string): string {
   return text
 }
 
+export function parseWebhookPath(text: string): string {
+  if (!/^\/[^\s#]*$/.test(text))
+    throw new InvalidArgumentError('Give a path such as /commands, without spaces or #, and its port as --app-port.')
+  return text
+}
+
 export function parseName(text: string): string {
   if (text === '') throw new InvalidArgumentError('It is empty: check the variables of your script.')
   return text

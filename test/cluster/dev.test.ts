@@ -121,6 +121,9 @@ test('dev and RAFT_SIDECAR_URL refuse what cannot work, and say what to do', asy
     [[...dev, '--app-port', `${port}`, '--', 'true'], 69, 'Give another one with --app-port'],
     [[...dev, '--data', '.'], 2, 'it holds files that are not from dev'],
     [[...dev, '--hooks', '/raft'], 2, 'give its program after --'],
+    [[...dev, '--webhook', '/commands'], 2, 'give its program after --'],
+    [[...dev, '--webhook', 'commands', '--', 'true'], 2, 'Give a path such as /commands'],
+    [[...dev, '--webhook', '/commands', '--hooks', '--', 'true'], 2, "cannot be used with option '--hooks"],
     [[...dev, '--', './missing'], 127, 'there is no such program'],
     [['status'], 78, 'Cannot use an address in RAFT_SIDECAR_URL. Give http://host:port'],
   ] as const) {
@@ -130,6 +133,26 @@ test('dev and RAFT_SIDECAR_URL refuse what cannot work, and say what to do', asy
     assert.equal(ended.exitCode, exitCode)
   }
   assert.deepEqual(readdirSync(desk.directory), ['node_modules'])
+})
+
+test('with --webhook, each copy gets signed commands at exactly that path', async (t) => {
+  const desk = await openDesk(t)
+  const listener = `
+    const { Webhook } = require(${JSON.stringify(join(project, 'node_modules/standardwebhooks'))})
+    require('node:http').createServer(async (request, response) => {
+      const body = await require('node:stream/consumers').text(request)
+      const { node, commands } = new Webhook(process.env.APP_SECRET).verify(body, request.headers)
+      console.log('heard', node, request.url, commands[0].command)
+      response.end('thanks')
+    }).listen(process.env.PORT, '127.0.0.1')`
+  const path = '/commands/?a=1&b=%2F$c'
+  const run = desk.start([...dev, '--nodes', '2', '--webhook', path, '--', process.execPath, '--eval', listener])
+  const [, url] = await run.printed(/The dashboard is at (\S+)\n/)
+  await desk.clientAt(url).propose('hello', { timeoutMs: 60_000 })
+  for (const n of [1, 2]) {
+    const [, heard] = await run.printed(new RegExp(`^app${n} \\| heard (.*)\n`, 'm'))
+    assert.equal(heard, `n${n} ${path} hello`)
+  }
 })
 
 test('dev ends with the exit code of its application, after its last line', async (t) => {

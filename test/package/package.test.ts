@@ -16,6 +16,8 @@ import { buildTypes } from '../../scripts/build/types.ts'
 import { freePorts } from '../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
+import { ExampleApp } from '../apps/example-app.ts'
+import { examplesOf } from '../cluster/kit/manual-examples.ts'
 
 const run = promisify(execFile)
 
@@ -380,6 +382,14 @@ test('the hooks in the example of the manual pass every conformance check', asyn
   await until('the hooks', async () => (await fetch(`${url}/position`).catch(() => null))?.ok)
   const commands = ['--command', '{"name":"a","by":{n}}', '--command', 'null']
   assert.match(await sidecar({}, 'check-hooks', url, ...commands, '--timeout-ms', '60000'), /^\d+ ok, 0 failed/m)
+})
+
+test('check-hooks runs as the manual shows it', async (t) => {
+  const app = new ExampleApp()
+  t.after(() => app.close())
+  const { code = '' } = examplesOf('docs/developing.md').find(({ code }) => code.includes('check-hooks')) ?? {}
+  const { stdout } = await run('sh', ['-c', code.replace(/http:\S+/, await app.listen())], { cwd: directory })
+  assert.match(stdout, /^\d+ ok, 0 failed/m)
 })
 
 test('a node runs without the bundle of check-hooks', async (t) => {

@@ -16,6 +16,8 @@ export interface DevOptions {
   readonly appPort?: number
   /** A path on the application's PORT, or true for a port that only the hooks use. */
   readonly hooks?: string | true
+  /** The path and query of a listener on the application's PORT. */
+  readonly webhook?: string
   readonly verbose?: boolean
   readonly json?: boolean
 }
@@ -35,7 +37,7 @@ const usualHooksPort = 8080
 const lastPort = 65_535
 
 export async function planPlaces(options: DevOptions, hasProgram: boolean, temporary: string): Promise<Place[]> {
-  const { nodes, port, data, hooks } = options
+  const { nodes, port, data, hooks, webhook } = options
   const apiPorts = port === 0 ? await freePorts(nodes) : portsFrom(port, nodes, '--port')
   if (port !== 0) await refuseTaken(apiPorts, 'Give another one with --port, or --port 0 for any free one')
   const appPorts = await appPortsOf(options, hasProgram, apiPorts)
@@ -45,7 +47,8 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
     await refuseTaken(peerPorts, `The nodes in ${data} need it: does another dev use that data?`)
   const members = peerPorts.map((peerPort, at) => `n${at + 1}=${host}:${peerPort}`).join(',')
   // It replaces the secret of a real installation, with which a copy would refuse these nodes.
-  const secret = hooks !== undefined && hasProgram ? { APP_SECRET: `whsec_${randomBytes(24).toString('base64')}` } : {}
+  const secret =
+    (hooks ?? webhook) !== undefined && hasProgram ? { APP_SECRET: `whsec_${randomBytes(24).toString('base64')}` } : {}
   return apiPorts.map((apiPort, at) => {
     const id = `n${at + 1}`
     const url = `http://${host}:${apiPort}`
@@ -64,6 +67,7 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
       DISK_RESERVE_BYTES: '0',
       ...(appPorts.length > 0 && { ADVERTISE_APP_URL: appUrl }),
       ...(hooksUrl && { APP_URL: hooksUrl }),
+      ...(webhook && { APP_WEBHOOK_URL: `${appUrl}${webhook}` }),
       ...secret,
     }
     // Python would hold back what it prints to a pipe.
@@ -83,7 +87,7 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
 /** Empty when there is no application. */
 async function appPortsOf(options: DevOptions, hasProgram: boolean, apiPorts: readonly number[]): Promise<number[]> {
   const { nodes, port, hooks, appPort = hooks === true && !hasProgram ? usualHooksPort : undefined } = options
-  if (!hasProgram && hooks === undefined) return []
+  if (!hasProgram && (hooks ?? options.webhook) === undefined) return []
   if (!hasProgram && !appPort)
     throw usageError('Cannot send webhooks without an application: give its program after --, or its --app-port')
   if ((appPort ?? port) === 0) return await freePorts(nodes)
