@@ -169,7 +169,7 @@ const { kept: measurements, remarks } = withoutDisturbedRounds(all)
 const names = systems.map(({ name }) => name)
 const results = [...new Set(measurements.map((one) => one.case))].flatMap((name) => {
   // The systems take turns in changing order, so only the first round has the right one, even if it was disturbed.
-  const order = all.filter((one) => one.case === name).map(({ system }) => system)
+  const order = all.filter((one) => one.case === name.replace(/^!/, '')).map(({ system }) => system)
   const own = measurements.filter((one) => one.case === name)
   return summarize(own, [...new Set([...names, ...order])], order[0] === 'typescript')
 })

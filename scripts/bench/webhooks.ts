@@ -72,10 +72,15 @@ export function measurePauses(
         return { 'per second': perSecond, 'longest ms': longestMs }
       },
     )
-    const worst = await measureInTurn(subjects, new Map([['paused', null]]), 1, async ({ instances }) => {
-      const pauses = await Promise.all(instances.map((instance) => instance.call('pauses', null)))
-      const fewest = Math.min(...pauses.map(({ length }) => length))
-      return { 'at once': mostAtOnce(pauses.flat()), snapshots: fewest }
+    const worst = await measureInTurn(subjects, new Map([['paused', null]]), 1, async ({ instances, run }) => {
+      // Instances that have taken no snapshot would seem to take turns.
+      for (let more = 0; more < 60; more++) {
+        const pauses = await Promise.all(instances.map((instance) => instance.call('pauses', null)))
+        const fewest = Math.min(...pauses.map(({ length }) => length))
+        if (fewest > 0) return { 'at once': mostAtOnce(pauses.flat()), snapshots: fewest }
+        await run(callers, 1000)
+      }
+      throw new Error('An instance has taken no snapshot during a minute of load')
     })
     return [...loads, ...worst]
   })
