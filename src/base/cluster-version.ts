@@ -34,6 +34,8 @@ export const since = {
   v10: 10,
   /** Release 0.7.0. Every node keeps the log that the listener of any member may lack. */
   listeners: 11,
+  /** A vote can say that its node is unconfirmed. Two nodes use this as soon as both support it. */
+  unconfirmedVotes: 11,
   /** The log records each instance that is restored from another member, whose finding it inherits. */
   inheritedFindings: 11,
 } as const

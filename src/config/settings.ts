@@ -117,6 +117,7 @@ export const settings = Type.Object({
   LEASE_READS: choice(['true', 'false'], 'false'),
   MAX_CLOCK_DRIFT_PPM: count(1, 200_000, 100_000),
   RPC_TIMEOUT_MS: milliseconds(10, 600_000, 5000),
+  BOOT_WAIT_MS: milliseconds(0, 3_600_000, 30_000),
   SEGMENT_BYTES: sizeBytes('16MiB'),
   SNAPSHOT_THRESHOLD: count(1, 1_000_000_000, 5000),
   MAX_LOG_ENTRIES: count(0, 1_000_000_000, 10_000),

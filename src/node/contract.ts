@@ -166,6 +166,8 @@ export interface MemberReport {
   readonly instance?: InstanceReport
   /** Present while it takes a snapshot of its application, or waits to do so. */
   readonly snapshotTurn?: SnapshotTurn
+  /** For how much longer it may stay unconfirmed (raft/confirmation.ts). Absent when it is confirmed. */
+  readonly unconfirmedMs?: number
   /** Absent without APP_WEBHOOK_URL. */
   readonly listener?: ListenerStatus
 }

@@ -58,7 +58,7 @@ export interface NodeOptions {
   readonly random: () => number
   readonly encodeEntry: EncodeEntry
   readonly observer: NodeObserver
-  readonly raft: Omit<RaftOptions, 'id' | 'recovered' | 'encodeEntry' | 'random'>
+  readonly raft: Omit<RaftOptions, 'id' | 'recovered' | 'saved' | 'encodeEntry' | 'random'>
   readonly snapshots: {
     /** Number of applied entries between two snapshots. */
     readonly threshold: number
@@ -140,7 +140,8 @@ export class Core {
     this.startedMs = options.clock.monotonicMs()
     this.origin = this.randomId()
     const { id, encodeEntry, random, storage } = options
-    this.raft = new Raft({ id, encodeEntry, random, recovered: storage.recovered, ...options.raft }, this.startedMs)
+    const { recovered, found: saved } = storage
+    this.raft = new Raft({ id, encodeEntry, random, recovered, saved, ...options.raft }, this.startedMs)
     this.clocks = new Clocks(options)
     this.beginning = options.beginning ?? { index: 0, isEmpty: true }
     this.store = new Store(options.digest, null)

@@ -359,6 +359,8 @@ export class Loop implements Turns {
       storeApplier.install(save.snapshot.lastIncluded.index, durable)
     }
     installation.dropDeclined()
+    const { commitState } = raft
+    if (commitState !== null) storage.note(commitState, this.core.voters.length === 1)
     if (work.promises.length > 0) saves.promise(work.promisesAfter, work.promises)
     if (work.compactThrough !== null) {
       storage.compact(work.compactThrough)

@@ -4,6 +4,7 @@
 import type { Configuration, Member } from '../raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
+import type { CommitState } from '../raft/state.ts'
 import type { LostLeader, Recovered, RoleName, Save } from '../raft/work.ts'
 import type { AuditLine } from '../store/audit/audit.ts'
 import type { DeliveredInstance } from './application/views.ts'
@@ -11,7 +12,7 @@ import type { DiskRoom, ListenerStatus } from './contract.ts'
 import type { KeptResult, PeerMessage, SnapshotFile } from './peer-messages.ts'
 import type { WorkflowEvent } from './status/workflow-events.ts'
 
-export type { DiskRoom, KeptResult, SnapshotFile }
+export type { CommitState, DiskRoom, KeptResult, SnapshotFile }
 
 /** Time and turns of the event loop. The simulator has its own implementation, so that it controls both. */
 export interface Clock {
@@ -31,6 +32,10 @@ export interface Clock {
 export interface Storage {
   /** What the disk held when the node started. */
   readonly recovered: Recovered
+  /** What `note` has saved in earlier runs. A boot or a torn end of the log makes the node unconfirmed. */
+  readonly found: CommitState
+  /** Saves the state within a second. The state of a sole voter is also saved as soon as the disk is idle. */
+  note(state: CommitState, isSoleVoter: boolean): void
   /**
    * Resolves when the save is durable. Saves become durable in the order of the calls. Saves that arrive during a write
    * go into the next write together.

@@ -18,7 +18,7 @@ import { type Channel, channelOf } from './links/channel.ts'
 import { Dialler, type DiallerEvents } from './links/dialler.ts'
 import type { Link } from './links/link.ts'
 import { ownAddress, type Settings, settings, type TransportOptions } from './settings.ts'
-import { type Conversation, decodeMessage } from './wire/codec.ts'
+import { type Conversation, decodeMessage, forVersion } from './wire/codec.ts'
 import { ProtocolError } from './wire/frames.ts'
 import type { Fields } from './wire/header.ts'
 
@@ -111,7 +111,8 @@ export class TcpTransport implements Transport {
   send(message: PeerMessage): void {
     const { id } = this.#settings.identity
     if (message.from !== id) throw new Error(`Cannot send ${message.type} of ${message.from} from ${id}`)
-    this.#links.get(message.to)?.diallers[channelOf(message.type)].send(message)
+    const links = this.#links.get(message.to)
+    links?.diallers[channelOf(message.type)].send(forVersion(message, links.version))
   }
 
   async visit(peerAddress: string, isRoutine = false): Promise<Visited> {

@@ -2,6 +2,7 @@
 // leader's commit index.
 
 import { assert } from './assert.ts'
+import { noteLeaderCommit } from './confirmation.ts'
 import type { EntryId, NodeId } from './entry.ts'
 import { promiseLease } from './lease.ts'
 import type { AppendEntries, InstallSnapshot } from './messages.ts'
@@ -10,6 +11,7 @@ import { becomeFollower, isHardStateDurable, leaderTimeoutMs, type RaftState } f
 /** The message has the current term, because the term rule has already run. */
 export function handleAppendEntries(s: RaftState, message: AppendEntries): void {
   followSender(s, message)
+  noteLeaderCommit(s, message.leaderCommit)
   const leaseMs = promiseLease(s)
   // Committed entries are in every later leader's log (§5.4.3). So entries up to the commit index need no check.
   // `validation.ts` has refused a message that would replace them.

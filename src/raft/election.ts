@@ -3,6 +3,7 @@
 
 import { assert } from './assert.ts'
 import { isVoter, quorum } from './configuration.ts'
+import { winsElection } from './confirmation.ts'
 import { isUpToDate, type NodeId } from './entry.ts'
 import { becomeLeader } from './leader.ts'
 import { isBound } from './lease.ts'
@@ -13,7 +14,7 @@ import type {
   RequestVoteResponse,
   TimeoutNow,
 } from './messages.ts'
-import type { Candidate, Follower, Precandidate } from './role.ts'
+import type { Candidate, Follower, Precandidate, Vote } from './role.ts'
 import {
   becomeFollower,
   becomeRole,
@@ -86,7 +87,7 @@ function isDiskBusy(s: RaftState): boolean {
 
 function startPreVote(s: RaftState, reason: string): void {
   loseLeader(s, 'silent')
-  const votes = new Map([[s.options.id, true]])
+  const votes = new Map([[s.options.id, ownVote(s)]])
   becomeRole(
     s,
     { name: 'precandidate', votes, electionDeadlineMs: s.nowMs + preVoteDelayMs(s.options, s.currentTerm) },
@@ -116,7 +117,7 @@ export function askPreVoteAgain(s: RaftState, role: Precandidate, id: NodeId): v
   if (voters(s).includes(id) && !role.votes.has(id)) askPreVote(s, id)
 }
 
-function countPreVotes(s: RaftState, votes: ReadonlyMap<string, boolean>): void {
+function countPreVotes(s: RaftState, votes: ReadonlyMap<string, Vote>): void {
   const result = tally(s, votes)
   if (result === 'won') startElection(s, false, 'a majority would vote for this node')
   // A node that loses the pre-vote keeps waiting. It has not raised the term, so it has not disturbed the other nodes.
@@ -164,23 +165,38 @@ export function handleHardStateSaved(s: RaftState, tookMs: number): void {
   // The other disks may be as slow. Without extra time, each candidate would give up before its votes arrive.
   const slowestMs = Math.min(tookMs, options.electionTimeoutMaxMs)
   role.electionDeadlineMs = s.nowMs + randomElectionTimeoutMs(options) + (writesOfElection - 1) * slowestMs
-  if (role.name === 'candidate') countVote(s, role, options.id, true)
+  if (role.name === 'candidate') countVote(s, role, options.id, ownVote(s))
 }
 
-function countVote(s: RaftState, role: Candidate, from: string, granted: boolean): void {
-  if (!role.votes.has(from)) role.votes.set(from, granted)
+function countVote(s: RaftState, role: Candidate, from: string, vote: Vote): void {
+  if (!role.votes.has(from)) role.votes.set(from, vote)
   const result = tally(s, role.votes)
   if (result === 'won') becomeLeader(s)
   if (result === 'lost') becomeFollower(s, s.currentTerm, null, 'a majority refused to vote for it')
 }
 
-function tally(s: RaftState, votes: ReadonlyMap<string, boolean>): 'won' | 'lost' | 'undecided' {
+function tally(s: RaftState, votes: ReadonlyMap<string, Vote>): 'won' | 'lost' | 'undecided' {
+  const cast = voters(s).map((id) => votes.get(id))
+  if (winsElection(cast)) return 'won'
+  const refused = cast.filter((vote) => vote === 'refused').length
+  return refused > cast.length - quorum(cast.length) ? 'lost' : 'undecided'
+}
+
+/** Whether a majority would vote for this node, but is not confirmed. */
+function lacksOnlyExtraVote(s: RaftState): boolean {
+  const { role } = s
+  if (role.name !== 'precandidate') return false
   const ids = voters(s)
-  const needed = quorum(ids.length)
-  const granted = ids.filter((id) => votes.get(id) === true).length
-  const refused = ids.filter((id) => votes.get(id) === false).length
-  if (granted >= needed) return 'won'
-  return refused > ids.length - needed ? 'lost' : 'undecided'
+  return ids.filter((id) => (role.votes.get(id) ?? 'refused') !== 'refused').length >= quorum(ids.length)
+}
+
+function ownVote(s: RaftState): Vote {
+  return s.unconfirmed === null ? 'granted' : 'unconfirmed'
+}
+
+function voteIn({ voteGranted, isUnconfirmed }: RequestPreVoteResponse | RequestVoteResponse): Vote {
+  if (!voteGranted) return 'refused'
+  return isUnconfirmed ? 'unconfirmed' : 'granted'
 }
 
 /** A granted pre-vote is not a promise: a node may grant it to several nodes. */
@@ -197,6 +213,9 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
     // this node may be the only one that can win.
     if (voteGranted && s.role.deferredFor === null) deferFor(s, s.role, message.from)
   }
+  // The other node has tired of waiting for this one. When the missing voter returns, both would win their pre-votes,
+  // and split the vote. Asked again, the other node gives way.
+  if (voteGranted && lacksOnlyExtraVote(s)) askPreVote(s, message.from)
   s.outbox.send.push({
     type: 'RequestPreVoteResponse',
     from: s.options.id,
@@ -205,6 +224,7 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
     // knows.
     term: voteGranted ? message.term : s.currentTerm,
     voteGranted,
+    ...(s.unconfirmed !== null && { isUnconfirmed: true }),
   })
   // The other node has a shorter log, and it asks for pre-votes because it has lost the leader too. It may have refused
   // this node's pre-vote while it still heard that leader, so ask again.
@@ -244,7 +264,7 @@ export function handleRequestPreVoteResponse(s: RaftState, message: RequestPreVo
   // This is a late grant for an earlier pre-vote.
   if (message.voteGranted && message.term !== s.currentTerm + 1) return
   // A refusal may be a late answer to an earlier request. A grant for this term never is.
-  if (message.voteGranted || !s.role.votes.has(message.from)) s.role.votes.set(message.from, message.voteGranted)
+  if (message.voteGranted || !s.role.votes.has(message.from)) s.role.votes.set(message.from, voteIn(message))
   countPreVotes(s, s.role.votes)
 }
 
@@ -264,6 +284,7 @@ export function handleRequestVote(s: RaftState, message: RequestVote): void {
     to: message.from,
     term: s.currentTerm,
     voteGranted,
+    ...(s.unconfirmed !== null && { isUnconfirmed: true }),
   }
   if (!voteGranted) {
     s.outbox.send.push(response)
@@ -276,7 +297,7 @@ export function handleRequestVote(s: RaftState, message: RequestVote): void {
 }
 
 export function handleRequestVoteResponse(s: RaftState, message: RequestVoteResponse): void {
-  if (s.role.name === 'candidate') countVote(s, s.role, message.from, message.voteGranted)
+  if (s.role.name === 'candidate') countVote(s, s.role, message.from, voteIn(message))
 }
 
 /**

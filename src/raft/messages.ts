@@ -21,6 +21,8 @@ export interface RequestPreVote extends Envelope {
 export interface RequestPreVoteResponse extends Envelope {
   readonly type: 'RequestPreVoteResponse'
   readonly voteGranted: boolean
+  /** See confirmation.ts. */
+  readonly isUnconfirmed?: true
 }
 
 export interface RequestVote extends Envelope {
@@ -33,6 +35,8 @@ export interface RequestVote extends Envelope {
 export interface RequestVoteResponse extends Envelope {
   readonly type: 'RequestVoteResponse'
   readonly voteGranted: boolean
+  /** See confirmation.ts. */
+  readonly isUnconfirmed?: true
 }
 
 export interface AppendEntries extends Envelope {

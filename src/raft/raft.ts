@@ -6,6 +6,7 @@ import { handleAppendEntries, refuseStaleLeader } from './append-entries.ts'
 import { assert } from './assert.ts'
 import { compact, handleSnapshotTaken } from './compaction.ts'
 import { type IndexedConfiguration, isOnlyVoter, quorum } from './configuration.ts'
+import { confirmIfDue } from './confirmation.ts'
 import {
   askPreVoteAgain,
   handleHardStateSaved,
@@ -45,8 +46,10 @@ import { progressToward, type Role } from './role.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
 import {
   becomeFollower,
+  type CommitState,
   emptyOutbox,
   isHardStateDurable,
+  knownCommitIndex,
   leaderOf,
   loseLeader,
   preVoteDelayMs,
@@ -82,6 +85,7 @@ export class Raft {
       durable: hardState,
       // Everything in a snapshot is committed.
       commitIndex: snapshot?.lastIncluded.index ?? 0,
+      unconfirmed: options.saved?.isUnconfirmed ? { untilMs: nowMs + (options.bootWaitMs ?? 0), goal: null } : null,
       standsBack: false,
       fetchedFrom: Number.POSITIVE_INFINITY,
       boundUntilMs: boundFromStart(options, log.configuration, nowMs),
@@ -192,12 +196,14 @@ export class Raft {
   #moveTo(nowMs: number): void {
     assert(nowMs >= this.#s.nowMs, () => `Time went back from ${this.#s.nowMs} to ${nowMs}`)
     this.#s.nowMs = nowMs
+    confirmIfDue(this.#s)
   }
 
   /** Returns all work that results from the inputs since the last call. The caller must do all of it. */
   takeWork(): Work {
     const s = this.#s
     if (s.role.name === 'leader') announceCommit(s, s.role, 'waiting')
+    confirmIfDue(s)
     const saves = this.#takeSaves()
     const { send, promises, reads, loads, snapshots, impossible, compactThrough } = s.outbox
     s.outbox = emptyOutbox()
@@ -395,6 +401,24 @@ export class Raft {
 
   get commitIndex(): number {
     return this.#s.commitIndex
+  }
+
+  get knownCommitIndex(): number {
+    return knownCommitIndex(this.#s)
+  }
+
+  /** What may be saved now. Null while the current term, or a received snapshot, is not on disk. */
+  get commitState(): CommitState | null {
+    const { log, unconfirmed } = this.#s
+    const commitIndex = Math.min(this.commitIndex, log.durableIndex)
+    const commitTerm = log.termAt(commitIndex)
+    if (this.durableTerm < this.currentTerm || commitTerm === null) return null
+    return { commitIndex, commitTerm, isUnconfirmed: unconfirmed !== null }
+  }
+
+  /** When this node is confirmed at the latest. Null when it is confirmed. */
+  get unconfirmedUntilMs(): number | null {
+    return this.#s.unconfirmed?.untilMs ?? null
   }
 
   get role(): Readonly<Role> {

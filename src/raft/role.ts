@@ -21,15 +21,18 @@ export interface Follower {
   deferredFor: NodeId | null
 }
 
+/** `unconfirmed`: granted by a node whose disk may have gone back (confirmation.ts). */
+export type Vote = 'granted' | 'unconfirmed' | 'refused'
+
 export interface Precandidate {
   readonly name: 'precandidate'
-  readonly votes: Map<NodeId, boolean>
+  readonly votes: Map<NodeId, Vote>
   electionDeadlineMs: number
 }
 
 export interface Candidate {
   readonly name: 'candidate'
-  readonly votes: Map<NodeId, boolean>
+  readonly votes: Map<NodeId, Vote>
   electionDeadlineMs: number
 }
 

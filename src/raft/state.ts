@@ -8,9 +8,22 @@ import { assertLegalTransition, type PendingRead, type Role } from './role.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
 import type { HardState, Impossible, Load, LostLeader, ReadOutcome, Recovered, SnapshotToSend } from './work.ts'
 
+/** What a node saves late, and without waiting for it. */
+export interface CommitState {
+  /** The durable log holds this entry, and the term in which its commit was learnt is durable too. */
+  readonly commitIndex: number
+  /** The term of that entry. A log that loses its last write may get back the entries which that write replaced. */
+  readonly commitTerm: number
+  readonly isUnconfirmed: boolean
+}
+
 export interface RaftOptions {
   readonly id: NodeId
   readonly recovered: Recovered
+  /** Default: nothing was saved. */
+  readonly saved?: CommitState
+  /** A node stays unconfirmed for at most this long after its start (confirmation.ts). Default: 0. */
+  readonly bootWaitMs?: number
   readonly encodeEntry: EncodeEntry
   /** Returns a number in [0, 1). */
   readonly random: () => number
@@ -52,6 +65,8 @@ export interface RaftState {
   /** The term and vote that are on disk. */
   durable: HardState
   commitIndex: number
+  /** Null once the node is confirmed. `goal` is a leader's term and commit index. See confirmation.ts. */
+  unconfirmed: { readonly untilMs: number; goal: EntryId | null } | null
   /** See the input `standBack`. */
   standsBack: boolean
   /** Until this time, this node does not help another node to become leader (lease.ts). */
@@ -174,6 +189,11 @@ export function preVoteDelayMs(options: RaftOptions, currentTerm: number): numbe
 export function leaderOf({ role, options }: RaftState): NodeId | null {
   if (role.name === 'leader') return options.id
   return role.name === 'follower' ? role.leader : null
+}
+
+/** Includes what earlier runs have saved. `commitIndex` itself begins at the snapshot, and rises only with a leader. */
+export function knownCommitIndex(s: RaftState): number {
+  return Math.max(s.commitIndex, s.options.saved?.commitIndex ?? 0)
 }
 
 export function isSelfVoter(s: RaftState): boolean {

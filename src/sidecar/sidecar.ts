@@ -23,7 +23,7 @@ import { spokenVersions } from '../peers/handshake/protocol-version.ts'
 import { TcpTransport } from '../peers/transport.ts'
 import { nodeName } from '../raft/configuration.ts'
 import { commandDigest } from '../storage/command-digest.ts'
-import { lockDirectory } from '../storage/directory/directory-lock.ts'
+import { lockDirectory, readBootId } from '../storage/directory/directory-lock.ts'
 import { beginningOf, isFounded, type WantedIdentity } from '../storage/directory/open-directory.ts'
 import { nodeDisk } from '../storage/disk/node-disk.ts'
 import { encodeEntry } from '../storage/log/record.ts'
@@ -343,12 +343,13 @@ async function open(
     directory: config.dataDir,
     identity,
     newRunId: randomBytes(8).toString('hex'),
+    bootId: await readBootId().catch(() => null),
     leaseMs: config.leaseReads ? config.electionTimeoutMinMs : 0,
     segmentBytes: config.segmentBytes,
     reserveBytes: config.diskReserveBytes,
     after: systemClock.after,
     onTornTail: (tail) => {
-      const sentence = `Cut ${tail.bytes} bytes from the end of ${tail.file}: a write that was never acknowledged (${tail.problem})`
+      const sentence = `Cut ${tail.bytes} bytes from the end of ${tail.file}: the last write was interrupted or damaged (${tail.problem})`
       logger.warn({ event: 'torn-tail', ...tail }, sentence)
     },
     onFailure,

@@ -4,10 +4,19 @@
 
 import assert from 'node:assert/strict'
 import { type FatalError, StorageFullError } from '../base/errors.ts'
-import type { DiskRoom, IncomingSnapshot, Run, SnapshotFile, Storage, StoredSnapshot } from '../node/ports.ts'
+import type {
+  CommitState,
+  DiskRoom,
+  IncomingSnapshot,
+  Run,
+  SnapshotFile,
+  Storage,
+  StoredSnapshot,
+} from '../node/ports.ts'
 import type { Entry, EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import type { Recovered, Save } from '../raft/work.ts'
+import { CommitSaver } from './commit-saver.ts'
 import { diskFailure } from './damage.ts'
 import type { DirectoryOptions, OpenedDirectory } from './directory/open-directory.ts'
 import { holdsNothing, openDirectory } from './directory/open-directory.ts'
@@ -25,7 +34,7 @@ export interface StorageOptions extends DirectoryOptions {
   readonly reserveBytes?: number
   /** Runs once after a delay; the returned function cancels it. */
   readonly after: (delayMs: number, run: () => void) => () => void
-  /** The start cut off the remains of a write that was never acknowledged. */
+  /** The start cut off the remains of a write that was interrupted or damaged. */
   readonly onTornTail?: (tail: TornTail) => void
   /** The disk is full, or has space again. Called at each change of `isFull`, but not for its first value. */
   readonly onSpace?: (isFull: boolean) => void
@@ -33,7 +42,7 @@ export interface StorageOptions extends DirectoryOptions {
   readonly onFailure?: (error: FatalError) => void
 }
 
-/** After this time without a write, the last acknowledged write is marked as durable, too. */
+/** After this time without a write, a vote gets its second copy, and a sole voter saves its commit index. */
 const idleMs = 50
 
 /**
@@ -93,6 +102,7 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
 
 export class DurableStorage implements Storage {
   readonly recovered: Recovered
+  readonly found: CommitState
   /** The run that began when the storage was opened. */
   readonly run: Run
   /** How long an earlier run may have promised not to vote (small-files/metafile.ts). */
@@ -106,12 +116,13 @@ export class DurableStorage implements Storage {
   readonly background: Disk
   readonly #options: StorageOptions
   readonly #metafile: Metafile
+  readonly #commits: CommitSaver
   readonly #log: Log
   readonly #space: Space
   readonly #snapshots: SnapshotStore
   /** Groups that wait for the write in progress, oldest first. */
   #pending: Group[] = []
-  /** A group or a mark is being written. `#work` resolves when nothing is left to write. */
+  /** A group or the copy of a vote is being written. `#work` resolves when nothing is left to write. */
   #busy = false
   #work: Promise<void> = Promise.resolve()
   #inFlight: Group | null = null
@@ -120,8 +131,11 @@ export class DurableStorage implements Storage {
   #currentTerm: number
   #failure: FatalError | null = null
   #closing: Promise<void> | null = null
-  /** Whether something was written that no mark covers yet. */
-  #unmarked = true
+  /** Whether something is left to do in the next idle moment. */
+  #hasChores = false
+  #isSoleVoter = false
+  /** The last entry on the disk. Null during a write, which a full disk may end halfway. */
+  #lastWritten: EntryId | null
   #writes = 0
   #writesSinceVote = 0
   /** How often the timer found the newest write in progress, and how often it has found an idle disk since then. */
@@ -135,7 +149,7 @@ export class DurableStorage implements Storage {
     opened: OpenedDirectory,
     { background, space, log, snapshots }: { background: Disk; space: Space; log: Log; snapshots: SnapshotStore },
   ) {
-    const { metafile, recovered, run, promisedMs, isNew, isLogSuperseded } = opened
+    const { metafile, recovered, run, promisedMs, isNew } = opened
     this.#options = options
     this.#metafile = metafile
     // A caller may ignore the failure of its own file. But the directory also holds the names of the log's files.
@@ -152,9 +166,11 @@ export class DurableStorage implements Storage {
     this.promisedMs = promisedMs
     this.isNew = isNew
     this.#lastIndex = recovered.lastIndex
+    this.#lastWritten = { index: recovered.lastIndex, term: (recovered.termRuns.at(-1) ?? recovered.base).term }
     this.#currentTerm = recovered.hardState.currentTerm
-    this.#unmarked = recovered.lastIndex > recovered.base.index || isLogSuperseded
-    this.#watchForIdleness()
+    const { commitIndex, commitTerm, isUnconfirmed } = metafile.content
+    this.found = { commitIndex, commitTerm, isUnconfirmed }
+    this.#commits = new CommitSaver(metafile, { after: options.after, onFailure: (error) => this.fail(error) })
   }
 
   /** The stored identity. An existing directory keeps its founding configuration and its incarnation. */
@@ -195,6 +211,11 @@ export class DurableStorage implements Storage {
     const durable = group.add(save)
     this.#start()
     return durable
+  }
+
+  note(state: CommitState, isSoleVoter: boolean): void {
+    this.#isSoleVoter = isSoleVoter
+    this.#commits.note(state)
   }
 
   read(from: number, through: number, maxBytes: number): Promise<readonly Entry[]> {
@@ -254,8 +275,8 @@ export class DurableStorage implements Storage {
   }
 
   /**
-   * Finishes the write in progress and marks it as durable. Otherwise the next start could take damage to it for a torn
-   * write. Saves that wait for disk space are rejected.
+   * Finishes the write in progress, and saves where the log ends. Otherwise the next start could take damage to its end
+   * for a torn write. Saves that wait for disk space are rejected.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -268,6 +289,7 @@ export class DurableStorage implements Storage {
     this.#failure = failure
     this.#cancelIdle?.()
     this.#cancelIdle = null
+    this.#commits.stop()
     this.#rejectAll(failure)
     void this.#space.close()
     this.#options.onFailure?.(failure)
@@ -329,10 +351,12 @@ export class DurableStorage implements Storage {
 
   async #commit(group: Group): Promise<void> {
     this.#inFlight = group
-    this.#unmarked = true
+    this.#hasChores ||= this.#isSoleVoter || group.hardState !== null
     this.#busyLooks = 0
     this.#watchForIdleness()
     const { hardState } = group
+    const last = group.entries.at(-1) ?? group.snapshot?.lastIncluded ?? this.#lastWritten
+    this.#lastWritten = null
     if (hardState) {
       await this.#whenRoom(() => this.#metafile.save(hardState))
       this.#writesSinceVote = 0
@@ -345,6 +369,7 @@ export class DurableStorage implements Storage {
     // A failure elsewhere has already rejected these saves.
     if (this.#failure) return
     this.#inFlight = null
+    this.#lastWritten = last && { index: last.index, term: last.term }
     this.#writes++
     group.resolve()
     if (++this.#writesSinceVote === writesBeforeSecondCopy) await this.#whenRoom(() => this.#metafile.double())
@@ -361,43 +386,43 @@ export class DurableStorage implements Storage {
    * One timer serves many writes. It checks whether there were new writes, so that a write does not have to restart it.
    */
   #watchForIdleness(): void {
-    if (this.#cancelIdle || !this.#unmarked || this.#closing || this.#failure) return
+    if (this.#cancelIdle || !this.#hasChores || this.#closing || this.#failure) return
     const writes = this.#writes
     this.#cancelIdle = this.#options.after(idleMs, () => {
       this.#cancelIdle = null
       if (this.#busy) this.#busyLooks++
       this.#idleLooks = this.#busy || this.#writes !== writes ? 0 : this.#idleLooks + 1
-      // A mark in progress would delay the next save, so it is written only when the disk is idle.
-      if (this.#idleLooks > idleWrites * this.#busyLooks && this.#log.hasRoomForMark) this.#startMark()
+      // These writes would delay the next save, so they wait until the disk is idle.
+      if (this.#idleLooks > idleWrites * this.#busyLooks) this.#work = this.#doChores()
       else this.#watchForIdleness()
     })
   }
 
-  #startMark(): void {
+  /** Never rejects. Saves that arrive meanwhile follow immediately. */
+  async #doChores(): Promise<void> {
     this.#busy = true
-    this.#work = this.#mark()
+    this.#hasChores = false
+    await this.#whenRoom(() => this.#metafile.double()).catch((error: unknown) => this.#endAt(error))
+    if (this.#isSoleVoter) void this.#commits.saveNow()
+    await this.#commitPending()
   }
 
-  /** Never rejects. Saves that arrive meanwhile follow immediately. */
-  async #mark(): Promise<void> {
-    try {
-      await this.#whenRoom(() => this.#metafile.double())
-      // A save that has arrived meanwhile goes first.
-      if (this.#pending.length === 0) {
-        await this.#log.mark()
-        this.#unmarked = false
-      }
-    } catch (error) {
-      this.#endAt(error)
-    }
-    await this.#commitPending()
+  /** Never rejects. */
+  async #endRun(): Promise<void> {
+    const state = this.#commits.stop()
+    // An earlier release, to which this node may return, reads only the mark.
+    if (this.#lastIndex > 0) await this.#log.mark().catch((error: unknown) => this.#endAt(error))
+    if (this.#failure) return
+    await this.#metafile.endRun(state, this.#lastWritten).catch((error: unknown) => {
+      if (!isDiskFull(error)) this.fail(error)
+    })
   }
 
   async #close(): Promise<void> {
     this.#cancelIdle?.()
     await this.#space.close()
     await this.#work
-    if (this.#unmarked && !this.#failure) await this.#mark()
+    if (!this.#failure) await this.#endRun()
     try {
       await this.#snapshots.close()
       await this.#space.removed()

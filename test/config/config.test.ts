@@ -337,6 +337,7 @@ describe('the defaults', () => {
       leaseReads: false,
       maxClockDriftPpm: 100_000,
       rpcTimeoutMs: 5000,
+      bootWaitMs: 30_000,
       segmentBytes: 16 * 1024 * 1024,
       snapshotThreshold: 5000,
       maxLogEntries: 10_000,

@@ -113,6 +113,8 @@ export interface HeldRead extends Held<readonly Entry[]> {
 }
 
 export class FakeStorage implements Storage {
+  readonly found = { commitIndex: 0, commitTerm: 0, isUnconfirmed: false }
+  readonly note = () => {}
   readonly recovered: Recovered
   readonly entries: readonly Entry[]
   /** Every save that was requested. */

@@ -70,7 +70,7 @@ export interface Opened {
   readonly failures: FatalError[]
   /** Saves with the next save ID. */
   save(entries: readonly Entry[], hardState?: HardState | null, snapshot?: SnapshotMetadata | null): Promise<void>
-  /** Lets the log become idle, and waits until it has written its mark. */
+  /** Lets the log become idle, and waits until it has copied its vote. */
   settle(): Promise<void>
 }
 
@@ -109,7 +109,7 @@ export async function open(disk: Disk, overrides: Partial<StorageOptions> = {}):
       await turn()
       time.fire()
     }
-    // This save completes after the mark is written.
+    // This save completes after that copy.
     await turn()
     await save([])
   }

@@ -91,6 +91,9 @@ export const MemberResponse = Type.Object({
           ),
         ),
         instance: Type.Optional(InstanceResponse),
+        unconfirmedMs: Type.Optional(
+          Type.Number({ description: 'What is left of BOOT_WAIT_MS; missing once its vote counts fully' }),
+        ),
         listener: Type.Optional(ListenerResponse),
         snapshotTurn: Type.Optional(
           Type.Object(

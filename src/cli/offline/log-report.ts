@@ -129,8 +129,8 @@ function verdictOf({ inspection: { verdict, snapshots }, heldBy }: Looked): stri
       const { file, offset, bytes, problem } = verdict.tail
       const cause =
         heldBy === null
-          ? 'A write was interrupted before it was acknowledged.'
-          : 'A write is in progress, or was interrupted before it was acknowledged.'
+          ? 'The last write was interrupted or damaged.'
+          : 'The last write is in progress, or was interrupted or damaged.'
       return `Sound, with a torn tail: ${file}, offset ${offset}. ${problem} ${cause} The next start removes these ${bytes} bytes. You need not do anything.`
     }
     case 'damaged': {

@@ -45,15 +45,22 @@ export async function recover(from: string, to: string, options: RecoverOptions)
   const survivor = await openSurvivor(nodeDisk, source)
   try {
     await refuseUsed(nodeDisk, target)
-    const { identity, recovered } = survivor
+    const { identity, recovered, missing } = survivor
     const last = { index: recovered.lastIndex, term: recovered.termRuns.at(-1)?.term ?? recovered.base.term }
     const writtenAt = new Date(recovered.lastTimes.timestampMs).toISOString()
     const name = nodeName(identity.nodeId)
-    const found = { node: name, cluster: identity.cluster, last: { ...last, timestamp: writtenAt } }
+    const found = {
+      node: name,
+      cluster: identity.cluster,
+      last: { ...last, timestamp: writtenAt },
+      ...(missing && { missing }),
+    }
     const others = considerOthers(last, await askMembers(survivor, options))
     if (others.objections.length > 0 && !options.force)
       return refusedFor(others.objections, { ...found, recovered: false })
-    const warning = await outvotedWarning(survivor)
+    const loss =
+      missing && `The end of this log is damaged: the entries ${missing.from} to ${missing.through} are missing.`
+    const warning = [loss, await outvotedWarning(survivor)].filter((each) => each !== null).join('\n') || null
     const warned = (json: object, text: string) =>
       warning === null ? { json, text } : { json: { ...json, warning }, text: `${text}\n${warning}` }
     if (!options.acceptLoss) {
@@ -65,7 +72,10 @@ Nothing was changed. With --accept-loss, ${name} becomes the only member of a ne
       return { ...warned({ ...found, recovered: false }, text), exitCode: cliExitCodes.refused }
     }
     const { currentTerm } = recovered.hardState
-    const known = { index: others.last.index, term: Math.max(others.last.term, currentTerm) }
+    const known = {
+      index: Math.max(others.last.index, missing?.through ?? 0),
+      term: Math.max(others.last.term, currentTerm),
+    }
     const after = spread(beginningAfter(known, Date.now()), Math.random())
     const recovery = recoveryOf(survivor, after, nextTurn, commandDigest)
     await beginCluster({ directory: target, ...recovery, after, segmentBytes })

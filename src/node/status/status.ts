@@ -202,6 +202,7 @@ export class Status {
       ...(storeDigests.newest.length > 0 && { digests: storeDigests.newest }),
       ...(this.#core.isStopping && { isStopping: true }),
       ...(instance !== null && { instance }),
+      ...(raft.unconfirmedUntilMs !== null && { unconfirmedMs: Math.max(raft.unconfirmedUntilMs - nowMs, 0) }),
       ...(listener !== null && { listener }),
       ...(snapshotTurn !== null && { snapshotTurn }),
     }

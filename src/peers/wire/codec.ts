@@ -1,6 +1,7 @@
 // Encodes the messages between nodes as frames, and decodes them. `from` and `to` are not sent: both nodes know them
 // from the handshake. Records, payloads and snapshot bytes follow the header unchanged.
 
+import { since } from '../../base/cluster-version.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { CommandState } from '../../node/contract.ts'
 import type { PeerMessage, SnapshotAck, SnapshotChunk, SnapshotOffer } from '../../node/peer-messages.ts'
@@ -57,7 +58,7 @@ export function encodeMessage(message: PeerMessage): Frame {
     }
     case 'RequestPreVoteResponse':
     case 'RequestVoteResponse':
-      return header([messageTypes[message.type], term, message.voteGranted])
+      return header([messageTypes[message.type], term, message.voteGranted, ...(message.isUnconfirmed ? [true] : [])])
     case 'AppendEntries':
       return encodeAppendEntries(message)
     case 'AppendEntriesResponse':
@@ -170,6 +171,13 @@ const typesWithBody: ReadonlySet<PeerMessage['type']> = new Set([
   'QuoteResponse',
 ] as const)
 
+/** Leaves out what a peer of this version would refuse. */
+export function forVersion(message: PeerMessage, version: number | null): PeerMessage {
+  if ((version ?? 0) >= since.unconfirmedVotes || !('isUnconfirmed' in message)) return message
+  const { isUnconfirmed: _, ...vote } = message
+  return vote
+}
+
 /** Throws a ProtocolError for anything that `encodeMessage` would not have produced. */
 export function decodeMessage(fields: Fields, body: Uint8Array, conversation: Conversation): PeerMessage {
   const message = decodeFields(fields, body, conversation)
@@ -191,8 +199,10 @@ function decodeFields(fields: Fields, body: Uint8Array, conversation: Conversati
       return { type, from, to, term, lastEntry, leadershipTransfer: fields.boolean('leadershipTransfer') }
     }
     case 'RequestPreVoteResponse':
-    case 'RequestVoteResponse':
-      return { type, from, to, term, voteGranted: fields.boolean('voteGranted') }
+    case 'RequestVoteResponse': {
+      const vote = { type, from, to, term, voteGranted: fields.boolean('voteGranted') }
+      return fields.hasMore && fields.boolean('isUnconfirmed') ? { ...vote, isUnconfirmed: true } : vote
+    }
     case 'AppendEntries':
       return decodeAppendEntries(fields, term, body, conversation)
     case 'AppendEntriesResponse':

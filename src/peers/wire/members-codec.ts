@@ -86,6 +86,7 @@ const laterFields = {
   isStopping: Type.Optional(Type.Literal(true)),
   digests: Type.Optional(Type.Array(Type.Object({ index: whole, digest: whole }), { maxItems: 16 })),
   instance: Type.Optional(instance),
+  unconfirmedMs: Type.Optional(amount),
   listener: Type.Optional(
     Type.Object({
       deliveredIndex: whole,

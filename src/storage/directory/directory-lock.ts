@@ -141,7 +141,7 @@ async function livingOwner(directory: string, number: number): Promise<LockOwner
 async function holds(directory: string, path: string, owner: LockOwner): Promise<boolean> {
   if (owner.released) return false
   // Another boot id is an earlier boot of this machine, or another machine.
-  const isNear = owner.bootId === (await bootId()) && owner.pidNamespace === (await pidNamespace())
+  const isNear = owner.bootId === (await readBootId()) && owner.pidNamespace === (await pidNamespace())
   if (!isNear) return await isRefreshed(directory, path)
   const stat = await readIfThere(`/proc/${owner.pid}/stat`)
   if (stat === null) return isHidden(owner.pid) && (await isRefreshed(directory, path))
@@ -187,14 +187,14 @@ async function describeSelf(): Promise<LockOwner> {
   if (started === null) throw new Error('Cannot find this process in /proc')
   return {
     pid: process.pid,
-    bootId: await bootId(),
+    bootId: await readBootId(),
     pidNamespace: await pidNamespace(),
     startTime: started,
     released: false,
   }
 }
 
-async function bootId(): Promise<string> {
+export async function readBootId(): Promise<string> {
   return (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim()
 }
 

@@ -19,7 +19,7 @@ import type { SlotState } from '../small-files/slot-file.ts'
 import { slotStates } from '../small-files/slot-file.ts'
 import { snapshotsIn, verifyNamed } from '../snapshots/recover-snapshots.ts'
 import { SnapshotFileError, snapshotName } from '../snapshots/snapshot-file.ts'
-import { judgeDirectory, type Reading } from './judge-directory.ts'
+import { judgeDirectory, type Reading, refuseShortLog } from './judge-directory.ts'
 
 export interface Inspection {
   readonly metafile: InspectedMetafile | null
@@ -64,7 +64,7 @@ export type Verdict =
   | { readonly kind: 'sound' }
   /** The directory has no node yet. The next start would create one. */
   | { readonly kind: 'new' }
-  /** The next start cuts off the torn tail. Nothing is lost, because that write was never acknowledged. */
+  /** The next start cuts off the torn tail. It holds no entry that is known to be committed. */
   | { readonly kind: 'torn'; readonly tail: TornTail }
   /** The next start refuses the directory. */
   | { readonly kind: 'damaged'; readonly damage: DamageError }
@@ -93,7 +93,8 @@ async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspectio
   let verdict: Verdict
   try {
     const judged = await judgeDirectory(disk, directory, reading)
-    // The node also opens these two files. Its results file is not checked, because the node can start without it.
+    if (judged !== null) refuseShortLog(directory, judged)
+    // The node also opens these files. Its results file is not checked, because the node can start without it.
     await checkKnownPeers(disk, directory)
     await readCursor(disk, directory)
     await readListenerPosition(disk, directory)

@@ -2,12 +2,13 @@
 // code, so the commands say what a start will do. Every function here throws FatalError (dataError) to refuse the
 // directory.
 
-import { misplaced } from '../damage.ts'
+import type { EntryId } from '../../raft/entry.ts'
+import { damaged, misplaced } from '../damage.ts'
 import type { ReadOnlyDisk } from '../disk/disk.ts'
 import type { ScannedLog } from '../log/recover-log.ts'
 import { findLog, isLogUnused, readLog } from '../log/recover-log.ts'
 import type { LogIdentity } from '../log/segment.ts'
-import { logIdentity } from '../log/segment.ts'
+import { logIdentity, segmentName } from '../log/segment.ts'
 import type { MetafileContent } from '../small-files/metafile.ts'
 import { metafileName, readMetafile } from '../small-files/metafile.ts'
 import { newcomerName } from '../small-files/newcomer-file.ts'
@@ -24,6 +25,8 @@ export interface JudgedDirectory {
   /** The log does not hold the last entry of the newest snapshot, so it must begin again after the snapshot. */
   readonly isLogSuperseded: boolean
   readonly logIdentity: LogIdentity
+  /** Entries that were on this disk, and are gone from the end of the log. Only `recover` accepts such a directory. */
+  readonly missing: { readonly from: number; readonly through: number } | null
 }
 
 /** What was read of a directory, even if it was refused then. */
@@ -52,7 +55,7 @@ export async function judgeDirectory(
 export async function judge(
   disk: ReadOnlyDisk,
   directory: string,
-  { identity, hardState }: MetafileContent,
+  { identity, hardState, commitIndex, commitTerm, lastAtStop }: MetafileContent,
   reading: Pick<Reading, 'log'> = { log: null },
 ): Promise<JudgedDirectory> {
   const { cluster, incarnation } = identity
@@ -70,7 +73,28 @@ export async function judge(
     )
   }
   const isLogSuperseded = !isLogCurrent(directory, scanned, newest)
-  return { scanned, snapshots, isLogSuperseded, logIdentity: logOf }
+  const wanted = lastAtStop ?? { index: commitIndex, term: commitTerm }
+  const missing = missingBefore(wanted, isLogSuperseded ? null : scanned.contents, newest?.index ?? 0)
+  return { scanned, snapshots, isLogSuperseded, logIdentity: logOf, missing }
+}
+
+function missingBefore({ index, term }: EntryId, log: ScannedLog['contents'] | null, snapshotIndex: number) {
+  if (index <= snapshotIndex || log?.termAt(index) === term) return null
+  if (log === null || log.lastIndex < index) return { from: (log?.lastIndex ?? snapshotIndex) + 1, through: index }
+  // The lost write had replaced entries, which are back now. Only the wanted one is known to be among them.
+  return { from: index, through: index }
+}
+
+export function refuseShortLog(directory: string, { missing, scanned }: JudgedDirectory): void {
+  if (missing === null) return
+  const { segment, offset } = scanned.torn?.at ?? scanned.end
+  throw damaged(
+    `${directory}/${segmentName(segment)}`,
+    offset,
+    `The log ends too early: the entries ${missing.from} to ${missing.through} were on this disk, and are missing.`,
+    'If the other members accept writes, move the whole data directory away, and let this node join again. ' +
+      'Restore a backup, or give up these entries with `raft-sidecar recover`, only if no other member has the data.',
+  )
 }
 
 /** An interrupted restore may have left any files. */

@@ -30,6 +30,7 @@ import {
   type JudgedDirectory,
   judge,
   refuseHalfRestored,
+  refuseShortLog,
   refuseWithoutMetafile,
   restoringName,
 } from './judge-directory.ts'
@@ -57,6 +58,8 @@ export interface DirectoryOptions {
   readonly newRunId: string
   /** How long this process promises not to vote (raft/lease.ts). Default: 0, without LEASE_READS. */
   readonly leaseMs?: number
+  /** Changes with each boot of the machine. Default: the system has none. */
+  readonly bootId?: string | null
   /** Size of a log segment. A start reads one segment at a time into memory. */
   readonly segmentBytes: number
 }
@@ -85,10 +88,13 @@ export async function openDirectory(options: DirectoryOptions): Promise<OpenedDi
   const { content } = metafile
   checkIdentity(options, content.identity)
   const judged = await judge(disk, directory, content)
-  await settleLog(disk, directory, judged.scanned)
+  refuseShortLog(directory, judged)
   const recovered = recover(content, judged)
   const { promisedMs } = content
-  const run = await metafile.beginRun(options.newRunId, options.leaseMs ?? 0)
+  // The metafile comes first. After the cut, nothing else would show that the log was torn.
+  const start = { bootId: options.bootId ?? null, isTorn: judged.scanned.torn !== null }
+  const run = await metafile.beginRun(options.newRunId, options.leaseMs ?? 0, start)
+  await settleLog(disk, directory, judged.scanned)
   return { ...judged, metafile, recovered, run, promisedMs, isNew }
 }
 

@@ -1,5 +1,5 @@
 // Reads the data directory of one member of a cluster whose majority is lost. Changes nothing, and accepts only a
-// directory with which the node could start.
+// directory with which the node could start, or whose log only lacks its end.
 
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
 import type { Entry } from '../../raft/entry.ts'
@@ -12,12 +12,13 @@ import { type Identity, metafileName } from '../small-files/metafile.ts'
 import { hasApplicationState, snapshotName, type VerifiedSnapshot } from '../snapshots/snapshot-file.ts'
 import { OpenSnapshot } from '../snapshots/stored-snapshot.ts'
 import { entriesOf } from './inspect-directory.ts'
-import { judgeDirectory, type Reading } from './judge-directory.ts'
+import { type JudgedDirectory, judgeDirectory, type Reading } from './judge-directory.ts'
 import { recover } from './open-directory.ts'
 
 export interface Survivor {
   readonly identity: Identity
   readonly recovered: Recovered
+  readonly missing: JudgedDirectory['missing']
   /** The newest snapshot, or null when there is none. The caller must close it. */
   readonly snapshot: OpenSnapshot | null
   readonly hasApplicationState: boolean
@@ -42,6 +43,7 @@ export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promi
     return {
       identity: metafile.identity,
       recovered: recover(metafile, judged),
+      missing: judged.missing,
       snapshot: newest && (await open(disk, directory, newest)),
       hasApplicationState: newest !== null && hasApplicationState(newest),
       position: await readCursor(disk, directory),

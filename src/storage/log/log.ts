@@ -146,11 +146,6 @@ export class Log {
     this.#removeUnwanted()
   }
 
-  /** Whether a mark can be written without waiting for a new segment. */
-  get hasRoomForMark(): boolean {
-    return this.#isMarked || this.#hasRoomHere || this.#allocator.isReady
-  }
-
   /** Writes an empty batch. It proves that everything before it was durable. */
   async mark(): Promise<void> {
     if (this.#isMarked) return

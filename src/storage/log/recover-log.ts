@@ -1,7 +1,8 @@
 // Reads the whole log at the start, and tells corruption from a torn write. At most one write is in progress, so only
 // the last batch can be torn. Each batch has a durable mark: the position up to which the log was durable when the
 // batch was written. A bad batch before the highest mark, or before a segment with data, is corruption and is refused.
-// Any other bad batch is a torn write. It was never acknowledged, and is cut off.
+// Any other bad batch is taken for a torn write, and is cut off. Damage to the last write looks the same. So
+// the start also compares the log with the metafile, and the node is unconfirmed afterwards (raft/confirmation.ts).
 
 import { messageOf } from '../../base/errors.ts'
 import { damaged, misplaced } from '../damage.ts'
@@ -20,7 +21,7 @@ import {
   segmentNumber,
 } from './segment.ts'
 
-/** What the start cut off the end of the log: the remains of a write that was never acknowledged. */
+/** What the start cut off the end of the log: the remains of a write that was interrupted or damaged. */
 export interface TornTail {
   readonly file: string
   readonly offset: number

@@ -1,10 +1,12 @@
 // The identity of this node, its term and vote (§5.2), and the runs of its process. Term and vote must be durable
 // before anything that depends on them leaves the node. A run must be counted before its process sends anything. The
 // value is JSON, so that an operator can read it.
+//
+// It also says how long the log must be at least, because the log cannot show that its own end is gone.
 
 import assert from 'node:assert/strict'
 import { fieldsOf, parseJson } from '../../json/json.ts'
-import type { Run, SnapshotFile } from '../../node/ports.ts'
+import type { CommitState, Run, SnapshotFile } from '../../node/ports.ts'
 import { type Configuration, isConfiguration } from '../../raft/configuration.ts'
 import type { EntryId, NodeId } from '../../raft/entry.ts'
 import type { HardState } from '../../raft/work.ts'
@@ -60,6 +62,9 @@ export interface Identity {
 export class Metafile {
   readonly #slots: SlotFile
   #content: MetafileContent
+  /** Each write begins with the content that the one before has left. */
+  #lastWrite: Promise<unknown> = Promise.resolve()
+  #isVoteDoubled = true
 
   private constructor(slots: SlotFile, content: MetafileContent) {
     this.#slots = slots
@@ -72,6 +77,7 @@ export class Metafile {
       hardState: { currentTerm, votedFor: null },
       run: null,
       promisedMs: null,
+      ...{ commitIndex: 0, commitTerm: 0, isUnconfirmed: false, bootId: null, lastAtStop: null },
     }
     const slots = await SlotFile.create(disk, directory, metafileName, metafileFormat, encode(content))
     return new Metafile(slots, content)
@@ -96,32 +102,53 @@ export class Metafile {
       hardState.currentTerm > mine.currentTerm || mine.votedFor === null || hardState.votedFor === mine.votedFor,
       `the vote of term ${mine.currentTerm} would go from ${mine.votedFor} to ${hardState.votedFor}`,
     )
-    await this.#write({ ...this.#content, hardState })
+    await this.#write({ hardState })
+  }
+
+  /** May be called during another save. */
+  saveCommit({ commitIndex, commitTerm, isUnconfirmed }: CommitState): Promise<void> {
+    return this.#write({ commitIndex, commitTerm, isUnconfirmed })
+  }
+
+  /** Records an orderly stop in both slots. Nothing may be written to the log after this call. */
+  async endRun({ commitIndex, commitTerm, isUnconfirmed }: CommitState, lastAtStop: EntryId | null): Promise<void> {
+    await this.#write({ commitIndex, commitTerm, isUnconfirmed, lastAtStop })
+    await this.#slots.double()
   }
 
   /**
    * Counts a new run of the process. Both slots record the run, so that damage to one slot does not undo it. Do not
    * call this during a save.
    */
-  async beginRun(id: string, leaseMs: number): Promise<Run> {
+  async beginRun(id: string, leaseMs: number, { bootId = null, isTorn = false }: Start = {}): Promise<Run> {
     const before = this.#content.run
     const former = before === null ? [] : [before.id, ...before.former].slice(0, keptFormerRuns)
     const run: Run = { number: (before?.number ?? 0) + 1, id, former }
     const before0 = this.#content.promisedMs
     const promisedMs = leaseMs === 0 ? before0 : Math.max(before0 ?? 0, leaseMs)
-    await this.#write({ ...this.#content, run, promisedMs })
+    const { bootId: lastBootId, isUnconfirmed: wasUnconfirmed } = this.#content
+    const hasBooted = bootId !== null && lastBootId !== null && bootId !== lastBootId
+    const isUnconfirmed = wasUnconfirmed || hasBooted || isTorn
+    await this.#write({ run, promisedMs, isUnconfirmed, bootId: bootId ?? lastBootId, lastAtStop: null })
     await this.#slots.double()
     return run
   }
 
-  async #write(content: MetafileContent): Promise<void> {
-    await this.#slots.write(encode(content))
-    this.#content = content
+  #write(changed: Partial<MetafileContent>): Promise<void> {
+    const written = this.#lastWrite.then(async () => {
+      const content = { ...this.#content, ...changed }
+      await this.#slots.write(encode(content))
+      this.#content = content
+      // The slots alternate, so any write is the second copy of the vote before it.
+      this.#isVoteDoubled = changed.hardState === undefined
+    })
+    this.#lastWrite = written.catch(() => {})
+    return written
   }
 
-  /** Writes the second copy (see SlotFile). Call it in an idle moment. */
-  double(): Promise<void> {
-    return this.#slots.double()
+  /** Writes the second copy of term and vote, unless it exists (see SlotFile). Call it in an idle moment. */
+  async double(): Promise<void> {
+    if (!this.#isVoteDoubled) await this.#write({})
   }
 
   close(): Promise<void> {
@@ -129,7 +156,18 @@ export class Metafile {
   }
 }
 
-export interface MetafileContent {
+interface Start {
+  /** Changes with each boot of the machine. Null when the system has none. */
+  readonly bootId?: string | null
+  /** The start is about to cut off the end of the log. */
+  readonly isTorn?: boolean
+}
+
+export interface MetafileContent extends CommitState {
+  /** The boot of the newest run that knew its boot. */
+  readonly bootId: string | null
+  /** The last entry of the log, if the newest run has stopped in an orderly way. */
+  readonly lastAtStop: EntryId | null
   readonly identity: Identity
   readonly hardState: HardState
   /** The newest run, or null before the first. */
@@ -147,7 +185,11 @@ export async function readMetafile(disk: ReadOnlyDisk, directory: string): Promi
   return decode(path, await readSlotValue(disk, path, metafileFormat))
 }
 
-interface Content extends Omit<Identity, 'after'>, HardState {
+/** Releases before 0.7 write no CommitState, `bootId` or `stop`, but they keep those that they find. */
+interface Content extends Omit<Identity, 'after'>, HardState, Partial<CommitState> {
+  readonly bootId?: string | null
+  /** It names its run, because a run of an earlier release may have shortened the log since then. */
+  readonly stop?: (EntryId & { readonly run: number }) | null
   /** Missing when 0.4 wrote the file. */
   readonly after?: EntryId
   readonly run: Run | null
@@ -156,9 +198,10 @@ interface Content extends Omit<Identity, 'after'>, HardState {
   readonly promisedMs?: number | null
 }
 
-function encode({ identity, hardState, run, promisedMs }: MetafileContent): Buffer {
+function encode({ identity, hardState, lastAtStop, ...rest }: MetafileContent): Buffer {
   const { currentTerm, votedFor } = hardState
-  const content: Content = { ...identity, currentTerm, votedFor, run, usedLeases: promisedMs !== null, promisedMs }
+  const stop = rest.run && lastAtStop && { run: rest.run.number, ...lastAtStop }
+  const content: Content = { ...identity, currentTerm, votedFor, usedLeases: rest.promisedMs !== null, ...rest, stop }
   return Buffer.from(JSON.stringify(content))
 }
 
@@ -166,9 +209,26 @@ function decode(path: string, bytes: Buffer): MetafileContent {
   const value = parseJson(bytes.toString())
   if (!isContent(value)) throw misplaced(path, 'Its content is not that of a metafile.')
   const { currentTerm, votedFor, run, usedLeases, promisedMs, after = { index: 0, term: 0 }, ...rest } = value
-  const identity = { ...rest, after }
-  // A run of 0.4 may have turned LEASE_READS on after a later release wrote `promisedMs`.
-  return { identity, hardState: { currentTerm, votedFor }, run, promisedMs: promisedMs ?? (usedLeases ? 0 : null) }
+  const {
+    commitIndex = 0,
+    commitTerm = 0,
+    isUnconfirmed = false,
+    bootId = null,
+    stop,
+    ...identity
+  } = { ...rest, after }
+  return {
+    identity,
+    hardState: { currentTerm, votedFor },
+    run,
+    // A run of 0.4 may have turned LEASE_READS on after a later release wrote `promisedMs`.
+    promisedMs: promisedMs ?? (usedLeases ? 0 : null),
+    commitIndex,
+    commitTerm,
+    isUnconfirmed,
+    bootId,
+    lastAtStop: stop && stop.run === run?.number ? { index: stop.index, term: stop.term } : null,
+  }
 }
 
 /** The checksum protects the values. This check is for a file that something else wrote. */
@@ -181,13 +241,17 @@ function isContent(value: unknown): value is Content {
     isConfiguration(content.foundingConfiguration) &&
     isTexts(content.founders) &&
     typeof content.foundingDigest === 'string' &&
-    (content.after === undefined || isAfter(content.after)) &&
+    (content.after === undefined || isEntryId(content.after)) &&
     isCount(content.joinedIndex, 0) &&
     (content.restoredFrom === null || isSnapshotFile(content.restoredFrom)) &&
     isCount(content.currentTerm, 0) &&
     (content.votedFor === null || typeof content.votedFor === 'string') &&
     (content.run === null || isRun(content.run)) &&
     typeof content.usedLeases === 'boolean' &&
+    isCount(content.commitIndex ?? 0, 0) &&
+    typeof (content.isUnconfirmed ?? false) === 'boolean' &&
+    isCount(content.commitTerm ?? 0, 0) &&
+    (!content.stop || isEntryId(content.stop)) &&
     (content.promisedMs === undefined || content.promisedMs === null || isCount(content.promisedMs, 0))
   )
 }
@@ -196,7 +260,7 @@ function isTexts(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Object.values(value).every((each) => typeof each === 'string')
 }
 
-function isAfter(value: unknown): boolean {
+function isEntryId(value: unknown): boolean {
   const { index, term } = fieldsOf<EntryId>(value)
   return isCount(index, 0) && isCount(term, 0)
 }

@@ -74,7 +74,7 @@ Node       n1 of cluster orders, incarnation 00112233aabbccdd
 Cluster    founded with n1, n2
 Runs       1, the last one 8899aabbccddeeff
 Term       2, no vote given
-Metafile   slot 0: version 7, sound; slot 1: version 6, sound
+Metafile   slot 0: version 7, sound; slot 1: version 8, sound
 Log        entries 1 to 4
 Durable    at least to segment 1, offset 488: entry 4
 
@@ -102,7 +102,7 @@ test('`log verify --json` prints the whole report as JSON', async (t) => {
     [metafile.cluster, metafile.nodeId, metafile.currentTerm, metafile.votedFor],
     ['orders', 'n1', 2, null],
   )
-  assert.deepEqual(metafile.slots, [{ version: 7 }, { version: 6 }])
+  assert.deepEqual(metafile.slots, [{ version: 7 }, { version: 8 }])
   assert.deepEqual(metafile.run, { number: 1, id: '8899aabbccddeeff', former: [] })
   assert.deepEqual(log, { firstIndex: 1, lastIndex: 4, isSuperseded: false })
   assert.deepEqual(mark, { segment: 1, offset: 488, index: 4 })
@@ -259,9 +259,11 @@ test('`log verify` reports a torn tail, and that the directory is sound', async 
   const { save, storage } = await open(nodeDisk, { directory })
   await save([entry({ term: 1, index: 1 })], { currentTerm: 1, votedFor: null })
   await save([entry({ term: 1, index: 2 })])
-  // Keep the segment as it would be after a crash, without the data that `close` writes.
+  // Keep the files as they would be after a crash, without the data that `close` writes.
   const then = await readFile(join(directory, firstSegment))
+  const metafile = await readFile(join(directory, 'metafile'))
   await storage.close()
+  await writeFile(join(directory, 'metafile'), metafile)
   const last = then.lastIndexOf('RBAT')
   await writeFile(join(directory, firstSegment), then.fill(0, last + 60, last + 70))
   const { exitCode, stdout } = await look(directory, 'verify')
@@ -270,7 +272,7 @@ test('`log verify` reports a torn tail, and that the directory is sound', async 
   assert.match(
     stdout,
     new RegExp(
-      `\nSound, with a torn tail: ${directory}/${firstSegment}, offset ${last}\\. .* A write was interrupted before it was acknowledged\\. The next start removes these \\d+ bytes\\. You need not do anything\\.\n$`,
+      `\nSound, with a torn tail: ${directory}/${firstSegment}, offset ${last}\\. .* The last write was interrupted or damaged\\. The next start removes these \\d+ bytes\\. You need not do anything\\.\n$`,
     ),
   )
   const { verdict, tornTail } = JSON.parse((await look(directory, 'verify', '--json')).stdout)
@@ -321,7 +323,7 @@ test('`log verify` reports a torn slot of the metafile', async (t) => {
   await flip(directory, 'metafile', 100)
   const { exitCode, stdout } = await look(directory, 'verify')
   assert.equal(exitCode, 0)
-  assert.match(stdout, /^Metafile {3}slot 0: It does not match its checksum; slot 1: version 6, sound$/m)
+  assert.match(stdout, /^Metafile {3}slot 0: It does not match its checksum; slot 1: version 8, sound$/m)
 })
 
 test('`log verify` names the process that holds the directory, because that process may still write', async (t) => {

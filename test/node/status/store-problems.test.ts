@@ -318,3 +318,11 @@ test('the status counts all overdue schedules with the same expression at once',
     [10_000],
   )
 })
+
+test('a log whose time is ahead is reported without any queue or schedule, with both ways out', () => {
+  const [problem] = findProblems(nodeStatus({ store: { ...store, timeAheadMs: 3_600_000 } }), settings)
+  assert.match(
+    `${problem?.name}: ${problem?.next}`,
+    /^time-ahead: .* wait\..* `raft-sidecar restore` .* loses all later/,
+  )
+})

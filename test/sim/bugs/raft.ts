@@ -510,9 +510,9 @@ export const raftBugs: readonly PlantedBug[] = [
   // Members without a vote
   bug(
     'even number of voters splits into two halves',
-    'raft/election.ts',
-    'const needed = quorum(ids.length)',
-    'const needed = Math.ceil(ids.length / 2)',
+    'raft/confirmation.ts',
+    'const majority = quorum(votes.length)',
+    'const majority = Math.ceil(votes.length / 2)',
   ),
   bug(
     'voter counted twice for a commit',

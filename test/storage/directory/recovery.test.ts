@@ -135,20 +135,20 @@ test('damage in a batch that is not the last one is refused', async () => {
   }
 })
 
-test('damage in the last batch is refused when the log was idle after it', async () => {
+test('damage in the last batch is refused when its commit was saved', async () => {
   const machine = new MemoryDisk()
-  const { save, settle } = await open(machine.mount())
+  const { save, settle, storage } = await open(machine.mount())
   await save(entries(1, 2, 1), { currentTerm: 1, votedFor: 'n1' })
+  storage.note({ commitIndex: 2, commitTerm: 1, isUnconfirmed: false }, false)
   await settle()
   const files = machine.files()
   const bytes = files.get(segment(1)) as Buffer
-  assert.equal(batches(bytes).length, 2)
   for (const damage of [() => bytes.writeUInt8(bytes.readUInt8(100) ^ 1, 100), () => bytes.fill(0, 32, 80)]) {
     damage()
     await assert.rejects(load(files), refusal(segment(1), 32))
   }
-  // The same holds when everything but the mark is erased.
-  bytes.fill(0, 32, batches(bytes)[0])
+  // The same holds when no trace of the batch is left.
+  bytes.fill(0, 32)
   await assert.rejects(load(files), refusal(segment(1), 32))
 })
 

@@ -266,7 +266,7 @@ test('a read during a truncation returns only entries that were not replaced', a
   assert.deepEqual(ids(await storage.read(2, 8, 1e6)), ['1/2', '1/3', '1/4', '2/5', '2/6'])
 })
 
-test('the log writes one mark when it is idle, and none while saves arrive', async () => {
+test('the log needs one sync for each save, and none when it becomes idle', async () => {
   const disk = new MemoryDisk()
   const { save, time } = await open(disk.mount(), { segmentBytes: 65_536 })
   await save([], term1)
@@ -281,17 +281,17 @@ test('the log writes one mark when it is idle, and none while saves arrive', asy
   assert.equal(syncs() - before, 21)
   assert.equal(time.pending, 1)
   time.fire()
-  // The sync of the mark.
-  await runTurnsUntil(() => syncs() - before === 22)
+  await save([])
+  assert.equal(syncs() - before, 21)
   assert.equal(time.pending, 0)
 })
 
-test('the log waits longer for its mark on a slow disk, so that the next save rarely waits for the mark', async () => {
+test('a vote waits longer for its copy on a slow disk, so that the next save rarely waits for that copy', async () => {
   const disk = new MemoryDisk()
   const { save, time } = await open(disk.mount(), { segmentBytes: 65_536 })
   await runTurnsUntil(() => disk.count('rename') === 3)
   const syncs = hold(disk, ({ kind }) => kind === 'sync')
-  const slow = save(entries(1, 1, 0))
+  const slow = save([], term1)
   await runTurnsUntil(() => syncs.held === 1)
   for (let looks = 0; looks < 5; looks++) time.fire()
   syncs.release()

@@ -71,6 +71,9 @@ function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
     if (elsewhere !== null) return [elsewhere]
     if (reachable < needed)
       return [critical('no-leader', `No leader: ${whyMissing(id, missing)}. ${count} ${effect}`, next, withoutLeader)]
+    const wait = bootWait(members)
+    if (wait !== null)
+      return [critical('no-leader', `No leader: ${whyMissing(id, missing)}. ${wait} ${effect}`, next, withoutLeader)]
     const patience = 'If this lasts, run `raft-sidecar why` on every voter.'
     return [critical('no-leader', `No leader: an election is in progress. ${effect}`, patience, withoutLeader)]
   }
@@ -85,6 +88,16 @@ function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
   if (!leader.self || holdsQuorum) return []
   const what = `No majority confirms that ${id} still leads. ${count} ${effect}`
   return [critical('no-quorum', what, missing.length === 0 ? null : next, ['leader'])]
+}
+
+/** Why a bare majority elects no leader yet, as sentences (raft/confirmation.ts). Null when it need not wait. */
+function bootWait(members: readonly MemberStatus[]): string | null {
+  const { missing, reachable, needed } = countVoters(members)
+  const unconfirmed = members.filter(({ role, report }) => role === 'voter' && report?.unconfirmedMs !== undefined)
+  if (missing.length === 0 || reachable > needed || unconfirmed.length === 0) return null
+  const seconds = Math.ceil(Math.max(...unconfirmed.map(({ report }) => report?.unconfirmedMs ?? 0)) / 1000)
+  const cause = `After a boot or a torn write, ${list(unconfirmed.map(({ id }) => id))} may lack acknowledged writes.`
+  return `${cause} So the election waits for one more voter, for another ${seconds} s (BOOT_WAIT_MS).`
 }
 
 /** The cluster has a leader, as another member says, but this node hears nothing from it. */

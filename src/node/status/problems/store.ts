@@ -63,11 +63,15 @@ function countProblems({ queues, schedules, sessions, locks }: StoreStatus): rea
 
 /** The time of the store never goes back, so it stands still after the clocks of a majority were set back. */
 function timeProblems(status: NodeStatus): readonly FoundProblem[] {
-  const { timeAheadMs, queues, schedules } = status.store
-  if (timeAheadMs <= maxTimeAheadMs || queues.length + schedules.count === 0 || !isCurrent(status)) return []
+  const { timeAheadMs } = status.store
+  if (timeAheadMs <= maxTimeAheadMs || !isCurrent(status)) return []
   const ahead = plural(Math.round(timeAheadMs / 60_000), 'minute', 'minutes')
-  const what = `The time of the log is ${ahead} ahead of the clocks. Delayed jobs, retries and schedules wait that much longer.`
-  return [warning('time-ahead', what, 'To check the clocks, run `timedatectl` on every member.')]
+  const what = `The time of the log is ${ahead} ahead of the clocks. Timestamps stand still, so delayed jobs, retries, schedules and timers wait that much longer.`
+  const next = [
+    'To check the clocks, run `timedatectl` on every member. If they are right, you can wait.',
+    'Or keep the data directories, and run `raft-sidecar restore` with a backup from before the jump, which loses all later writes.',
+  ]
+  return [warning('time-ahead', what, next.join(' '))]
 }
 
 /** When no member holds the version back, the leader raises it within a moment. */
