@@ -46,7 +46,8 @@ export class Problems {
 function show(name: string, value: unknown): string {
   if (value === undefined) return ''
   if (secretNames.some((secret) => name === secret)) return ' (value not shown)'
-  // A URL may contain a password. JSON escapes line breaks.
-  const text = String(value).replace(/\/\/[^/@\s]*@/g, '//***@')
+  // A URL may contain a password, and the query of a webhook a token. JSON escapes line breaks.
+  const shown = name === 'APP_WEBHOOK_URL' ? String(value).replace(/\?.*/s, '?***') : String(value)
+  const text = shown.replace(/\/\/[^/@\s]*@/g, '//***@')
   return `=${JSON.stringify(text.length > maxShownLength ? `${text.slice(0, maxShownLength)}…` : text)}`
 }

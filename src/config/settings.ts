@@ -94,7 +94,7 @@ export const settings = Type.Object({
   API_TOKENS_FILE: path('a file with a line NAME ROLE TOKEN for each token'),
   STATUS_LISTEN: text('an address such as 0.0.0.0:4002'),
   APP_URL: text('a URL such as http://127.0.0.1:8080/raft'),
-  APP_WEBHOOK_URL: text('a URL such as http://127.0.0.1:8080/webhook, without a password or a #'),
+  APP_WEBHOOK_URL: text('a URL such as http://127.0.0.1:8080/webhook, without a space, a password or a #'),
   APP_SECRET: Type.Optional(
     Type.String({
       maxLength: 4096,

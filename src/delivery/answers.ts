@@ -209,7 +209,10 @@ function unreadable(answer: HookAnswer, body: string): Failure {
 function judgeElsewhere(answer: HookAnswer): Extract<ApplyOutcome, { type: 'elsewhere' | 'failed' }> {
   const { position } = fieldsIn(answer)
   if (isIndex(position)) return { type: 'elsewhere', position }
-  return unfit(answer, 'answer 409 {"position":N} with the index of the last applied command')
+  return unfit(
+    answer,
+    'answer 409 {"position":N} with the index of the last applied command, as a number without quotes',
+  )
 }
 
 function judgeRejected(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome {

@@ -13,6 +13,8 @@ export interface HookClientOptions {
   /** Limit for the time from sending a request to the last byte of its answer. */
   readonly timeoutMs: number
   readonly maxResponseBytes: number
+  /** Whether a 2xx counts even if its body breaks off or never ends. */
+  readonly needsNoBody?: boolean
   readonly signer: WebhookSigner | null
 }
 
@@ -41,10 +43,12 @@ export class HookClient {
   readonly #clock: Pick<Clock, 'after'>
   readonly #timeoutMs: number
   readonly #signer: WebhookSigner | null
+  readonly #needsNoBody: boolean
   /** Counts the connections that have closed. */
   disconnects = 0
 
-  constructor({ origin, clock, timeoutMs, maxResponseBytes, signer }: HookClientOptions) {
+  constructor({ origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody = false }: HookClientOptions) {
+    this.#needsNoBody = needsNoBody
     this.#origin = origin
     this.#clock = clock
     this.#timeoutMs = timeoutMs
@@ -74,6 +78,8 @@ export class HookClient {
       this.#client.dispatch({ method, path, headers: this.#headers(request), body }, reader)
       return await reader.answer
     } catch (error) {
+      const { status } = reader
+      if (this.#needsNoBody && status >= 200 && status < 300) return { status, retryAfter: null, body: null }
       // A query may hold a token, and this sentence goes to the log and to every member.
       throw new Error(`${method} ${this.#origin}${path.split('?')[0]} got no answer: ${messageOf(error)}`, {
         cause: error,
@@ -111,6 +117,11 @@ class AnswerReader implements Dispatcher.DispatchHandler {
   #status = 0
   #retryAfter: string | null = null
   readonly #parts: Buffer[] = []
+
+  /** 0 until the answer has begun. */
+  get status(): number {
+    return this.#status
+  }
 
   abort(reason: Error): void {
     this.#abortReason = reason

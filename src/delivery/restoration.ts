@@ -81,7 +81,11 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
     return withoutSnapshot(options, `the newest snapshot ends at ${appliedIndex}`)
   }
   const part = await decodePart(stored.application())
-  if (part === null) return withoutSnapshot(options, `the snapshot at ${appliedIndex} has no state of an application`)
+  if (part === null) {
+    const kept =
+      'If this node has run without APP_URL, a file replaced-state-INDEX in DATA_DIR has the state from before'
+    return withoutSnapshot(options, `the snapshot at ${appliedIndex} has no state of an application. ${kept}`)
+  }
   const { position } = part.state
   if (at.position === position && !isRepair) return { type: 'not-behind', appliedIndex }
   // There is no command between `position` and the end of the snapshot. An application that is there has the state of

@@ -12,7 +12,7 @@ import type { NextTurn } from '../store/snapshot.ts'
 import type { Digest } from '../store/store.ts'
 import { emptyState } from './empty-state.ts'
 
-export interface Recovery extends Pick<RestoreOptions, 'state' | 'entries' | 'position' | 'listenerPosition'> {
+export interface Recovery extends Pick<RestoreOptions, 'state' | 'entries' | 'position' | 'listener'> {
   readonly identity: Omit<RestoreOptions['identity'], 'incarnation'>
 }
 
@@ -37,7 +37,11 @@ export function recoveryOf(survivor: Survivor, after: EntryId, nextTurn: NextTur
     // The new log has the same commands, so an application that cannot report its position continues after the last one
     // that it has. If a crash has cut that one off the log, the application must not continue.
     position: position > recovered.lastIndex ? position : moved(position),
-    listenerPosition: moved(Math.min(survivor.listenerPosition, recovered.lastIndex)),
+    listener: {
+      position: moved(Math.min(survivor.listenerPosition, recovered.lastIndex)),
+      renumberedAfter: stateIndex,
+      renumberedThrough: recovered.lastIndex,
+    },
   }
 }
 

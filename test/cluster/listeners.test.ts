@@ -29,7 +29,8 @@ async function startListeners(t: TestContext, size: number) {
     assert.equal(`${request.method} ${rest}`, 'POST /hook/?a=1&b=%20')
     const { commands } = new Webhook(secret).verify(body, request.headers)
     for (const { index, command } of commands) heard.set(id, (heard.get(id) ?? new Map()).set(index, command))
-    return response.end('{"ok":true}')
+    // The status counts, even if the body breaks off.
+    return id === 'n3' ? response.write('{', () => response.socket?.end()) : response.end('{"ok":true}')
   })
   const env = (id: string) => ({
     APP_WEBHOOK_URL: `${server.url}/${id}/hook/?a=1&b=%20`,
@@ -75,19 +76,34 @@ test('every listener gets every command in order through a killed leader, and a 
   assert.deepEqual(cluster.surprises, [])
 })
 
-test('after a recovery, the listener of the survivor gets no command again under a new index', async (t) => {
-  const { cluster, assertHeard } = await startListeners(t, 1)
-  const node = cluster.get('n1')
-  await propose(node, 'before')
-  await assertHeard(['before'])
-  await cluster.kill('n1', 'SIGTERM')
+test('a listener with a position applies each command once through a recovery, if it follows the status', async (t) => {
+  let position = 0
+  const applied: string[] = []
+  const server = await startServer((_request, body, response) => {
+    const { after, commands } = JSON.parse(String(body))
+    if (after !== position) return response.writeHead(409).end(JSON.stringify({ position }))
+    for (const { command } of commands) applied.push(command)
+    position = commands.at(-1).index
+    return response.end()
+  })
+  const cluster = await ClusterProcesses.start({ size: 1, env: () => ({ APP_WEBHOOK_URL: server.url }) })
+  t.after(() => Promise.all([cluster.close(), server.stop()]))
+  const node = await cluster.leader()
+  const { index } = await propose(node, 'saved')
+  await until('a saved place', async () => ((await cluster.status('n1'))?.listener?.safeIndex ?? 0) >= index)
+  await propose(node, 'unsaved')
+  await until('both commands', () => applied.length === 2)
+  await cluster.kill('n1')
   await rename(node.dataDir, `${node.dataDir}.old`)
   const recovered = await command(node, 'recover', `${node.dataDir}.old`, node.dataDir, '--accept-loss')
   assert.equal(recovered.exitCode, 0, recovered.error)
   cluster.start('n1')
   await cluster.serve()
-  await propose(node, 'after')
-  await assertHeard(['before', 'after'])
+  await propose(node, 'new')
+  const advice = async () => /Set its position to (\d+)/.exec((await cluster.status('n1'))?.diagnosis ?? '')?.[1]
+  position = Number(await until('the advice', advice))
+  await until('the new command', () => applied.includes('new'))
+  assert.deepEqual(applied, ['saved', 'unsaved', 'new'])
 })
 
 test('the way from hooks to a listener and back loses no state, and gives no wrong advice', async (t) => {
@@ -116,6 +132,7 @@ test('the way from hooks to a listener and back loses no state, and gives no wro
   const snapshot = async () => assert.equal((await command(node, 'snapshot')).exitCode, 0)
   await run(hooks, () => propose(node, 'booking').then(snapshot))
   await assertRefused({ ...hooks, ...listener }, /together with APP_URL.* neither/)
+  await assertRefused({ APP_WEBHOOK_URL: 'localhost/hook?token=secret' }, /"localhost\/hook\?\*\*\*" is invalid/)
   await assertRefused(listener, /APP_URL was set at its last run.* neither/)
   await run({})
   await assertRefused(listener, /its snapshot holds the state/)

@@ -144,16 +144,21 @@ const said = {
 }
 
 /** Valid messages from a to b, by type. */
+function votes(type: 'RequestPreVoteResponse' | 'RequestVoteResponse'): fc.Arbitrary<PeerMessage> {
+  const vote = { type: of(type), ...envelope, voteGranted: fc.boolean() }
+  return fc.oneof(fc.record(vote), fc.record({ ...vote, isUnconfirmed: fc.constant(true as const) }))
+}
+
 export const messages: Readonly<Record<PeerMessage['type'], fc.Arbitrary<PeerMessage>>> = {
   RequestPreVote: fc.record({ type: of('RequestPreVote'), ...envelope, lastEntry: entryId }),
-  RequestPreVoteResponse: fc.record({ type: of('RequestPreVoteResponse'), ...envelope, voteGranted: fc.boolean() }),
+  RequestPreVoteResponse: votes('RequestPreVoteResponse'),
   RequestVote: fc.record({
     type: of('RequestVote'),
     ...envelope,
     lastEntry: entryId,
     leadershipTransfer: fc.boolean(),
   }),
-  RequestVoteResponse: fc.record({ type: of('RequestVoteResponse'), ...envelope, voteGranted: fc.boolean() }),
+  RequestVoteResponse: votes('RequestVoteResponse'),
   AppendEntries: appendEntries,
   AppendEntriesResponse: fc.oneof(
     fc.record({

@@ -28,7 +28,7 @@ export function connectListener(options: ConnectOptions): Listener {
   const { origin, href } = new URL(url)
   const signer = secrets.length === 0 ? null : new WebhookSigner({ secrets, cluster, node, clock })
   const gate = healthPath === null ? null : new HealthCheck({ origin, path: healthPath, clock, timeoutMs, signer })
-  const client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer })
+  const client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody: true })
   const poster = new BatchPoster({ client, path: href.slice(origin.length), clock, timeoutMs, maxResponseBytes: null })
   const encoders = { usual: new ApplyBodyEncoder(cluster, node), missed: new ApplyBodyEncoder(cluster, node, true) }
   const hook: ListenerHook = {

@@ -182,7 +182,7 @@ export class ListenerDelivery implements Listener {
   async #continueAfter(source: ListenerSource, position: number): Promise<void> {
     const start = await startAfter(source, position, this.#commitIndex)
     if (typeof start === 'string') {
-      const reason = whyNoStart(start, position, this.#place.now.position)
+      const reason = whyNoStart(start, position, { place: this.#place.now, beginning: source.beginning })
       return this.#pause(failed(start === 'gone' ? 'unreadable' : start, reason))
     }
     const isAhead = position > this.#place.now.position

@@ -1,6 +1,6 @@
 // Where delivery to a listener can continue, given what is left of the log.
 
-import type { ListenerSource } from '../../node/ports.ts'
+import type { Beginning, ListenerSource } from '../../node/ports.ts'
 import { isCommand } from '../../raft/entry.ts'
 import type { SavedPlace } from './place.ts'
 
@@ -39,13 +39,23 @@ export async function startAfter(
   return position > 0 && position <= source.beginning.index ? 'foreign' : 'gone'
 }
 
-export function whyNoStart(reason: 'gone' | 'ahead' | 'foreign', position: number, expected: number): string {
+/** The advice never moves a position back, because the listener would then apply commands twice. */
+export function whyNoStart(
+  reason: 'gone' | 'ahead' | 'foreign',
+  position: number,
+  { place, beginning }: { readonly place: SavedPlace; readonly beginning: Beginning },
+): string {
   const state = `The listener is at ${position}`
+  const copy = "Keep its database aside, and copy another instance's database to it"
   if (reason === 'ahead') return `${state}, and this node does not know yet that the cluster has committed that much`
-  const cause =
-    reason === 'gone'
-      ? 'and the log no longer has the commands after that'
-      : 'which belongs to another cluster, or to this one before it was restored'
-  const remedy = "Keep its database aside, and copy another instance's database to it"
-  return `${state}, ${cause}. ${remedy}. If no instance works, set its position to ${expected} to accept the gap`
+  if (reason === 'gone') {
+    const giveUp = `If no instance works, set its position to ${place.position} to accept the gap`
+    return `${state}, and the log no longer has the commands after that. ${copy}. ${giveUp}`
+  }
+  if (position > place.renumberedAfter && position <= place.renumberedThrough) {
+    const moved = position - place.renumberedAfter + beginning.index
+    return `${state}, and the recovery has given that command another index. Set its position to ${moved}`
+  }
+  const manual = 'If no instance works, see "After a restore or a recovery" in docs/listeners.md'
+  return `${state}, which belongs to another cluster, or to this one before it was restored. ${copy}. ${manual}`
 }

@@ -14,6 +14,9 @@ export interface SavedPlace {
   readonly missed: number
   /** Unix time of the last gap of which the status warns, or 0. */
   readonly missedAtMs: number
+  /** The old indexes of the entries with which `recover` has begun this node's log. Otherwise 0. */
+  readonly renumberedAfter: number
+  readonly renumberedThrough: number
 }
 
 export interface PlaceStore {

@@ -194,8 +194,9 @@ export class SnapshotTaker {
     const { base, lastIndex } = raft.log
     const snapshotIndex = options.storage.newestSnapshot?.lastIncluded.index ?? 0
     if (snapshotIndex - base.index <= options.raft.maxLogEntries || this.neededFrom > snapshotIndex) return null
-    const why = this.#isHookMissing ? 'The application offers no snapshots' : 'No snapshot holds the application yet'
-    return `${why}. So the log keeps all ${lastIndex - base.index} entries, as the only copy of its state`
+    const kept = `the log keeps all ${lastIndex - base.index} entries`
+    if (!this.#isHookMissing) return `No snapshot holds the application yet. Until one does, ${kept}`
+    return `The application offers no snapshots. So ${kept}, as the only copy of its state`
   }
 
   /**

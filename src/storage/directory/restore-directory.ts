@@ -50,8 +50,8 @@ export interface RestoreOptions {
   readonly entries: AsyncIterable<Entry>
   /** Position of an application that does not report its own, or 0. */
   readonly position: number
-  /** Position of a listener. Default: it begins with the new log. */
-  readonly listenerPosition?: number
+  /** See delivery/listener/place.ts. Default: a listener begins with the new log. */
+  readonly listener?: Readonly<Record<'position' | 'renumberedAfter' | 'renumberedThrough', number>>
   readonly segmentBytes: number
   /** Throws when the directory may no longer be written. */
   readonly mayGoOn: () => void
@@ -189,10 +189,10 @@ async function createLog(options: RestoreOptions, base: EntryId): Promise<void> 
   }
 }
 
-async function saveListenerPosition({ disk, directory, listenerPosition }: RestoreOptions): Promise<void> {
-  if (!listenerPosition) return
+async function saveListenerPosition({ disk, directory, listener }: RestoreOptions): Promise<void> {
+  if (!listener?.position) return
   const file = await openListenerFile(disk, directory)
-  await file.save({ index: listenerPosition, position: listenerPosition, missed: 1 })
+  await file.save({ ...listener, index: listener.position, missed: 1 })
   await file.close()
 }
 
