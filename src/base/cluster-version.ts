@@ -38,6 +38,8 @@ export const since = {
   unconfirmedVotes: 11,
   /** The log records each instance that is restored from another member, whose finding it inherits. */
   inheritedFindings: 11,
+  /** Entries and snapshots travel with the history of their sender, on each link whose ends both support it. */
+  histories: 11,
 } as const
 
 /** The versions that this release supports, oldest first. */

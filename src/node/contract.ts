@@ -351,7 +351,16 @@ export interface NodeStatus {
   readonly disk: DiskStatus
   /** Null or absent when none is known. */
   readonly otherCluster?: OtherCluster | null
+  /** Absent when there are none. */
+  readonly forks?: readonly ForkedPeer[]
   readonly uptimeMs: number
+}
+
+/** A node whose log has forked from this node's, so that they refuse each other. */
+export interface ForkedPeer {
+  readonly id: string
+  /** The first entry that differs, if it is known. */
+  readonly index: number | null
 }
 
 export interface StoreStatus {

@@ -25,6 +25,7 @@ import { SnapshotTurns } from './disk/snapshot-turns.ts'
 import { Snapshots } from './disk/snapshots.ts'
 import { IdlePause } from './idle-pause.ts'
 import { Contacts } from './members/contacts.ts'
+import { Forks } from './members/forks.ts'
 import { KnownPeers } from './members/known-peers.ts'
 import { MemberChanges } from './members/member-changes.ts'
 import { MemberReports } from './members/member-reports.ts'
@@ -61,6 +62,7 @@ function createParts(core: Core) {
   const snapshots = new Snapshots(core)
   const reads = new Reads(core, core.randomId())
   const events = new Events(core, reads)
+  const forks = new Forks(core)
   const contacts = new Contacts(core)
   const resultsOfOthers = new ResultsOfOthers(core, contacts)
   const fetcher = new Fetcher(core, reports, contacts, proposals, reads)
@@ -106,6 +108,7 @@ function createParts(core: Core) {
     readers,
     lags,
     reports,
+    forks,
     rivals,
     diskWatch,
     snapshotTaker,
@@ -143,6 +146,7 @@ function createParts(core: Core) {
     roster,
     fetcher,
     relay,
+    forks,
     rivals,
     knownPeers,
     saves,
@@ -160,6 +164,7 @@ function createParts(core: Core) {
     snapshots,
     reads,
     events,
+    forks,
     rivals,
     routing,
     snapshotTaker,
@@ -265,7 +270,8 @@ export class Loop implements Turns {
     const isTick = this.#isTickDue || (isResting && nowMs - this.#tickedMs >= 5 * this.#tickIntervalMs)
     const savedId = saves.takeSaved()
     if (savedId !== null) raft.step(nowMs, { type: 'saved', id: savedId })
-    for (const input of this.core.takeInputs()) raft.step(nowMs, input)
+    for (const input of this.core.takeInputs())
+      if (input.type !== 'receive' || this.parts.forks.admits(input.message)) raft.step(nowMs, input)
     this.parts.timekeeper.silenceEarlierSessions(nowMs)
     if (isTick) this.#tick(nowMs)
     routing.proposeWaiting(nowMs)
@@ -350,7 +356,7 @@ export class Loop implements Turns {
     const { raft } = this.core
     const { saves, installation, snapshots, events, readers, storeApplier, reads } = this.parts
     for (const { from, reason } of work.impossible) transport.reject(from, reason)
-    for (const message of work.send) transport.send(message)
+    for (const message of work.send) transport.send(this.parts.forks.withTestimony(message))
     for (const save of work.saves) {
       const durable = saves.begin(save, nowMs)
       if (save.snapshot === null) continue

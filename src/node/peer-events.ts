@@ -4,6 +4,7 @@
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
+import type { Fork, Testimony } from '../raft/fork.ts'
 import type { Message } from '../raft/messages.ts'
 import type { Inquiries } from './application/inquiries.ts'
 import type { ResultComparer } from './application/result-comparer.ts'
@@ -13,6 +14,7 @@ import type { Core } from './core.ts'
 import type { Installation } from './disk/installation.ts'
 import type { Saves } from './disk/saves.ts'
 import type { Snapshots } from './disk/snapshots.ts'
+import { type Forks, testify } from './members/forks.ts'
 import type { KnownPeers } from './members/known-peers.ts'
 import type { MemberReports } from './members/member-reports.ts'
 import type { Membership } from './members/membership.ts'
@@ -43,6 +45,7 @@ interface Neighbours {
   readonly fetcher: Fetcher
   readonly relay: Relay
   readonly rivals: Rivals
+  readonly forks: Forks
   readonly knownPeers: KnownPeers
   readonly saves: Saves
   readonly installation: Installation
@@ -120,6 +123,7 @@ export class PeerEvents implements TransportEvents {
         return
       case 'SnapshotOffer':
       case 'SnapshotChunk':
+        if (message.type === 'SnapshotOffer' && !this.#neighbours.forks.admits(message)) return
         installation.received(message, fetcher.source ?? null)
         return
       case 'SnapshotAck':
@@ -183,6 +187,18 @@ export class PeerEvents implements TransportEvents {
     return this.#core.configurations
   }
 
+  testimony(): Testimony | undefined {
+    return testify(this.#core)
+  }
+
+  testified(id: NodeId, testimony: Testimony | undefined): Fork | null {
+    return this.#neighbours.forks.judge(id, testimony)
+  }
+
+  refusedForFork(by: NodeId, fork: Fork): void {
+    this.#neighbours.forks.refused(by, fork)
+  }
+
   async greeted(id: NodeId, standing: Standing): Promise<string | null> {
     const { raft } = this.#core
     const wrongTerm = raft.whyImpossibleTerm(standing.currentTerm)
@@ -204,11 +220,12 @@ export class PeerEvents implements TransportEvents {
 
   /**
    * Stops this node, because a newer committed configuration does not hold it. While this node has a leader, it was not
-   * removed: a member with an old image of its disk may have gone its own way.
+   * removed: a member with an old image of its disk may have gone its own way. After a fork, this node may hold the
+   * last copy of some writes, so it stays.
    */
   removed(by: NodeId): void {
     const { raft, options } = this.#core
-    if (raft.leader !== null) return
+    if (raft.leader !== null || this.#neighbours.forks.status.length > 0) return
     const sentence = `${nodeName(options.id)} was removed from the cluster, as ${by} reports`
     const remedy = 'To join again as a new member, move its DATA_DIR away, and start it.'
     this.#core.fail(new FatalError(exitCodes.removed, `${sentence}. ${remedy}`))

@@ -3,7 +3,7 @@
 
 import type { MembershipErrorCode } from '../base/errors.ts'
 import type { EntryId, NodeId } from '../raft/entry.ts'
-import type { Envelope, Message } from '../raft/messages.ts'
+import type { Envelope, Message, Testified } from '../raft/messages.ts'
 import type { ProposalRefusal } from '../raft/work.ts'
 import type { Quote } from './application/views.ts'
 import type {
@@ -243,7 +243,7 @@ export interface SnapshotFile {
 }
 
 /** The leader offers a snapshot to a follower. It repeats the offer until the follower answers. */
-export interface SnapshotOffer extends Envelope {
+export interface SnapshotOffer extends Envelope, Testified {
   readonly type: 'SnapshotOffer'
   readonly file: SnapshotFile
 }

@@ -3,6 +3,7 @@
 
 import type { Configuration, Member } from '../raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../raft/entry.ts'
+import type { Fork, Testimony } from '../raft/fork.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import type { CommitState } from '../raft/state.ts'
 import type { LostLeader, Recovered, RoleName, Save } from '../raft/work.ts'
@@ -224,6 +225,12 @@ export interface TransportEvents {
   /** What this node reports about itself in a handshake now. */
   standing(): Standing
   configurations(): KnownConfigurations
+  /** What this node says about its log in a handshake now. */
+  testimony(): Testimony | undefined
+  /** Judges every handshake within the cluster, before membership and lost data. The transport refuses a fork. */
+  testified(id: NodeId, testimony: Testimony | undefined): Fork | null
+  /** Another node refuses this one, because their logs have forked. */
+  refusedForFork(by: NodeId, fork: Fork): void
   /**
    * A member has identified itself in a handshake. Until the promise resolves, no messages are exchanged with the
    * member. A sentence says which data the member has lost, and the transport refuses the member with it. Null accepts
@@ -270,6 +277,8 @@ export interface Transport {
   dialAt(id: NodeId, peerAddress: string): void
   /** Closes the connections of a member that sent an impossible message. The reason is logged once. */
   reject(id: NodeId, reason: string): void
+  /** Closes the connections to and from a member, so that both nodes must greet each other again. */
+  disconnect(id: NodeId): void
   /** Sets the nodes to connect to and to accept connections from. This node's own id is ignored. */
   setMembers(members: readonly Member[]): void
   /**

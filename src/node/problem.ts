@@ -10,6 +10,7 @@ export type ReadyCheck = (typeof readyChecks)[number]
 
 /** The worst ones first. */
 export const problemNames = [
+  'history-forked',
   'not-a-member',
   'other-cluster',
   'no-leader',
@@ -120,8 +121,8 @@ export interface Remedy {
 export interface Problem {
   readonly name: ProblemName
   /**
-   * `critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or stores
-   * or deterministic instances differ. `warning`: the node works, but something needs attention.
+   * `critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or histories,
+   * stores or deterministic instances differ. `warning`: the node works, but something needs attention.
    */
   readonly severity: 'critical' | 'warning'
   /** The other member that the problem is about. Null when it is about this node or the whole cluster. */

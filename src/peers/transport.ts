@@ -9,6 +9,7 @@ import type { PeerMessage } from '../node/peer-messages.ts'
 import type { Peer, Transport, TransportEvents, Visited } from '../node/ports.ts'
 import { type Member, nodeName } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
+import type { Fork } from '../raft/fork.ts'
 import { type Hello, undisclosed } from './handshake/handshake.ts'
 import { LostDataCheck } from './handshake/lost-data-check.ts'
 import type { Credentials } from './handshake/security.ts'
@@ -71,6 +72,8 @@ export class TcpTransport implements Transport {
       isMember: (id) => this.#members.has(id) || this.#links.has(id),
       configurations: () => this.#started().configurations(),
       hello: (to, channel, socket) => this.#hello(to, channel, socket),
+      findFork: (hello) => this.#findFork(hello),
+      refusedForFork: (by, fork) => this.#events?.refusedForFork(by, fork),
       judge: (hello) => this.#linksOf(hello).lostDataCheck.judge(hello),
       accepted: (hello, link) => this.#accepted(hello, link),
       pinged: (hello, link, isWanted) => this.#pinged(hello, link, isWanted),
@@ -138,6 +141,13 @@ export class TcpTransport implements Transport {
   reject(id: NodeId, reason: string): void {
     for (const link of this.#links.get(id)?.accepted.keys() ?? [])
       link.end({ cause: 'garbage', code: null, sentence: reason })
+  }
+
+  disconnect(id: NodeId): void {
+    const links = this.#links.get(id)
+    if (links === undefined) return
+    for (const dialler of Object.values(links.diallers)) dialler.disconnect()
+    for (const link of links.accepted.keys()) link.closeGracefully()
   }
 
   setMembers(members: readonly Member[]): void {
@@ -252,6 +262,8 @@ export class TcpTransport implements Transport {
   #add(id: NodeId, peerAddress: string): Links {
     const events = (channel: Channel): DiallerEvents => ({
       hello: (socket) => this.#hello(id, channel, socket),
+      findFork: (hello) => this.#findFork(hello),
+      refusedForFork: (fork) => this.#events?.refusedForFork(id, fork),
       judge: (hello) => links.lostDataCheck.judge(hello),
       // The bulk link is dialled once the consensus link is up. So an unreachable peer is dialled and logged only once.
       isWanted: () => this.#isNeeded(id, links) && (channel === 'consensus' || links.diallers.consensus.isConnected),
@@ -316,9 +328,17 @@ export class TcpTransport implements Transport {
       to,
       channel,
       standing: events.standing(),
+      testimony: events.testimony(),
       peerAddress: ownAddress(this.#settings, socket, this.port),
       ownIndex: events.configurations().ownIndex,
     }
+  }
+
+  /** A fork also ends the other links of that process. A clone with the same id must not end those of the member. */
+  #findFork({ id, testimony, standing }: Hello): Fork | null {
+    const fork = this.#started().testified(id, testimony)
+    if (fork !== null && this.#links.get(id)?.hello?.standing.run.id === standing.run.id) this.disconnect(id)
+    return fork
   }
 
   #started(): TransportEvents {

@@ -36,6 +36,7 @@ export interface Proposal {
   readonly origin: number
   /**
    * Counts the proposals of that process. With `origin`, it identifies the request that waits for this entry. 48 bits.
+   * In a leader's no-op, it is the id of the term (history.ts).
    */
   readonly sequence: number
   /** Idempotency key: 1 to 255 visible ASCII characters. Null when the proposer gave none. */

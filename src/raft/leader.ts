@@ -44,8 +44,11 @@ export function becomeLeader(s: RaftState): void {
     uncommittedBytes: 0,
   }
   becomeRole(s, role, `a majority of ${voters(s).length} voters voted for it`)
+  // After a disk went back, a term can have a second leader. A random id tells their entries apart (fork.ts).
+  const termId = 1 + Math.floor(s.options.random() * (2 ** 48 - 1))
+  const noop = { ...ownProposal('noop', new Uint8Array(0)), sequence: termId }
   // §8: everything before an entry of the current term commits together with it.
-  const entries = appendToLog(s, role, [ownProposal('noop', new Uint8Array(0))], s.log.lastTimes.timestampMs)
+  const entries = appendToLog(s, role, [noop], s.log.lastTimes.timestampMs)
   trackMembers(s, role)
   tickLeader(s, role)
   for (const [to, follower] of role.progress) {

@@ -4,7 +4,8 @@
 import { assert } from './assert.ts'
 import { decodeConfiguration, type IndexedConfiguration } from './configuration.ts'
 import type { Entry, EntryId, EntryTimes } from './entry.ts'
-import type { SnapshotMetadata } from './snapshot.ts'
+import { type History, maxHistoryTerms, recoverHistory, type TermStart, termIdOf } from './history.ts'
+import { historyOfSnapshot, type SnapshotMetadata } from './snapshot.ts'
 import { TermRuns } from './term-runs.ts'
 import type { Recovered } from './work.ts'
 
@@ -31,9 +32,12 @@ export class RaftLog {
   #inFlight: { readonly id: number; through: number }[] = []
   #lastTimes: EntryTimes
   #configurations: IndexedConfiguration[]
+  /** All terms of the log, and the last ones before it. */
+  #history: TermStart[]
 
   constructor(recovered: Recovered, maxCachedBytes: number) {
     this.#terms = new TermRuns(recovered.base, recovered.termRuns, recovered.lastIndex)
+    this.#history = [...recoverHistory(recovered.snapshot?.history, recovered.base, recovered.termRuns)]
     this.#maxCachedBytes = maxCachedBytes
     this.#durableIndex = recovered.lastIndex
     this.#unsavedFrom = recovered.lastIndex + 1
@@ -88,6 +92,11 @@ export class RaftLog {
     )
   }
 
+  /** The history of the log when this entry was the last one. */
+  historyThrough(index: number): History {
+    return this.#history.filter(({ from }) => from <= index).slice(-maxHistoryTerms)
+  }
+
   /** The first entry in memory. */
   get cachedFrom(): number {
     return this.lastIndex - this.#cache.length + 1
@@ -118,6 +127,8 @@ export class RaftLog {
     if (first.index <= this.lastIndex) this.#truncateFrom(first.index)
     for (const entry of entries) {
       assert(entry.index === this.lastIndex + 1, () => `Entry ${entry.index} does not follow ${this.lastIndex}`)
+      if (entry.term > this.#terms.lastTerm)
+        this.#history.push({ term: entry.term, id: termIdOf(entry), from: entry.index })
       this.#terms.append(entry.term, entry.index)
       this.#cache.push(entry)
       this.#cachedBytes += entry.record.length
@@ -131,6 +142,7 @@ export class RaftLog {
   /** Forgets the entries through this index. Only the snapshot holds them from now on. */
   compactTo(index: number): void {
     this.#terms.compactTo(index)
+    this.#history = [...this.historyThrough(index), ...this.#history.filter(({ from }) => from > index)]
     const inForce = this.configurationAt(index)
     this.#configurations = this.#configurations.filter((one) => one === inForce || one.index > index)
   }
@@ -143,6 +155,7 @@ export class RaftLog {
       () => `A snapshot through ${lastIncluded.index} would replace a log that is committed through ${commitIndex}`,
     )
     this.#terms.reset(lastIncluded)
+    this.#history = [...historyOfSnapshot(snapshot)]
     this.#cache = []
     this.#cachedBytes = 0
     // Until the snapshot is on disk, a crash brings back the old log. Only the committed entries of the old log are
@@ -209,6 +222,7 @@ export class RaftLog {
     const replaced = this.#cache.splice(Math.max(index - this.cachedFrom, 0))
     for (const { record } of replaced) this.#cachedBytes -= record.length
     this.#terms.truncateFrom(index)
+    this.#history = this.#history.filter(({ from }) => from < index)
     this.#replaced = { heldIndex: this.heldIndex, saveId: null }
     this.#durableIndex = Math.min(this.#durableIndex, index - 1)
     this.#unsavedFrom = Math.min(this.#unsavedFrom, index)

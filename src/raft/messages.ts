@@ -1,6 +1,7 @@
 // Messages between nodes. Names and fields are those of the Raft paper, where it has them.
 
 import type { Entry, EntryId, NodeId } from './entry.ts'
+import type { Testimony } from './fork.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
 
 export interface Envelope {
@@ -11,6 +12,11 @@ export interface Envelope {
    * have.
    */
   readonly term: number
+}
+
+/** The node adds the testimony, and checks it before the algorithm sees the message (node/members/forks.ts). */
+export interface Testified {
+  readonly testimony?: Testimony | undefined
 }
 
 export interface RequestPreVote extends Envelope {
@@ -39,7 +45,7 @@ export interface RequestVoteResponse extends Envelope {
   readonly isUnconfirmed?: true
 }
 
-export interface AppendEntries extends Envelope {
+export interface AppendEntries extends Envelope, Testified {
   readonly type: 'AppendEntries'
   readonly prev: EntryId
   /** Empty in a heartbeat or a probe. */
@@ -89,7 +95,7 @@ export interface InstallSnapshot extends Envelope {
 }
 
 /** Answers a FetchEntries (node/peer-messages.ts). `prev` and all entries are committed. */
-export interface CommittedEntries extends Envelope {
+export interface CommittedEntries extends Envelope, Testified {
   readonly type: 'CommittedEntries'
   readonly fetchId: number
   readonly prev: EntryId

@@ -3,6 +3,7 @@
 
 import type { IndexedConfiguration } from './configuration.ts'
 import type { EntryId, EntryTimes } from './entry.ts'
+import { type History, historyOfEntry } from './history.ts'
 
 /**
  * §7. The times are those of the last log entry when the snapshot was taken. So times never go back in a log that
@@ -13,4 +14,10 @@ export interface SnapshotMetadata extends EntryTimes {
   readonly lastIncluded: EntryId
   /** The configuration in force at that entry. */
   readonly configuration: IndexedConfiguration
+  /** The history through that entry. Absent in the first snapshot of a cluster, and before release 0.7. */
+  readonly history?: History
+}
+
+export function historyOfSnapshot({ history, lastIncluded }: SnapshotMetadata): History {
+  return history ?? historyOfEntry(lastIncluded)
 }

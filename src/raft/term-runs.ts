@@ -8,6 +8,8 @@ export interface TermRun {
   /** First index of the run, which reaches to the next run or to the end of the log. */
   readonly from: number
   readonly term: number
+  /** The id of the term (history.ts), if a start has found one in the log. */
+  readonly id?: number
 }
 
 export class TermRuns {

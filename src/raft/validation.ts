@@ -3,7 +3,7 @@
 
 import { type Configuration, decodeConfiguration, nodeName } from './configuration.ts'
 import type { AppendEntries, AppendEntriesResponse, CommittedEntries, InstallSnapshot, Received } from './messages.ts'
-import { leaderOf, type RaftState } from './state.ts'
+import { knownCommitIndex, leaderOf, type RaftState } from './state.ts'
 
 /**
  * Number of elections that a node may have missed since it started. At one election per millisecond, this takes 49
@@ -58,7 +58,8 @@ function whyInvalidLeader(s: RaftState, { from, term }: Pick<Received, 'from' | 
 /** §5.4.3: the log of every later leader holds all committed entries. */
 function whyInvalidEntries(s: RaftState, { term, prev, entries }: AppendEntries | CommittedEntries): string | null {
   if (term < s.currentTerm) return null
-  const { log, commitIndex } = s
+  const { log } = s
+  const commitIndex = knownCommitIndex(s)
   const committedTerm = log.termAt(commitIndex) ?? 0
   if (prev.index >= commitIndex && prev.term < committedTerm)
     return `entry ${prev.index} has the term ${prev.term}, but entry ${commitIndex} of term ${committedTerm} is committed`
@@ -73,9 +74,12 @@ function whyInvalidEntries(s: RaftState, { term, prev, entries }: AppendEntries 
 
 function whyInvalidSnapshot(s: RaftState, { term, snapshot }: InstallSnapshot): string | null {
   const { lastIncluded, configuration } = snapshot
-  const committedTerm = s.log.termAt(s.commitIndex) ?? 0
+  const commitIndex = knownCommitIndex(s)
+  const committedTerm = s.log.termAt(commitIndex) ?? 0
   if (lastIncluded.term > term) return `its snapshot is of the later term ${lastIncluded.term}`
-  if (lastIncluded.index > s.commitIndex && lastIncluded.term < committedTerm)
+  if (lastIncluded.index > s.commitIndex && lastIncluded.index <= commitIndex && !s.log.matches(lastIncluded))
+    return `its snapshot would replace entry ${lastIncluded.index}, which is committed`
+  if (lastIncluded.index > commitIndex && lastIncluded.term < committedTerm)
     return `its snapshot is of the term ${lastIncluded.term}, but an entry of term ${committedTerm} is committed`
   const isPossible = configuration.index <= lastIncluded.index && isUsable(configuration.configuration)
   return isPossible ? null : 'its snapshot holds no valid configuration'

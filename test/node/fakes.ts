@@ -203,6 +203,7 @@ export class FakeStorage implements Storage {
 }
 
 export class FakeTransport implements Transport {
+  readonly disconnected: string[] = []
   events: TransportEvents | null = null
   readonly sent: PeerMessage[] = []
   readonly connected: Set<NodeId>
@@ -250,6 +251,10 @@ export class FakeTransport implements Transport {
 
   setWanted(ids: ReadonlySet<NodeId> | null): void {
     this.wanted = ids
+  }
+
+  disconnect(id: string): void {
+    this.disconnected.push(id)
   }
 
   setMembers(members: readonly Member[]): void {

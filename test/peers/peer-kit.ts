@@ -13,6 +13,7 @@ import { TcpTransport } from '../../src/peers/transport.ts'
 import { type Frame, FrameParser, frameBytes } from '../../src/peers/wire/frames.ts'
 import { unpackHeader } from '../../src/peers/wire/header.ts'
 import type { Member } from '../../src/raft/configuration.ts'
+import { type Fork, findFork, type Testimony } from '../../src/raft/fork.ts'
 import { decodeRecords } from '../../src/storage/log/record.ts'
 
 const mebibyte = 1024 * 1024
@@ -28,6 +29,10 @@ export class Recorder implements TransportEvents {
   /** Addresses of nodes that are not members and have called. */
   readonly callers: string[] = []
   departures = 0
+  /** What this node says about its log. */
+  said: Testimony | undefined
+  /** Refusals of this node for a fork. */
+  readonly forks: (Fork & { readonly by: string })[] = []
   /** Nodes that have reported that this node was removed. */
   readonly removers: string[] = []
   /** Standing that this node shows to its peers. */
@@ -46,6 +51,18 @@ export class Recorder implements TransportEvents {
 
   configurations(): KnownConfigurations {
     return this.known
+  }
+
+  testimony(): Testimony | undefined {
+    return this.said
+  }
+
+  testified(_id: string, testimony: Testimony | undefined): Fork | null {
+    return this.said && testimony ? findFork(this.said, testimony) : null
+  }
+
+  refusedForFork(by: string, fork: Fork): void {
+    this.forks.push({ by, ...fork })
   }
 
   called(peerAddress: string): void {

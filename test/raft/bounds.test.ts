@@ -33,7 +33,7 @@ test('a leader appends the proposals of one input in order', () => {
   assert.deepEqual(
     node.disk.entries.map(({ index, sequence }) => [index, sequence]),
     [
-      [1, 0],
+      [1, node.raft.log.historyThrough(1)[0]?.id],
       [2, 1],
       [3, 2],
       [4, 3],

@@ -87,7 +87,14 @@ test('a node knows the version of a peer that stops during the handshake', async
     }
     const peerUp = () => id === 'n1' && versions.push(transport.peers()[0]?.version)
     transport.setMembers(foundingOf(['n1', 'n2']).configuration.members)
-    void transport.start({ standing: ignore, greeted, peerUp, peerDown: ignore } as unknown as TransportEvents)
+    void transport.start({
+      standing: ignore,
+      testimony: ignore,
+      testified: () => null,
+      greeted,
+      peerUp,
+      peerDown: ignore,
+    } as unknown as TransportEvents)
   }
   // See drain.ts: the world runs only in a macrotask.
   await new Promise<void>((resolve) => {

@@ -119,7 +119,7 @@ export const StatusResponse = Type.Object(
     uptimeMs: Type.Number(),
     acceptsWrites: Type.Boolean({
       description:
-        'Whether writes through this node succeed: it is a member, and no problem but `store-full`, `stores-differ` and `instances-differ` is critical',
+        'Whether writes through this node succeed: it is a member, and no problem but `history-forked`, `store-full`, `stores-differ` and `instances-differ` is critical',
     }),
     diagnosis: Type.String({ description: 'The worst problem and what to do about it, or that all is well' }),
     problems: Type.Array(ProblemResponse, { description: 'Everything that is wrong now, the worst first' }),
@@ -128,8 +128,11 @@ export const StatusResponse = Type.Object(
 )
 export type StatusResponse = Static<typeof StatusResponse>
 
-/** A full store still takes deletes and commands. Both may need restarts, which wait for `acceptsWrites`. */
-const allowWrites: readonly ProblemName[] = ['store-full', 'stores-differ', 'instances-differ']
+/**
+ * A full store still takes deletes and commands, and a side of a fork works if it has a leader. These problems may need
+ * restarts, which wait for `acceptsWrites`.
+ */
+const allowWrites: readonly ProblemName[] = ['history-forked', 'store-full', 'stores-differ', 'instances-differ']
 
 export function describe(
   status: NodeStatus,

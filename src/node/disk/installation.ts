@@ -90,8 +90,10 @@ export class Installation {
     const isSaved = progress?.step === 'waiting' && progress.index === runningRepair?.index
     const isInLog =
       raft.log.matches(lastIncluded) && lastIncluded.index <= Math.min(raft.log.durableIndex, store.appliedIndex)
+    // After a crash, the snapshot must not show a commit without the term in which it was learned (raft/fork.ts).
+    const isTermDurable = raft.durableTerm === raft.currentTerm
     if (hasSnapshot) this.#acknowledge(offer, sizeBytes)
-    else if (isSaved && isInLog) this.#offered(offer, 'repair')
+    else if (isSaved && isInLog && isTermDurable) this.#offered(offer, 'repair')
   }
 
   /** The algorithm installs the complete snapshot. */

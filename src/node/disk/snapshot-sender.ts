@@ -4,6 +4,7 @@
 
 import { exitCodes, FatalError } from '../../base/errors.ts'
 import type { NodeId } from '../../raft/entry.ts'
+import type { Testimony } from '../../raft/fork.ts'
 import type { SnapshotAck } from '../peer-messages.ts'
 import type { Clock, SnapshotFile, StoredSnapshot, Transport } from '../ports.ts'
 
@@ -14,6 +15,7 @@ export interface SnapshotSenderOptions {
   readonly snapshot: StoredSnapshot
   readonly transport: Pick<Transport, 'send'>
   readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
+  readonly testimony?: Testimony | undefined
   readonly bytesPerSecond: number
   /** Size of the chunks. The constant `chunkBytes` is the default and the maximum. */
   readonly chunkBytes?: number
@@ -97,9 +99,9 @@ export class SnapshotSender {
   /** Offers the snapshot. Call this also after a reconnect, because chunks on the old connection may be lost. */
   offer(): void {
     if (this.#isStopped) return
-    const { id, to, term, transport } = this.#options
+    const { id, to, term, transport, testimony } = this.#options
     this.#isOffered = true
-    transport.send({ type: 'SnapshotOffer', from: id, to, term, file: this.file })
+    transport.send({ type: 'SnapshotOffer', from: id, to, term, file: this.file, ...(testimony && { testimony }) })
     this.#repeatLater()
   }
 

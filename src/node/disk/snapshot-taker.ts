@@ -182,7 +182,8 @@ export class SnapshotTaker {
     // A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the
     // application's state.
     if (log.durableIndex < index && this.neededFrom <= index) throw refused('this entry is not on disk yet. Try again')
-    return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index) }
+    const history = log.historyThrough(index)
+    return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index), history }
   }
 
   /** Why the log is not compacted, as a sentence. Null when it is compacted, or need not be. */

@@ -8,6 +8,7 @@ import { instanceOf, withCommand } from '../../store/application.ts'
 import { parseStoreCommand } from '../../store/command.ts'
 import type { Backup, SnapshotView } from '../contract.ts'
 import type { Core } from '../core.ts'
+import { testify } from '../members/forks.ts'
 import type { SnapshotAck } from '../peer-messages.ts'
 import type { SnapshotFile, StoredSnapshot } from '../ports.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
@@ -94,6 +95,7 @@ export class Snapshots {
       ...options.snapshots,
       to,
       term: raft.currentTerm,
+      testimony: testify(this.#core),
       snapshot,
       repeatAfterMs,
       firstRepeatMs: this.#repeatMs.get(to) ?? repeatAfterMs,

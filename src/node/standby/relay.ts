@@ -8,6 +8,7 @@ import type { Entry, EntryId, NodeId } from '../../raft/entry.ts'
 import type { Lags } from '../applying/lag.ts'
 import type { Core } from '../core.ts'
 import type { Snapshots } from '../disk/snapshots.ts'
+import { testify } from '../members/forks.ts'
 import type { FetchEntries } from '../peer-messages.ts'
 
 interface Fetching {
@@ -149,6 +150,8 @@ export class Relay {
     const { request, needsSnapshot: sendsSnapshot } = fetching
     const index = sendsSnapshot ? 0 : Math.min(fetching.index, commitIndex)
     const prev: EntryId = { index, term: sendsSnapshot ? 0 : (raft.log.termAt(index) ?? 0) }
+    // Logs that agree in the term and id of `prev` also agree before it. So this usually lists one term.
+    const testimony = testify(this.#core, index)
     const send = (entries: readonly Entry[]) => {
       fetching.state = 'answered'
       fetching.index += entries.length
@@ -165,6 +168,7 @@ export class Relay {
         sendsSnapshot,
         leader,
         leaderCommit: Math.max(this.#lags.commitIndex, commitIndex),
+        ...(testimony && { testimony }),
       })
     }
     const entries = hasEntries ? this.#core.readLog(index + 1, commitIndex, options.raft.maxMessageBytes) : []

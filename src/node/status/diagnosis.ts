@@ -7,6 +7,7 @@ import { applicationProblems } from './problems/application.ts'
 import { versionProblems } from './problems/application-version.ts'
 import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
 import { differingInstances } from './problems/differing-instances.ts'
+import { withFork } from './problems/forks.ts'
 import { listenerProblems } from './problems/listener.ts'
 import { memberProblems } from './problems/members.ts'
 import { diskProblems, logProblems } from './problems/own-node.ts'
@@ -83,7 +84,7 @@ function keyOf({ name, member }: Problem): string {
 /** The worst problems come first. */
 export function findProblems(status: NodeStatus, settings: DiagnosisSettings): readonly FoundProblem[] {
   const { id, leader, members, commitIndex, disk, application, machine } = status
-  if (!members.some((member) => member.self)) return [notAMember(status)]
+  if (!members.some((member) => member.self)) return withFork(status, [notAMember(status)])
   const view = { commitIndex, url: settings.appUrl, waitingProposals: status.pendingProposals }
   const problems = [
     ...clusterProblems(status),
@@ -104,7 +105,7 @@ export function findProblems(status: NodeStatus, settings: DiagnosisSettings): r
     const what = `${id} keeps its previous tokens, and would not start again. ${sentence(settings.tokenFile.problem)}`
     problems.push(warning('token-file-unusable', what, 'Correct the file. `raft-sidecar tokens FILE` checks it.'))
   }
-  return withoutConsequences(problems, id).sort((a, b) => rankOf(a) - rankOf(b))
+  return withoutConsequences(withFork(status, problems), id).sort((a, b) => rankOf(a) - rankOf(b))
 }
 
 /** An instance that is stopped or outdated is also blocked and behind. Those problems would only give wrong advice. */

@@ -25,6 +25,7 @@ import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Snapshots } from '../disk/snapshots.ts'
 import { viewOf } from '../disk/snapshots.ts'
 import type { Contacts } from '../members/contacts.ts'
+import type { Forks } from '../members/forks.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type { Rivals } from '../members/rivals.ts'
 import type { StoreComparer } from '../members/store-comparer.ts'
@@ -47,6 +48,7 @@ interface Neighbours {
   readonly lags: Lags
   readonly reports: MemberReports
   readonly rivals: Rivals
+  readonly forks: Forks
   readonly diskWatch: DiskWatch
   readonly snapshotTaker: SnapshotTaker
   readonly snapshots: Snapshots
@@ -79,6 +81,7 @@ export class Status {
     const listener = this.#neighbours.listeners.describe(nowMs)
     const machine = this.#neighbours.instances.describe(nowMs)
     const peers = new Map(options.transport.peers().map((peer) => [peer.id, peer]))
+    const forks = this.#neighbours.forks.status
     const isLearner = members.some((member) => member.id === raft.id && member.role !== 'voter')
     return {
       id: nodeName(raft.id),
@@ -109,6 +112,7 @@ export class Status {
       disk: diskWatch.status,
       pendingProposals: proposals.size,
       otherCluster: rivals.status,
+      ...(forks.length > 0 && { forks }),
       uptimeMs: nowMs - this.#core.startedMs,
     }
   }

@@ -4,15 +4,19 @@
 import { parseAddress } from '../../config/address.ts'
 import type { KnownConfigurations, Run, Standing } from '../../node/ports.ts'
 import type { NodeId } from '../../raft/entry.ts'
+import type { Fork } from '../../raft/fork.ts'
+import type { Testified } from '../../raft/messages.ts'
 import { type Channel, channels } from '../links/channel.ts'
 import { type Frame, frame, ProtocolError } from '../wire/frames.ts'
 import { controlTypes, type Fields, packHeader } from '../wire/header.ts'
+import { testimonyFields, withDecodedTestimony } from '../wire/testimony-codec.ts'
 import { describeVersions, spokenVersions, type VersionRange, versionFields } from './protocol-version.ts'
 
 export const maxHandshakeBytes = 16 * 1024
 
 /** Code of the refusal of a node that has lost data. Released versions know it by this name. */
 const lostData = 'amnesia'
+const forked = 'history-forked'
 const notAMember = 'not-a-member'
 export const departedCode = 'departed'
 const separator = ' '
@@ -44,7 +48,7 @@ export interface Identity {
   readonly foundingDigest: string
 }
 
-export interface Hello extends Identity {
+export interface Hello extends Identity, Testified {
   /** Id of the node that the sender wants to reach. */
   readonly to: NodeId
   /** Purpose of the connection. The answer repeats it. */
@@ -68,6 +72,7 @@ export type RefusalCode =
   | 'departed'
   | 'founding'
   | 'amnesia'
+  | 'history-forked'
 
 export interface Refusal {
   /** A peer with a later version may send a code that is not in the list. */
@@ -83,21 +88,26 @@ export interface Refusal {
    * configuration holds was removed.
    */
   readonly committedIndex?: number
+  /** Only with `history-forked`. */
+  readonly fork?: Fork
 }
 
 export function encodeHello(hello: Hello): Frame {
   const { id, cluster, appUrl, hasApplication, foundingDigest, to, channel, standing, peerAddress, ownIndex } = hello
   const identity = [cluster, id, to, appUrl, hasApplication, foundingDigest] as const
-  const place = [peerAddress, ownIndex] as const
+  const place = [peerAddress, ownIndex, ...testimonyFields(hello.testimony)] as const
   return frame(
     packHeader([controlTypes.hello, ...versionFields, ...identity, channel, ...standingFields(standing), ...place]),
   )
 }
 
-export function encodeRefusal({ code, sentence, standing, committedIndex }: Refusal): Frame {
+export function encodeRefusal({ code, sentence, standing, committedIndex, fork }: Refusal): Frame {
   const accuser = standing === undefined ? [] : standingFields(standing)
   const index = committedIndex === undefined ? [] : [committedIndex]
-  return frame(packHeader([controlTypes.refused, code, sentence.slice(0, maxSentenceLength), ...accuser, ...index]))
+  const forkIndex = fork === undefined ? [] : [fork.index]
+  return frame(
+    packHeader([controlTypes.refused, code, sentence.slice(0, maxSentenceLength), ...accuser, ...index, ...forkIndex]),
+  )
 }
 
 function standingFields({ incarnation, run, currentTerm, lastIndex }: Standing) {
@@ -107,13 +117,14 @@ function standingFields({ incarnation, run, currentTerm, lastIndex }: Standing) 
 
 export function decodeRefusal(fields: Fields): Refusal {
   const refusal = { code: fields.text('code', maxNameLength), sentence: fields.text('sentence', maxSentenceLength) }
+  if (refusal.code === forked) return { ...refusal, fork: { index: fields.integerOrNull('index of the fork') } }
   if (refusal.code === lostData) return { ...refusal, standing: decodeStanding(fields) }
   if ((refusal.code !== notAMember && refusal.code !== departedCode) || !fields.hasMore) return refusal
   return { ...refusal, committedIndex: fields.integer('committedIndex') }
 }
 
 export function decodeHello(fields: Fields): Hello {
-  return {
+  return withDecodedTestimony(fields, {
     cluster: fields.text('cluster', maxNameLength),
     id: fields.text('id', maxNameLength),
     to: fields.text('to', maxNameLength),
@@ -124,7 +135,7 @@ export function decodeHello(fields: Fields): Hello {
     standing: decodeStanding(fields),
     peerAddress: decodeAddress(fields),
     ownIndex: fields.integer('ownIndex'),
-  }
+  })
 }
 
 /** Reads an address that another node has announced. */
@@ -185,6 +196,19 @@ export function refuseName(id: NodeId): Refusal {
 
 export function refuseLostData(sentence: string, accuser: Standing): Refusal {
   return { code: lostData, sentence, standing: accuser }
+}
+
+/**
+ * Completes the verdict of `judgeCaller` or `judgeAnswer`. The sides of a fork may disagree about the members. So a fork
+ * goes before a refusal of a non-member, which would stop a node that may hold the last copy of some writes.
+ */
+export function judgeHistory(refusal: Refusal | null, { id, to }: Hello, findFork: () => Fork | null): Refusal | null {
+  const isOfCluster = refusal === null || refusal.code === notAMember || refusal.code === departedCode
+  const fork = isOfCluster ? findFork() : null
+  if (fork === null) return refusal
+  const where = fork.index === null ? '' : ` at entry ${fork.index}`
+  const sentence = `the histories of ${id} and ${to} have forked${where}: keep both data directories, and run \`raft-sidecar why\``
+  return { code: forked, sentence, fork }
 }
 
 export function refuseVersion(versions: VersionRange): Refusal {

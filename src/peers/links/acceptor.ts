@@ -3,12 +3,14 @@
 import type { Socket } from 'node:net'
 import type { KnownConfigurations, Standing } from '../../node/ports.ts'
 import type { NodeId } from '../../raft/entry.ts'
+import type { Fork } from '../../raft/fork.ts'
 import { decodeGreeting, type Greeting } from '../handshake/greeting.ts'
 import {
   departedCode,
   encodeHello,
   type Hello,
   judgeCaller,
+  judgeHistory,
   type Refusal,
   refuseLostData,
   refuseName,
@@ -29,6 +31,8 @@ export interface AcceptorEvents {
   configurations(): KnownConfigurations
   /** The greeting that this node sends now. */
   hello(to: NodeId, channel: Channel, socket: Socket): Hello
+  findFork(hello: Hello): Fork | null
+  refusedForFork(by: NodeId, fork: Fork): void
   /** Resolves with a sentence when the member has lost data, otherwise with null. */
   judge(hello: Hello): Promise<string | null>
   accepted(hello: Hello, link: Link): void
@@ -108,7 +112,8 @@ export class Acceptor {
     }
     const refusal = this.#judge(call, hello)
     if (refusal !== null) {
-      if (refusal.code === 'founding' || refusal.code === departedCode) this.#events.called(hello.peerAddress)
+      if (refusal.code === 'founding' || refusal.code === departedCode || refusal.fork !== undefined)
+        this.#events.called(hello.peerAddress)
       refuse(hello.id, refusal)
       return
     }
@@ -142,7 +147,8 @@ export class Acceptor {
   #judge({ link }: Call, hello: Hello): Refusal | null {
     if (!isNamed(link.socket, hello.id)) return refuseName(hello.id)
     const { identity } = this.#settings
-    return judgeCaller(identity, hello, (id) => this.#events.isMember(id), this.#events.configurations())
+    const refusal = judgeCaller(identity, hello, (id) => this.#events.isMember(id), this.#events.configurations())
+    return judgeHistory(refusal, hello, () => this.#events.findFork(hello))
   }
 
   #frame(hello: Hello, link: Link, fields: Fields, body: Uint8Array): void {
@@ -163,7 +169,7 @@ export class Acceptor {
     if (refusal.code !== departedCode) this.#log(id, remote, refusal.code, sentence)
     this.#events.refused(caller, sentence)
     // A node that gets an index has named the founding digest of this cluster, which strangers do not know.
-    const isTold = isProven(link.socket) || refusal.committedIndex !== undefined
+    const isTold = isProven(link.socket) || refusal.committedIndex !== undefined || refusal.fork !== undefined
     link.refuse(isTold ? refusal : undisclosed)
   }
 
@@ -194,6 +200,7 @@ export class Acceptor {
     const sentence = `${id} connected, then refused this node (${end.code}), it says: ${end.sentence}`
     this.#settings.journal.warn(`answer to ${id}`, `${end.code}`, { peer: id, remote }, sentence)
     this.#events.refused(id, sentence)
+    if (end.fork !== undefined) this.#events.refusedForFork(id, end.fork)
     if (end.standing !== undefined) this.#events.accusedOfLostData(id, end.standing, end.sentence)
   }
 }

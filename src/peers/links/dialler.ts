@@ -7,12 +7,14 @@ import { formatAddress, parseAddress } from '../../config/address.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
 import type { Standing } from '../../node/ports.ts'
 import type { NodeId } from '../../raft/entry.ts'
+import type { Fork } from '../../raft/fork.ts'
 import type { Greeting } from '../handshake/greeting.ts'
 import {
   departedCode,
   encodeHello,
   type Hello,
   judgeAnswer,
+  judgeHistory,
   type Refusal,
   refuseLostData,
   refuseVersion,
@@ -23,6 +25,7 @@ import type { Settings } from '../settings.ts'
 import { encodeMessage, splitMessage } from '../wire/codec.ts'
 import { frame, frameBytes, maxHeaderBytes, ProtocolError, prefixBytes } from '../wire/frames.ts'
 import { controlTypes, packHeader } from '../wire/header.ts'
+import { withoutUnknownTestimony } from '../wire/testimony-codec.ts'
 import { backoffMs, refusedBackoffMs } from './backoff.ts'
 import type { Channel, ChannelLimits } from './channel.ts'
 import { DiallerJournal } from './dialler-journal.ts'
@@ -32,6 +35,8 @@ import { SocketWriter } from './socket-writer.ts'
 export interface DiallerEvents {
   /** The greeting that this node sends now over this socket. */
   hello(socket: Socket): Hello
+  findFork(hello: Hello): Fork | null
+  refusedForFork(fork: Fork): void
   /** Resolves to a sentence when the peer has lost data, otherwise to null. */
   judge(hello: Hello): Promise<string | null>
   /** Asked before each retry. When false, only `dial` starts another attempt. */
@@ -162,7 +167,7 @@ export class Dialler {
     const { maxFrameBytes } = this.#limits
     if (this.#writer === null) return
     for (const part of splitMessage(message, maxFrameBytes - maxHeaderBytes - prefixBytes)) {
-      const encoded = encodeMessage(part)
+      const encoded = encodeMessage(withoutUnknownTestimony(part, this.#link?.version ?? 0))
       if (encoded.sizeBytes > maxFrameBytes)
         throw new Error(
           `Cannot send ${message.type} of ${encoded.sizeBytes} bytes: a frame has at most ${maxFrameBytes} bytes`,
@@ -170,6 +175,11 @@ export class Dialler {
       this.#writer.push(encoded)
     }
     this.#awaitsAnswer = true
+  }
+
+  /** Ends the established connection. Another attempt follows. */
+  disconnect(): void {
+    this.#link?.end({ cause: 'own', code: null, sentence: 'closed here' })
   }
 
   /** Messages sent before this call still leave if the peer reads them promptly. */
@@ -248,8 +258,10 @@ export class Dialler {
 
   #judge(greeting: Greeting): Refusal | null {
     if (greeting.type === 'otherVersion') return refuseVersion(greeting.versions)
-    if (greeting.type === 'hello') return judgeAnswer(this.#settings.identity, greeting.hello, this.#id, this.#channel)
-    return null
+    if (greeting.type !== 'hello') return null
+    const { hello } = greeting
+    const refusal = judgeAnswer(this.#settings.identity, hello, this.#id, this.#channel)
+    return judgeHistory(refusal, hello, () => this.#events.findFork(hello))
   }
 
   async #checkLostData(link: Link, address: string, hello: Hello): Promise<void> {
@@ -321,6 +333,7 @@ export class Dialler {
     else this.#lost(link, address, end)
     if (link.wasEstablished || end.code === 'ECONNREFUSED') this.#events.down()
     if (end.cause !== 'refusedByPeer') return
+    if (end.fork !== undefined) this.#events.refusedForFork(end.fork)
     if (end.standing !== undefined) this.#events.accusedOfLostData(end.standing, end.sentence)
     if (end.committedIndex !== undefined) this.#events.notAMember(end.committedIndex, end.code === departedCode)
   }

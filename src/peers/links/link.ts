@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net'
 import { messageOf } from '../../base/errors.ts'
 import type { Standing } from '../../node/ports.ts'
+import type { Fork } from '../../raft/fork.ts'
 import { decodeGreeting, type Greeting } from '../handshake/greeting.ts'
 import { encodeRefusal, maxHandshakeBytes, type Refusal } from '../handshake/handshake.ts'
 import { describeError } from '../handshake/security.ts'
@@ -20,6 +21,7 @@ export interface LinkEnd {
   /** See Refusal. */
   readonly standing?: Standing
   readonly committedIndex?: number
+  readonly fork?: Fork
 }
 
 export interface LinkHandlers {

@@ -42,6 +42,7 @@ import {
   maxResultBytes,
   maxResultsPerFrame,
 } from './results-codec.ts'
+import { testimonyFields, withDecodedTestimony } from './testimony-codec.ts'
 
 export const maxChunkBytes = 256 * 1024
 
@@ -105,7 +106,15 @@ export function encodeMessage(message: PeerMessage): Frame {
       return encodeMembersResponse(message)
     case 'SnapshotOffer': {
       const { lastIncluded, sizeBytes, checksum } = message.file
-      return header([messageTypes[message.type], term, lastIncluded.term, lastIncluded.index, sizeBytes, checksum])
+      return header([
+        messageTypes[message.type],
+        term,
+        lastIncluded.term,
+        lastIncluded.index,
+        sizeBytes,
+        checksum,
+        ...testimonyFields(message.testimony),
+      ])
     }
     case 'SnapshotChunk': {
       const fields = snapshotPlace(message)
@@ -204,7 +213,7 @@ function decodeFields(fields: Fields, body: Uint8Array, conversation: Conversati
       return fields.hasMore && fields.boolean('isUnconfirmed') ? { ...vote, isUnconfirmed: true } : vote
     }
     case 'AppendEntries':
-      return decodeAppendEntries(fields, term, body, conversation)
+      return withDecodedTestimony(fields, decodeAppendEntries(fields, term, body, conversation))
     case 'AppendEntriesResponse':
       return decodeAppendEntriesResponse(fields, term, conversation)
     case 'TimeoutNow':
@@ -245,7 +254,7 @@ function decodeFields(fields: Fields, body: Uint8Array, conversation: Conversati
       return { type, from, to, term, ...position, lastEntry, leader, isEager: fields.boolean('isEager') }
     }
     case 'CommittedEntries':
-      return decodeCommittedEntries(fields, term, body, conversation)
+      return withDecodedTestimony(fields, decodeCommittedEntries(fields, term, body, conversation))
     case 'MemberReport':
       return decodeMemberReport(term, body, conversation)
     case 'RelayedReports':
@@ -255,7 +264,7 @@ function decodeFields(fields: Fields, body: Uint8Array, conversation: Conversati
     case 'MembersResponse':
       return decodeMembersResponse(fields, term, body, conversation)
     case 'SnapshotOffer':
-      return decodeSnapshotOffer(fields, term, conversation)
+      return withDecodedTestimony(fields, decodeSnapshotOffer(fields, term, conversation))
     case 'SnapshotChunk': {
       const { lastIncluded, offset } = decodeSnapshotPlace(fields)
       if (body.length > maxChunkBytes)
@@ -285,19 +294,22 @@ function entryId(fields: Fields, name: string): EntryId {
 }
 
 function encodeAppendEntries(message: AppendEntries): Frame {
-  const { term, prev, entries, leaderCommit, round } = message
-  return withEntries([messageTypes.AppendEntries, term, prev.term, prev.index, leaderCommit, round], entries)
+  const { term, prev, leaderCommit, round } = message
+  return withEntries([messageTypes.AppendEntries, term, prev.term, prev.index, leaderCommit, round], message)
 }
 
 function encodeCommittedEntries(message: CommittedEntries): Frame {
-  const { type, term, fetchId, prev, entries, sendsSnapshot, leader, leaderCommit } = message
+  const { type, term, fetchId, prev, sendsSnapshot, leader, leaderCommit } = message
   const fields = [messageTypes[type], term, prev.term, prev.index, leaderCommit, fetchId, sendsSnapshot, leader]
-  return withEntries(fields, entries)
+  return withEntries(fields, message)
 }
 
-/** The header ends with the number of entries. */
-function withEntries(first: Parameters<typeof packHeader>[0], entries: readonly Entry[]): Frame {
-  const fields = [...first, entries.length]
+/** The header ends with the number of entries, and the testimony. */
+function withEntries(
+  first: Parameters<typeof packHeader>[0],
+  { entries, testimony }: AppendEntries | CommittedEntries,
+): Frame {
+  const fields = [...first, entries.length, ...testimonyFields(testimony)]
   if (entries.length === 0) return header(fields)
   return frame(
     packHeader(fields),

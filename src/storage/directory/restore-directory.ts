@@ -131,9 +131,10 @@ function aloneIn({ name, incarnation, peerAddress }: RestoreOptions['identity'])
   return { members: [{ id: memberId(name, incarnation), peerAddress, role: 'voter' }] }
 }
 
-/** Copies the state, but with another index and another configuration. */
+/** Copies the state, but with another index and another configuration. The new cluster begins its own history. */
 function copyState({ disk, directory, state, after, identity, mayGoOn }: RestoreOptions): Promise<SnapshotFile> {
   const { index } = after
+  const { timestampMs, clusterTimeMs } = state.metadata
   // The entries keep their terms, so the entry before them does, too.
   const lastIncluded = { index, term: state.metadata.lastIncluded.term }
   const configuration = { index, configuration: aloneIn(identity) }
@@ -147,7 +148,7 @@ function copyState({ disk, directory, state, after, identity, mayGoOn }: Restore
     disk,
     directory,
     identity.cluster,
-    { ...state.metadata, lastIncluded, configuration },
+    { lastIncluded, timestampMs, clusterTimeMs, configuration },
     { store: () => whileAllowed(state.store()), application: () => whileAllowed(state.application()) },
   )
 }

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import type { IndexedConfiguration } from '../../raft/configuration.ts'
 import { decodeConfiguration } from '../../raft/configuration.ts'
 import type { EntryId, EntryTimes } from '../../raft/entry.ts'
+import { termIdOf } from '../../raft/history.ts'
 import type { TermRun } from '../../raft/term-runs.ts'
 import { EntryIndex } from './entry-index.ts'
 import {
@@ -102,7 +103,10 @@ export class LogContents {
     }
     if (index !== this.lastIndex + 1) throw new Error(`Entry ${index} follows entry ${this.lastIndex}.`)
     if (term < this.lastTerm) throw new Error(`Entry ${index} of term ${term} follows one of term ${this.lastTerm}.`)
-    if (this.termRuns.length === 0 || term > this.lastTerm) this.termRuns.push({ from: index, term })
+    if (this.termRuns.length === 0 || term > this.lastTerm) {
+      const id = termIdOf(decodeRecordAt(content, offset))
+      this.termRuns.push({ from: index, term, ...(id !== 0 && { id }) })
+    }
     if (isConfigurationRecordAt(content, offset)) {
       const configuration = decodeConfiguration(decodeRecordAt(content, offset).payload)
       this.configurations.push({ index, configuration })

@@ -20,7 +20,8 @@
 //               24     4  0
 //               28     4  crc32 over the bytes 0 to 28
 //
-//  head     JSON, so that an operator can read it: lastIncluded, timestampMs, clusterTimeMs, configuration
+//  head     JSON, so that an operator can read it: lastIncluded, timestampMs, clusterTimeMs, configuration, history.
+//           Releases before 0.7 ignore the history, and write none
 //
 //  chunk         0     4  crc32 over the bytes from 4 to the end of the chunk
 //                4     4  bytes of content, at most 256 KiB
@@ -38,8 +39,9 @@ import { fieldsOf, parseJson } from '../../json/json.ts'
 import type { SnapshotFile } from '../../node/ports.ts'
 import { decodeConfiguration, type IndexedConfiguration } from '../../raft/configuration.ts'
 import type { EntryId } from '../../raft/entry.ts'
+import { isPossibleHistory, type TermStart } from '../../raft/history.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
-import { isCount, readU32, readU48, writeU32, writeU48 } from '../little-endian.ts'
+import { isCount, isU48, readU32, readU48, writeU32, writeU48 } from '../little-endian.ts'
 
 export const snapshotFormatVersion = 2
 export const snapshotHeaderBytes = 32
@@ -355,10 +357,10 @@ function headerProblem(header: Buffer, cluster: string | null): SnapshotFileErro
   return null
 }
 
-function encodeHead({ lastIncluded, timestampMs, clusterTimeMs, configuration }: SnapshotMetadata): Buffer {
+function encodeHead({ lastIncluded, timestampMs, clusterTimeMs, configuration, history }: SnapshotMetadata): Buffer {
   const { index, term } = lastIncluded
   const head: SnapshotMetadata = { lastIncluded: { index, term }, timestampMs, clusterTimeMs, configuration }
-  return Buffer.from(JSON.stringify(head))
+  return Buffer.from(JSON.stringify({ ...head, history }))
 }
 
 /** The checksum protects the values. This check is for a file that another program wrote. */
@@ -366,7 +368,7 @@ function decodeHead(bytes: Buffer, offset: number): SnapshotMetadata {
   try {
     const value = parseJson(bytes.toString())
     if (isHead(value)) {
-      const { lastIncluded, timestampMs, clusterTimeMs, configuration } = value
+      const { lastIncluded, timestampMs, clusterTimeMs, configuration, history } = value
       const { index, term } = lastIncluded
       const members = decodeConfiguration(Buffer.from(JSON.stringify(configuration.configuration)))
       return {
@@ -374,6 +376,7 @@ function decodeHead(bytes: Buffer, offset: number): SnapshotMetadata {
         timestampMs,
         clusterTimeMs,
         configuration: { index: configuration.index, configuration: members },
+        ...(history && { history }),
       }
     }
   } catch {
@@ -383,13 +386,22 @@ function decodeHead(bytes: Buffer, offset: number): SnapshotMetadata {
 }
 
 function isHead(value: unknown): value is SnapshotMetadata {
-  const { lastIncluded, timestampMs, clusterTimeMs, configuration } = fieldsOf<SnapshotMetadata>(value)
+  const { lastIncluded, timestampMs, clusterTimeMs, configuration, history } = fieldsOf<SnapshotMetadata>(value)
   const { index, term } = fieldsOf<EntryId>(lastIncluded)
   return (
     isCount(index, 1) &&
     isCount(term, 1) &&
     isCount(timestampMs, 0) &&
     isCount(clusterTimeMs, 0) &&
-    isCount(fieldsOf<IndexedConfiguration>(configuration).index, 0, index)
+    isCount(fieldsOf<IndexedConfiguration>(configuration).index, 0, index) &&
+    (history === undefined || isHistoryThrough(history, { index, term }))
   )
+}
+
+function isHistoryThrough(value: unknown, last: EntryId): boolean {
+  const isStart = (start: unknown) => {
+    const { term, id, from } = fieldsOf<TermStart>(start)
+    return isCount(term, 1) && typeof id === 'number' && isU48(id) && isCount(from, 1, last.index)
+  }
+  return Array.isArray(value) && value.every(isStart) && isPossibleHistory(value) && value.at(-1)?.term === last.term
 }

@@ -25,7 +25,8 @@ import {
  * A greeting of a later release that speaks these protocol versions. It has a field that this version does not know.
  */
 function laterHello(newest: number, oldest: number): Frame {
-  const { header } = encodeHello(hello('b', 'a'))
+  const testimony = { history: [], commitIndex: 0, term: 0, isLeader: false }
+  const { header } = encodeHello(hello('b', 'a', { testimony }))
   const fields: unknown[] = unpack(header)
   return frame(pack([...fields.with(2, newest).with(3, oldest), 'a new field']))
 }

@@ -11,6 +11,7 @@ import {
   type Identity,
   judgeAnswer,
   judgeCaller,
+  judgeHistory,
   type Refusal,
   refuseLostData,
   refuseWaiting,
@@ -163,6 +164,12 @@ export class Links implements Transport {
     this.#known.get(id)?.accepted?.close()
   }
 
+  disconnect(id: NodeId): void {
+    const known = this.#known.get(id)
+    known?.dialled?.close()
+    known?.accepted?.close()
+  }
+
   setWanted(ids: ReadonlySet<NodeId> | null): void {
     const before = this.#wanted
     this.#wanted = ids
@@ -312,7 +319,22 @@ export class Links implements Transport {
     const { identity, address } = this.#options
     const events = this.#started()
     const { ownIndex } = events.configurations()
-    return { ...identity, to, channel: 'consensus', standing: events.standing(), peerAddress: address, ownIndex }
+    return {
+      ...identity,
+      to,
+      channel: 'consensus',
+      standing: events.standing(),
+      peerAddress: address,
+      ownIndex,
+      testimony: events.testimony(),
+    }
+  }
+
+  #judgeHistory(hello: Hello, before: Refusal | null): Refusal | null {
+    const { id, testimony, standing } = hello
+    const refusal = judgeHistory(before, hello, () => this.#events?.testified(id, testimony) ?? null)
+    if (refusal?.fork && this.#known.get(id)?.hello?.standing.run.id === standing.run.id) this.disconnect(id)
+    return refusal
   }
 
   #dial(known: Known, delayMs: number): void {
@@ -364,10 +386,12 @@ export class Links implements Transport {
   ): Promise<void> {
     if (this.#events === null) return
     const isMember = (id: NodeId) => this.#members.has(id) || this.#known.has(id)
-    const judge = () => judgeCaller(this.#options.identity, hello, isMember, this.#started().configurations())
+    const judge = () =>
+      this.#judgeHistory(hello, judgeCaller(this.#options.identity, hello, isMember, this.#started().configurations()))
     const refusal = judge()
     if (refusal !== null) {
-      if (refusal.code === 'founding' || refusal.code === departedCode) this.#events.called(hello.peerAddress)
+      if (refusal.code === 'founding' || refusal.code === departedCode || refusal.fork)
+        this.#events.called(hello.peerAddress)
       answered(refusal, null)
       return
     }
@@ -396,10 +420,10 @@ export class Links implements Transport {
   }
 
   async #judgeAnswer(known: Known, address: string, hello: Hello, link: Link): Promise<void> {
-    const refusal = judgeAnswer(this.#options.identity, hello, known.id, 'consensus')
+    const refusal = this.#judgeHistory(hello, judgeAnswer(this.#options.identity, hello, known.id, 'consensus'))
     const forgotten =
       refusal === null ? await known.lostDataCheck.judge(hello).catch((error: unknown) => messageOf(error)) : null
-    if (this.#events === null || this.#known.get(known.id) !== known || !link.isOpen) {
+    if (this.#events === null || this.#known.get(known.id) !== known || (refusal === null && !link.isOpen)) {
       link.close()
       return
     }
@@ -409,6 +433,8 @@ export class Links implements Transport {
       const { standing } = this.#hello(known.id)
       const { owner } = link.to.#options
       const own = this.#options.identity.id
+      const fork = refusal?.fork
+      if (fork) this.#options.world.soon(owner, () => link.to.#events?.refusedForFork(own, fork))
       if (forgotten !== null)
         this.#options.world.soon(owner, () => link.to.#events?.accusedOfLostData(own, standing, forgotten))
       this.#dial(known, retryMs.refused)
@@ -425,11 +451,12 @@ export class Links implements Transport {
     this.#events.peerUp(known.id)
   }
 
-  #refused(known: Known, { code, sentence, standing, committedIndex }: Refusal): void {
+  #refused(known: Known, { code, sentence, standing, committedIndex, fork }: Refusal): void {
     const events = this.#started()
     known.refusal = sentence
     this.#options.world.tell(this.machine, `net   ${known.id} refuses it (${code}): ${sentence}`)
     this.#dial(known, code === 'waiting' ? retryMs.unreachable : retryMs.refused)
+    if (fork !== undefined) events.refusedForFork(known.id, fork)
     if (standing !== undefined) events.accusedOfLostData(known.id, standing, sentence)
     if (committedIndex === undefined || committedIndex <= events.configurations().ownIndex) return
     if (code === departedCode) events.departed()

@@ -6,6 +6,7 @@
 import type { ForwardedProposals, Newcomer, PeerMessage, SnapshotChunk } from '../../../src/node/peer-messages.ts'
 import type { ClusterState, Peer, Standing, Transport, TransportEvents, Visited } from '../../../src/node/ports.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
+import type { Testimony } from '../../../src/raft/fork.ts'
 import { epochMs } from './clock.ts'
 import type { Random } from './random.ts'
 import type { Owner, World } from './world.ts'
@@ -167,6 +168,7 @@ export class Network {
       send: (message) => this.#send(owner, message),
       // Every node here runs the production code.
       reject: (from, reason) => this.#world.violated('only possible messages', `${id} rejects ${from}: ${reason}`),
+      disconnect: (other) => this.reset(id, other),
       visit: (peerAddress) => this.#visit(process, peerAddress),
       // Members are reached by id.
       dialAt: () => {},
@@ -389,9 +391,11 @@ export class Network {
       this.#world.after(shown.owner, this.#flightMs(), () => {
         if (!isCurrent()) return
         const standing = shown.events.standing()
+        const testimony = shown.events.testimony()
         this.#world.after(by.owner, this.#flightMs(), () => {
           if (!isCurrent() || this.#isBlocked(shown.id, by.id)) return
-          this.#judge(shown, by, standing).then((refusal) => judged(shown, by, refusal), goneWrong)
+          if (this.#refusesFork(by, shown, testimony)) this.#connect(key, connection, this.#random.between(20, 60))
+          else this.#judge(shown, by, standing).then((refusal) => judged(shown, by, refusal), goneWrong)
         })
       })
     }
@@ -400,6 +404,19 @@ export class Network {
     this.#world.after(this.#world.nature, handshakeTimeoutMs, () => {
       if (isCurrent()) this.#connect(key, connection, this.#random.between(0.1, 10))
     })
+  }
+
+  #refusesFork(by: Endpoint, shown: Endpoint, testimony: Testimony | undefined): boolean {
+    const fork = by.events.testified(shown.id, testimony)
+    if (fork === null) return false
+    const refusal = `the histories have forked at entry ${fork.index}`
+    this.#world.tell(by.id, `net   refuses ${shown.id}: ${refusal}`)
+    by.refusals.set(shown.id, refusal)
+    shown.refusals.set(by.id, refusal)
+    by.peers = shown.peers = null
+    this.#call(by, shown.id)
+    this.#world.after(shown.owner, this.#flightMs(), () => shown.events.refusedForFork(by.id, fork))
+    return true
   }
 
   #accept(by: Endpoint, { id }: Endpoint): void {
@@ -426,6 +443,7 @@ export class Network {
     const { committedIndex, departed = [] } = by.events.configurations()
     const hasDeparted = departed.includes(shown.id)
     if (!hasDeparted && !this.#options.refusesStrangers) return false
+    if (this.#refusesFork(by, shown, shown.events.testimony())) return true
     this.#world.tell(by.id, `net   refuses ${shown.id}, which ${hasDeparted ? 'has departed' : 'is not a member'}`)
     if (hasDeparted) this.#call(by, shown.id)
     this.#world.after(shown.owner, this.#flightMs(), () => {

@@ -1,0 +1,26 @@
+// Nodes whose log has forked from this node's. Each side may hold the last copy of some writes, so only an operator
+// can choose between them.
+
+import type { NodeStatus } from '../../contract.ts'
+import { critical, type FoundProblem, type ProblemName, some } from '../../problem.ts'
+
+const next =
+  'Keep every data directory, and choose the side that continues: see "When histories fork" in docs/restoring.md.'
+
+/** The usual advice for these problems gives up a member or its directory. */
+const overruled: readonly ProblemName[] = ['not-a-member', 'other-cluster', 'stores-differ', 'member-lost']
+
+/** Adds the fork to the other problems, and takes back what they say against it. */
+export function withFork({ id, forks = [] }: NodeStatus, problems: readonly FoundProblem[]): readonly FoundProblem[] {
+  if (forks.length === 0) return problems
+  const ids = [...new Set(forks.map((fork) => fork.id))].sort()
+  const indexes = forks.flatMap(({ index }) => index ?? [])
+  const where = indexes.length === 0 ? '' : ` at entry ${Math.min(...indexes)}`
+  const what = `The history of ${id} has forked from that of ${some(ids)}${where}, because a disk went back to an earlier state. Each side may have acknowledged writes that the other lacks.`
+  const isRepetition = ({ name, member, others = [] }: FoundProblem) =>
+    name === 'member-refused' && [member ?? id, ...others].every((each) => ids.includes(each))
+  const rest = problems
+    .filter((problem) => !isRepetition(problem))
+    .map((problem) => (overruled.includes(problem.name) ? { ...problem, next } : problem))
+  return [critical('history-forked', what, next, []), ...rest]
+}
