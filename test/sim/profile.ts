@@ -233,6 +233,7 @@ function lengthened(short: Profile): Profile {
       electionTimeoutMaxMs: raft.electionTimeoutMaxMs * pace,
       heartbeatIntervalMs: raft.heartbeatIntervalMs * pace,
       replaceAfterMs: raft.replaceAfterMs * pace,
+      bootWaitMs: (raft.bootWaitMs ?? 0) * pace,
     },
     // The store is much larger than in a short history.
     network: { ...network, bulkBytesPerMs: network.bulkBytesPerMs * pace },
@@ -313,6 +314,8 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
       leaseReads: random.chance(0.5),
       maxClockDriftPpm: random.pick([500, 50_000, 200_000]),
       replaceAfterMs: 100 * tickMs,
+      // The longest wait outlasts the faults of a short history.
+      bootWaitMs: new Random(seed, 'boot wait').pick([300, 1000, 2500]),
       maxInFlightMessages: small ? 1 + random.below(3) : 64,
       maxMessageBytes: small ? 200 + random.below(1000) : 65_536,
       maxUncommittedBytes: random.chance(0.2) ? 2000 : 1_000_000,

@@ -30,6 +30,7 @@ export function calmProfile(members: number): Profile {
       ...{ electionTimeoutMinMs: 1000, electionTimeoutMaxMs: 2000, heartbeatIntervalMs: 300, replaceAfterMs: 60_000 },
       ...{ leaseReads: false, maxClockDriftPpm: 500, maxInFlightMessages: 64, maxLogEntries: 10_000 },
       ...{ maxMessageBytes: mebibyte, maxUncommittedBytes: 64 * mebibyte, maxCachedBytes: mebibyte / 4 },
+      bootWaitMs: 30_000,
     },
     snapshots: { threshold: 10_000, bytesPerSecond: 64 * mebibyte },
     limits: { ...drawn.limits, maxPendingProposals: 10_000, maxPendingBytes: 64 * mebibyte },

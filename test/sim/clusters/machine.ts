@@ -10,6 +10,7 @@ import { answerAsMember } from '../../../src/founding/member.ts'
 import { RaftNode } from '../../../src/node/node.ts'
 import type { Clock } from '../../../src/node/ports.ts'
 import { type Configuration, nodeName } from '../../../src/raft/configuration.ts'
+import { DamageError } from '../../../src/storage/damage.ts'
 import { beginningOf, isFounded, type WantedIdentity } from '../../../src/storage/directory/open-directory.ts'
 import { encodeEntry } from '../../../src/storage/log/record.ts'
 import { Cursor } from '../../../src/storage/small-files/cursor.ts'
@@ -17,6 +18,7 @@ import { KnownPeersFile } from '../../../src/storage/small-files/known-peers.ts'
 import { PastFile } from '../../../src/storage/small-files/past-file.ts'
 import { ResultsFile } from '../../../src/storage/small-files/results-file.ts'
 import { type DurableStorage, openStorage } from '../../../src/storage/storage.ts'
+import { watchAlarms } from '../disks/alarms.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 import { epochMs, MachineClock } from '../world/clock.ts'
 import { SimDisk } from '../world/disk.ts'
@@ -46,6 +48,8 @@ export const todayMs = Date.UTC(2027, 5)
 
 const timing = { electionTimeoutMinMs: 1000, electionTimeoutMaxMs: 2000, heartbeatIntervalMs: 300 }
 const joinTimeoutMs = 10_000
+/** Shorter than the default, so that it often ends while the faults last. */
+const bootWaitMs = 8000
 
 interface Life {
   readonly owner: Owner
@@ -220,7 +224,8 @@ export class Machine {
     if (!life.owner.isAlive) return
     this.#end(`exits: ${messageOf(error)}`)
     this.disk.processCrashed()
-    if (!(error instanceof FatalError) || error.exitCode === exitCodes.software) {
+    // No fault of these histories damages a disk.
+    if (!(error instanceof FatalError) || error.exitCode === exitCodes.software || error instanceof DamageError) {
       const cause = error instanceof Error ? (error.cause ?? error) : error
       this.#around.world.violated(
         'nodes exit only for a reason',
@@ -249,6 +254,7 @@ export class Machine {
       directory,
       identity: firstStart?.identity ?? known,
       newRunId: this.randomId(),
+      bootId: this.disk.bootId,
       leaseMs: 0,
       segmentBytes,
       reserveBytes: 0,
@@ -258,34 +264,35 @@ export class Machine {
     firstStart?.announce(storage.identity)
     if (this.database !== null) life.delivery = await this.#deliveryTo(this.database, life, storage)
     const { identity } = storage
+    const links = new Links({
+      ...{
+        world,
+        wires,
+        random: this.#random,
+        machine,
+        owner,
+        address,
+        cluster: this.cluster,
+        version: newestVersion,
+      },
+      identity: {
+        ...{ id: identity.nodeId, cluster: clusterName, foundingDigest: identity.foundingDigest },
+        ...{ appUrl: null, hasApplication: this.database !== null },
+      },
+      answer: answerAsMember(
+        identity,
+        () => node.cluster(),
+        (newcomer) => node.join(newcomer, joinTimeoutMs),
+      ),
+      onMet: (peer) => this.metMs.set(peer.machine, peer.startedMs),
+    })
     const node: RaftNode = new RaftNode({
       id: identity.nodeId,
       version: newestVersion,
       release: '0',
       settings: {},
       storage,
-      transport: new Links({
-        ...{
-          world,
-          wires,
-          random: this.#random,
-          machine,
-          owner,
-          address,
-          cluster: this.cluster,
-          version: newestVersion,
-        },
-        identity: {
-          ...{ id: identity.nodeId, cluster: clusterName, foundingDigest: identity.foundingDigest },
-          ...{ appUrl: null, hasApplication: this.database !== null },
-        },
-        answer: answerAsMember(
-          identity,
-          () => node.cluster(),
-          (newcomer) => node.join(newcomer, joinTimeoutMs),
-        ),
-        onMet: (peer) => this.metMs.set(peer.machine, peer.startedMs),
-      }),
+      transport: watchAlarms(links, (peer) => truth.alarmed(this.cluster, `${machine} refuses ${peer}`)),
       delivery: life.delivery,
       past:
         life.delivery && (await PastFile.open({ disk, directory, incarnation: identity.incarnation, warn: () => {} })),
@@ -313,6 +320,7 @@ export class Machine {
       raft: {
         promisedMs: storage.promisedMs,
         ...timing,
+        bootWaitMs,
         ...{ leaseReads: false, maxClockDriftPpm: 500, replaceAfterMs: 30 * timing.electionTimeoutMaxMs },
         ...{ maxInFlightMessages: 64, maxMessageBytes: 65_536, maxUncommittedBytes: 1_000_000 },
         ...{ maxCachedBytes: 1_000_000, maxLogEntries: 20 },

@@ -77,6 +77,12 @@ export class Truth {
     cluster.acknowledged.set(write, { index, reader })
   }
 
+  /** A node of this cluster has found a fork. */
+  alarmed(cluster: Cluster | null, message: string): void {
+    if (cluster?.copyOf || this.clusters.some(({ copyOf }) => copyOf !== null && copyOf === cluster)) return
+    this.world.violated('only a fork raises the alarm', message)
+  }
+
   /** Names some writes that are missing, or returns null. */
   missing(wanted: ReadonlySet<string>, has: { has(write: string): boolean }): string | null {
     const missing = [...wanted].filter((write) => !has.has(write))

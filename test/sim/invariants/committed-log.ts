@@ -4,6 +4,7 @@
 
 import { quorum, voterIds } from '../../../src/raft/configuration.ts'
 import { type Entry, type EntryId, isCommand, isUpToDate, type NodeId } from '../../../src/raft/entry.ts'
+import type { CommitState } from '../../../src/raft/state.ts'
 import type { Keys } from './keys.ts'
 import type { NodeRecord, Terms } from './node-record.ts'
 import { meaningOf, ReferenceItems } from './reference-items.ts'
@@ -116,6 +117,23 @@ export class CommittedLog {
       )
     }
     record.commitIndex = commitIndex
+  }
+
+  savesCommit(id: NodeId, { commitIndex, commitTerm }: CommitState): void {
+    if (commitIndex === 0) return
+    const { world } = this.#truth
+    const { durable, durableHardState } = this.#truth.record(id)
+    const violated = (why: string) =>
+      world.violated('the saved commit index is true', `${id} saves ${commitIndex}/t${commitTerm}, ${why}`)
+    const check = () => {
+      const committed = this.at(commitIndex)
+      if (committed?.entry.term !== commitTerm) violated('which is not committed')
+      else if (durableHardState.currentTerm < commitTerm) violated('before that term is durable')
+    }
+    if (durable[commitIndex] !== commitTerm) violated('which is not durable')
+    else if (commitIndex < this.length) check()
+    // A leader reports its commit index only at the end of its turn.
+    else world.soon(world.nature, check)
   }
 
   #commit(record: NodeRecord, index: number, term: number): void {

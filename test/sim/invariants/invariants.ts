@@ -3,7 +3,7 @@
 
 import type { Leadership, NewCommand } from '../../../src/node/contract.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { SnapshotFile, Standing } from '../../../src/node/ports.ts'
+import type { CommitState, SnapshotFile, Standing } from '../../../src/node/ports.ts'
 import type { Configuration, Member } from '../../../src/raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
@@ -177,6 +177,11 @@ export class Invariants {
   /** `problem` says which part of the save is not durable. Null: all of it is. */
   saved(id: NodeId, save: Save, problem: string | null): void {
     this.#saves.saved(id, save, problem)
+  }
+
+  /** The node may save this state from now on, or has found it at its start. */
+  savesCommit(id: NodeId, state: CommitState): void {
+    this.#log.savesCommit(id, state)
   }
 
   /** `isAnother`: the disk was emptied, or set back to an older copy. */
