@@ -2,6 +2,7 @@
 // all nodes were started.
 
 import { setTimeout as pause } from 'node:timers/promises'
+import { pretendBoot } from '../harness/boot.ts'
 import { type Cut, Network } from '../harness/network.ts'
 import { freePorts } from '../harness/ports.ts'
 import { until } from '../harness/until.ts'
@@ -18,7 +19,8 @@ const cases: ReadonlyMap<string, (cluster: Cluster) => Promise<Figures>> = new M
   ['leader killed', killLeader],
   ['leader stopped', stopLeader],
   ['leader paused', pauseLeader],
-  ['all started', startAll],
+  ['all started', (cluster) => startAll(cluster, false)],
+  ['all booted', (cluster) => startAll(cluster, true)],
 ])
 
 const cuts: ReadonlyMap<string, Cut['kind']> = new Map([
@@ -129,11 +131,15 @@ async function stopLeader(cluster: Cluster): Promise<Figures> {
 }
 
 /** The time begins when the last node accepts connections. */
-async function startAll(cluster: Cluster): Promise<Figures> {
+async function startAll(cluster: Cluster, hasBooted: boolean): Promise<Figures> {
   await Promise.all(cluster.nodes.map((node) => cluster.stop(node, 'SIGKILL')))
+  if (hasBooted) for (const { directory } of cluster.nodes) await pretendBoot(directory)
   for (const node of cluster.nodes) cluster.start(node)
   for (const node of cluster.nodes) await until(`${node.name} of ${cluster.name}`, () => connects(node.apiPort))
-  return { 'first write ms': await firstWriteMs(cluster, cluster.nodes[0]) }
+  const figures = { 'first write ms': await firstWriteMs(cluster, cluster.nodes[0]) }
+  // A node saves within a second that it is confirmed. The next case must not begin before that.
+  if (hasBooted) await pause(2 * restMs)
+  return figures
 }
 
 async function rolesOf(cluster: Cluster): Promise<{ readonly leader: Node; readonly others: readonly [Node, Node] }> {

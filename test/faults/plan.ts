@@ -6,6 +6,7 @@ import { applicationFaults } from './faults/applications.ts'
 import { clockFaults } from './faults/clocks.ts'
 import { diskFaults } from './faults/disks.ts'
 import type { Fault } from './faults/fault.ts'
+import { goingBackFaults } from './faults/going-back.ts'
 import { memberFaults, upgrade } from './faults/members.ts'
 import { networkFaults } from './faults/network.ts'
 import { processFaults } from './faults/processes.ts'
@@ -14,6 +15,7 @@ export const allFaults: readonly Fault[] = [
   ...processFaults,
   ...networkFaults,
   ...diskFaults,
+  ...goingBackFaults,
   ...clockFaults,
   ...applicationFaults,
   ...memberFaults,

@@ -2,6 +2,7 @@
 
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { pretendBoot } from '../../../scripts/harness/boot.ts'
 import { exitCodes } from '../../../src/base/errors.ts'
 import { SlowSync } from '../../cluster/kit/slow-sync.ts'
 import type { Random } from '../../sim/world/random.ts'
@@ -17,6 +18,7 @@ async function cutPower(scene: Scene, machines: readonly Machine[]): Promise<voi
   await Promise.all(machines.map((machine) => machine.kill()))
   await Promise.all(machines.map(({ disk }) => disk?.shutDown()))
   await Promise.all(machines.map(({ disk }) => disk?.remount()))
+  await Promise.all(machines.map(({ dataDir }) => pretendBoot(dataDir)))
   await scene.last(machines.length > 1 ? 0.2 : 1)
   heal()
   for (const machine of machines) machine.start()
@@ -120,7 +122,7 @@ export const diskFaults: readonly Fault[] = [
     needs: [],
     async run({ cluster, drawn: [machine], random, tell }) {
       const { sidecar, dataDir } = machine
-      // After a crash, damage of the last write looks like a torn write: see src/storage/README.md.
+      // going-back.ts has the damage after a crash.
       await sidecar.stop('SIGTERM')
       const { name, offset } = flipBit(dataDir, random)
       tell(`a bit of ${machine.id} flips, in ${name} at offset ${offset}`)
