@@ -28,7 +28,7 @@ export function addDevCommand(program: Command, environment: CliEnvironment, don
     )
     .option(
       '--hooks [path]',
-      'send webhooks to a second port of each copy, for defineMachine; a path such as /raft uses PORT instead',
+      'send webhooks to a second port of each copy, below RAFT_APP_URL; a path such as /raft uses PORT instead',
       parseHooksPath,
     )
     .addOption(

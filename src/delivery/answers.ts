@@ -262,7 +262,8 @@ function misconfigured(reason: string): Failure {
 function remedy(status: number, wanted: string, setting = 'APP_URL'): string {
   if (status >= 300 && status < 400)
     return `and redirects are not followed: set ${setting} to the address of the application itself`
-  if (status === 401 || status === 403) return 'so it denies access: configure it to accept requests from this node'
+  if (status === 401 || status === 403)
+    return 'so it denies access: configure it to accept requests from this node, and check how it verifies the signature of APP_SECRET'
   if (status === 404 || status === 405 || status === 410)
     return `so ${wanted} was not found: check the path of ${setting}`
   if (status === 413)

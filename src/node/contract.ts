@@ -481,6 +481,8 @@ export interface SnapshotTurn {
 export interface ApplicationStatus {
   /** The command that has failed or hung alone, until it passes. Absent when there is none. */
   readonly stopsAt?: number
+  /** Present while proposals have lately timed out because the application left a request unanswered. */
+  readonly isStarving?: true
   /** The application has applied every command through this index. */
   readonly appliedIndex: number
   /**

@@ -1197,7 +1197,7 @@ describe('the command line of conformance', () => {
       lines[1],
       'ok       apply: the application answers a batch with one result per command, or with an empty body',
     )
-    assert.match(lines.at(-1) ?? '', /^\d+ ok, 0 failed, 4 skipped; the application now holds test data$/)
+    assert.match(lines.at(-1) ?? '', /^\d+ ok, 0 failed, 4 skipped; the application may now hold test data$/)
   })
 
   const refused: Readonly<Record<string, readonly [argv: readonly string[], complaint: RegExp]>> = {

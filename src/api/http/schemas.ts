@@ -122,6 +122,9 @@ export const ApplicationOrNone = orNull(
       { description: 'The request that it has not answered yet' },
     ),
     blocked: orNull(Type.String(), 'Why no commands are delivered'),
+    isStarving: Type.Optional(
+      Type.Literal(true, { description: 'Present for 30 s after a proposal has timed out because it did not answer' }),
+    ),
     stopsAt: Type.Optional(
       Type.Integer({
         description: 'The command that has failed or hung alone, until it passes. It need not be the cause',

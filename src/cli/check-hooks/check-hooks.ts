@@ -99,7 +99,7 @@ function report({ url, isJson }: Options, findings: readonly Finding[], say: (li
   if (isJson) {
     say(JSON.stringify({ url, ok: failed === 0, findings }, null, 2))
   } else {
-    say(`${count('ok')} ok, ${failed} failed, ${count('skipped')} skipped; the application now holds test data`)
+    say(`${count('ok')} ok, ${failed} failed, ${count('skipped')} skipped; the application may now hold test data`)
   }
   return failed === 0 ? 0 : 1
 }

@@ -328,7 +328,8 @@ function counted(count: number, thing: string): string {
 }
 
 function applicationOf({ application, listener, commitIndex }: Status): string {
-  if (listener !== undefined) return `a listener, with nothing left to deliver through ${listener.deliveredIndex}`
+  if (listener !== undefined)
+    return `a listener, ${listenerState(listener, commitIndex)}, at index ${listener.deliveredIndex}`
   if (application === null) return 'none'
   const { appliedIndex, lagMs } = application
   return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : age(lagMs)}`

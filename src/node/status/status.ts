@@ -40,6 +40,8 @@ import type { ScheduleWatch } from './schedule-watch.ts'
 
 /** A member reports within a moment after it has connected. */
 const firstReportMs = 5_000
+/** Long enough for a person to run `status` after a timeout. */
+const starvingForMs = 30_000
 const unknownProgress: MemberProgress = { matchIndex: null, lag: null, lagMs: null, snapshotPercent: null }
 
 interface Neighbours {
@@ -220,7 +222,9 @@ export class Status {
     const lagMs = this.#neighbours.lags.ofApplication(appliedIndex, nowMs)
     const unanswered = asked === null ? null : { index: asked.index, forMs: nowMs - asked.sinceMs }
     const warning = delivery.warning ?? this.#neighbours.snapshotTaker.lack
-    return { appliedIndex, lagMs, unanswered, blocked, warning, rejected, ...(stopsAt !== null && { stopsAt }) }
+    const isStarving = nowMs - this.#neighbours.proposals.starvedMs < starvingForMs
+    const signs = { ...(stopsAt !== null && { stopsAt }), ...(isStarving && { isStarving }) }
+    return { appliedIndex, lagMs, unanswered, blocked, warning, rejected, ...signs }
   }
 
   #member(member: Member, peer: Peer | undefined, nowMs: number): MemberStatus {

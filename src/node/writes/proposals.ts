@@ -16,7 +16,12 @@ import { type Answer, type Batch, type Pending, PendingProposals } from './pendi
 const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
 
+/** Half of the default timeout. A client that waits much less is itself the cause of its timeout. */
+const minStarvedMs = 2500
+
 export class Proposals {
+  /** When a command last timed out because the application left a request unanswered. */
+  starvedMs = Number.NEGATIVE_INFINITY
   readonly #core: Core
   readonly #pending: PendingProposals
   readonly #outcomes: Outcomes
@@ -334,6 +339,8 @@ export class Proposals {
       const earlierError = stage.state === 'queued' ? (pending.batch?.failureBefore(pending) ?? null) : null
       if (earlierError !== null) this.#outcomes.refuseAfter(pending, earlierError)
       else if (nowMs >= deadlineMs || nowMs - Math.max(sinceMs, this.#leaderSeenMs) >= raft.electionTimeoutMaxMs) {
+        const silentMs = nowMs - (delivery?.unanswered?.sinceMs ?? nowMs)
+        if (stage.state === 'committed' && pending.kind !== 'store' && silentMs >= minStarvedMs) this.starvedMs = nowMs
         this.#outcomes.late(pending, appliedIndex)
       } else if (this.#leaderSeenMs > sinceMs && nowMs - sinceMs >= (deadlineMs - sinceMs) / 2) {
         // A proposal may wait in the queue for half of its time, so that the other half is left for the commit. A

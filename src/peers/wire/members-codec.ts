@@ -122,6 +122,7 @@ const report = Type.Object({
         unanswered: Type.Union([Type.Object({ index: wholeOrNull, forMs: amount }), Type.Null()]),
         blocked: sentenceOrNull,
         stopsAt: Type.Optional(whole),
+        isStarving: Type.Optional(Type.Literal(true)),
         warning: sentenceOrNull,
         rejected: Type.Union([Type.Object({ index: whole, reason: sentence }), Type.Null()]),
       }),

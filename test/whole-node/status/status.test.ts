@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { findProblems } from '../../../src/node/status/diagnosis.ts'
 import {
   command,
   follower,
@@ -14,7 +15,7 @@ import {
 } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'
 import { appendEntries, logOf } from '../../raft/kit/entries.ts'
-import { application } from '../../statuses.ts'
+import { application, settings } from '../../statuses.ts'
 import { managed } from '../fleet-kit.ts'
 
 test('the status of a leader shows the match index and lag of each member', async () => {
@@ -212,4 +213,21 @@ test('a follower does not call a member unreachable that it does not try to reac
   kit.transport.versions.set('n2', 8)
   for (const id of ['n3', 'n4']) kit.transport.connected.delete(id)
   assert.deepEqual(kit.node.status().upgradeWaitsFor, [{ id: 'n3', reason: 'unreachable' }])
+})
+
+test('proposals that time out beside a silent hook cause a warning, although their end lets the hook answer', async () => {
+  const kit = await leader()
+  const hung = () => findProblems(kit.node.status(), settings).find(({ name }) => name === 'application-hung')
+  for (const waitMs of [500, 3000]) {
+    assert.equal(hung(), undefined)
+    watch(kit.node.propose(command(), waitMs))
+    await kit.settle()
+    await kit.answer('n2', 'n3')
+    kit.delivery.unanswered = { index: kit.node.commitIndex, sinceMs: kit.clock.monotonicMs() }
+    await kit.advanceAnswered(waitMs + 100, 'n2', 'n3')
+    kit.delivery.unanswered = null
+  }
+  assert.match(`${hung()?.severity}: ${hung()?.next}`, /^warning: .* a pool of their own/)
+  await kit.advance(30_000)
+  assert.equal(hung(), undefined)
 })

@@ -14,7 +14,7 @@ const maxAnswerMs = 5_000
 const withoutHooks = 'If it has no hooks, remove APP_URL: jobs, locks and keys need none.'
 
 const fullPool =
-  'Proposals of this machine are waiting. If they occupy all workers of the application, none is left for the hooks. ' +
+  'If waiting proposals occupy all workers of the application, none is left for the hooks. ' +
   'Then give the hooks a pool of their own, or propose with `wait=committed`.'
 
 interface View {
@@ -51,6 +51,9 @@ export function applicationProblems(
     const what = `${whose} does not answer.${oldest}`
     const next = waitingProposals > 0 ? `${fullPool} ${check}` : check
     problems.push({ ...critical('application-hung', what, next, ['application']), ageMs })
+  } else if (application.isStarving) {
+    // In a full pool, each timeout frees a worker for a moment. So no single request waits long enough to hang.
+    problems.push(warning('application-hung', `${whose} answers so late that proposals time out.`, fullPool))
   }
   // Without a leader, the state of an application that has applied everything also grows old.
   if (lagMs === null || (lagMs >= maxLagMs && appliedIndex < commitIndex)) {
