@@ -6,7 +6,7 @@ groups:
   - name: raft-sidecar
     rules:
       - alert: RaftSidecarWritesFail
-        expr: raft_sidecar_problem{severity="critical",name!~"store-full|stores-differ|instances-differ"} == 1
+        expr: raft_sidecar_problem{severity="critical",name!~"history-forked|store-full|stores-differ|instances-differ"} == 1
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -63,6 +63,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The disk of {{ $labels.instance }} will be full within four hours. Run `df -h` there.'
+      # The problem ends when one side stops, so this rule does not wait. The side with a majority still accepts writes.
+      - alert: RaftSidecarHistoryForked
+        expr: max by (job, cluster) (raft_sidecar_problem{name="history-forked"}) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: 'The nodes have different histories, and acknowledged writes may be missing. Keep every data directory, and run `raft-sidecar why`.'
       # A difference may end when the wrong data is deleted, so this rule does not wait.
       - alert: RaftSidecarStoresDiffer
         expr: max by (job, cluster, member) (raft_sidecar_problem{name="stores-differ",severity="critical"}) == 1

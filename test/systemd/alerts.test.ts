@@ -58,7 +58,7 @@ describe('Prometheus', { skip }, () => {
           exp_alerts: problemNames
             .filter((name) =>
               severity === 'critical'
-                ? !/^(store-full|stores-differ|instances-differ)$/.test(name)
+                ? !/^(history-forked|store-full|stores-differ|instances-differ)$/.test(name)
                 : !withOwnRule.includes(name),
             )
             .map((name) => ({

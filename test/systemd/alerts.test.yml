@@ -238,6 +238,22 @@ tests:
             exp_annotations:
               summary: "Idempotency keys are kept for less than 24 hours. Run `raft-sidecar why` to see for how long."
 
+  - name: a fork alerts at once, once for a cluster, and not as failing writes
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_problem{job="raft-sidecar",cluster="a",instance="n1",name="history-forked",severity="critical",member=""}
+        values: 1x2
+      - series: raft_sidecar_problem{job="raft-sidecar",cluster="a",instance="n2",name="history-forked",severity="critical",member=""}
+        values: 1x2
+    alert_rule_test:
+      - { eval_time: 2m, alertname: RaftSidecarWritesFail, exp_alerts: [] }
+      - eval_time: 0m
+        alertname: RaftSidecarHistoryForked
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, cluster: a, severity: critical }
+            exp_annotations:
+              summary: "The nodes have different histories, and acknowledged writes may be missing. Keep every data directory, and run `raft-sidecar why`."
+
   - name: stores that differ alert at once, once for a cluster, and not as failing writes
     interval: 1m
     input_series:
