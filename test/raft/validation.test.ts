@@ -127,3 +127,17 @@ describe('a term', () => {
     assert.equal(node.raft.leader, 'n2')
   })
 })
+
+test('neither entries nor a snapshot replace an entry that an earlier run knew to be committed', () => {
+  const entries = appendEntries({ term: 2, prev: { term: 1, index: 1 }, entries: logOf([2], 2) })
+  const startedWith = (commitIndex: number) =>
+    makeRole.follower({
+      log: [1, 1, 1],
+      currentTerm: 1,
+      options: { saved: { commitIndex, commitTerm: 1, isUnconfirmed: false } },
+    }).raft
+  for (const message of [entries, installSnapshot(2, snapshotOf(2, 2))]) {
+    assert.equal(startedWith(1).whyImpossible(message), null)
+    assert.match(startedWith(2).whyImpossible(message) ?? '', /would replace entry 2, which is committed/)
+  }
+})

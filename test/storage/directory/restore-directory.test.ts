@@ -33,7 +33,8 @@ import {
 const file = '/backups/orders.snapshot'
 const application = Buffer.alloc(600_000, 'state at 40 ')
 const store = Buffer.alloc(300_000, 'keys at 40 ')
-const backup = encodeSnapshot(snapshotMetadata(40, 7), [application], 'orders', [store])
+const history = [{ term: 7, id: 5, from: 30 }]
+const backup = encodeSnapshot({ ...snapshotMetadata(40, 7), history }, [application], 'orders', [store])
 const members = { members: [{ id: 'n5~ffeeddcc', peerAddress: 'e:1', role: 'voter' as const }] }
 const identity = { cluster: 'copies', name: 'n5', peerAddress: 'e:1', incarnation: 'ffeeddccbbaa9988' }
 
@@ -97,6 +98,7 @@ for (const [name, where] of [
   test(`on ${name} a node continues from the backup in a new cluster`, async (t) => {
     const { disk, path, source } = await where(t)
     const checked = await checkBackup(disk, source)
+    assert.deepEqual(checked.verified.metadata.history, history)
     assert.equal(checked.verified.cluster, crc32('orders'))
     const snapshot = await restoreOn(disk, { path, source })
     const others = (await disk.list(path)).filter((name) => !name.endsWith('.segment'))
@@ -122,7 +124,7 @@ for (const [name, where] of [
     const configuration = { index: 1000, configuration: members }
     assert.deepEqual(storage.recovered, {
       hardState: { currentTerm: 100, votedFor: null },
-      snapshot: { ...backup.metadata, ...restored, configuration },
+      snapshot: { ...snapshotMetadata(40, 7), ...restored, configuration },
       base: restored.lastIncluded,
       termRuns: [
         { from: 1001, term: 7 },

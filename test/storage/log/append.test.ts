@@ -411,3 +411,12 @@ test('an append does not wait until a slow disk has prepared the whole next segm
   await storage.close()
   assert.deepEqual(await readAll((await open(disk.mount(), { segmentBytes: 4 * MiB })).storage), list)
 })
+
+test('a start finds the id of a term in its no-op', async () => {
+  const disk = new MemoryDisk().mount()
+  const first = await open(disk)
+  await first.save([entry({ kind: 'noop', term: 1, index: 1, sequence: 77 }), ...entries(2, 3, 1)], term1)
+  await first.storage.close()
+  const { storage } = await open(disk)
+  assert.deepEqual(storage.recovered.termRuns, [{ from: 1, term: 1, id: 77 }])
+})
