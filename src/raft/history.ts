@@ -36,13 +36,6 @@ export function historyFrom(history: History, index: number): History {
   return history.slice(Math.max(first, 0))
 }
 
-/** Whether a log can have this history. */
-export function isPossibleHistory(history: History): boolean {
-  const rises = ({ term, from }: TermStart, at: number) =>
-    term > (history[at - 1]?.term ?? 0) && from > (history[at - 1]?.from ?? 0)
-  return history.length <= maxHistoryTerms && history.every(rises)
-}
-
 /** The history of a log of which only this entry is known. */
 export function historyOfEntry({ term, index }: EntryId): History {
   return term === 0 ? [] : [{ term, id: 0, from: index }]

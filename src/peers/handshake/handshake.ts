@@ -199,8 +199,8 @@ export function refuseLostData(sentence: string, accuser: Standing): Refusal {
 }
 
 /**
- * Completes the verdict of `judgeCaller` or `judgeAnswer`. The sides of a fork may disagree about the members. So a fork
- * goes before a refusal of a non-member, which would stop a node that may hold the last copy of some writes.
+ * Completes the verdict of `judgeCaller` or `judgeAnswer`. The sides of a fork may disagree about the members. So a
+ * fork goes before a refusal of a non-member, which would stop a node that may hold the last copy of some writes.
  */
 export function judgeHistory(refusal: Refusal | null, { id, to }: Hello, findFork: () => Fork | null): Refusal | null {
   const isOfCluster = refusal === null || refusal.code === notAMember || refusal.code === departedCode

@@ -5,7 +5,6 @@ import assert from 'node:assert/strict'
 import type { IndexedConfiguration } from '../../raft/configuration.ts'
 import { decodeConfiguration } from '../../raft/configuration.ts'
 import type { EntryId, EntryTimes } from '../../raft/entry.ts'
-import { termIdOf } from '../../raft/history.ts'
 import type { TermRun } from '../../raft/term-runs.ts'
 import { EntryIndex } from './entry-index.ts'
 import {
@@ -104,8 +103,8 @@ export class LogContents {
     if (index !== this.lastIndex + 1) throw new Error(`Entry ${index} follows entry ${this.lastIndex}.`)
     if (term < this.lastTerm) throw new Error(`Entry ${index} of term ${term} follows one of term ${this.lastTerm}.`)
     if (this.termRuns.length === 0 || term > this.lastTerm) {
-      const id = termIdOf(decodeRecordAt(content, offset))
-      this.termRuns.push({ from: index, term, ...(id !== 0 && { id }) })
+      const { kind, sequence: id } = decodeRecordAt(content, offset)
+      this.termRuns.push({ from: index, term, ...(kind === 'noop' && id !== 0 && { id }) })
     }
     if (isConfigurationRecordAt(content, offset)) {
       const configuration = decodeConfiguration(decodeRecordAt(content, offset).payload)

@@ -39,7 +39,7 @@ import { fieldsOf, parseJson } from '../../json/json.ts'
 import type { SnapshotFile } from '../../node/ports.ts'
 import { decodeConfiguration, type IndexedConfiguration } from '../../raft/configuration.ts'
 import type { EntryId } from '../../raft/entry.ts'
-import { isPossibleHistory, type TermStart } from '../../raft/history.ts'
+import type { TermStart } from '../../raft/history.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { isCount, isU48, readU32, readU48, writeU32, writeU48 } from '../little-endian.ts'
 
@@ -399,9 +399,11 @@ function isHead(value: unknown): value is SnapshotMetadata {
 }
 
 function isHistoryThrough(value: unknown, last: EntryId): boolean {
-  const isStart = (start: unknown) => {
+  const isStart = (start: unknown, at: number, all: readonly TermStart[]) => {
+    const before = all[at - 1] ?? { term: 0, from: 0 }
     const { term, id, from } = fieldsOf<TermStart>(start)
-    return isCount(term, 1) && typeof id === 'number' && isU48(id) && isCount(from, 1, last.index)
+    const rises = isCount(term, before.term + 1) && isCount(from, before.from + 1, last.index)
+    return rises && typeof id === 'number' && isU48(id)
   }
-  return Array.isArray(value) && value.every(isStart) && isPossibleHistory(value) && value.at(-1)?.term === last.term
+  return Array.isArray(value) && value.every(isStart) && value.at(-1)?.term === last.term
 }
