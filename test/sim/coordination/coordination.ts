@@ -5,6 +5,7 @@ import { since } from '../../../src/base/cluster-version.ts'
 import type { TableCommand } from '../../../src/store/commands/table-command.ts'
 import type { Member } from '../member.ts'
 import { exceededLimit } from '../model/jobs/adding.ts'
+import { reports } from '../problems.ts'
 import { type Profile, sessionFaultKinds, workflowSeedStep } from '../profile.ts'
 import { epochMs } from '../world/clock.ts'
 import type { Network } from '../world/network.ts'
@@ -20,6 +21,8 @@ import { WorkflowProducer } from './workflow-producer.ts'
 
 /** Enough for the last fault of a client, an election, a snapshot transfer, and the 10 s of a session. */
 const boundMs = 60_000
+/** The time of the log may be so far ahead of the clocks without a warning. */
+const unreportedMs = 60_000
 /** A queue with a rate starts one job per second. */
 const perJobMs = 2000
 /** A job with steps has up to four attempts, three children and two pauses. */
@@ -54,11 +57,9 @@ export class Coordination {
   }
 
   heal(): void {
-    const { world, members, model } = this.#stage
+    const { world, members } = this.#stage
     this.#stage.isHealed = true
-    // Timestamps never go back. So delays and schedules stand still until the wall clocks have reached the last one.
-    const unixMs = Math.max(model.now.timestampMs, epochMs + world.trueMs)
-    for (const { clock } of members) clock.jump(unixMs - clock.unixMs)
+    for (const { clock } of members) clock.jump(epochMs + world.trueMs - clock.unixMs)
   }
 
   /** Runs the world until the work is complete. `core` are the healthy members. For `isGaining`, see gaining.ts. */
@@ -83,6 +84,7 @@ export class Coordination {
       return wanted.map((lock) => model.locks.holderOf(lock) ?? lock)
     }
     this.#await('every lock is granted', boundMs, wantedLocks, isGaining)
+    this.#awaitTimeOfLog(member)
     this.#await('every due time runs', boundMs, () => {
       const hasRoom = (queue: string) =>
         model.hasRoom(1) && exceededLimit(model.queue(queue), { jobs: 1, bytes: 1 }) === null
@@ -102,6 +104,22 @@ export class Coordination {
       return openJobs()
     })
     this.#await('every key expires', boundMs, () => [...this.#producer.watchedKeys])
+  }
+
+  /**
+   * Timestamps never go back, so delays and schedules stand still until the clocks have reached the last one. The
+   * operator must be warned of a long wait. The machines then sleep through it, because it may take years.
+   */
+  #awaitTimeOfLog(member: Member): void {
+    const { world, model } = this.#stage
+    const aheadMs = () => model.now.timestampMs - member.clock.unixMs
+    this.#await('a frozen time is reported', boundMs, () =>
+      aheadMs() <= unreportedMs || reports(member.node, 'time-ahead') ? [] : [member.id],
+    )
+    if (aheadMs() > unreportedMs) {
+      world.reached('frozen time reported')
+      world.suspendedMs += aheadMs()
+    } else world.run(world.nowMs + Math.max(aheadMs(), 0) / world.pace, () => false)
   }
 
   /**

@@ -170,6 +170,7 @@ export const situations = [
   ...fleetSituations,
   ...instanceSituations,
   'majority lost its data',
+  'frozen time reported',
 ] as const
 
 export type Situation = (typeof situations)[number]
