@@ -19,7 +19,7 @@ export interface Testified {
   readonly testimony?: Testimony | undefined
 }
 
-export interface RequestPreVote extends Envelope {
+export interface RequestPreVote extends Envelope, Testified {
   readonly type: 'RequestPreVote'
   readonly lastEntry: EntryId
 }

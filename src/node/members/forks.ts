@@ -2,6 +2,7 @@
 //
 // Every greeting has a testimony. But logs can also fork while a connection lasts. So the messages that change a log
 // carry a testimony too. A separate message could be lost or overtaken, and the entries would then pass unchecked.
+// A request for a pre-vote carries one as well, because two voters that do not lead send each other no entries.
 //
 // Each refusal needs its own proof. The forks that this node remembers are only for its status.
 
@@ -49,7 +50,7 @@ export class Forks {
 
   /** A leader testifies until the follower holds its no-op. From then on, that log is a part of the leader's. */
   withTestimony(message: Message): Message {
-    if (message.type !== 'AppendEntries') return message
+    if (message.type !== 'AppendEntries' && message.type !== 'RequestPreVote') return message
     const { role } = this.#core.raft
     if (role.name === 'leader' && (role.progress.get(message.to)?.matchIndex ?? 0) >= role.noopIndex) return message
     const testimony = testify(this.#core)

@@ -51,8 +51,10 @@ const states = ['applied', 'rejected', 'waiting', 'no-application', 'unknown'] a
 export function encodeMessage(message: PeerMessage): Frame {
   const { term } = message
   switch (message.type) {
-    case 'RequestPreVote':
-      return header([messageTypes[message.type], term, message.lastEntry.term, message.lastEntry.index])
+    case 'RequestPreVote': {
+      const { lastEntry, testimony } = message
+      return header([messageTypes[message.type], term, lastEntry.term, lastEntry.index, ...testimonyFields(testimony)])
+    }
     case 'RequestVote': {
       const { lastEntry, leadershipTransfer } = message
       return header([messageTypes[message.type], term, lastEntry.term, lastEntry.index, leadershipTransfer])
@@ -202,7 +204,7 @@ function decodeFields(fields: Fields, body: Uint8Array, conversation: Conversati
   const term = fields.integer('term')
   switch (type) {
     case 'RequestPreVote':
-      return { type, from, to, term, lastEntry: entryId(fields, 'lastEntry') }
+      return withDecodedTestimony(fields, { type, from, to, term, lastEntry: entryId(fields, 'lastEntry') })
     case 'RequestVote': {
       const lastEntry = entryId(fields, 'lastEntry')
       return { type, from, to, term, lastEntry, leadershipTransfer: fields.boolean('leadershipTransfer') }
