@@ -33,7 +33,7 @@ export class Nemesis {
   readonly #members: readonly Member[]
   readonly #site: Site
   readonly #downUntilMs = new Map<Member, number>()
-  /** Members that have lost data or have a corrupt disk. The other voters were a quorum at that time. */
+  /** Members that have lost data or have a corrupt disk. */
   readonly #lost = new Set<Member>()
   /** Earlier copies of the disks. */
   readonly #images = new Map<Member, DiskImage>()
@@ -118,6 +118,18 @@ export class Nemesis {
    * make progress. There are none when the leader has given most votes to members that have lost data.
    */
   heal(): readonly Member[] {
+    this.#endFaults()
+    return this.#profile.fleet === null ? this.#chooseCore() : this.#switchOnQuorums()
+  }
+
+  /** Ends the faults, and brings every member back. */
+  healAll(): void {
+    this.#endFaults()
+    this.#site.operator.stop()
+    this.#downUntilMs.clear()
+  }
+
+  #endFaults(): void {
     this.#site.isHealed = true
     this.#network.heal()
     for (const member of this.#members) {
@@ -127,7 +139,6 @@ export class Nemesis {
       member.clock.latenessMs = 0
       if (member.owner !== null) this.#world.resume(member.owner)
     }
-    return this.#profile.fleet === null ? this.#chooseCore() : this.#switchOnQuorums()
   }
 
   /** The machines of a fleet that are switched off stay so, unless a majority needs them. New ones still join. */
@@ -146,7 +157,7 @@ export class Nemesis {
   #chooseCore(): readonly Member[] {
     this.#site.operator.stop()
     const random = this.#world.random('heal')
-    // A node may exit at any time when it finds its disk corrupt, and a node that has lost data is refused.
+    // A node may exit at any time when it finds its disk corrupt, and a node that has lost data may be refused.
     const able = random.shuffled(this.#members.filter((member) => !member.disk.hasRotted && !member.hasForgotten))
     const needed = this.#withQuorums([], able) ?? able
     const others = able.filter((member) => !needed.includes(member))
@@ -367,7 +378,8 @@ export class Nemesis {
         this.#rot(member, random)
         return null
       case 'amnesia':
-        this.#forget(member, random)
+        if (random.chance(0.4)) this.#forgetUnseen(member, random)
+        else this.#forget(member, random)
         return null
       case 'snapshot-request':
         void member.requestSnapshot(random.chance(0.3))
@@ -507,9 +519,9 @@ export class Nemesis {
     const where = rot(disk, random, `/${id}`)
     if (where === null) return
     this.#lost.add(member)
-    this.#world.tell(id, `disk  a bit of ${where} flips`)
+    this.#world.tell(id, `disk  DAMAGED is ${where}`)
     // Most files are read only when a process starts.
-    if (random.chance(0.5)) this.#takeDown(member, random, () => member.crash())
+    if (random.chance(0.7)) this.#interrupt(member, random)
   }
 
   /** Takes a member down, and empties its disk or sets it back to an earlier copy. */
@@ -521,15 +533,48 @@ export class Nemesis {
     }
     if (!this.#mayLose(member)) return
     this.#lost.add(member)
-    this.#takeDown(member, random, () => (random.chance(0.5) ? member.crash() : member.losePower()))
-    member.forget(random.chance(0.4) ? null : image)
+    this.#interrupt(member, random)
+    // A machine that has joined would join again as another member: see Operator.add.
+    member.forget(random.chance(0.25) && member.isFounder ? null : image)
   }
 
+  /**
+   * Cuts off a minority, and copies a disk. When that copy returns, it reaches only the minority, which cannot notice
+   * the loss. Independent faults rarely get there.
+   */
+  #forgetUnseen(member: Member, random: Random): void {
+    if (this.#site.leader === undefined || !this.#mayLose(member)) return
+    this.#lost.add(member)
+    const image = member.disk.image()
+    const witnesses = random.shuffled(this.#members.filter((other) => other !== member))
+    const lagging = witnesses.splice(0, Math.floor(witnesses.length / 2))
+    const isolate = (side: readonly Member[]) => {
+      for (const a of this.#members) for (const b of this.#members) this.#cut(a, b, side.includes(a) !== side.includes(b))
+    }
+    const after = (maxMs: number, run: () => void) =>
+      this.#world.after(this.#world.nature, random.between(0.2, 1) * maxMs, () => this.#isOver || run())
+    isolate(lagging)
+    after(500, () => {
+      isolate(witnesses)
+      this.#interrupt(member, random)
+      member.forget(image)
+      after(1500, () => isolate([]))
+    })
+  }
+
+  /** Ends the process, with or without a boot. The leader may go down too, because it would notice a loss. */
+  #interrupt(member: Member, random: Random): void {
+    const others = random.pick([[], [this.#site.leader ?? member], this.#members])
+    for (const each of new Set([member, ...others])) this.#takeDown(each, random, () => each.crash())
+    if (random.chance(0.5)) member.losePower()
+  }
+
+  /** Any one disk may fail. More may fail while the others are a quorum. */
   #mayLose(member: Member): boolean {
     if (this.#lost.has(member)) return false
     const lost = [...this.#lost].filter(({ isVoter }) => isVoter).length
     const voters = voterIds(this.#invariants.configuration).length
-    return !member.isVoter || lost < voters - quorum(voters)
+    return this.#lost.size === 0 || !member.isVoter || lost < voters - quorum(voters)
   }
 }
 

@@ -277,9 +277,8 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
   const members = random.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7])
   const app = plainApp && withInstances(plainApp, new Random(seed, 'instances'), members, without)
   const faults = new Set(drawn.filter((kind) => !without.includes(kind)))
-  // An operator who does not know which nodes have lost data could remove the others.
   // A repair needs the healthy members.
-  if (faults.has('membership') || app?.deviation)
+  if (app?.deviation)
     for (const kind of ['bit-rot', 'amnesia'] as const) faults.delete(kind)
   return {
     seed,

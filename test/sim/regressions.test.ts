@@ -5,17 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TransportEvents } from '../../src/node/ports.ts'
 import type { Save } from '../../src/raft/work.ts'
-import { batchHeaderBytes, segmentHeaderBytes } from '../../src/storage/log/segment.ts'
 import { accepted, appendEntries, founding as foundingOf, logOf } from '../raft/kit/entries.ts'
 import { leader } from '../raft/kit/roles.ts'
 import { TestNode } from '../raft/kit/test-node.ts'
 import { Invariants } from './invariants/invariants.ts'
 import { calmProfile, Scene } from './scene.ts'
-import type { SimDisk } from './world/disk.ts'
-import { batchesOf, logIdentityOf, segmentsOf } from './world/log-files.ts'
 import { Network } from './world/network.ts'
-import type { Random } from './world/random.ts'
-import { rot } from './world/rot.ts'
 import { Owner, World } from './world/world.ts'
 
 // Seed 288: n1 led term 1, and later term 3. n2 received a late heartbeat of term 1 and refused it in term 3, with the
@@ -125,28 +120,3 @@ test('a log may stay long after a large snapshot, until it has grown by the size
     assert.ok(logLengthAfter(10, 10_000) < 10)
   })
 })
-
-// Seed 601200821 reached a limit that docs/guarantees.md names: the fault took the padding of the newest batch for
-// unused space.
-test('bit rot spares the newest batch of the log, including the zeros at its end', () =>
-  Scene.play(calmProfile(1), (scene) => {
-    const leader = scene.untilManaged()
-    assert.ok(scene.result(scene.write(leader)))
-    const { id } = leader
-    // The next segment is not durable yet.
-    const next = segmentsOf(leader.disk).at(-1)?.path
-    const disk = {
-      durableFiles: new Map([...leader.disk.durableFiles].filter(([path]) => path !== next)),
-    } as unknown as SimDisk
-    const identity = logIdentityOf(disk, `/${id}`)
-    const segment = segmentsOf(disk).at(-1)
-    assert.ok(identity && segment)
-    const sizes = [...batchesOf(segment, identity)].map(({ contentBytes }) => batchHeaderBytes + contentBytes)
-    const end = sizes.reduce((sum, size) => sum + size, segmentHeaderBytes)
-    assert.equal(segment.inode.durable.bytes[end - 1], 0)
-    // Picks the first byte of the unused space.
-    const pick = (among: readonly unknown[]) =>
-      among.find((each) => Array.isArray(each) && each[0].path === segment.path && each[0].from > 0) ?? among[0]
-    const random = { pick, below: () => 0 } as unknown as Random
-    assert.equal(rot(disk, random, `/${id}`), `${segment.path} at ${end}`)
-  }))

@@ -62,7 +62,7 @@ export class Scene extends Site {
   }
 
   until(what: string, isTrue: () => boolean, withinMs = 30_000): void {
-    this.await(what, withinMs, () => (isTrue() ? null : 'it has not happened'))
+    this.await('the script continues', withinMs, () => (isTrue() ? null : `it is not true that ${what}`))
     this.#assertKept()
   }
 

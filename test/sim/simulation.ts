@@ -49,6 +49,9 @@ const livenessBoundMs = 12_000
  */
 const fixedBoundMs = 45_000
 
+/** Time for all nodes to start and to meet each other. */
+const meetingMs = 1000
+
 /** Runs a whole history synchronously. Must be called from a macrotask. */
 export function runHistory(seed: number, options: HistoryOptions = {}): HistoryResult {
   assertDrains()
@@ -111,9 +114,19 @@ class Simulation {
     this.#deviation?.start()
     if (this.#profile.app !== null) void new Inspector(this.#site).run()
     this.#world.run(safetyMs, () => false)
-    if (this.#world.violation === null) this.#live()
-    if (this.#world.violation === null) this.#checkHistory()
+    const { aftermath } = this.#site
+    if (this.#world.violation === null && !aftermath.hasBegun) this.#live()
+    if (this.#world.violation === null && !aftermath.hasBegun) this.#checkHistory()
+    if (aftermath.hasBegun) this.#awaitAlarms()
     for (const { owner } of this.#members) owner?.die()
+  }
+
+  #awaitAlarms(): void {
+    const world = this.#world
+    this.#clients.stop()
+    this.#nemesis.healAll()
+    world.run(world.nowMs + meetingMs, () => false)
+    this.#site.await('a fork is reported', livenessBoundMs * world.pace, () => this.#site.disks.missingAlarm())
   }
 
   #live(): void {
@@ -155,14 +168,15 @@ class Simulation {
 
   /**
    * Waits until the last change of the members is complete. Returns the members that run. A node that joins meanwhile
-   * may lead, too.
+   * may lead, and so may one whose disk went back.
    */
   #settleMembers(healthy: readonly Member[]): readonly Member[] {
     const outside = this.#members.filter((member) => !healthy.includes(member))
+    const away = outside.map(({ id }) => id)
     const running = () => this.#members.filter((member) => !outside.includes(member))
     const isSettled = () => {
-      const leader = running().find(({ node }) => node?.leader()?.self && node.holdsQuorum())
-      return leader !== undefined && this.#site.operator.isIdle && this.#invariants.hasSettledMembers(leader.id)
+      const leader = this.#members.find(({ node }) => node?.leader()?.self && node.holdsQuorum())
+      return leader !== undefined && this.#site.operator.isIdle && this.#invariants.hasSettledMembers(leader.id, away)
     }
     this.#runUntil(isSettled, 'changes of the members are completed', healthy)
     return running().filter(({ isMember }) => isMember)

@@ -2,6 +2,8 @@
 
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
 import type { NodeId } from '../../src/raft/entry.ts'
+import { Aftermath } from './disks/aftermath.ts'
+import { DiskPromises } from './disks/promises.ts'
 import { Isolation } from './instances/isolation.ts'
 import { Repairs } from './instances/repairs.ts'
 import { Invariants } from './invariants/invariants.ts'
@@ -25,6 +27,8 @@ export class Site {
   readonly world: World
   readonly profile: Profile
   readonly invariants: Invariants
+  readonly disks: DiskPromises
+  readonly aftermath: Aftermath
   readonly network: Network
   /** The members, former members, and nodes that are about to join. */
   readonly members: Member[]
@@ -46,7 +50,9 @@ export class Site {
       role: at < profile.members - profile.learners ? ('voter' as const) : ('learner' as const),
     }))
     const founding = { members: founders }
-    const { watchers } = this
+    this.disks = new DiskPromises(world)
+    this.aftermath = new Aftermath(world, this.disks)
+    const { watchers, disks, aftermath } = this
     const invariants = new Invariants(world, {
       founding,
       application: profile.app,
@@ -71,9 +77,7 @@ export class Site {
         for (const watcher of watchers) watcher.received?.(message)
         invariants.received(message, this.memberOf(message.to)?.node?.leader()?.self === true)
       },
-      accepted: (id, by, standing) => {
-        if (invariants.accepted(id, by, standing)) this.memberOf(id)?.takeAway()
-      },
+      accepted: (id, by, standing) => invariants.accepted(id, by, standing),
     })
     const { faults } = profile
     const rollout = new Rollout(
@@ -82,7 +86,7 @@ export class Site {
       !faults.has('membership'),
       profile.hasSessions || profile.fleet !== null,
     )
-    const around = { world, profile, network, invariants, founding, rollout, isHealed: () => this.isHealed }
+    const around = { world, profile, network, invariants, disks, aftermath, founding, rollout, isHealed: () => this.isHealed }
     this.invariants = invariants
     this.network = network
     this.members = founders.map(({ id }, number) => new Member(around, id, number))
@@ -111,7 +115,9 @@ export class Site {
       const what = missing()
       if (what === null) return
       if (isGaining()) endMs = Math.max(endMs, world.trueMs + 20_000)
-      if (world.trueMs >= endMs) world.violated(invariant, `after ${withinMs} ms: ${what}`)
+      if (world.trueMs >= endMs) {
+ world.violated(invariant, `after ${withinMs} ms: ${what}`)
+ return }
       world.run(world.nowMs + 15, () => false)
     }
   }

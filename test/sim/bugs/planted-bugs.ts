@@ -1,11 +1,12 @@
 // Faults that production code must never have, each as a change of its source text. The run stops when an anchor does
 // not occur exactly once, because the code has changed and the bug has to be planted again. `directed` names a test
 // that fails with the bug, because a seed catches it only until the code changes.
-// A bug is listed under the folder of the first file that it changes. Jobs, workflows, room and instances have their
-// own lists.
+// A bug is listed under the folder of the first file that it changes. Jobs, workflows, room, instances and disks have
+// their own lists.
 
 import type { PlantedBug } from './bug.ts'
 import { deliveryBugs } from './delivery.ts'
+import { diskBugs } from './disks.ts'
 import { foundingBugs } from './founding.ts'
 import { instanceBugs } from './instances.ts'
 import { jobBugs } from './jobs.ts'
@@ -45,4 +46,5 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...workflowBugs,
   ...roomBugs,
   ...instanceBugs,
+  ...diskBugs,
 ]

@@ -68,7 +68,7 @@ export class Clients {
       await node.readBarrier('store', timeoutMs)
       const { store } = node
       const missing = this.#truth.missing(wanted, { has: (key) => store.get(key) !== null })
-      if (missing !== null)
+      if (missing !== null && !cluster.disks.isForked)
         this.#world.violated(
           'nothing acknowledged is lost',
           `${machine.name} reads in ${cluster.name}, which lacks ${missing}`,

@@ -2,7 +2,7 @@
 
 import type { DiskImage } from '../world/disk.ts'
 import type { Random } from '../world/random.ts'
-import type { Owner, World } from '../world/world.ts'
+import type { World } from '../world/world.ts'
 import type { Beginning } from './beginnings.ts'
 import type { Machine } from './machine.ts'
 import type { Operator } from './operator.ts'
@@ -19,9 +19,6 @@ interface Image {
   readonly cluster: Cluster | null
   /** The node was the only voter. */
   readonly isLone: boolean
-  /** The process that ran when the copy was made. */
-  readonly owner: Owner | null
-  readonly madeMs: number
 }
 
 export class Faults {
@@ -111,12 +108,12 @@ export class Faults {
     this.#world.after(this.#world.nature, 1500, () => {
       const picked = this.#supervisor.pick(this.#machines)
       for (const machine of this.#machines) {
-        const { node, cluster, directory, owner } = machine
+        const { node, cluster, directory } = machine
         if (node === null || this.#images.get(machine)?.isLone) continue
         const isLone = node.status().configuration.members.every(({ id }) => id === machine.nodeId)
         if (!isLone && machine !== picked) continue
         const disk = machine.disk.image()
-        this.#images.set(machine, { disk, directory, cluster, isLone, owner, madeMs: this.#world.nowMs })
+        this.#images.set(machine, { disk, directory, cluster, isLone })
       }
       this.#keepImages()
     })
@@ -215,12 +212,8 @@ export class Faults {
   #setBack(machine: Machine, random: Random): void {
     const image = this.#images.get(machine)
     if (image === undefined || !this.#mayLose(machine)) return
-    // The other members cannot detect a copy that was made during the newest run (node/members/known-peers.ts). It
-    // counts as a disk that lies.
-    if (!image.isLone && image.owner === machine.owner) return
-    if (!image.isLone && hasBlindMajority(machine, image.madeMs, this.#machines)) return
-    this.#takeDown(machine, random, () => machine.losePower())
-    machine.disk.setBack(image.disk)
+    const boots = random.chance(0.5)
+    this.#takeDown(machine, random, () => machine.setBack(image.disk, boots))
     const { cluster } = image
     const copy =
       cluster === null || !image.isLone
@@ -237,19 +230,4 @@ export class Faults {
     const lost = group.filter(({ hasForgotten }) => hasForgotten).length
     return !machine.hasForgotten && lost + 1 <= Math.floor((group.length - 1) / 2)
   }
-}
-
-/**
- * Whether an old copy of this machine's disk could form a majority with members that cannot detect it, and that may
- * lack acknowledged writes. No algorithm keeps those writes then (docs/guarantees.md).
- */
-export function hasBlindMajority(machine: Machine, copiedMs: number, machines: readonly Machine[]): boolean {
-  const { cluster, name } = machine
-  if (cluster === null) return false
-  const others = machines.filter((each) => each !== machine && each.cluster === cluster)
-  const newest = Math.max(0, ...[...cluster.acknowledged.values()].map(({ index }) => index))
-  const blind = others.filter(
-    ({ metMs, node }) => (metMs.get(name) ?? 0) <= copiedMs && (node?.status().lastIndex ?? 0) < newest,
-  )
-  return blind.length + 1 > (others.length + 1) / 2
 }

@@ -86,6 +86,11 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
       const states = machines.map((machine) => machine.describe())
       world.violated('progress without faults', `after ${settlingMs + livenessBoundMs} ms: ${states.join('; ')}`)
     }
+    for (const { disks } of truth.clusters) {
+      if (disks.missingAlarm() !== null) world.run(world.nowMs + settlingMs, () => false)
+      const missing = disks.missingAlarm()
+      if (missing !== null) world.violated('a fork is reported', missing)
+    }
   }
   for (const { owner } of machines) owner?.die()
 }

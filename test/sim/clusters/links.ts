@@ -37,8 +37,6 @@ export interface LinksOptions {
   readonly cluster: Cluster | null
   readonly version: number
   readonly answer: (introduction: Introduction) => Promise<Answer>
-  /** This node has accepted a process of another machine, and has saved its run. */
-  readonly onMet: (peer: Links) => void
 }
 
 /** A connection that one node has dialled. Only that node sends messages over it. */
@@ -96,7 +94,6 @@ const lingerMs = 1000
 
 export class Links implements Transport {
   readonly machine: string
-  readonly startedMs: number
   readonly #options: LinksOptions
   readonly #known = new Map<NodeId, Known>()
   /** Addresses of the other members. */
@@ -108,7 +105,6 @@ export class Links implements Transport {
   constructor(options: LinksOptions) {
     this.#options = options
     this.machine = options.machine
-    this.startedMs = options.world.nowMs
   }
 
   async start(events: TransportEvents): Promise<void> {
@@ -406,7 +402,6 @@ export class Links implements Transport {
       answered(late, null)
       return
     }
-    this.#options.onMet(caller)
     const known = this.#linksOf(hello)
     const link = new Link(caller, this)
     this.#options.wires.opened(link)
@@ -440,7 +435,6 @@ export class Links implements Transport {
       this.#dial(known, retryMs.refused)
       return
     }
-    this.#options.onMet(link.to)
     known.attempt++
     known.dialled = link
     known.reached = address

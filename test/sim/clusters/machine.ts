@@ -19,9 +19,10 @@ import { PastFile } from '../../../src/storage/small-files/past-file.ts'
 import { ResultsFile } from '../../../src/storage/small-files/results-file.ts'
 import { type DurableStorage, openStorage } from '../../../src/storage/storage.ts'
 import { watchAlarms } from '../disks/alarms.ts'
+import type { WatchedProcess } from '../disks/promises.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 import { epochMs, MachineClock } from '../world/clock.ts'
-import { SimDisk } from '../world/disk.ts'
+import { type DiskImage, SimDisk } from '../world/disk.ts'
 import type { Random } from '../world/random.ts'
 import { Owner, type World } from '../world/world.ts'
 import { Database } from './database.ts'
@@ -76,15 +77,14 @@ export class Machine {
   cluster: Cluster | null = null
   /** Why the node does not start any more. An operator must do something. */
   refusal: string | null = null
-  /** Its disk was emptied or set back, so the others refuse it, or it joins them as another node. */
+  /** Its disk was emptied or set back, so the others may refuse it, or it joins them as another node. */
   hasForgotten = false
-  /** For each other machine, the start of its newest process that this data directory has met. */
-  readonly metMs = new Map<string, number>()
   readonly #around: Surroundings
   readonly #number: number
   readonly #random: Random
   readonly #clock: MachineClock
   #directories = 1
+  #loss: WatchedProcess['loss'] = null
   /** A command of the operator that works on the disk. */
   #command: Owner | null = null
   #life: Life | null = null
@@ -168,7 +168,6 @@ export class Machine {
     this.cluster = cluster
     this.refusal = null
     this.hasForgotten = false
-    this.metMs.clear()
   }
 
   start(): void {
@@ -191,6 +190,14 @@ export class Machine {
     this.disk.powerLost()
   }
 
+  setBack(image: DiskImage, boots: boolean): void {
+    this.release()
+    if (boots) this.losePower()
+    else this.crash()
+    this.disk.setBack(image)
+    this.#loss = boots ? 'evident' : 'no boot'
+  }
+
   /** Empties the data directory, for example because the machine is a container without a volume. */
   loseDisk(): void {
     this.release()
@@ -198,7 +205,7 @@ export class Machine {
     this.disk.setBack(new Map())
     this.cluster = null
     this.refusal = null
-    this.metMs.clear()
+    this.#loss = null
   }
 
   describe(): string {
@@ -261,6 +268,15 @@ export class Machine {
       after: clock.after,
       onFailure: (error) => this.#died(life, error),
     })
+    const disks = this.cluster?.disks
+    const hasWaited = () => clock.monotonicMs() >= bootWaitMs
+    disks?.watch({ id: machine, owner, storage, node: () => life.node, hasWaited, loss: this.#loss })
+    this.#loss = null
+    const thenTellCommitIndex = (turn: () => void) => () => {
+      turn()
+      // The node passes appended entries to the storage one microtask later.
+      queueMicrotask(() => owner.isAlive && disks?.branches.commits(machine, node.commitIndex, node.currentTerm))
+    }
     firstStart?.announce(storage.identity)
     if (this.database !== null) life.delivery = await this.#deliveryTo(this.database, life, storage)
     const { identity } = storage
@@ -284,7 +300,6 @@ export class Machine {
         () => node.cluster(),
         (newcomer) => node.join(newcomer, joinTimeoutMs),
       ),
-      onMet: (peer) => this.metMs.set(peer.machine, peer.startedMs),
     })
     const node: RaftNode = new RaftNode({
       id: identity.nodeId,
@@ -297,7 +312,7 @@ export class Machine {
       past:
         life.delivery && (await PastFile.open({ disk, directory, incarnation: identity.incarnation, warn: () => {} })),
       digest: digestOf,
-      clock,
+      clock: { ...clock, defer: (turn) => clock.defer(thenTellCommitIndex(turn)) },
       random,
       encodeEntry,
       knownPeers: await KnownPeersFile.open(disk, directory),

@@ -99,7 +99,7 @@ export class Readers {
     has: Set<string> | ReadonlySet<string>,
   ): void {
     const missing = this.#truth.missing(cluster.writesOf(reader, through, since), has)
-    if (missing === null) return
+    if (missing === null || cluster.disks.isForked) return
     const message = `${what} beside ${this.#machine.name} is at ${through} in ${cluster.name}, and was never told that it lacks ${missing}`
     this.#world.violated('nothing is missed silently', message)
   }

@@ -3,8 +3,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { World } from '../world/world.ts'
-import { Clients } from './clients.ts'
-import { hasBlindMajority } from './faults.ts'
 import { votersOf } from './history.ts'
 import { Machine } from './machine.ts'
 import { Rivalry, rivalryBoundMs } from './rivalry.ts'
@@ -116,34 +114,3 @@ test('two machines are no majority when the longer of their logs has five voters
   assert.equal(votersOf(cluster, [machine('n1', 2, 3), machine('n2', 4, 5)]), 0)
   assert.equal(votersOf(cluster, [machine('n1', 2, 5), machine('n2', 4, 3)]), 3)
 })
-
-// Seed 601200151 reached a limit that docs/guarantees.md names: the only member that could detect the copy was down.
-for (const hasMet of [true, false]) {
-  const outcome = hasMet ? 'is refused by a member that met a later run' : 'leads with a member that met no later run'
-  test(`an old copy of a disk ${outcome}, and the faults predict that`, () =>
-    inMacrotask(() => {
-      const site = new Site()
-      const { world } = site
-      const machines = site.create([1, 2, 3])
-      const run = (forMs: number) => world.run(world.nowMs + forMs, () => false)
-      site.restart(machines)
-      site.runUntil('the cluster is founded', () => machines.some(leads))
-      run(3000)
-      const copied = machines.find(leads) as Machine
-      const [lagging, third] = machines.filter((each) => each !== copied) as [Machine, Machine]
-      const [image, copiedMs] = [copied.disk.image(), world.nowMs]
-      if (!hasMet) lagging.crash()
-      site.restart([copied])
-      run(5000)
-      lagging.crash()
-      new Clients(world, site.truth, [copied], false).start()
-      site.runUntil('a write is acknowledged', () => (copied.cluster?.acknowledged.size ?? 0) > 0)
-      assert.equal(hasBlindMajority(copied, copiedMs, machines), !hasMet)
-      third.crash()
-      copied.losePower()
-      copied.disk.setBack(image)
-      site.restart([copied, lagging])
-      run(10_000)
-      assert.deepEqual([machines.some(leads), world.violation === null], [!hasMet, hasMet])
-    }))
-}

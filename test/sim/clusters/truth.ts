@@ -1,5 +1,6 @@
 // What is true about every cluster of a history: with which writes it began, and which ones it has acknowledged.
 
+import { DiskPromises } from '../disks/promises.ts'
 import type { World } from '../world/world.ts'
 
 export type WriteReader = 'store' | 'application'
@@ -19,6 +20,7 @@ export class Cluster {
   /** For messages. */
   readonly name: string
   readonly bornMs: number
+  readonly disks: DiskPromises
   readonly inherited: Inheritance
   /**
    * Null, or the cluster of which this is an old disk image that runs alone. Its indexes repeat those of the original.
@@ -28,9 +30,10 @@ export class Cluster {
   /** When the latest write that it acknowledged began. */
   acceptedMs = Number.NEGATIVE_INFINITY
 
-  constructor(name: string, bornMs: number, inherited: Inheritance = nothing, copyOf: Cluster | null = null) {
+  constructor(name: string, world: World, inherited: Inheritance = nothing, copyOf: Cluster | null = null) {
     this.name = name
-    this.bornMs = bornMs
+    this.bornMs = world.nowMs
+    this.disks = new DiskPromises(world)
     this.inherited = inherited
     this.copyOf = copyOf
   }
@@ -66,7 +69,7 @@ export class Truth {
 
   begin(how: string, inherited?: Inheritance, copyOf: Cluster | null = null): Cluster {
     const name = `cluster ${this.clusters.length + 1} (${how})`
-    const cluster = new Cluster(name, this.world.nowMs, inherited, copyOf)
+    const cluster = new Cluster(name, this.world, inherited, copyOf)
     this.clusters.push(cluster)
     this.world.tell('', `BEGUN is ${name}`)
     return cluster
@@ -77,10 +80,10 @@ export class Truth {
     cluster.acknowledged.set(write, { index, reader })
   }
 
-  /** A node of this cluster has found a fork. */
+  /** A node of this cluster has found a fork. An old image that runs alone is one. */
   alarmed(cluster: Cluster | null, message: string): void {
     if (cluster?.copyOf || this.clusters.some(({ copyOf }) => copyOf !== null && copyOf === cluster)) return
-    this.world.violated('only a fork raises the alarm', message)
+    cluster?.disks.alarmed(message)
   }
 
   /** Names some writes that are missing, or returns null. */

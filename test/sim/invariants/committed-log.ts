@@ -125,15 +125,11 @@ export class CommittedLog {
     const { durable, durableHardState } = this.#truth.record(id)
     const violated = (why: string) =>
       world.violated('the saved commit index is true', `${id} saves ${commitIndex}/t${commitTerm}, ${why}`)
-    const check = () => {
-      const committed = this.at(commitIndex)
-      if (committed?.entry.term !== commitTerm) violated('which is not committed')
-      else if (durableHardState.currentTerm < commitTerm) violated('before that term is durable')
-    }
+    const isCommitted = () => this.at(commitIndex)?.entry.term === commitTerm
     if (durable[commitIndex] !== commitTerm) violated('which is not durable')
-    else if (commitIndex < this.length) check()
+    if (durableHardState.currentTerm < commitTerm) violated('before that term is durable')
     // A leader reports its commit index only at the end of its turn.
-    else world.soon(world.nature, check)
+    if (!isCommitted()) world.soon(world.nature, () => isCommitted() || violated('which is not committed'))
   }
 
   #commit(record: NodeRecord, index: number, term: number): void {
@@ -192,13 +188,13 @@ export class CommittedLog {
     const voters = voterIds(configurations.of(record.issued))
     const holders = voters.filter((id) => {
       const { promised, durable } = this.#truth.record(id)
-      return (promised ?? durable)[index] === term
+      return durable[index] === term || promised?.[index] === term
     })
     if (holders.length < quorum(voters.length)) {
       const names = holders.join(', ') || 'none of the voters'
       world.violated('committed is durable on a majority', `${name}, durable on ${names}`)
     }
-    // Each node counts the voters of its own latest configuration. A node that has lost data is refused by the others.
+    // Each node counts the voters of its own latest configuration. For a node that has lost data, see disks/.
     for (const { id, durable, promised } of records.values()) {
       if (durable[index] === term || promised !== null) continue
       const electors = voterIds(configurations.of(durable))

@@ -103,9 +103,9 @@ export class Invariants {
   }
 
   /** Whether the latest configuration of this node is committed, and no running member waits for its promotion. */
-  hasSettledMembers(id: NodeId): boolean {
+  hasSettledMembers(id: NodeId, away: readonly NodeId[]): boolean {
     const latest = this.#truth.configurations.of(this.#truth.record(id).issued)
-    const isJoining = ({ id, role }: Member) => role === 'joining' && this.#truth.records.has(id)
+    const isJoining = ({ id, role }: Member) => role === 'joining' && this.#truth.records.has(id) && !away.includes(id)
     return latest === this.configuration && !latest.members.some(isJoining)
   }
 
@@ -150,7 +150,6 @@ export class Invariants {
 
   sent(message: PeerMessage): void {
     this.#promises.sent(message)
-    this.#memories.sent(message)
     this.instances.sent(message)
   }
 
@@ -160,13 +159,14 @@ export class Invariants {
   }
 
   /** See Memories. */
-  accepted(id: NodeId, by: NodeId, standing: Standing): boolean {
-    return this.#memories.accepted(id, by, standing)
+  accepted(id: NodeId, by: NodeId, standing: Standing): void {
+    this.#memories.accepted(id, by, standing)
   }
 
-  /** The disk of this node was emptied, or set back to an older copy. */
+  /** The disk of this node was emptied, set back to an older copy, or has lost the end of its log. */
   forgot(id: NodeId): void {
     this.#memories.forgot(id)
+    this.#promises.forgot(id)
   }
 
   issued(id: NodeId, save: Save): void {

@@ -16,8 +16,6 @@ interface Known {
 export class Memories {
   readonly #truth: Truth
   readonly #forgetful = new Set<NodeId>()
-  /** Messages that these nodes have sent since they lost data. */
-  readonly #void = new WeakSet<PeerMessage>()
   /** First data directory and newest run that a node has seen of a member, by `node|member`. */
   readonly #met = new Map<string, { readonly incarnation: string; readonly run: Run }>()
   /** What the current process of a node knows about a member, by `node|member`. */
@@ -38,11 +36,8 @@ export class Memories {
     for (const key of this.#known.keys()) if (key.startsWith(`${id}|`)) this.#known.delete(key)
   }
 
-  /**
-   * `by` accepts `id`. Returns true when `id` has lost data and `by` could not notice: the caller must then remove `id`
-   * from the history.
-   */
-  accepted(id: NodeId, by: NodeId, { incarnation, run, currentTerm, lastIndex }: Standing): boolean {
+  /** `by` accepts `id`, which is wrong if `by` can notice that `id` has lost data. */
+  accepted(id: NodeId, by: NodeId, { incarnation, run, currentTerm, lastIndex }: Standing): void {
     const key = `${by}|${id}`
     if (this.#forgetful.has(id) && !this.#forgetful.has(by)) {
       const met = this.#met.get(key)
@@ -56,23 +51,16 @@ export class Memories {
         this.#violated(
           `${by} accepts ${id} with entries through ${lastIndex}, and had ${acknowledged.index} acknowledged`,
         )
-      return true
+      this.#truth.world.reached('node that went back accepted')
     }
     this.#met.set(key, { incarnation: this.#met.get(key)?.incarnation ?? incarnation, run })
     const known = this.#of(key)
     known.term = Math.max(known.term, currentTerm)
-    return false
-  }
-
-  sent(message: PeerMessage): void {
-    if (this.#forgetful.has(message.from)) this.#void.add(message)
   }
 
   /** `leads`: the receiver considers itself the leader. A former leader does not have to remember acknowledgements. */
   received(message: PeerMessage, leads: boolean): void {
     const { from, to, term } = message
-    if (this.#void.has(message) && !this.#forgetful.has(to))
-      this.#violated(`${to} gets ${message.type} from ${from}, which has lost data that it promised to keep`)
     if (message.type !== 'AppendEntriesResponse') return
     const known = this.#of(`${to}|${from}`)
     known.term = Math.max(known.term, term)

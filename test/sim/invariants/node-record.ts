@@ -79,6 +79,12 @@ export class NodeRecord {
     )
   }
 
+  /** Whether a new process has found a log without the last durable entry. */
+  lacksEnd(recovered: Recovered): boolean {
+    const index = this.durable.length - 1
+    return index > recovered.base.index && termsOf(recovered, [])[index] !== this.durable[index]
+  }
+
   /** Accepts whatever the node finds at its start, because its disk was emptied or set back. */
   becameAnother(recovered: Recovered): void {
     const found = termsOf(recovered, this.#committedTerms(recovered.base.index))

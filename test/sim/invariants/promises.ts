@@ -26,6 +26,11 @@ export class Promises {
     this.#log = log
   }
 
+  /** A node that has lost its votes may vote again. Each term must still have only one leader. */
+  forgot(id: NodeId): void {
+    for (const key of this.#votes.keys()) if (key.endsWith(`/${id}`)) this.#votes.delete(key)
+  }
+
   sent(message: PeerMessage): void {
     const record = this.#truth.record(message.from)
     switch (message.type) {

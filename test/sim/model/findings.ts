@@ -170,6 +170,10 @@ export const situations = [
   ...fleetSituations,
   ...instanceSituations,
   'majority lost its data',
+  'disk went back',
+  'node that went back accepted',
+  'history forked',
+  'fork reported',
   'frozen time reported',
 ] as const
 

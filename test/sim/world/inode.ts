@@ -127,6 +127,11 @@ export class Inode {
     this.cache.flip(position, bit)
   }
 
+  zero(from: number, to: number): void {
+    this.durable.zero(from, to)
+    this.cache.zero(from, to)
+  }
+
   #keepPrefix(random: Random): void {
     const kept = random.below(this.#pending.length + 1)
     this.#pending.forEach((write, at) => {

@@ -1,8 +1,6 @@
-// Flips one bit of a disk, in the log, a snapshot or the metafile. It chooses only places where the storage must notice
-// the damage, or where the bit does not matter. It leaves out entries that are not marked as durable yet, because their
-// damage looks like a torn write.
+// Damages the log, a snapshot or the metafile of a disk: one bit flips, or a whole block becomes zeros.
 
-import { batchHeaderBytes, isBefore, type Position, segmentHeaderBytes } from '../../../src/storage/log/segment.ts'
+import { batchHeaderBytes, segmentHeaderBytes } from '../../../src/storage/log/segment.ts'
 import { snapshotHeaderBytes } from '../../../src/storage/snapshots/snapshot-file.ts'
 import type { SimDisk } from './disk.ts'
 import type { Inode } from './inode.ts'
@@ -16,35 +14,42 @@ interface Place {
   readonly to: number
 }
 
-/** Returns the damaged place, or null when there is no suitable one. */
+/** Describes the damage. Returns null when the disk has no files yet. */
 export function rot(disk: SimDisk, random: Random, directory: string): string | null {
-  const kinds = [
-    markedLog(disk, directory),
-    snapshots(disk),
-    unusedSpace(disk, directory),
-    doubledSlots(disk, directory),
-  ]
+  const log = batches(disk, directory)
+  const segments = segmentsOf(disk).map(({ path, inode }) => ({ path, inode, from: 0, to: inode.durable.size }))
+  const kinds = [log, log.slice(-1), segments, snapshots(disk), doubledSlots(disk, directory)]
   const there = kinds.filter((places) => places.length > 0)
   if (there.length === 0) return null
   const { path, inode, from, to } = random.pick(random.pick(there))
   const position = from + random.below(to - from)
-  disk.hasRotted = true
-  inode.rot(position, random.below(8))
-  return `${path} at ${position}`
+  const bytes = random.pick([1, 1, 512, 4096])
+  const start = position - (position % bytes)
+  const place = { path, inode, from: start, to: Math.min(start + bytes, inode.durable.size) }
+  damage(disk, directory, place, bytes === 1 ? random.below(8) : null)
+  return `${bytes === 1 ? 'a bit' : `a block of ${bytes} bytes`} of ${path} at ${start}`
 }
 
-/** Headers of segments, and batches below the highest durable mark. */
-function markedLog(disk: SimDisk, directory: string): Place[] {
+/** Flips a bit of the first byte. Without a bit, the whole place becomes zeros. */
+export function damage(disk: SimDisk, directory: string, { inode, from, to }: Place, bit: number | null): void {
+  const newest = batches(disk, directory).at(-1)
+  disk.hasRotted = true
+  disk.hasDamagedEnd = inode === newest?.inode && from < newest.to && to > newest.from
+  if (bit === null) inode.zero(from, to)
+  else inode.rot(from, bit)
+}
+
+/** The durable batches of the log, oldest first. */
+export function batches(disk: SimDisk, directory: string): Place[] {
   const identity = logIdentityOf(disk, directory)
   if (identity === null) return []
-  let mark: Position = { segment: 0, offset: 0 }
-  const segments = segmentsOf(disk)
-  for (const segment of segments) {
-    for (const header of batchesOf(segment, identity)) if (isBefore(mark, header.mark)) mark = header.mark
-  }
-  return segments.flatMap(({ path, inode, number }) => {
-    const to = number < mark.segment ? inode.durable.size : number === mark.segment ? mark.offset : 0
-    return to > segmentHeaderBytes ? [{ path, inode, from: 0, to }] : []
+  return segmentsOf(disk).flatMap((segment) => {
+    let to = segmentHeaderBytes
+    return [...batchesOf(segment, identity)].map(({ contentBytes }) => {
+      const from = to
+      to += batchHeaderBytes + contentBytes
+      return { ...segment, from, to }
+    })
   })
 }
 
@@ -62,29 +67,14 @@ function snapshots(disk: SimDisk): Place[] {
     })
 }
 
-function unusedSpace(disk: SimDisk, directory: string): Place[] {
-  const last = segmentsOf(disk).at(-1)
-  const identity = logIdentityOf(disk, directory)
-  if (last === undefined || identity === null || last.inode.hasPending) return []
-  const { path, inode } = last
-  const { bytes } = inode.durable
-  let from = bytes.length
-  while (from > 0 && bytes[from - 1] === 0) from--
-  // The last batch may end in zeros of its own.
-  let used = segmentHeaderBytes
-  for (const { contentBytes } of batchesOf(last, identity)) used += batchHeaderBytes + contentBytes
-  from = Math.max(from, used)
-  return from < bytes.length ? [{ path, inode, from, to: bytes.length }] : []
-}
-
-/** Either slot of the metafile, once both hold the same value. */
+/** Either slot of the metafile, once both hold the same term, vote and run. */
 function doubledSlots(disk: SimDisk, directory: string): Place[] {
   const inode = disk.durableFiles.get(`${directory}/metafile`)
   if (inode === undefined || inode.hasPending) return []
   const { bytes } = inode.durable
   const half = bytes.length / 2
-  const size = bytes.readUInt32LE(12)
-  const isDoubled = bytes.subarray(24, 24 + size).equals(bytes.subarray(half + 24, half + 24 + size))
+  const voteAt = (from: number) => /"currentTerm".*?"former"/.exec(bytes.toString('latin1', from, from + half))?.[0]
+  const isDoubled = voteAt(0) !== undefined && voteAt(0) === voteAt(half)
   if (!isDoubled) return []
-  return [0, half].map((from) => ({ path: `${directory}/metafile`, inode, from, to: from + 24 + size }))
+  return [0, half].map((from) => ({ path: `${directory}/metafile`, inode, from, to: from + 24 + bytes.readUInt32LE(from + 12) }))
 }

@@ -70,6 +70,8 @@ export class World {
   suspendedMs = 0
   events = 0
   violation: Violation | null = null
+  /** Says whether an invariant still applies. See disks/aftermath.ts. */
+  applies: (invariant: string) => boolean = () => true
   readonly situations: SituationCounts = {}
   readonly #queue = new EventQueue<ScheduledEvent>()
   #soon: ScheduledEvent[] = []
@@ -123,7 +125,7 @@ export class World {
 
   /** Keeps only the first violation, because the others may follow from it. */
   violated(invariant: string, message: string): void {
-    if (this.violation !== null) return
+    if (this.violation !== null || !this.applies(invariant)) return
     this.violation = { invariant, message, atMs: this.nowMs * this.pace, event: this.events }
     this.tell('', `VIOLATED ${invariant}: ${message}`)
   }

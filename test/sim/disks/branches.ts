@@ -1,0 +1,136 @@
+// The logs of one cluster as a tree, in which each elected leader begins a branch. The other invariants assume one
+// history. This tree stays true after a fork, when a term may have two leaders and an index two committed entries.
+
+import { crc32 } from 'node:zlib'
+import type { Entry } from '../../../src/raft/entry.ts'
+import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
+import type { Recovered, Save } from '../../../src/raft/work.ts'
+import type { World } from '../world/world.ts'
+
+/** The entries of one leader. */
+interface Branch {
+  readonly term: number
+  /** The entry before its first one. Null: the cluster began with these entries. */
+  readonly after: Place | null
+}
+
+interface Place {
+  readonly branch: Branch
+  readonly index: number
+}
+
+interface Log {
+  end: Place
+  /** The last entry that the node knows to be committed. */
+  known: Place
+  /** The branches that the node has held, by term. A start finds only the terms. */
+  readonly held: Map<number, Branch>
+}
+
+export class Branches {
+  readonly #world: World
+  readonly #onFork: (how: string) => void
+  readonly #all: Branch[] = []
+  readonly #logs = new Map<string, Log>()
+  /** The branch of each entry and of each snapshot. */
+  readonly #origins = new Map<string, Branch>()
+  /** The last entry that a node of each term knew to be committed. */
+  readonly #commits = new Map<number, Place>()
+
+  constructor(world: World, onFork: (how: string) => void) {
+    this.#world = world
+    this.#onFork = onFork
+  }
+
+  /** Whether the two nodes know different entries to be committed. */
+  differ(a: string, b: string): boolean {
+    const [one, other] = [this.#log(a).known, this.#log(b).known]
+    return !holds(one, other) && !holds(other, one)
+  }
+
+  started(id: string, { base, termRuns, lastIndex, snapshot }: Recovered, commitIndex: number): void {
+    const { term } = termRuns.at(-1) ?? base
+    if (this.#all.length === 0) this.#all.push({ term, after: null })
+    const held = this.#logs.get(id)?.held ?? new Map<number, Branch>()
+    const branch = snapshot?.lastIncluded.term === term ? this.#endOf(snapshot).branch : (held.get(term) ?? this.#root)
+    const end = { branch, index: lastIndex }
+    this.#logs.set(id, { end, known: at(end, Math.max(commitIndex, snapshot?.lastIncluded.index ?? 0)), held })
+  }
+
+  takesSnapshot(id: string, snapshot: SnapshotMetadata): void {
+    this.#origins.set(keyOf(snapshot), at(this.#log(id).end, snapshot.lastIncluded.index).branch)
+  }
+
+  saves(id: string, { snapshot, entries }: Save): void {
+    const log = this.#log(id)
+    if (snapshot !== null) log.end = this.#endOf(snapshot)
+    for (const entry of entries) {
+      const { index, term } = entry
+      const previous = at(log.end, index - 1)
+      log.end = { branch: this.#branchOf(entry, previous), index }
+      log.held.set(term, log.end.branch)
+      if (!holds(log.end, previous))
+        this.#world.violated('histories never mix', `${id} appends ${index}/t${term} to the log of another history`)
+    }
+    if (!holds(log.end, log.known))
+      this.#world.violated('a known commit is kept', `${id} replaces ${describe(log.known)}`)
+  }
+
+  commits(id: string, index: number, currentTerm: number): void {
+    const log = this.#log(id)
+    if (index <= log.known.index) return
+    log.known = at(log.end, index)
+    if (index <= (this.#commits.get(currentTerm)?.index ?? 0)) return
+    this.#commits.set(currentTerm, log.known)
+    for (const branch of this.#all) this.#checkLeader(branch, log.known, currentTerm)
+  }
+
+  #branchOf({ kind, term, index, record }: Entry, previous: Place): Branch {
+    const key = `${term} ${index} ${crc32(record)}`
+    const isFirst = kind === 'noop' && term > previous.branch.term
+    const branch = this.#origins.get(key) ?? (isFirst ? this.#elected({ term, after: previous }) : previous.branch)
+    this.#origins.set(key, branch)
+    return branch
+  }
+
+  #elected(branch: Branch): Branch {
+    if (this.#all.some(({ term }) => term === branch.term)) this.#onFork(`term ${branch.term} is used twice`)
+    for (const [term, committed] of this.#commits) this.#checkLeader(branch, committed, term)
+    this.#all.push(branch)
+    return branch
+  }
+
+  #checkLeader({ term, after }: Branch, committed: Place, inTerm: number): void {
+    if (after !== null && term > inTerm && !holds(after, committed))
+      this.#onFork(`the leader of term ${term} lacks ${describe(committed)}`)
+  }
+
+  #endOf(snapshot: SnapshotMetadata): Place {
+    return { branch: this.#origins.get(keyOf(snapshot)) ?? this.#root, index: snapshot.lastIncluded.index }
+  }
+
+  get #root(): Branch {
+    return this.#all[0] as Branch
+  }
+
+  #log(id: string): Log {
+    return this.#logs.get(id) as Log
+  }
+}
+
+/** The entry at this index, in a log with that end. */
+function at({ branch }: Place, index: number): Place {
+  return branch.after !== null && index <= branch.after.index ? at(branch.after, index) : { branch, index }
+}
+
+function holds(end: Place, { branch, index }: Place): boolean {
+  return index <= end.index && at(end, index).branch === branch
+}
+
+function keyOf({ lastIncluded, timestampMs, clusterTimeMs }: SnapshotMetadata): string {
+  return `${lastIncluded.term} ${lastIncluded.index} ${timestampMs} ${clusterTimeMs}`
+}
+
+function describe({ branch, index }: Place): string {
+  return `the committed entry ${index}/t${branch.term}`
+}
