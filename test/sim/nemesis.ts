@@ -549,7 +549,8 @@ export class Nemesis {
     const witnesses = random.shuffled(this.#members.filter((other) => other !== member))
     const lagging = witnesses.splice(0, Math.floor(witnesses.length / 2))
     const isolate = (side: readonly Member[]) => {
-      for (const a of this.#members) for (const b of this.#members) this.#cut(a, b, side.includes(a) !== side.includes(b))
+      for (const a of this.#members)
+        for (const b of this.#members) this.#cut(a, b, side.includes(a) !== side.includes(b))
     }
     const after = (maxMs: number, run: () => void) =>
       this.#world.after(this.#world.nature, random.between(0.2, 1) * maxMs, () => this.#isOver || run())

@@ -278,8 +278,7 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
   const app = plainApp && withInstances(plainApp, new Random(seed, 'instances'), members, without)
   const faults = new Set(drawn.filter((kind) => !without.includes(kind)))
   // A repair needs the healthy members.
-  if (app?.deviation)
-    for (const kind of ['bit-rot', 'amnesia'] as const) faults.delete(kind)
+  if (app?.deviation) for (const kind of ['bit-rot', 'amnesia'] as const) faults.delete(kind)
   return {
     seed,
     hasSessions: false,

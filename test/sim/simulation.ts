@@ -49,6 +49,8 @@ const livenessBoundMs = 12_000
  */
 const fixedBoundMs = 45_000
 
+/** The status names a silent member whose listener holds the log back after a minute, here on the slowest clock. */
+const silentListenerMs = 75_000
 /** Time for all nodes to start and to meet each other. */
 const meetingMs = 1000
 
@@ -153,10 +155,11 @@ class Simulation {
         })
     }
     const isWell = () =>
-      unproved === 0 &&
-      this.#clients.isIdle &&
-      core.every((member) => member.isAt(this.#invariants.commitIndex) && member.hasCompacted())
+      unproved === 0 && this.#clients.isIdle && core.every((member) => member.isAt(this.#invariants.commitIndex))
     this.#runUntil(isWell, 'progress without faults', core)
+    const isCompacted = () => isWell() && core.every((member) => member.hasCompacted())
+    const silentMs = this.#profile.listener === null ? 0 : silentListenerMs / this.#world.pace
+    this.#runUntil(isCompacted, 'logs are compacted', core, this.#boundMs + silentMs)
     this.#checkStates(core)
     if (this.#profile.app === null) return
     // No client writes any more, so the nodes themselves have to notice that the applications have lost their state.
@@ -182,7 +185,7 @@ class Simulation {
     return running().filter(({ isMember }) => isMember)
   }
 
-  #runUntil(isWell: () => boolean, invariant: string, core: readonly Member[]): void {
+  #runUntil(isWell: () => boolean, invariant: string, core: readonly Member[], withinMs = this.#boundMs): void {
     if (this.#world.violation !== null) return
     let isReached = false
     const look = () => {
@@ -190,8 +193,9 @@ class Simulation {
       if (!isReached) this.#world.after(this.#world.nature, 5 * tickMs, look)
     }
     look()
-    this.#world.run(this.#world.nowMs + this.#boundMs, () => isReached)
-    if (!isReached && this.#world.violation === null) this.#world.violated(invariant, this.#describe(core))
+    this.#world.run(this.#world.nowMs + withinMs, () => isReached)
+    if (!isReached && this.#world.violation === null)
+      this.#world.violated(invariant, `after ${withinMs} ms: ${this.#describe(core)}`)
   }
 
   get #boundMs(): number {
@@ -207,7 +211,7 @@ class Simulation {
         application === null ? '' : `, application at ${application.appliedIndex} ${application.blocked ?? ''}`
       return `${member.id} is ${role} in term ${term}, log ${firstIndex} to ${lastIndex}${compacted}, committed ${commitIndex}, store at ${storeIndex}${delivery}`
     })
-    return `after ${this.#boundMs} ms: ${states.join('; ')}; committed anywhere: ${this.#invariants.commitIndex}`
+    return `${states.join('; ')}; committed anywhere: ${this.#invariants.commitIndex}`
   }
 
   /** Applications that have applied the same commands have the same state. */

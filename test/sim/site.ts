@@ -86,7 +86,17 @@ export class Site {
       !faults.has('membership'),
       profile.hasSessions || profile.fleet !== null,
     )
-    const around = { world, profile, network, invariants, disks, aftermath, founding, rollout, isHealed: () => this.isHealed }
+    const around = {
+      world,
+      profile,
+      network,
+      invariants,
+      disks,
+      aftermath,
+      founding,
+      rollout,
+      isHealed: () => this.isHealed,
+    }
     this.invariants = invariants
     this.network = network
     this.members = founders.map(({ id }, number) => new Member(around, id, number))
@@ -116,8 +126,9 @@ export class Site {
       if (what === null) return
       if (isGaining()) endMs = Math.max(endMs, world.trueMs + 20_000)
       if (world.trueMs >= endMs) {
- world.violated(invariant, `after ${withinMs} ms: ${what}`)
- return }
+        world.violated(invariant, `after ${withinMs} ms: ${what}`)
+        return
+      }
       world.run(world.nowMs + 15, () => false)
     }
   }

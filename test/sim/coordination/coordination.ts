@@ -142,7 +142,11 @@ export class Coordination {
   #await(invariant: string, withinMs: number, remaining: () => readonly unknown[], isGaining = () => false): void {
     const { world } = this.#stage
     let endMs = world.trueMs + withinMs
-    for (let left = remaining(); left.length > 0 && world.violation === null && world.applies(invariant); left = remaining()) {
+    for (
+      let left = remaining();
+      left.length > 0 && world.violation === null && world.applies(invariant);
+      left = remaining()
+    ) {
       if (isGaining()) endMs = Math.max(endMs, world.trueMs + 20_000)
       if (world.trueMs >= endMs) world.violated(invariant, `after ${withinMs} ms: ${JSON.stringify(left.slice(0, 3))}`)
       world.run(world.nowMs + 500 / world.pace, () => false)

@@ -9,7 +9,14 @@ import type { Owner, World } from '../world/world.ts'
 import { Branches } from './branches.ts'
 
 /** The limits of the first promise. With an earlier release, the second one ends too. */
-export type Limit = 'no boot' | 'timeout' | 'sole voter' | 'two voters become three' | 'frozen leader' | 'second disk' | 'earlier release'
+export type Limit =
+  | 'no boot'
+  | 'timeout'
+  | 'sole voter'
+  | 'two voters become three'
+  | 'frozen leader'
+  | 'second disk'
+  | 'earlier release'
 
 export interface WatchedProcess {
   readonly id: string

@@ -76,5 +76,10 @@ function doubledSlots(disk: SimDisk, directory: string): Place[] {
   const voteAt = (from: number) => /"currentTerm".*?"former"/.exec(bytes.toString('latin1', from, from + half))?.[0]
   const isDoubled = voteAt(0) !== undefined && voteAt(0) === voteAt(half)
   if (!isDoubled) return []
-  return [0, half].map((from) => ({ path: `${directory}/metafile`, inode, from, to: from + 24 + bytes.readUInt32LE(from + 12) }))
+  return [0, half].map((from) => ({
+    path: `${directory}/metafile`,
+    inode,
+    from,
+    to: from + 24 + bytes.readUInt32LE(from + 12),
+  }))
 }
