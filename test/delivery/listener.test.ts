@@ -2,8 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { FatalError } from '../../src/base/errors.ts'
 import { judgeListenerAnswer } from '../../src/delivery/answers.ts'
 import { ListenerDelivery, type ListenerRequest } from '../../src/delivery/listener/listener.ts'
+import { Place } from '../../src/delivery/listener/place.ts'
+import { diskFailure } from '../../src/storage/damage.ts'
 import { entry } from '../entries.ts'
 import { FakeClock, FakeLog } from './fixtures.ts'
 import { command, commands, recordLog } from './kit.ts'
@@ -71,6 +74,21 @@ test('the other nodes are told only a place that is saved', async () => {
   assert.deepEqual([listener.progress.deliveredIndex, listener.progress.safeIndex], [7, 6])
   await clock.advance(1000)
   assert.equal(listener.progress.safeIndex, 7)
+})
+
+test('a failed disk under the saved place ends the node, and a full one does not', async () => {
+  for (const [code, count] of [
+    ['EIO', 1],
+    ['ENOSPC', 0],
+  ] as const) {
+    const clock = new FakeClock()
+    const fatal: FatalError[] = []
+    const error = diskFailure('save', Object.assign(new Error(code), { code }))
+    const place = { load: () => ({ index: 0 }), save: () => Promise.reject(error) }
+    new Place({ place, clock, logger: recordLog([]), onFatal: (each) => fatal.push(each) }).move({ index: 1 })
+    await clock.settle()
+    assert.equal(fatal.length, count)
+  }
 })
 
 test('every failure is retried within two seconds, however long it has lasted', async () => {

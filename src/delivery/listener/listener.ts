@@ -39,7 +39,7 @@ export interface ListenerOptions extends BatchLimits {
   /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly logger: Logger
-  /** The log is damaged: the process must end. */
+  /** The log is damaged, or the disk has failed: the process must end. */
   readonly onFatal: (error: FatalError) => void
 }
 
@@ -62,9 +62,9 @@ export class ListenerDelivery implements Listener {
   #running = Promise.resolve()
 
   constructor(options: ListenerOptions) {
-    const { place, clock, logger } = options
+    const { clock } = options
     this.#options = options
-    this.#place = new Place(place, clock, logger)
+    this.#place = new Place(options)
     this.#requests = new Requests(clock, this.#batches.suspects)
     this.#obstacle = new Obstacle({ ...options, activity: 'delivery', maxBackoffMs })
     this.#sleeper = new Sleeper(clock)

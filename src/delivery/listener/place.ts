@@ -1,6 +1,7 @@
 // Where a listener is in the log. Invariant: the saved place is never ahead of what the listener has acknowledged,
 // unless it also says that commands were missed. So a crash may repeat commands, but leaves none out in silence.
 
+import { FatalError, hasCode } from '../../base/errors.ts'
 import type { Clock } from '../../node/ports.ts'
 import { CursorSaver } from '../cursor.ts'
 import type { Logger } from '../logger.ts'
@@ -24,13 +25,27 @@ export interface PlaceStore {
   save(place: SavedPlace): Promise<void>
 }
 
+interface PlaceOptions {
+  readonly place: PlaceStore
+  readonly clock: Pick<Clock, 'after'>
+  readonly logger: Logger
+  readonly onFatal: (error: FatalError) => void
+}
+
 export class Place {
   readonly #saver: CursorSaver
   #now: SavedPlace
 
-  constructor(store: PlaceStore, clock: Pick<Clock, 'after'>, logger: Logger) {
+  constructor({ place: store, clock, logger, onFatal }: PlaceOptions) {
     this.#now = store.load()
-    this.#saver = new CursorSaver({ load: () => this.#now.index, save: () => store.save(this.#now) }, clock, logger)
+    const save = () =>
+      store.save(this.#now).catch((error: unknown) => {
+        // After a failed sync, the file takes no more writes. Every node would then keep its log indefinitely.
+        if (error instanceof FatalError && !hasCode(error.cause, 'ENOSPC') && !hasCode(error.cause, 'EDQUOT'))
+          onFatal(error)
+        throw error
+      })
+    this.#saver = new CursorSaver({ load: () => this.#now.index, save }, clock, logger)
   }
 
   get now(): SavedPlace {
