@@ -61,6 +61,14 @@ test('the log stays for an absent member across restarts of the others, and shri
     assert.deepEqual(scene.members.flatMap(problemsOf), [])
   }))
 
+test('a member that reaches a follower, but not the leader, is named as holding the log', () =>
+  play((scene, leader, follower, cutOff) => {
+    scene.network.block(leader.id, cutOff.id, true)
+    scene.network.block(cutOff.id, leader.id, true)
+    proposeMany(scene, leader)
+    assert.match(problemsOf(follower).join(), new RegExp(`log-grows: .* for the listener of ${cutOff.id}`))
+  }))
+
 test('the removal of an absent member frees the log', () =>
   play((scene, leader, follower, absent) => {
     absent.losePower()

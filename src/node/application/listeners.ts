@@ -71,13 +71,14 @@ export class Listeners {
     const wantedIndex = (options.storage.newestSnapshot?.lastIncluded.index ?? 0) - options.raft.maxLogEntries
     const isAbsent = (id: NodeId) =>
       this.#core.peer(id)?.connected === false ||
+      this.#neighbours.reports.of(id)?.leader === null ||
       nowMs - Math.max(this.#neighbours.reports.reportedMs(id), startedMs) > maxReportAgeMs
     const names = members
       .filter(({ id }) => id !== options.id && this.#safeIndexOf(id) < wantedIndex && isAbsent(id))
       .map(({ id }) => nodeName(id))
     if (names.length === 0 || firstIndex > wantedIndex) return null
     const remedy = `Bring ${names.length === 1 ? 'it' : 'them'} back. If ${names[0]} is gone permanently, run \`raft-sidecar remove ${names[0]}\``
-    return `It keeps the commands for the listener of ${some(names)}, which this node does not reach. ${remedy}`
+    return `It keeps the commands for the listener of ${some(names)}, which is down or cut off. ${remedy}`
   }
 
   /** The change of the list that a leader should propose. */
