@@ -7,6 +7,7 @@ import { ApplicationDelivery } from './delivery.ts'
 import { HealthCheck } from './health.ts'
 import { type AcquiredStore, type LeadershipEvent, LeadershipHook } from './leadership-hook.ts'
 import type { Logger } from './logger.ts'
+import type { LoopOptions } from './options.ts'
 import type { ReplacedStates } from './repair.ts'
 import type { ResultStore } from './results.ts'
 import type { SuspicionStore } from './suspects.ts'
@@ -30,6 +31,7 @@ export interface ApplicationOptions {
   readonly cursor: CursorStore
   readonly acquired: AcquiredStore
   readonly suspicion: SuspicionStore
+  readonly positionHook: LoopOptions['positionHook']
   /** The newest term that this node knows. */
   readonly startTerm: number
   readonly results: ResultStore

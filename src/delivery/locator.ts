@@ -16,7 +16,7 @@ const maxMissingMs = 60_000
 type Hook = { readonly type: 'works' | 'absent' } | { readonly type: 'missing'; readonly sinceMs: number }
 
 export class Locator {
-  #hook: Hook = { type: 'absent' }
+  #hook: Hook
   #hasFailed = false
   #answeredMs = 0
   readonly #parts: Parts
@@ -30,6 +30,7 @@ export class Locator {
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.#hook = { type: parts.at.hasReported ? 'works' : 'absent' }
   }
 
   /** Monotonic time at which the application last reported its position or acknowledged a batch. */
@@ -61,7 +62,7 @@ export class Locator {
 
   /** Resolves with the position. Null when there is no usable answer, or when this node stops. */
   async ask(): Promise<number | null> {
-    const { hooks, requests, state, release, at, source, batches, clock } = this.#parts
+    const { hooks, requests, state, release, at, source, batches, positionHook, clock } = this.#parts
     let told: number | null
     try {
       told = await requests.answerTo(null, hooks.position())
@@ -74,6 +75,9 @@ export class Locator {
     if (state.phase !== 'running') return null
     this.#hasFailed = false
     this.#hook = told === null ? afterNotFound(this.#hook, clock.monotonicMs()) : { type: 'works' }
+    const hasHook = this.#hook.type !== 'absent'
+    // Without the file, the next run only takes a 404 for an absent hook.
+    if (hasHook !== positionHook.load()) positionHook.save(hasHook).catch(() => {})
     release.described(clock.monotonicMs())
     if (told !== null) source.rules.located(told)
     return at.locate(told)

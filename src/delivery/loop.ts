@@ -24,6 +24,8 @@ import { DeliveryState } from './state.ts'
 import { Suspects } from './suspects.ts'
 
 const stopTimeoutMs = 2000
+/** A hook that has never answered is still asked, because the first 404 may have come from a web server alone. */
+const absentPollMs = 10_000
 const missingHook = 'GET /position has answered before, and is not found now. The application may have lost its state'
 
 export class DeliveryLoop {
@@ -43,7 +45,7 @@ export class DeliveryLoop {
       events,
       release,
       state: new DeliveryState(options, release),
-      at: new ApplicationPosition(options.cursor, events),
+      at: new ApplicationPosition(options.cursor, events, options.positionHook.load()),
       batches: new Batches(suspects),
       requests: new Requests(options.clock, suspects),
     }
@@ -226,9 +228,9 @@ export class DeliveryLoop {
   /** Waits while nothing can be delivered. Asks for the position about every second, to notice a restart. */
   async #rest(): Promise<void> {
     const { state, release, clock } = this.#parts
-    const restMs = this.hasToldPosition ? this.#locator.answeredMs + pollMs - clock.monotonicMs() : pollMs
+    const restMs = this.#locator.answeredMs + (this.hasToldPosition ? pollMs : absentPollMs) - clock.monotonicMs()
     if (restMs <= 0) return await this.#askAndDecide()
-    await state.sleeper.sleep(restMs)
+    await state.sleeper.sleep(Math.min(restMs, pollMs))
     release.watchConnection()
   }
 }

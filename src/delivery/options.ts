@@ -21,6 +21,8 @@ export interface LoopOptions {
   /** Saved position of an application that does not report its own. */
   readonly cursor: CursorSaver
   readonly suspicion: SuspicionStore
+  /** Remembers whether the application has GET /position, because this node may start amid a deployment. */
+  readonly positionHook: { load(): boolean; save(hasHook: boolean): Promise<void> }
   readonly clock: Pick<Clock, 'after' | 'defer' | 'monotonicMs'>
   /** Returns a random number in [0, 1). */
   readonly random: () => number

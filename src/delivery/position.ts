@@ -12,9 +12,10 @@ export class ApplicationPosition {
   #position = 0
   #isLocated = false
   #usesCursor = false
-  #hasReported = false
+  #hasReported: boolean
 
-  constructor(cursor: CursorSaver, events: DeliveryEvents) {
+  constructor(cursor: CursorSaver, events: DeliveryEvents, hasReported: boolean) {
+    this.#hasReported = hasReported
     this.#cursor = cursor
     this.#events = events
   }
@@ -24,7 +25,7 @@ export class ApplicationPosition {
     return this.#usesCursor
   }
 
-  /** Whether GET /position has ever answered this process. */
+  /** Whether GET /position has answered before, also in an earlier run of this node. */
   get hasReported(): boolean {
     return this.#hasReported
   }

@@ -61,6 +61,7 @@ export async function openReceivers(
     cursor,
     acquired: cursor.leadership,
     suspicion: cursor.suspicion,
+    positionHook: cursor.positionHook,
     startTerm: storage.recovered.hardState.currentTerm,
     results: await ResultsFile.open(resultsFileOptions(config, storage, logger)),
     replacedStates: replacedStatesIn(storage.background, dataDir),

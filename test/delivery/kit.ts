@@ -153,15 +153,20 @@ export class MemoryCursor implements CursorStore {
   }
 }
 
-export class MemorySuspicion implements SuspicionStore {
-  saved: Suspicion | null = null
+/** A value that survives a restart of the node. */
+export class Saved<Value> {
+  saved: Value
 
-  load(): Suspicion | null {
+  constructor(value: Value) {
+    this.saved = value
+  }
+
+  load(): Value {
     return this.saved
   }
 
-  async save(suspicion: Suspicion | null): Promise<void> {
-    this.saved = suspicion
+  async save(value: Value): Promise<void> {
+    this.saved = value
   }
 }
 
@@ -217,6 +222,7 @@ export interface Setup {
   readonly cursor?: CursorStore
   readonly results?: ResultStore
   readonly suspicion?: SuspicionStore
+  readonly positionHook?: Saved<boolean>
   readonly log?: FakeLog
   readonly clock?: FakeClock
   readonly random?: () => number
@@ -234,7 +240,8 @@ export function setUpWith<Hooks extends ApplicationHooks>(
   {
     cursor = new MemoryCursor(),
     results = new MemoryResults(),
-    suspicion = new MemorySuspicion(),
+    suspicion = new Saved<Suspicion | null>(null),
+    positionHook = new Saved(false),
     log = new FakeLog(),
     clock = new FakeClock(),
     random = () => 1,
@@ -252,6 +259,7 @@ export function setUpWith<Hooks extends ApplicationHooks>(
     cursor: new CursorSaver(cursor, clock, logger),
     resultStore: results,
     suspicion,
+    positionHook,
     clock,
     random,
     maxBatchCommands: 1000,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, commands, down, FakeGate, failure, MemorySuspicion, type Reply, setUp, setUpAt, take } from './kit.ts'
+import { command, commands, down, FakeGate, failure, type Reply, Saved, setUp, setUpAt, take } from './kit.ts'
 
 const hourMs = 3_600_000
 const isBatch = (call: string) => call !== 'position'
@@ -96,6 +96,21 @@ test('an application that drops its position hook still gets commands, and is st
   assert.deepEqual(hooks.calls.filter(isBatch), ['1: 2', '0: 1 2'])
 })
 
+test('a node that starts amid 404s remembers the position hook, or otherwise finds it soon', async () => {
+  const known = new Saved(false)
+  await setUpAt(0, { positionHook: known })
+  for (const positionHook of [known, new Saved(false)]) {
+    const { hooks, clock, delivery, start } = setUp({ positionHook })
+    hooks.told = null
+    start()
+    await clock.settle()
+    assert.equal(delivery.blocked !== null, positionHook === known)
+    hooks.told = 0
+    await clock.advance(10_000)
+    assert.deepEqual([delivery.blocked, delivery.warning, positionHook.saved], [null, null, true])
+  }
+})
+
 function failingAt(index: number, answer: Reply): Reply[] {
   return Array(50).fill(((after, batch) =>
     (batch.some((each) => each.index === index) ? answer : take)(after, batch)) as Reply)
@@ -137,7 +152,7 @@ test('a refused connection and a missing route name no command', async () => {
 })
 
 test('a batch that hangs at a stop goes one at a time after the start, and its command is named until it passes', async () => {
-  const suspicion = new MemorySuspicion()
+  const suspicion = new Saved(null)
   async function run(holds: boolean) {
     const kit = setUp({ suspicion })
     kit.log.append(...commands(1, 3))

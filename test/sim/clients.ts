@@ -363,7 +363,11 @@ export class Clients {
     calledMs: number,
   ): { readonly json: string | null } | null {
     const { position, atMs } = app.told
-    if (!app.hidesPosition && (atMs < calledMs || position < this.#invariants.lastTaken(index))) {
+    if (
+      !app.hidesPosition &&
+      !app.seemsToLackPosition &&
+      (atMs < calledMs || position < this.#invariants.lastTaken(index))
+    ) {
       const message = `${id} reads at ${index}; its application said that it is at ${position}, ${calledMs - atMs} ms before it was asked`
       this.#world.violated('reads are of what the application holds', message)
     }

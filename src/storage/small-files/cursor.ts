@@ -8,7 +8,7 @@ import { NumbersFile, readNumbers } from './numbers-file.ts'
 export const cursorName = 'delivery'
 
 /** `detached` is 1 after a run without APP_URL. */
-const names = ['position', 'acquiredTerm', 'first', 'last', 'stopsAt', 'detached'] as const
+const names = ['position', 'acquiredTerm', 'first', 'last', 'stopsAt', 'detached', 'positionHook'] as const
 const format = { file: cursorName, title: 'the delivery cursor', names }
 const noSuspicion = { first: 0, last: 0, stopsAt: 0 }
 
@@ -42,6 +42,12 @@ export class Cursor {
   readonly leadership = {
     load: (): number => this.#file.load().acquiredTerm,
     save: (acquiredTerm: number): Promise<void> => this.#file.save({ acquiredTerm }),
+  }
+
+  /** Whether the application has GET /position. */
+  readonly positionHook = {
+    load: (): boolean => this.#file.load().positionHook === 1,
+    save: (hasHook: boolean): Promise<void> => this.#file.save({ positionHook: Number(hasHook) }),
   }
 
   /** See delivery/suspects.ts. */

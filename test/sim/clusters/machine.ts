@@ -372,6 +372,7 @@ export class Machine {
       resultStore,
       cursor: new CursorSaver(cursor, clock, logger),
       suspicion: cursor.suspicion,
+      positionHook: cursor.positionHook,
       clock,
       random: () => this.#random.next(),
       maxBatchCommands: 20,

@@ -50,6 +50,8 @@ interface Batch {
 interface Connection {
   description: Description
   starts: number
+  /** `doubtful`: GET /position has never answered, or a batch has followed its 404. */
+  positionHook: 'works' | 'missing' | 'doubtful'
 }
 
 export function isFlawed(result: unknown): boolean {
@@ -80,6 +82,8 @@ export class Application {
   refusesFlaws = false
   /** While it is down, a web server answers every request with 404. */
   isBehindProxy: boolean
+  /** All that the running node has seen also fits an application without GET /position. */
+  seemsToLackPosition = false
   isDown = false
   delayMs = 0.2
   /** Probability that a request fails, or that its answer is lost or malformed. */
@@ -190,8 +194,12 @@ export class Application {
   }
 
   /** The hooks, as one process of the node calls them. */
-  hooksFor(owner: Owner): ApplicationHooks {
-    const connection: Connection = { description: undescribed, starts: this.#starts }
+  hooksFor(owner: Owner, isHookKnown: boolean): ApplicationHooks {
+    const connection: Connection = {
+      description: undescribed,
+      starts: this.#starts,
+      positionHook: isHookKnown ? 'works' : 'doubtful',
+    }
     const isReconnected = () => connection.starts !== this.#starts
     return {
       position: () => this.#ask(owner, connection),
@@ -206,7 +214,11 @@ export class Application {
         const versions = commands.map(({ index }) => versionAt?.(index) ?? 1)
         // Each restart closes the connection, so only a request that is on its way may meet another release.
         this.#expect(Math.max(...versions), this.#knownVersion)
-        return this.#request(owner, { after, commands, versions })
+        const answer = this.#request(owner, { after, commands, versions })
+        void answer.then(({ type }) => {
+          if (type === 'applied' && connection.positionHook === 'missing') connection.positionHook = 'doubtful'
+        })
+        return answer
       },
       snapshot: () => this.#state(owner),
       restore: (state) => {
@@ -308,10 +320,15 @@ export class Application {
       this.#world.after(owner, this.#latencyMs(), () => {
         if (this.isDown && this.isBehindProxy) {
           connection.description = undescribed
+          if (connection.positionHook === 'works') connection.positionHook = 'missing'
+          // A suspension makes the hook's absence last longer than a minute.
+          this.seemsToLackPosition = connection.positionHook === 'doubtful' || this.#world.suspendedMs > 0
           resolve(null)
         } else if (this.isDown || this.#random.chance(this.failureChance)) reject(new Error('connection refused'))
         else {
           this.#told = { position: this.#position, atMs: this.#world.nowMs }
+          connection.positionHook = 'works'
+          this.seemsToLackPosition = false
           this.#describe(connection)
           resolve(this.#profile.hidesPosition ? null : this.#position)
         }
