@@ -14,6 +14,8 @@ export class OwnResults {
   readonly hashes = new ResultHashes()
   readonly quotes = new Quotes()
   readonly digest: OwnDigest
+  /** The newest entry that has skipped a command, or 0. */
+  lastSkipIndex = 0
   readonly #core: Core
   #pastDifference: PastDifference | null = null
   /** The hashes through this index are forgotten. */
@@ -126,6 +128,7 @@ export class OwnResults {
    * an instance that has skipped the command, and must not become a past from which a right replay differs.
    */
   skipped(index: number): void {
+    this.lastSkipIndex = this.#core.store.appliedIndex
     if (this.hashes.hashAt(index) === null) return
     this.#forgetFrom(index + 1)
     this.#skippedIndex = Math.min(this.#skippedIndex ?? index, index)

@@ -131,6 +131,8 @@ export class ResultComparer {
     const through = this.#lastWanted
     const { instance, application } = this.#reports.of(to) ?? {}
     if (after >= through || instance === undefined || instance.comparison === 'off') return
+    // A voter that has not seen a forced skip yet still offers results that depend on the skipped command.
+    if ((application?.appliedIndex ?? 0) < this.#own.lastSkipIndex) return
     // An application that is down may stay so for days.
     if (typeof application?.blocked === 'string' && application.appliedIndex <= after) return
     if (this.#core.peer(to)?.connected)
