@@ -37,7 +37,7 @@ test('the status of three nodes names what is wrong', async (t) => {
   await t.test('an application hangs, and every node says so', async (t) => {
     const release = third.application.hold()
     const proposed = leader.client.propose({ any: 'command' })
-    assert.equal(await shows(t, third.sidecar, 'The application does not answer. The oldest command'), 1)
+    assert.equal(await shows(t, third.sidecar, 'The application does not answer. Delivery stops at command'), 1)
     assert.equal(await shows(t, other.sidecar, `The application of ${third.id} does not answer.`), 0)
     release()
     await proposed

@@ -51,6 +51,8 @@ test('the log stays for an absent member across restarts of the others, and shri
       member.losePower()
       member.start()
     }
+    // After a boot, the two wait for the absent voter.
+    scene.run(30_000)
     const last = proposeMany(scene, scene.untilManaged())
     for (const member of [leader, follower])
       assert.match(problemsOf(member).join(), new RegExp(`log-grows: .* for the listener of ${absent.id}`))

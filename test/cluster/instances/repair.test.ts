@@ -123,6 +123,8 @@ describe('a repair without a source', () => {
   })
 
   it('is refused when the other instances differ from each other', async () => {
+    // n3 waits only for the digests of instances that it knows to run, and n2 has just been restored.
+    await cluster.running()
     cluster.ledger('n2').state.total = 555
     const { code, detail } = (await post('n3', '/v1/members/n1/repair')).body
     assert.deepEqual([code, /--from NODE/.test(detail)], ['cannot-repair', true])
