@@ -1,4 +1,4 @@
-// Which instances count towards a majority. Pure. A copy repeats the faults of its source, so it is no second witness.
+// Which instances count towards a majority. Pure. A copy repeats the faults of its source, so it does not count.
 //
 // Example: n1 and n2 answer command 40 differently, and n3 is then restored from a snapshot of n1. That n1 and n3 agree
 // on command 50 says nothing against n2. This holds even if the difference at 40 is found only after the restore.

@@ -1,4 +1,4 @@
-// Whom a node asks for the hashes of results. The simulator tests the comparison itself: sim/instances.
+// Which voters a node asks for the hashes of results. The simulator tests the comparison itself: sim/instances.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
