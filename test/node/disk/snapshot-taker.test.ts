@@ -32,6 +32,7 @@ class Bench {
     termAt: (): number | null => 1,
     lastTimes: { timestampMs: threshold, clusterTimeMs: threshold },
     configurationAt: (index: number) => metadataAt(index).configuration,
+    historyThrough: (from: number) => [{ from }],
   }
   readonly core = some<Core & { state: 'running' | 'stopped' }>({
     state: 'running',
@@ -102,7 +103,7 @@ test('a snapshot is taken at every threshold of applied entries, and holds the s
   assert.deepEqual(b.journal, [`state at ${threshold}`, `take snapshot ${threshold}`])
   const stored = await b.storage.openSnapshot()
   assert(stored !== null, 'No snapshot was taken')
-  assert.deepEqual(stored.metadata, metadataAt(threshold))
+  assert.deepEqual(stored.metadata, { ...metadataAt(threshold), history: [{ from: threshold }] })
   assert.equal(await textOf(stored.application()), 'first second')
   assert.match(await textOf(stored.store()), /\ni \["last",1,100\]\t100\n/)
   await b.tick(2 * threshold - 1)

@@ -11,7 +11,7 @@ const forks = 'node/members/forks.ts'
 export const diskBugs: readonly PlantedBug[] = [
   {
     ...bug('bare majority wins after a boot', confirmation, 'all > majority', 'all >= majority'),
-    directed: `${safe}: a copy of the leader of 3 voters`,
+    directed: `${safe}: elects no leader with those that have missed a write`,
   },
   {
     ...bug('wait after a boot never ends', confirmation, ' || s.nowMs >= untilMs', ''),

@@ -356,16 +356,17 @@ test('close finishes saves that fit into existing segments of a full disk, and n
   const machine = new MemoryDisk()
   const { save, storage, time, failures } = await openWhole(machine)
   machine.capacityBytes = 0
-  // Fill one segment to its last byte. The next one begins with a mark, and keeps room for another one. There is no
+  // Fill one segment to its last byte. The next one begins with a short entry, and keeps room for a mark. There is no
   // room for a third segment.
   await save(entries(1, 1, 1, segmentBytes - 32 - 48 - recordHeaderBytes), term1)
+  await save(entries(2, 2, 1, 128 - recordHeaderBytes))
   await fireTimersUntil(time, () => storage.isFull)
-  const small = save(entries(2, 2, 1, segmentBytes - 32 - 48 - 48 - 48 - recordHeaderBytes))
+  const small = save(entries(3, 3, 1, segmentBytes - 32 - 48 - 48 - 48 - 128 - recordHeaderBytes))
   await storage.close()
   await small
   assert.deepEqual(failures, [])
   const again = await open(machine.mount())
-  assert.deepEqual(ids(await readAll(again.storage)), ['1/1', '1/2'])
+  assert.deepEqual(ids(await readAll(again.storage)), ['1/1', '1/2', '1/3'])
   assert.deepEqual(again.tornTails, [])
 })
 
