@@ -120,9 +120,11 @@ describe('the members of a cluster', () => {
       await load.leave(id)
       // Any node takes the request, also the one that is removed.
       const asked = removals === 0 ? otherThan(id) : leader
+      // The process may end before the answer arrives.
+      const exited = cluster.exit(id)
       const { members } = await ask(asked, (client) => client.removeMember(id))
       assert.equal(members.length, 4 - removals)
-      assert.equal(await cluster.exit(id), exitCodes.removed)
+      assert.equal(await exited, exitCodes.removed)
       await load.acknowledges(10)
     }
   })
