@@ -70,7 +70,9 @@ export class ResultComparer implements Duty {
 
   requested({ from: to, term, after, through: wanted }: HashesRequest): void {
     this.#own.guard(() => {
-      const { voters, options } = this.#core
+      const { voters, options, store } = this.#core
+      // The member that asks is behind. It does not know yet that this instance is a copy, and would count its vote.
+      if (hasInheritedFinding(store.application, options.id)) return
       const { hashes } = this.#own
       // A member without a vote hears too few voters to count a majority, so it waits until this node knows one.
       const known = voters.includes(to)

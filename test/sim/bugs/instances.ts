@@ -419,6 +419,11 @@ const copyBugs: readonly PlantedBug[] = [
   ),
   shownBy(
     'copies',
+    'a copy of a disputed state gives no vote',
+    bug('copy offers its results', comparer, 'hasInheritedFinding(store.application, options.id)', 'false'),
+  ),
+  shownBy(
+    'copies',
     'a leader that is set aside withholds its snapshot until',
     bug('writes stop for lack of a copy', withholding, 'Math.min(committedMs, otherSourceMs)', 'otherSourceMs'),
   ),

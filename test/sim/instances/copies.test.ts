@@ -112,6 +112,25 @@ test('a copy outvotes no instance that finds the difference only later', () =>
     assert.equal(findingOf(scene, right)?.isOutvoted, false)
   }))
 
+// Seed 419451280: a member that was behind did not know of the copy, and reported that it was outvoted.
+test('a copy of a disputed state gives no vote to a member that has not heard of the copy', () =>
+  play(shortLog, (scene, leader, right, copy) => {
+    copy.crash()
+    leader.app.goWrong('shown')
+    proposeTelling(scene, leader)
+    scene.until('there is a finding', () => findingOf(scene, leader) !== null)
+    compact(scene, leader)
+    const index = proposeTelling(scene, leader)
+    scene.run(2000)
+    scene.network.block(leader.id, right.id, true)
+    returnAsCopy(scene, copy)
+    scene.until('the copy has answered', () => (copy.node?.appliedIndex('application') ?? 0) >= index)
+    scene.run(2000)
+    assert.equal(right.recordOf(copy.id)?.copy, undefined)
+    const { report } = right.node?.status().members.find(({ self }) => self) ?? {}
+    assert.equal(report?.instance?.dissent?.isOutvoted, false)
+  }))
+
 // Seed 62200178: the checker had counted a right instance and its copy as a majority.
 test('a copy of the right side decides no dispute either', () =>
   play(shortLog, (scene, leader, wrong, copy) => {
