@@ -194,6 +194,14 @@ test('a full store names its largest parts, and advice that deletes something sa
   assert.doesNotMatch(problemsOf(full, { clusterVersion: since.v9 - 1 }), /no record/)
 })
 
+test('a full store advises no retry and no deletion of failed jobs while a restore keeps a queue paused', () => {
+  const queues = [queue('mails', { bytes: { ...noBytes, failed: 100_000 } })]
+  const pausedByRestore = { queues: 1, schedules: 0 }
+  const problems = problemsOf({ sizeBytes: 100_000, maxBytes: 100_000, queues, pausedByRestore })
+  assert.match(problems, /store-full: .*failed jobs of mails.*check your own records.*raise MAX_STORE_BYTES/)
+  assert.doesNotMatch(problems, /raft-sidecar (retry|cancel)/)
+})
+
 test('advice that deletes done jobs says that the results of children stay', () => {
   for (const kind of ['done', 'keptIds']) {
     const parts = queue('parts', { bytes: { ...noBytes, [kind]: 99_000 } })

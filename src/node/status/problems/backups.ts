@@ -34,7 +34,7 @@ export const beforeResuming =
   'Before you resume a restored queue, follow "Decide what runs again" in docs/operate/backups.md.'
 
 export const beforeRetrying =
-  'A job that is failed in the backup may have succeeded since. Before you retry one, check your own records.'
+  'A job that is failed in the backup may have succeeded since. Before you retry or delete one, check your own records.'
 
 export function restoreProblems({ pausedByRestore: { queues, schedules } }: StoreStatus): readonly FoundProblem[] {
   if (queues + schedules === 0) return []

@@ -5,6 +5,7 @@ import { jobStates } from '../../../store/commands/job-changes.ts'
 import { reserveShare } from '../../../store/tables.ts'
 import type { NodeStatus, QueueBytes, QueueStatus, StoreStatus } from '../../contract.ts'
 import { critical, type FoundProblem, list, plural, some, warning } from '../../shared/problem.ts'
+import { beforeRetrying } from './backups.ts'
 
 const nearlyFull = 0.9
 /** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
@@ -85,7 +86,7 @@ function activityOf({ state, dueInMs }: NonNullable<StoreStatus['lead']>): strin
 }
 
 /** The largest one comes first. A part below a twentieth of the store is not worth its words. */
-function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[] {
+function largestParts({ sizeBytes, bytes, queues, pausedByRestore }: StoreStatus): readonly Part[] {
   const counts = (partBytes: number) => partBytes > 0 && 20 * partBytes >= sizeBytes
   const parents = queues.filter((queue) => queue.bytes.blocked > 0).map(({ name }) => name)
   const ofQueues = ([...jobStates, 'keptData', 'keptIds', 'groupStarts'] as const).flatMap((kind): readonly Part[] => {
@@ -96,7 +97,8 @@ function largestParts({ sizeBytes, bytes, queues }: StoreStatus): readonly Part[
     const where = others.length === 0 ? first.name : `${holders.length} queues, most in ${first.name}`
     const sum = holders.reduce((total, queue) => total + queue.bytes[kind], 0)
     const what = keptParts[kind] ?? `${kind} jobs`
-    return [{ name: `${what} of ${where}`, bytes: sum, remedy: remedyFor(kind, first, parents) }]
+    const remedy = kind === 'failed' && pausedByRestore.queues > 0 ? beforeRetrying : remedyFor(kind, first, parents)
+    return [{ name: `${what} of ${where}`, bytes: sum, remedy }]
   })
   const parts = [
     { name: 'keys', bytes: bytes.keys, remedy: 'Delete keys that you no longer need: `raft-sidecar list` shows them.' },
