@@ -153,6 +153,18 @@ test('deterministic instances without a majority fail `status`, but do not halt 
   assert.deepEqual(await exitCodes(sidecar.url), [1, 1, 0, 0])
 })
 
+test('`why` quotes the command that stopped a replay, and an earlier one that differed', async (t) => {
+  const status = statusOf(withInstances({ n3: { pastDifference: { index: 5, isStopped: true, earlierIndex: 2 } } }))
+  const sidecar = await startFakeSidecar(({ path }) => {
+    const index = Number(/(\d+)\/results$/.exec(path)?.[1])
+    const results = [{ member: 'n3', result: `"new ${index}"`, before: `"old ${index}"` }]
+    return ok(index > 0 ? { index, command: `"seat ${index}"`, results } : status)
+  })
+  t.after(() => sidecar.close())
+  const { stdout } = await runAt(sidecar.url, ['why'])
+  assert.match(stdout, /Command 2: "seat 2"\n.*"old 2".*Command 5: "seat 5"\n.*"old 5"/s)
+})
+
 const running = { member: 'n3', from: 'n1', index: 50, state: 'running', detail: null } as const
 const showing = (...repairs: (typeof machine)['repairs']) => ok(statusOf({ machine: { ...machine, repairs } }))
 
