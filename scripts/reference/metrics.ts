@@ -36,7 +36,7 @@ const groups = [
   [
     'Application',
     /^(application_|commands_)/,
-    'These metrics matter only for a node with `APP_URL`. Some are absent on other nodes.',
+    'These metrics matter only for a node with `APP_URL`. Some are absent on other nodes. For a listener, watch `raft_sidecar_problem`.',
   ],
   [
     'Node and cluster',
