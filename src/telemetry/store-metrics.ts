@@ -42,7 +42,7 @@ const queueGauges: Readings<QueueStatus> = [
   ['queue_kept_ids', 'Ids of deleted jobs that still deduplicate adds.', (queue) => queue.keptIds],
   [
     'queue_dropped_failed_jobs',
-    'The same as raft_sidecar_queue_dropped_failed_jobs_total, which new queries should use.',
+    'The same as raft_sidecar_queue_dropped_failed_jobs_total, as a gauge. Prefer that counter.',
     droppedFailedOf,
   ],
   [

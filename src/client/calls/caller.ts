@@ -51,9 +51,8 @@ export interface ClientOptions {
    * Set `true` to make the session always send pings, even to a node on the same machine. The client turns pings on
    * automatically when it detects a proxy.
    *
-   * It cannot detect a proxy between two unix sockets. It may also miss a TCP proxy when you set `fetch`, under Bun, or
-   * with a node of an earlier release. If such a proxy stops and there are no pings, locks are released before their
-   * signals abort.
+   * It cannot detect a proxy between two unix sockets. It may also miss a TCP proxy when you set `fetch`, or under Bun.
+   * If such a proxy stops and there are no pings, locks are released before their signals abort.
    */
   readonly pings?: boolean
   /**
