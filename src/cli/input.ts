@@ -177,13 +177,15 @@ export function parseKillMs(text: string): number {
 
 export function parseHooksPath(text: string): string {
   if (!/^\/[^\s?#]*$/.test(text))
-    throw new InvalidArgumentError('Give a path such as /raft, and its port as --app-port.')
+    throw new InvalidArgumentError('Give a path such as /raft, with its first slash. Give the port as --app-port.')
   return text
 }
 
 export function parseWebhookPath(text: string): string {
   if (!/^\/[^\s#]*$/.test(text))
-    throw new InvalidArgumentError('Give a path such as /commands, without spaces or #, and its port as --app-port.')
+    throw new InvalidArgumentError(
+      'Give a path such as /commands, with its first slash, and without spaces or #. Give the port as --app-port.',
+    )
   return text
 }
 

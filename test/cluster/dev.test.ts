@@ -82,7 +82,7 @@ test('dev and RAFT_SIDECAR_URL refuse what cannot work, and say what to do', asy
     [[...dev, '--data', '.'], 2, 'it holds files that are not from dev'],
     [[...dev, '--hooks', '/raft'], 2, 'give its program after --'],
     [[...dev, '--webhook', '/commands'], 2, 'give its program after --'],
-    [[...dev, '--webhook', 'commands', '--', 'true'], 2, 'Give a path such as /commands'],
+    [[...dev, '--webhook', 'commands', '--', 'true'], 2, 'Give a path such as /commands, with its first slash'],
     [[...dev, '--webhook', '/commands', '--hooks', '--', 'true'], 2, "cannot be used with option '--hooks"],
     [[...dev, '--', './missing'], 127, 'there is no such program'],
     [['status'], 78, 'Cannot use an address in RAFT_SIDECAR_URL. Give http://host:port'],
