@@ -34,6 +34,8 @@ export class ResultComparer implements Duty {
   readonly #core: Uses
   readonly #own: OwnResults
   readonly #reports: MemberReports
+  /** Until its store has applied this entry again, a restarted node may not know that its instance is a copy. */
+  readonly #committedAtStart: number
   /** For each voter, the index through which its results were compared. */
   readonly #comparedThrough = new Map<NodeId, number>()
   readonly #disputes = new Map<number, Dispute>()
@@ -48,6 +50,7 @@ export class ResultComparer implements Duty {
     this.#core = core
     this.#own = own
     this.#reports = reports
+    this.#committedAtStart = core.raft.knownCommitIndex
   }
 
   get dissent(): Dissent | null {
@@ -71,8 +74,8 @@ export class ResultComparer implements Duty {
   requested({ from: to, term, after, through: wanted }: HashesRequest): void {
     this.#own.guard(() => {
       const { voters, options, store } = this.#core
-      // The member that asks is behind. It does not know yet that this instance is a copy, and would count its vote.
-      if (hasInheritedFinding(store.application, options.id)) return
+      // A member that is behind may not know yet that this instance is a copy, and would count its vote.
+      if (hasInheritedFinding(store.application, options.id) || store.appliedIndex < this.#committedAtStart) return
       const { hashes } = this.#own
       // A member without a vote hears too few voters to count a majority, so it waits until this node knows one.
       const known = voters.includes(to)
