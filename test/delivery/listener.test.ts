@@ -1,7 +1,7 @@
 // Delivery to a listener, with a scripted route and a fake clock.
 
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { describe, test } from 'node:test'
 import type { FatalError } from '../../src/base/errors.ts'
 import { judgeListenerAnswer } from '../../src/delivery/answers.ts'
 import { ListenerDelivery, type ListenerRequest } from '../../src/delivery/listener/listener.ts'
@@ -180,6 +180,30 @@ test('a listener that needs commands which are gone is retried until it has the 
   route.answer = strictAt(2)
   await clock.advance(2000)
   assert.deepEqual([route.calls.at(-1), listener.progress.blocked], ['2: 4 5 6', null])
+})
+
+// Seed 419452470: the node had forgotten a delivery in a crash, and a full disk then freed the log.
+describe('a listener is ahead of its node, and the log drops the batch that was read', () => {
+  async function dropBatch(position: number) {
+    const { log, clock, route, start, compact } = setUp(1)
+    route.answer = () => [503]
+    const listener = await start()
+    log.append(...commands(7, 9))
+    listener.commit(9)
+    compact(8, 8)
+    route.answer = strictAt(position)
+    route.calls.length = 0
+    await clock.advance(2000)
+    return { calls: route.calls, blocked: listener.progress.blocked ?? '' }
+  }
+
+  test('it gets the rest of that batch', async () => {
+    assert.deepEqual((await dropBatch(4)).calls.slice(0, 2), ['1: 2 4 5 6', '4: 5 6'])
+  })
+
+  test('beyond that batch, it is not advised to move its position back', async () => {
+    assert.match((await dropBatch(7)).blocked, /is at 7, .* set its position to 8 to accept the gap/)
+  })
 })
 
 test('a position that is not a committed command moves nothing', async () => {

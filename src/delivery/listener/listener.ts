@@ -182,6 +182,8 @@ export class ListenerDelivery implements Listener {
 
   async #continueAfter(source: ListenerSource, position: number): Promise<void> {
     const start = await startAfter(source, position, this.#commitIndex)
+    if (start === 'gone' && this.#place.now.index < Math.min(position, source.firstIndex - 1))
+      return this.#catchUp(position)
     if (typeof start === 'string') {
       const reason = whyNoStart(start, position, { place: this.#place.now, beginning: source.beginning })
       return this.#pause(failed(start === 'gone' ? 'unreadable' : start, reason))
@@ -193,6 +195,19 @@ export class ListenerDelivery implements Listener {
     if (isAhead) this.#obstacle.overcome()
     else if (++this.#moves > 1)
       this.#pause(failed('malformed', 'The listener keeps answering with an earlier position'))
+  }
+
+  /** The listener is ahead, as after a crash of this node, and the log has dropped the batch since it was read. */
+  #catchUp(position: number): void {
+    const isInBatch = this.#batches.unacknowledged(position, () => false).at(-1)?.index === position
+    if (isInBatch) {
+      this.#place.move({ index: position, position })
+      this.#batches.advance(position)
+      this.#obstacle.overcome()
+    } else {
+      // Delivery then passes the gap first, so that no advice names a position before that of the listener.
+      this.#batches.clear()
+    }
   }
 
   #pause({ kind, reason, retryAfterMs }: FailedAttempt): void {
