@@ -2,7 +2,7 @@
 // each member reports whether its application has already applied it. Only then is the command skipped or released. So
 // the applications on healthy nodes keep equal states.
 
-import { SkipError } from '../../base/errors.ts'
+import { ProposalError, SkipError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import { isCommand, type NodeId } from '../../raft/entry.ts'
 import { encodeStoreCommand, type StoreCommand } from '../../store/command.ts'
@@ -43,7 +43,10 @@ export class Skipping {
     const states = await this.#ask(index, hold.index, leftMs() / 2)
     const problem = isForced ? null : problemOf(index, states)
     if (problem !== null) {
-      await this.#propose({ op: 'release', index }, leftMs())
+      // The operator needs the reason, and not the error of this entry. If it is lost, the leader ends the hold later.
+      await this.#propose({ op: 'release', index }, leftMs()).catch((error: unknown) => {
+        if (!(error instanceof ProposalError)) throw error
+      })
       throw problem
     }
     const { rejected } = delivery ?? { rejected: null }

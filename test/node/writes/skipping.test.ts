@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { SkipError } from '../../../src/base/errors.ts'
+import { ProposalError, SkipError } from '../../../src/base/errors.ts'
 import type { AppliedCommand, NewCommand, SkippedCommand } from '../../../src/node/contract.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { SnapshotFile } from '../../../src/node/ports.ts'
@@ -34,6 +34,8 @@ interface Member {
 class Bench {
   readonly clock = new ManualClock()
   readonly log: Entry[] = [1, 2].map((index) => entry({ term: 1, index, origin: otherOrigin }))
+  /** Proposals after this index do not commit in time. */
+  lastTimelyIndex = Number.POSITIVE_INFINITY
   readonly members = new Map<NodeId, Member>(ids.map((id) => [id, this.#newMember(id)]))
 
   constructor() {
@@ -78,6 +80,8 @@ class Bench {
       const index = this.log.length + 1
       this.log.push(entry({ term: 1, index, origin: otherOrigin, kind, payload }))
       const results = this.#apply().get(id)
+      if (index > this.lastTimelyIndex)
+        throw new ProposalError('commit-timeout', 'unknown', 'It may still be committed')
       return { index, term: 1, timestampMs: 0, duplicate: false, result: results?.at(-1) ?? null }
     }
     const transport = { send: (message: PeerMessage) => this.#send(message) }
@@ -157,6 +161,16 @@ describe('a command', () => {
     assert.equal(problemOf(skipping), 'member-unreachable')
     bench.reachable('n2', true)
     assert.deepEqual([bench.skipped, bench.held], [Array(3).fill(false), Array(3).fill(false)])
+  })
+
+  // Seed 419452335: the operator got only the timeout, and never learned why the command was not skipped.
+  test('is refused with the reason, also when the release of its hold times out', async () => {
+    const bench = new Bench()
+    bench.reachable('n2', false)
+    bench.lastTimelyIndex = 3
+    const skipping = bench.skip(2)
+    await bench.advance(timeoutMs)
+    assert.equal(problemOf(skipping), 'member-unreachable')
   })
 
   test('is not skipped while the application of a member does not answer', async () => {
