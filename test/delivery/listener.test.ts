@@ -184,17 +184,18 @@ test('a listener that needs commands which are gone is retried until it has the 
 
 // Seed 419452470: the node had forgotten a delivery in a crash, and a full disk then freed the log.
 describe('a listener is ahead of its node, and the log drops the batch that was read', () => {
-  async function dropBatch(position: number) {
+  async function dropBatch(position: number, failingMs = 0) {
     const { log, clock, route, start, compact } = setUp(1)
-    route.answer = () => [503]
+    route.answer = () => [500]
     const listener = await start()
+    await clock.advance(failingMs)
     log.append(...commands(7, 9))
     listener.commit(9)
     compact(8, 8)
     route.answer = strictAt(position)
     route.calls.length = 0
     await clock.advance(2000)
-    return { calls: route.calls, blocked: listener.progress.blocked ?? '' }
+    return { calls: route.calls, ...listener.progress }
   }
 
   test('it gets the rest of that batch', async () => {
@@ -202,8 +203,25 @@ describe('a listener is ahead of its node, and the log drops the batch that was 
   })
 
   test('beyond that batch, it is not advised to move its position back', async () => {
-    assert.match((await dropBatch(7)).blocked, /is at 7, .* set its position to 8 to accept the gap/)
+    assert.match((await dropBatch(7)).blocked ?? '', /is at 7, .* set its position to 8 to accept the gap/)
   })
+
+  test('a command that it has passed is no longer named as the cause', async () => {
+    assert.equal((await dropBatch(7, 10_000)).stopsAt, null)
+  })
+})
+
+test('a listener that has taken a skipped command continues after that command has left the log', async () => {
+  const { log, clock, route, start, compact } = setUp(5)
+  log.skipped.add(6)
+  log.append(entry({ term: 3, index: 7, kind: 'noop' }))
+  const listener = await start()
+  compact(7, null)
+  route.answer = strictAt(6)
+  log.append(command(8))
+  listener.commit(8)
+  await clock.settle()
+  assert.deepEqual([route.calls, listener.progress.blocked], [['5: 8', '6: 8'], null])
 })
 
 test('a position that is not a committed command moves nothing', async () => {

@@ -130,6 +130,7 @@ export class ListenerDelivery implements Listener {
     const { beginning } = source
     const start = await oldestStart(source, this.#commitIndex)
     if (start === null) return await this.#sleeper.sleep(pollMs)
+    this.#batches.advance(start.index)
     const { index, position } = this.#place.now
     const isWhole = beginning.isEmpty && start.index === beginning.index
     // Position 0 proves nothing, because the store does not know the commands from before release 0.7.
@@ -182,8 +183,7 @@ export class ListenerDelivery implements Listener {
 
   async #continueAfter(source: ListenerSource, position: number): Promise<void> {
     const start = await startAfter(source, position, this.#commitIndex)
-    if (start === 'gone' && this.#place.now.index < Math.min(position, source.firstIndex - 1))
-      return this.#catchUp(position)
+    if (start === 'gone' && this.#hasTaken(source, position)) return this.#catchUp(position)
     if (typeof start === 'string') {
       const reason = whyNoStart(start, position, { place: this.#place.now, beginning: source.beginning })
       return this.#pause(failed(start === 'gone' ? 'unreadable' : start, reason))
@@ -197,17 +197,24 @@ export class ListenerDelivery implements Listener {
       this.#pause(failed('malformed', 'The listener keeps answering with an earlier position'))
   }
 
-  /** The listener is ahead, as after a crash of this node, and the log has dropped the batch since it was read. */
+  /**
+   * Whether the listener has a command that this node does not count as delivered, and that has left the log. The node
+   * forgets deliveries in a crash, and the cluster may skip a command whose answer was lost.
+   */
+  #hasTaken(source: ListenerSource, position: number): boolean {
+    const place = this.#place.now
+    if (position <= place.index) return position > place.position && source.isSkipped(position)
+    return place.index < source.firstIndex - 1
+  }
+
+  /** Continues with the rest of the batch, or at the gap. Advice then never names a position before the listener's. */
   #catchUp(position: number): void {
+    const { index } = this.#place.now
     const isInBatch = this.#batches.unacknowledged(position, () => false).at(-1)?.index === position
-    if (isInBatch) {
-      this.#place.move({ index: position, position })
-      this.#batches.advance(position)
-      this.#obstacle.overcome()
-    } else {
-      // Delivery then passes the gap first, so that no advice names a position before that of the listener.
-      this.#batches.clear()
-    }
+    if (position > index && !isInBatch) this.#batches.clear()
+    this.#place.move({ index: Math.max(index, position), position })
+    this.#batches.advance(position)
+    this.#obstacle.overcome()
   }
 
   #pause({ kind, reason, retryAfterMs }: FailedAttempt): void {
