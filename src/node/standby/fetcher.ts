@@ -17,7 +17,7 @@ import type { Proposals } from '../writes/proposals.ts'
 
 type Uses = Pick<Core, 'isLeaving' | 'isManaged' | 'members' | 'options' | 'peer' | 'raft' | 'startedMs' | 'voters'>
 
-/** A source that does not name a leader is avoided for this many of the longest election timeouts. */
+/** Sources that have failed are avoided until none has failed for this many of the longest election timeouts. */
 const avoidFactor = 5
 /** Without a connected voter, this many other members are tried at a time. */
 const maxGuesses = 3
@@ -134,9 +134,11 @@ export class Fetcher implements Duty {
       this.#contacts.useSources([])
       return
     }
-    for (const [id, atMs] of this.#failedMs)
-      if (nowMs - atMs >= avoidFactor * electionTimeoutMaxMs) this.#failedMs.delete(id)
     const current = this.#source
+    // Only a working source ends the search. Otherwise two silent sources could take turns forever.
+    const quietMs = nowMs - Math.max(...this.#failedMs.values())
+    if (current?.hasAnswered && raft.leader !== null && quietMs >= avoidFactor * electionTimeoutMaxMs)
+      this.#failedMs.clear()
     if (current !== null) {
       const hasFailed = nowMs - current.usefulMs > this.#slowness * (electionTimeoutMinMs + electionTimeoutMaxMs)
       if (hasFailed && !current.hasAnswered) this.#slowness = Math.min(2 * this.#slowness, maxSlowness)

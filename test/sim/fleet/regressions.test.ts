@@ -60,6 +60,22 @@ test('a member without a vote gets a result that only another such member knows'
   })
 })
 
+// Seed 445221098: when the member left the last silent source, it had forgotten the first one, and began again.
+test('a member without a vote gets the log from the leader when all followers ignore it', () =>
+  Scene.play({ ...calmProfile(6), learners: 1 }, (scene) => {
+    const learner = scene.members[5] as Member
+    const leader = scene.untilManaged()
+    scene.run(6000)
+    for (const { id } of scene.members) if (id !== leader.id) scene.network.clog(learner.id, id, 3_600_000)
+    scene.run(2000)
+    for (let round = 0; round < 3; round++) {
+      assert.ok(scene.result(scene.write(leader)))
+      const index = scene.invariants.commitIndex
+      scene.until('the learner catches up', () => learner.isAt(index), 60_000)
+      scene.run(20_000)
+    }
+  }))
+
 // The member left each source after three seconds of silence, and ignored the answer when it arrived.
 test('a member without a vote catches up although each answer takes four seconds', () =>
   Scene.play({ ...calmProfile(4), learners: 1 }, (scene) => {
