@@ -11,7 +11,7 @@ import {
   maxDetailLength,
   type Repair,
 } from '../../store/application.ts'
-import type { InstanceReport } from '../shared/application-views.ts'
+import type { Dissent, InstanceReport } from '../shared/application-views.ts'
 import { areRelated, hasInheritedFinding, witnessesAmong } from './witnesses.ts'
 
 /** A member takes no snapshots of its own during a repair, so a repair that cannot finish must end. */
@@ -175,7 +175,7 @@ function passOnToCopies(records: Records, id: NodeId): void {
   }
 }
 
-function followReport(records: Records, id: NodeId, { dissent, machine }: InstanceReport, facts: Facts): void {
+function followReport(records: Records, id: NodeId, { dissent }: InstanceReport, facts: Facts): void {
   const { finding: before, clearedIndex } = records.of(id)
   let finding = before
   // A report may be older than the entry that has ended a finding.
@@ -183,10 +183,25 @@ function followReport(records: Records, id: NodeId, { dissent, machine }: Instan
     const others = dissent.others.filter((other) => records.of(other).clearedIndex < dissent.index)
     const news = { ...dissent, by: 'results', others } as const
     if (others.length > 0) finding = merged(before, news)
-    if (finding?.isOutvoted && !before?.isOutvoted && restsOnCopies(records, { id, finding }, facts.voters))
+    if (finding?.isOutvoted && !before?.isOutvoted && restsOnCopies(records, { id, finding }, facts.voters)) {
       finding = { ...merged(before, { ...news, isOutvoted: false }), facesCopies: true }
+      if (facts.voters.includes(id)) for (const other of others) disputeMajority(records, other, { id, dissent }, facts)
+    }
   }
-  if (finding === null) return
+  if (finding !== null) record(records, id, finding, facts)
+}
+
+/** An instance that has a majority with its copy reports no difference. So it gets a finding from its opponent. */
+function disputeMajority(records: Records, id: NodeId, by: { id: NodeId; dissent: Dissent }, facts: Facts): void {
+  const before = records.of(id).finding
+  if (!facts.knownIds.includes(id) || before?.isOutvoted || hasInheritedFinding(records, id)) return
+  const news = { by: 'results', index: by.dissent.index, others: [by.id], isOutvoted: false } as const
+  record(records, id, merged(before, news), facts)
+}
+
+function record(records: Records, id: NodeId, finding: Finding, facts: Facts): void {
+  const before = records.of(id).finding
+  const machine = facts.members.find((member) => member.id === id)?.report?.machine
   // This never falls, because a rollback to a release that promises nothing does not heal the state.
   const isDeterministic = finding.isDeterministic || machine?.deterministic === true
   const isNews = before === null && finding.others.some((other) => !records.of(other).finding?.isOutvoted)

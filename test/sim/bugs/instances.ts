@@ -419,6 +419,11 @@ const copyBugs: readonly PlantedBug[] = [
   ),
   shownBy(
     'copies',
+    'a source and its copy get a finding too',
+    bug('source with a copy has no finding', findings, 'if (facts.voters.includes(id)) for', 'if (false) for'),
+  ),
+  shownBy(
+    'copies',
     'a copy of a disputed state gives no vote',
     bug('copy offers its results', comparer, 'hasInheritedFinding(store.application, options.id)', 'false'),
   ),

@@ -112,6 +112,31 @@ test('a copy outvotes no instance that finds the difference only later', () =>
     assert.equal(findingOf(scene, right)?.isOutvoted, false)
   }))
 
+// Seed 172754028: the source had a majority with its copy, and so reported no difference.
+test('a source and its copy get a finding too, when both have answered the first command that differs', () =>
+  play(shortLog, (scene, leader, right, copy) => {
+    copy.crash()
+    right.app.isDown = true
+    propose(scene, leader)
+    leader.app.goWrong('shown')
+    compact(scene, leader)
+    const index = proposeTelling(scene, leader)
+    returnAsCopy(scene, copy)
+    scene.run(2000)
+    right.app.isDown = false
+    scene.until('there is a finding', () => findingOf(scene, right) !== null, 60_000)
+    scene.run(5000)
+    const findings = [leader, right, copy].map((host) => findingOf(scene, host))
+    assert.deepEqual(
+      findings.map((finding) => [finding?.index, finding?.isOutvoted]),
+      Array(3).fill([index, false]),
+    )
+    scene.result(right.node?.repair(leader.id, right.id, 20_000))
+    assert.equal(findingOf(scene, copy)?.index, index)
+    scene.result(right.node?.repair(copy.id, right.id, 20_000))
+    assert.deepEqual(right.node?.status().machine?.findings, [])
+  }))
+
 // Seed 419451280: a member that was behind did not know of the copy, and reported that it was outvoted.
 test('a copy of a disputed state gives no vote to a member that has not heard of the copy', () =>
   play(shortLog, (scene, leader, right, copy) => {
