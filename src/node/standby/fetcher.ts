@@ -17,7 +17,7 @@ import type { Proposals } from '../writes/proposals.ts'
 
 type Uses = Pick<Core, 'isLeaving' | 'isManaged' | 'members' | 'options' | 'peer' | 'raft' | 'startedMs' | 'voters'>
 
-/** Sources that have failed are avoided until none has failed for this many of the longest election timeouts. */
+/** A source that does not name a leader is avoided for this many of the longest election timeouts. */
 const avoidFactor = 5
 /** Without a connected voter, this many other members are tried at a time. */
 const maxGuesses = 3
@@ -56,6 +56,8 @@ export class Fetcher implements Duty {
   #leaderHeardMs: number
   /** When each source failed last. */
   readonly #failedMs = new Map<NodeId, number>()
+  /** When this node last gave up a source that had not answered at all. */
+  #silenceMs = Number.NEGATIVE_INFINITY
   /**
    * Stretches the waits for an answer, after sources were silent. On a slow link, this node would otherwise leave each
    * source before its first batch has arrived.
@@ -135,13 +137,15 @@ export class Fetcher implements Duty {
       return
     }
     const current = this.#source
-    // Only a working source ends the search. Otherwise two silent sources could take turns forever.
-    const quietMs = nowMs - Math.max(...this.#failedMs.values())
-    if (current?.hasAnswered && raft.leader !== null && quietMs >= avoidFactor * electionTimeoutMaxMs)
-      this.#failedMs.clear()
+    // Nothing is forgotten while a source is silent. Otherwise two silent sources could take turns forever.
+    for (const [id, atMs] of current?.hasAnswered === false ? [] : this.#failedMs)
+      if (nowMs - Math.max(atMs, this.#silenceMs) >= avoidFactor * electionTimeoutMaxMs) this.#failedMs.delete(id)
     if (current !== null) {
       const hasFailed = nowMs - current.usefulMs > this.#slowness * (electionTimeoutMinMs + electionTimeoutMaxMs)
-      if (hasFailed && !current.hasAnswered) this.#slowness = Math.min(2 * this.#slowness, maxSlowness)
+      if (hasFailed && !current.hasAnswered) {
+        this.#slowness = Math.min(2 * this.#slowness, maxSlowness)
+        this.#silenceMs = nowMs
+      }
       if (hasFailed) {
         this.#failedMs.set(current.id, nowMs)
         this.#source = null

@@ -76,6 +76,28 @@ test('a member without a vote gets the log from the leader when all followers ig
     }
   }))
 
+// A member without a vote passes on entries, but names no leader. So it must not remain the source of another one.
+test('members without a vote return to the voters after a long time without a leader', () =>
+  Scene.play({ ...calmProfile(9), learners: 6 }, (scene) => {
+    const [voters, learners] = [scene.members.slice(0, 3), scene.members.slice(3)]
+    scene.untilManaged()
+    scene.run(6000)
+    const separate = (isBlocked: boolean) => {
+      for (const from of voters)
+        for (const to of voters) if (from !== to) scene.network.block(from.id, to.id, isBlocked)
+    }
+    separate(true)
+    scene.run(20_000)
+    separate(false)
+    scene.until('there is a leader', () => scene.leader !== undefined)
+    const hasLeader = () => learners.every(({ node }) => node?.leader())
+    for (let count = 0; count < 30 && !hasLeader(); count++) {
+      scene.result(scene.write(voters[0] as Member))
+      scene.run(500)
+    }
+    assert.ok(hasLeader())
+  }))
+
 // The member left each source after three seconds of silence, and ignored the answer when it arrived.
 test('a member without a vote catches up although each answer takes four seconds', () =>
   Scene.play({ ...calmProfile(4), learners: 1 }, (scene) => {
