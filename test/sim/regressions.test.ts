@@ -9,8 +9,9 @@ import { accepted, appendEntries, founding as foundingOf, logOf } from '../raft/
 import { leader } from '../raft/kit/roles.ts'
 import { TestNode } from '../raft/kit/test-node.ts'
 import { newest, set } from '../store/driven-store.ts'
+import { textOf } from '../store/store-kit.ts'
 import { Invariants } from './invariants/invariants.ts'
-import { ReferenceStore } from './invariants/reference-store.ts'
+import { differenceOf, ReferenceStore } from './invariants/reference-store.ts'
 import { calmProfile, Scene } from './scene.ts'
 import { Network } from './world/network.ts'
 import { Owner, World } from './world/world.ts'
@@ -162,4 +163,19 @@ test('the model knows that a large failure job may lack its data after another t
     for (const entry of kit.log) reference.apply(entry)
   }
   assert.deepEqual([...hasData], [false, true])
+})
+
+// Seed 610414500, a false alarm of the model: of two clients with the same time, it expired the other one.
+test('the model knows that a further line of a batch does not make its client the newest one', async () => {
+  const kit = newest()
+  const [first, second] = ['~first-client-0001', '~second-client-002']
+  kit.run({ op: 'limit', maxKeys: 3 })
+  for (const key of [`${first}.1.0/1`, `${second}.1.0`, `${first}.1.0/2`]) kit.apply({ kind: 'json', key })
+  kit.clusterTimeMs += 60_000
+  kit.run({ op: 'sweep' })
+  const reference = new ReferenceStore({ violated: (rule, why) => assert.fail(`${rule}: ${why}`), reached: () => {} })
+  for (const entry of kit.log) reference.apply(entry)
+  const text = await textOf(kit.store)
+  assert.deepEqual([text.includes(first), text.includes(second)], [false, true])
+  assert.equal(differenceOf(text, reference), 'it lacks nothing, and has nothing instead')
 })

@@ -7,7 +7,7 @@ interface ClientRecord {
   floor: number
   usedMs: number
   readonly keys: Set<string>
-  kept: readonly { readonly number: number; readonly line: string; readonly weight: number }[]
+  kept: readonly { readonly request: string; readonly number: number; readonly line: string; readonly weight: number }[]
 }
 
 export class ModelNumberedKeys {
@@ -31,12 +31,15 @@ export class ModelNumberedKeys {
     const [client = '', number, floor] = key.slice(1).split(/[./]/)
     const record = this.#records.get(client) ?? { floor: 0, usedMs: 0, keys: new Set(), kept: [] }
     if (record.keys.has(key)) this.#findings.violated('a numbered key takes effect once', `${key} is in the log again`)
+    // A further line of a kept request is no new use, unless time has passed.
+    const [request = ''] = key.split('/')
+    const isContinued = record.usedMs === clusterTimeMs && record.kept.some((each) => each.request === request)
     record.keys.add(key)
     record.floor = Math.max(record.floor, Number(floor))
     record.usedMs = clusterTimeMs
-    const command = { number: Number(number), line, weight: 1 + Math.floor(resultJson.length / 256) }
+    const command = { request, number: Number(number), line, weight: 1 + Math.floor(resultJson.length / 256) }
     record.kept = [...record.kept, command].filter((each) => each.number >= record.floor)
-    this.#records.delete(client)
+    if (!isContinued) this.#records.delete(client)
     this.#records.set(client, record)
   }
 
