@@ -135,8 +135,7 @@ export class Membership {
       return
     }
     this.#handled.set(name, null)
-    const [oldest = name] = this.#handled.keys()
-    if (this.#handled.size > maxHandled) this.#handled.delete(oldest)
+    this.#forgetOldAnswers()
     const answered = this.#memberChanges.carryOut(order, options.clock.monotonicMs() + timeoutMs).then((answer) => {
       // Without an answer, the other node asks again, or asks the next leader.
       if (answer === null) this.#handled.delete(name)
@@ -146,6 +145,12 @@ export class Membership {
       }
     })
     answered.catch((error: unknown) => this.#core.fail(error))
+  }
+
+  /** An order in progress stays, because each of its repeats would otherwise begin it again. */
+  #forgetOldAnswers(): void {
+    const answered = [...this.#handled].filter(([, answer]) => answer !== null)
+    for (const [name] of answered.slice(0, -maxHandled)) this.#handled.delete(name)
   }
 
   #answer(to: NodeId, requestId: number, answer: MembersAnswer): void {

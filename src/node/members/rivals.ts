@@ -118,6 +118,8 @@ export class Rivals implements Duty {
   readonly #contacts: Contacts
   readonly #membership: Membership
   readonly #places = new Map<string, Place>()
+  /** The addresses for which an order is in progress. A departed node calls often, and one order is enough. */
+  readonly #readmitting = new Set<string>()
   readonly #holdMs: number
   #startedMs = 0
   #nextMs = Number.POSITIVE_INFINITY
@@ -293,10 +295,15 @@ export class Rivals implements Duty {
   }
 
   #readmit(peerAddress: string): void {
-    this.#membership.change({ kind: 'add', peerAddress, isForced: false }, this.#holdMs, false).catch((error) => {
-      // The node calls again.
-      if (!(error instanceof MembershipError)) this.#core.fail(error)
-    })
+    if (this.#readmitting.has(peerAddress)) return
+    this.#readmitting.add(peerAddress)
+    this.#membership
+      .change({ kind: 'add', peerAddress, isForced: false }, this.#holdMs, false)
+      .catch((error) => {
+        // The node calls again.
+        if (!(error instanceof MembershipError)) this.#core.fail(error)
+      })
+      .finally(() => this.#readmitting.delete(peerAddress))
   }
 
   #decide(nowMs: number): void {

@@ -434,3 +434,14 @@ test('a change is certainly not applied when there was no leader, or when it was
   await bench.advance(timeoutMs)
   for (const refused of [dryRun, unheard]) assert.deepEqual(problemOf(refused), ['no-leader', 'not_applied'])
 })
+
+// Seed 445220775: the leader forgot orders in progress, and began them again at each repeat.
+test('the leader begins each order once, however many are in progress', async () => {
+  const bench = new Bench()
+  bench.commits = false
+  for (let count = 0; count < 300; count++)
+    bench.change('n2', { kind: 'add', peerAddress: 'n4.test:4000', isForced: false })
+  await bench.advance(1000)
+  assert.ok(bench.orders.length > 600)
+  assert.equal(bench.visits, 300)
+})

@@ -175,3 +175,25 @@ test('a member without a vote that gets one entry in each slow message gains unt
     assert.equal(isGaining(), false)
   })
 })
+
+// Seed 610414550: each call of the machine began another order, until these filled the links to the leader.
+test('a member asks for the return of a departed machine with one order at a time', () =>
+  Scene.play({ ...calmProfile(4), learners: 1 }, (scene) => {
+    const departed = scene.members[3] as Member
+    const leader = scene.untilManaged()
+    scene.run(6000)
+    leaveTogether(scene.world, [departed])
+    scene.until('it has left', () => !departed.isRunning)
+    const orders = new Set<string>()
+    scene.watchers.push({
+      sent: (message) => message.type === 'MembersRequest' && orders.add(`${message.from} ${message.requestId}`),
+    })
+    scene.network.block(departed.id, leader.id, true)
+    for (const { id } of scene.members.slice(0, 3)) scene.network.clog(id, leader.id, 900)
+    departed.switchOn()
+    departed.start()
+    scene.run(800)
+    assert.ok(orders.size > 0 && orders.size <= 2, `two followers have sent ${orders.size} orders`)
+    scene.network.heal()
+    scene.until('it has returned', () => isMember(scene.invariants.configuration, departed.id))
+  }))
