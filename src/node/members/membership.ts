@@ -45,11 +45,10 @@ export class Membership {
   readonly #core: Uses
   readonly #memberChanges: MemberChanges
   readonly #asked = new Map<number, Asked>()
-  /**
-   * Answers of this node as a leader, by the sender and id of the request. Null while it handles the request. Oldest
-   * first.
-   */
-  readonly #handled = new Map<string, MembersAnswer | null>()
+  /** Answers of this node as a leader, by the sender and id of the request. The oldest answer comes first. */
+  readonly #handled = new Map<string, MembersAnswer>()
+  /** The requests that it has not answered yet. None is forgotten, because each repeat would then begin it again. */
+  readonly #inProgress = new Set<string>()
   #lastRequestId: number
 
   /** `firstRequestId` is random, because an answer to an earlier process may still arrive. */
@@ -129,28 +128,20 @@ export class Membership {
     if (term !== raft.currentTerm) return
     const name = `${from} ${requestId}`
     const known = this.#handled.get(name)
-    if (known !== undefined) {
-      // The first answer was lost.
-      if (known !== null) this.#answer(from, requestId, known)
-      return
-    }
-    this.#handled.set(name, null)
-    this.#forgetOldAnswers()
+    // The first answer was lost.
+    if (known !== undefined) this.#answer(from, requestId, known)
+    if (known !== undefined || this.#inProgress.has(name)) return
+    this.#inProgress.add(name)
     const answered = this.#memberChanges.carryOut(order, options.clock.monotonicMs() + timeoutMs).then((answer) => {
+      this.#inProgress.delete(name)
       // Without an answer, the other node asks again, or asks the next leader.
-      if (answer === null) this.#handled.delete(name)
-      else {
-        this.#handled.set(name, answer)
-        this.#answer(from, requestId, answer)
-      }
+      if (answer === null) return
+      this.#handled.set(name, answer)
+      const [oldest = name] = this.#handled.keys()
+      if (this.#handled.size > maxHandled) this.#handled.delete(oldest)
+      this.#answer(from, requestId, answer)
     })
     answered.catch((error: unknown) => this.#core.fail(error))
-  }
-
-  /** An order in progress stays, because each of its repeats would otherwise begin it again. */
-  #forgetOldAnswers(): void {
-    const answered = [...this.#handled].filter(([, answer]) => answer !== null)
-    for (const [name] of answered.slice(0, -maxHandled)) this.#handled.delete(name)
   }
 
   #answer(to: NodeId, requestId: number, answer: MembersAnswer): void {
