@@ -31,7 +31,7 @@ export class ModelNumberedKeys {
     const [client = '', number, floor] = key.slice(1).split(/[./]/)
     const record = this.#records.get(client) ?? { floor: 0, usedMs: 0, keys: new Set(), kept: [] }
     if (record.keys.has(key)) this.#findings.violated('a numbered key takes effect once', `${key} is in the log again`)
-    // A further line of a kept request is no new use, unless time has passed.
+    // Another line of the same batch at the same cluster time does not move the client to the end of the order.
     const [request = ''] = key.split('/')
     const isContinued = record.usedMs === clusterTimeMs && record.kept.some((each) => each.request === request)
     record.keys.add(key)
