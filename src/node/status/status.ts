@@ -63,6 +63,8 @@ type Uses = Pick<
 
 /** A member reports within a moment after it has connected. */
 const firstReportMs = 5_000
+/** A node whose log is older than this shows that as a problem of its own. */
+const reportLostForMs = 60_000
 /** Long enough for a person to run `status` after a timeout. */
 const starvingForMs = 30_000
 /** A proposal from the time of a replay times out within this time, by default. */
@@ -231,6 +233,7 @@ export class Status implements Duty {
     const missed = peers.filter(({ id, connected }) =>
       connected ? this.#isMute(id, nowMs) : this.#isMissed(id, nowMs),
     )
+    const unreached = [...missed, ...this.#justLost(nowMs)]
     const { source } = fetcher
     const listener = this.#neighbours.listeners.describe(nowMs)
     const { turn: snapshotTurn } = this.#neighbours.snapshotTaker
@@ -246,7 +249,7 @@ export class Status implements Duty {
       application: this.#application(nowMs),
       leader: raft.leader && nodeName(raft.leader),
       leaderAddress: peers.find(({ id }) => id === raft.leader)?.address ?? null,
-      unreached: missed.map(({ id, refusal }) => ({ id: nodeName(id), refusal })),
+      unreached: unreached.map(({ id, refusal }) => ({ id: nodeName(id), refusal })),
       otherCluster: rivals.found(nowMs),
       ...(options.runtime !== undefined && { runtime: options.runtime }),
       ...(options.allowsInsecurePeers && { allowsInsecurePeers: true }),
@@ -334,6 +337,17 @@ export class Status implements Duty {
   #isMute(id: NodeId, nowMs: number): boolean {
     const { raft, voters, isManaged } = this.#core
     return isManaged && raft.leader === raft.id && !voters.includes(id) && !this.#neighbours.reports.heard(id, nowMs)
+  }
+
+  /**
+   * The members that this leader has just marked as lost. Its report can reach a node before that entry of the log
+   * does. If the report left them out, that node would take them for reachable.
+   */
+  #justLost(nowMs: number): readonly Pick<Peer, 'id' | 'refusal'>[] {
+    return this.#core.members.flatMap(({ id, lostAtMs }) => {
+      if (lostAtMs === undefined || !this.#isMute(id, nowMs)) return []
+      return this.#core.unixMs() - lostAtMs < reportLostForMs ? [{ id, refusal: null }] : []
+    })
   }
 
   /** The leader connects to every member, and reports those that it does not reach. */
