@@ -173,11 +173,10 @@ export class Deviation {
     const { world, members } = this.#site
     const running = core.filter((member) => !member.pastDifference?.isStopped)
     for (;;) {
-      const flaws = flawsOf(members)
       const compared = await this.#requests.ask(core, (node) => node.compareStates(1000 * world.pace))
       const answered = compared?.instances.filter(({ digest }) => digest !== null).map(({ member }) => member) ?? []
       if (running.every(({ id }) => answered.includes(nodeName(id)))) {
-        if (compared === null || isTrueOf(compared, flaws)) return
+        if (compared === null || isTrueOf(compared, flawsOf(members))) return
         world.violated('digests tell whether the states are equal', JSON.stringify(compared))
       }
       await this.#requests.pause(20)
@@ -237,8 +236,9 @@ export class Deviation {
   }
 }
 
+/** Call it after a comparison. An instance may have got or lost a flaw between the request and its digest. */
 export function flawsOf(members: readonly Member[]): ReadonlyMap<string, Flaw | undefined> {
-  return new Map(members.map(({ id, app }) => [nodeName(id), app?.flaw]))
+  return new Map(members.map(({ id, app }) => [nodeName(id), app?.digestedFlaw]))
 }
 
 /** Every instance that has answered counts, also on a member that need not have been healed. */

@@ -207,6 +207,20 @@ test('a comparison that a wrong instance asks for says that the states differ, a
     assert.deepEqual([isTrueOf(compared, flaws), isTrueOf({ ...compared, outcome: 'equal' }, flaws)], [true, false])
   }))
 
+// Seed 188620731, a false alarm of the checker: it looked at the instance before its sidecar had restored it.
+test('a restarted instance gets its wrong state back during a comparison, and the checker agrees that it differs', () =>
+  play({ memory: 'none', machine: { digest: true }, snapshots: { threshold: 5 } }, (scene, leader, follower) => {
+    propose(scene, leader)
+    untilApplied(scene)
+    follower.app.goWrong('hidden')
+    while (!follower.hasFlawedSnapshot) propose(scene, leader)
+    untilApplied(scene)
+    follower.app.restart()
+    assert.equal(follower.app.flaw, undefined)
+    const compared = scene.result(leader.node?.compareStates(5000))
+    assert.deepEqual([compared.outcome, isTrueOf(compared, flawsOf(scene.members))], ['different', true])
+  }))
+
 test('accept ends a finding, and the next wrong result begins another one', () =>
   play({}, (scene, leader, follower) => {
     setAside(scene, follower)

@@ -78,6 +78,8 @@ export class Application {
   hasToldRelease = false
   /** Each command makes the state wrong, also on a replay. */
   hasWrongRules = false
+  /** The flaw that it had when it gave its last digest. */
+  digestedFlaw: Flaw | undefined
   /** It cannot read a snapshot that holds a wrong state. */
   refusesFlaws = false
   /** While it is down, a web server answers every request with 404. */
@@ -249,6 +251,7 @@ export class Application {
     if (this.isDown || this.#random.chance(this.failureChance)) throw new Error('connection refused')
     if (this.#release === 0) throw new Error('no digest is offered')
     if (this.#flaw !== undefined) this.#invariants.instances.gaveWrongAnswer(this.#name)
+    this.digestedFlaw = this.#flaw
     return { position: this.#position, digest: `${this.#release} ${this.#items.digest} ${this.#flaw}` }
   }
 
