@@ -10,7 +10,7 @@ import type { Owner } from '../world/world.ts'
 import type { Beliefs } from './beliefs.ts'
 import { Holder } from './holder.ts'
 import { JobWorker } from './job-worker.ts'
-import { type Answer, isApplied, type Stage, storeCommand } from './stage.ts'
+import { type Answer, type Stage, storeCommand } from './stage.ts'
 
 /** A process of an application. */
 export interface ClientProcess {
@@ -100,13 +100,8 @@ export class Session {
   }
 
   /** Repeats a command until it is answered or no longer wanted. Earlier copies may still arrive after that. */
-  async insist(command: TableCommand, isWanted = () => !this.isOver): Promise<Answer> {
-    while (isWanted()) {
-      const [answer] = await this.stage.propose(this.process.member, [storeCommand(command)])
-      await this.sleep(isApplied(answer) ? 1 : 400)
-      if (isApplied(answer)) return answer
-    }
-    return null
+  insist(command: TableCommand, isWanted = () => !this.isOver): Promise<Answer> {
+    return this.stage.insist(this.process, command, isWanted)
   }
 
   #connect(): Stream | null {

@@ -93,6 +93,24 @@ export class Stage {
     })
   }
 
+  /**
+   * Repeats a command without a key, so each attempt can add an entry. After the faults, each timeout doubles the time
+   * that the next attempt waits. Otherwise the repeats alone could be more than a slow cluster commits, forever.
+   */
+  async insist(
+    { member, owner }: { readonly member: Member; readonly owner: Owner },
+    command: TableCommand,
+    isWanted: () => boolean,
+  ): Promise<Answer> {
+    for (let timeoutMs = requestTimeoutMs; isWanted(); ) {
+      const [answer] = await this.propose(member, [storeCommand(command)], timeoutMs)
+      if (this.isHealed && answer instanceof ProposalError && answer.code === 'commit-timeout') timeoutMs *= 2
+      await this.sleep(isApplied(answer) ? 1 : 400, owner)
+      if (isApplied(answer)) return answer
+    }
+    return null
+  }
+
   #check({ id }: Member, command: NewCommand, { index, result }: AppliedCommand): void {
     const { kind, payload, key = null } = command
     const committed = this.invariants.committed(index)

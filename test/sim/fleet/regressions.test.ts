@@ -4,8 +4,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
 import { isMember } from '../../../src/raft/configuration.ts'
+import { isApplied, Stage } from '../coordination/stage.ts'
 import { watchGaining } from '../gaining.ts'
 import type { Member } from '../member.ts'
+import { problemsOf } from '../problems.ts'
 import { calmProfile, Scene } from '../scene.ts'
 import { leaveTogether } from './leaving.ts'
 
@@ -197,3 +199,38 @@ test('a member asks for the return of a departed machine with one order at a tim
     scene.network.heal()
     scene.until('it has returned', () => isMember(scene.invariants.configuration, departed.id))
   }))
+
+// Seed 188620696: the leader's report no longer named the lost member, and the entry about it came a second later.
+test('a member without a vote never says that all is well while the leader marks another one as lost', () =>
+  Scene.play({ ...calmProfile(5), learners: 2 }, (scene) => {
+    const [watching, dead] = scene.members.slice(3) as [Member, Member]
+    scene.untilManaged()
+    scene.run(6000)
+    dead.switchOff()
+    const shown = () => (watching.node === null ? [] : problemsOf(watching.node).map(({ name }) => name))
+    scene.until('the member is missed', () => shown().includes('member-unreachable'))
+    scene.run(40_000)
+    watching.clock.latenessMs = 2000
+    scene.world.run(scene.world.nowMs + 60_000, () => shown().length === 0 || shown().includes('member-lost'))
+    assert.ok(shown().includes('member-lost'), 'it says that all is well')
+  }))
+
+// Seed 188619700, an overload by the simulated clients: they repeated 13 commands per second, and 9 were committed.
+test('clients that repeat their commands all get an answer from a cluster that commits five entries per second', () => {
+  const calm = calmProfile(3)
+  return Scene.play({ ...calm, raft: { ...calm.raft, maxMessageBytes: 1, maxInFlightMessages: 4 } }, (scene) => {
+    const { world, members, invariants } = scene
+    const member = scene.untilManaged()
+    for (const { id } of members) scene.network.clog(member.id, id, 200)
+    const stage = new Stage(world, members, invariants)
+    stage.isHealed = true
+    let answered = 0
+    for (let client = 0; client < 60; client++) {
+      scene.run(50)
+      void stage
+        .insist({ member, owner: world.nature }, { op: 'sweep' }, () => true)
+        .then((answer) => (answered += Number(isApplied(answer))))
+    }
+    scene.until('all have an answer', () => answered === 60, 180_000)
+  })
+})
