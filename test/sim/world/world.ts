@@ -53,6 +53,8 @@ export interface Violation {
 
 /** Beyond this, time would stand still for good. On a real machine, the process would take a whole core. */
 const maxEventsAtOnce = 200_000
+/** Several times as many as the longest history has. A flood of messages would otherwise look like a slow run. */
+const maxEvents = 5_000_000
 
 export class World {
   readonly seed: number
@@ -151,7 +153,7 @@ export class World {
         event.owner.parked.push(event)
         continue
       }
-      this.events++
+      if (++this.events > maxEvents) this.violated('a history ends', `${maxEvents} events have run`)
       this.trace.mix((this.nowMs * 1000) | 0)
       this.trace.mix(event.owner.number)
       try {
