@@ -144,7 +144,7 @@ export interface MemberReport {
   readonly leader?: string | null
   /** Where it reaches that leader. */
   readonly leaderAddress?: string | null
-  /** The other members that it does not reach. A leader adds those without a vote that it does not hear. */
+  /** The members that it does not reach. If any member has no vote, a leader adds those that it does not hear. */
   readonly unreached?: readonly UnreachedMember[]
   /** A node of another cluster that it has found. Null when it has found none. */
   readonly otherCluster?: FoundCluster | null

@@ -75,7 +75,7 @@ export const MemberResponse = Type.Object({
           Type.Unsafe<readonly UnreachedMember[]>(
             Type.Array(Type.Object({ id: Type.String(), refusal: Sentence }), {
               description:
-                'The members that it needs and does not reach, and for a leader also those without a vote that it does not hear; missing in version 0.4',
+                'The members that it needs and does not reach, and for a leader with members that do not vote also those that it does not hear; missing in version 0.4',
             }),
           ),
         ),

@@ -333,10 +333,14 @@ export class Status implements Duty {
     )
   }
 
-  /** Whether this leader hears nothing from a member without a vote. The other members learn that only from it. */
+  /**
+   * Whether this leader hears nothing from a member, and must say so. Voters notice the silence of another voter
+   * themselves. As soon as there is a member without a vote, some nodes learn of a silence only from the leader.
+   */
   #isMute(id: NodeId, nowMs: number): boolean {
-    const { raft, voters, isManaged } = this.#core
-    return isManaged && raft.leader === raft.id && !voters.includes(id) && !this.#neighbours.reports.heard(id, nowMs)
+    const { raft, members, voters, isManaged } = this.#core
+    const mustTell = isManaged && raft.leader === raft.id && members.length > voters.length
+    return mustTell && !this.#neighbours.reports.heard(id, nowMs)
   }
 
   /**
@@ -346,7 +350,7 @@ export class Status implements Duty {
   #justLost(nowMs: number): readonly Pick<Peer, 'id' | 'refusal'>[] {
     return this.#core.members.flatMap(({ id, lostAtMs }) => {
       if (lostAtMs === undefined || !this.#isMute(id, nowMs)) return []
-      return this.#core.unixMs() - lostAtMs < reportLostForMs ? [{ id, refusal: null }] : []
+      return Math.abs(this.#core.unixMs() - lostAtMs) < reportLostForMs ? [{ id, refusal: null }] : []
     })
   }
 

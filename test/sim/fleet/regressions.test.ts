@@ -215,6 +215,23 @@ test('a member without a vote never says that all is well while the leader marks
     assert.ok(shown().includes('member-lost'), 'it says that all is well')
   }))
 
+test('a member without a vote shows a problem while a voter of an idle cluster cannot send', () =>
+  Scene.play({ ...calmProfile(4), learners: 1 }, (scene) => {
+    const leader = scene.untilManaged()
+    const learner = scene.members[3] as Member
+    scene.run(6000)
+    const source = learner.node?.status().members.find(({ self }) => self)?.report?.source
+    const mute = scene.members.find(({ id }) => id !== leader.id && id !== source) as Member
+    for (const { id } of scene.members) scene.network.block(mute.id, id, true)
+    const shown = () => learner.node && problemsOf(learner.node).map(({ name, member }) => `${name} ${member}`)
+    for (const afterMs of [10_000, 60_000]) {
+      scene.run(afterMs)
+      assert.deepEqual(shown(), [`member-unreachable ${mute.id}`])
+    }
+    for (const { id } of scene.members) scene.network.block(mute.id, id, false)
+    scene.until('all is well again', () => shown()?.length === 0, 10_000)
+  }))
+
 // Seed 188619700, an overload by the simulated clients: they repeated 13 commands per second, and 9 were committed.
 test('clients that repeat their commands all get an answer from a cluster that commits five entries per second', () => {
   const calm = calmProfile(3)
