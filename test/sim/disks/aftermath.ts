@@ -21,6 +21,7 @@ const lasting: ReadonlySet<string> = new Set([
   'the script continues',
   'nothing throws',
   'no process spins',
+  'a history ends',
   'nothing real is reached',
 ])
 

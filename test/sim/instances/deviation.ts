@@ -173,6 +173,8 @@ export class Deviation {
     const { world, members } = this.#site
     const running = core.filter((member) => !member.pastDifference?.isStopped)
     for (;;) {
+      // An answer with an older digest is then judged by the state of this moment.
+      for (const { app } of members) if (app !== null) app.digestedFlaw = app.flaw
       const compared = await this.#requests.ask(core, (node) => node.compareStates(1000 * world.pace))
       const answered = compared?.instances.filter(({ digest }) => digest !== null).map(({ member }) => member) ?? []
       if (running.every(({ id }) => answered.includes(nodeName(id)))) {
