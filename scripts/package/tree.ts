@@ -22,6 +22,10 @@ const copied = [
   'package.json',
   'scripts/install.sh',
   'systemd',
+  // The examples to which the manual links.
+  'src/python/examples/inventory.py',
+  'test/apps/go/limiter/limiter.go',
+  'test/apps/seats',
 ]
 
 /** Writes the program with its runtime into `root`. The project must have been built. */

@@ -7,7 +7,7 @@ import { execFile, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
@@ -18,6 +18,7 @@ import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { ExampleApp } from '../apps/example-app.ts'
 import { examplesOf } from '../cluster/kit/manual-examples.ts'
+import { deadLinksIn } from './dead-links.ts'
 
 const run = promisify(execFile)
 
@@ -103,15 +104,7 @@ test('the package holds the programs, the client, licences, manuals and examples
 })
 
 test('every link between the pages of the package leads to a file in it', async () => {
-  const installed = join(directory, 'node_modules/raft-sidecar')
-  for (const page of files.map(({ path }) => path).filter((path) => path.endsWith('.md'))) {
-    // A generic call in Go looks like a link.
-    const prose = (await readFile(join(installed, page), 'utf8')).replace(/^```.*?^```$/gms, '')
-    for (const [, target = ''] of prose.matchAll(/\]\(([^)#]+)[^)]*\)/g)) {
-      if (/^https?:/.test(target)) continue
-      assert.ok(existsSync(join(installed, dirname(page), target)), `${page} links to ${target}`)
-    }
-  }
+  assert.deepEqual(await deadLinksIn(join(directory, 'node_modules/raft-sidecar')), [])
 })
 
 test('the installation of a clone in another project builds the package, and its own installation does not', async (t) => {

@@ -12,6 +12,7 @@ import { writeArchive } from '../../scripts/package/archive.ts'
 import { writeDeb } from '../../scripts/package/deb.ts'
 import { writeChecksum } from '../../scripts/package/release.ts'
 import { inspectRuntime } from '../../scripts/package/runtime.ts'
+import { deadLinksIn } from './dead-links.ts'
 
 const missing = ['gcc', 'dpkg-deb'].find((tool) => spawnSync(tool, ['--version']).error !== undefined)
 const licence = 'Node.js is licensed for use as follows: in this test.\n'
@@ -89,6 +90,10 @@ describe('the files of a release', { skip: missing !== undefined && `needs ${mis
       assert.ok(pages.includes(part), part)
     const complete = 'COMP_WORDS=(raft-sidecar stat) COMP_CWORD=1; _raft_sidecar; echo $COMPREPLY'
     assert.equal(await sh(`. deb/usr/share/bash-completion/completions/raft-sidecar; ${complete}`), 'status')
+  })
+
+  it('every link of the manual in the deb leads to a file in it', async () => {
+    assert.deepEqual(await deadLinksIn(join(directory, 'deb/usr/lib/raft-sidecar')), [])
   })
 
   it('the archive has the same program and help as the deb', async () => {
