@@ -445,3 +445,24 @@ test('the leader begins each order once, however many are in progress', async ()
   assert.ok(bench.orders.length > 600)
   assert.equal(bench.visits, 300)
 })
+
+test('the leader remembers the answer to an order that took longer than 200 later ones', async () => {
+  const bench = new Bench()
+  bench.commits = false
+  bench.lost.add('MembersResponse')
+  const slow = bench.change('n2', { kind: 'add', peerAddress: 'n4.test:4000', isForced: false })
+  await bench.advance(100)
+  const refuseSome = async (count: number) => {
+    const absent = { kind: 'add', peerAddress: 'n9.test:4000', isForced: false } as const
+    const orders = Array.from({ length: count }, () => bench.change('n1', absent))
+    await bench.advance(300)
+    assert.ok(orders.every(({ error }) => error instanceof MembershipError))
+  }
+  await refuseSome(250)
+  bench.commitIndex = bench.index
+  await bench.advance(300)
+  await refuseSome(10)
+  bench.lost.clear()
+  await bench.advance(timeoutMs)
+  assert.deepEqual([slow.state, bench.visits], ['resolved', 1 + 250 + 10])
+})
