@@ -185,17 +185,25 @@ test('leadership leaves a zone in which half of the members have failed, and avo
 })
 
 // Seed 332014848: only the leader reported such a member, and the followers said that all is well.
-test('the leader tells the followers of a member without a vote that it reaches, but does not hear', async () => {
+test('the leader of a cluster with a standby reports each member that it reaches, but does not hear', async () => {
   const kit = await leading(['n4'], { raft: { replaceAfterMs: 60_000 } })
   const unreached = () =>
     kit
       .sent('MemberReport')
       .findLast(({ to }) => to === 'n2')
       ?.report.unreached?.map(({ id }) => id)
-  await pass(kit, 1000, ['n2', 'n3'], { n4: {} })
+  const passHearing = async (ms: number, voters: readonly string[], fetching: Parameters<typeof pass>[3] = {}) => {
+    for (let passed = 0; passed < ms; passed += 500) {
+      for (const id of voters) await kit.receive(memberReport(id, { leader: 'n1' }))
+      await pass(kit, 500, ['n2', 'n3'], fetching)
+    }
+  }
+  await passHearing(1000, ['n2', 'n3'], { n4: {} })
   assert.deepEqual(unreached(), [])
-  await pass(kit, 6000, ['n2', 'n3'])
+  await passHearing(6000, ['n2', 'n3'])
   assert.deepEqual(unreached(), ['n4'])
-  await pass(kit, 1000, ['n2', 'n3'], { n4: {} })
+  await passHearing(1000, ['n2', 'n3'], { n4: {} })
   assert.deepEqual(unreached(), [])
+  await passHearing(6000, ['n2'], { n4: {} })
+  assert.deepEqual(unreached(), ['n3'])
 })
