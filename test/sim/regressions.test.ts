@@ -179,3 +179,13 @@ test('the model knows that a further line of a batch does not make its client th
   assert.deepEqual([text.includes(first), text.includes(second)], [false, true])
   assert.equal(differenceOf(text, reference), 'it lacks nothing, and has nothing instead')
 })
+
+// Seeds 445220775 and 610414550: a flood of messages kept them running, so they were never reported.
+test('a history fails when its events never end, although its time passes', () =>
+  Scene.play(calmProfile(1), (scene) => {
+    const { world } = scene
+    const flood = () => void world.after(world.nature, 0.001, flood)
+    world.events = 4_999_000
+    flood()
+    assert.throws(() => scene.run(10), /a history ends/)
+  }))

@@ -78,7 +78,7 @@ export class Application {
   hasToldRelease = false
   /** Each command makes the state wrong, also on a replay. */
   hasWrongRules = false
-  /** The flaw that it had when it gave its last digest. */
+  /** The flaw that it had at its last digest, or at the start of a later comparison. */
   digestedFlaw: Flaw | undefined
   /** It cannot read a snapshot that holds a wrong state. */
   refusesFlaws = false
