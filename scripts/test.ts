@@ -72,8 +72,8 @@ const long = [
 ]
 
 /**
- * These check promises that hold only while each process gets a processor in time: a lock lasts, or a leader does not
- * hand over to a faster instance. So they run after all others.
+ * These check promises that hold only while each process gets a processor in time: a lock lasts, calls share a request,
+ * or a leader does not hand over to a faster instance. So they run after all others.
  */
 const quiet = ['test/clients/quiet/', 'test/cluster/flow-control']
 

@@ -42,6 +42,12 @@ export function stopClock(t: TestContext): void {
   t.mock.method(performance, 'now', () => nowMs)
 }
 
+/** Lets the deadline of a call pass when the sidecar has got this many requests, however slow the machine is. */
+export function timeOutAfter(t: TestContext, sidecar: FakeSidecar, requests: number): void {
+  const nowMs = Math.ceil(performance.now())
+  t.mock.method(performance, 'now', () => (sidecar.requests.length < requests ? nowMs : nowMs + 3_600_000))
+}
+
 export function ok(body: unknown, status = 200): FakeAnswer {
   return { status, body }
 }

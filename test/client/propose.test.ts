@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { SidecarError } from '../../src/client/client.ts'
-import { startFakeSidecar } from '../cli/fake-sidecar.ts'
+import { type FakeAnswer, startFakeSidecar } from '../cli/fake-sidecar.ts'
 import {
   applied,
   connect,
@@ -16,6 +16,7 @@ import {
   problem,
   scene,
   stopClock,
+  timeOutAfter,
 } from './client-kit.ts'
 
 const unknown = { outcome: 'unknown' }
@@ -115,13 +116,18 @@ for (const [status, code, more] of final) {
   })
 }
 
-async function worst(t: TestContext, answers: Parameters<typeof scene>[1], timeoutMs = 300): Promise<SidecarError> {
-  const { client } = await scene(t, answers)
-  return await failure(client.propose(1, { timeoutMs }))
+/** The error of a proposal whose time is over after these answers. */
+async function worst(t: TestContext, answers: readonly (FakeAnswer | null)[]): Promise<SidecarError> {
+  const { client, sidecar } = await scene(t, answers)
+  timeOutAfter(t, sidecar, answers.length)
+  const error = await failure(client.propose(1))
+  t.mock.reset()
+  assert.equal(sidecar.requests.length, answers.length)
+  return error
 }
 
 test('at the deadline, a command that was never in the log has the outcome not_applied', async (t) => {
-  const error = await worst(t, [noLeader])
+  const error = await worst(t, [noLeader, noLeader])
   assert.deepEqual([error.code, error.outcome], ['no-leader', 'not_applied'])
 })
 

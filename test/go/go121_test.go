@@ -56,7 +56,7 @@ func TestEachEndOfAContextHasItsCause(t *testing.T) {
 	for _, code := range []rs.Code{rs.ErrJobCancelled, rs.ErrJobSuspended, rs.ErrJobTimedOut, rs.ErrWorkerStopped} {
 		options := rs.JobOptions{ID: string(code), Attempts: 1, MaxRun: time.Hour}
 		if code == rs.ErrJobTimedOut {
-			options.MaxRun = time.Second
+			options.MaxRun = 3 * time.Second
 		}
 		must(queue.Add(ctx, 0, options))
 		is(t, <-causes, code)

@@ -170,7 +170,7 @@ func TestJobs(t *testing.T) {
 		must(queue.Configure(ctx, rs.QueueSettings{MaxRun: 5 * time.Hour}))
 		equal(t, drained(t, queue, rs.JobOptions{}).Result, 5)
 		equal(t, drained(t, queue, rs.JobOptions{Name: "own", MaxRun: 9 * time.Hour}).Result, 9)
-		equal(t, drained(t, queue, rs.JobOptions{Name: "hangs", MaxRun: time.Second, Attempts: 1}).State, rs.Failed)
+		equal(t, drained(t, queue, rs.JobOptions{Name: "hangs", MaxRun: 3 * time.Second, Attempts: 1}).State, rs.Failed)
 		is(t, <-ends, rs.ErrJobTimedOut, context.DeadlineExceeded)
 	})
 

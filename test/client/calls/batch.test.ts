@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SidecarError } from '../../../src/client/client.ts'
-import { failure, keysOf, noLeader, ok, problem, scene, stopClock } from '../client-kit.ts'
+import { failure, keysOf, noLeader, ok, problem, scene, stopClock, timeOutAfter } from '../client-kit.ts'
 
 const done = (index: number) => ({ index, term: 3, result: { n: index } })
 const lost = { code: 'leadership-lost', outcome: 'unknown', detail: 'Why.' }
@@ -50,14 +50,17 @@ test('the whole batch is sent again while a command may still succeed, and earli
 })
 
 test('at the deadline, each command has its latest result or error, and an unknown outcome stays unknown', async (t) => {
-  const { client } = await scene(t, [batch(done(1), lost, none), batch(done(1), none, none), noLeader])
-  const results = await client.proposeBatch([1, 2, 3], { timeoutMs: 300 })
+  const { client, sidecar } = await scene(t, [batch(done(1), lost, none), batch(done(1), none, none), noLeader])
+  timeOutAfter(t, sidecar, 3)
+  const results = await client.proposeBatch([1, 2, 3])
+  assert.equal(sidecar.requests.length, 3)
   assert.deepEqual(told(results), [done(1), ['no-leader', 'unknown'], ['no-leader', 'not_applied']])
 })
 
 test('the call fails when none of the commands was answered', async (t) => {
-  const { client } = await scene(t, [null, noLeader])
-  const error = await failure(client.proposeBatch([1, 2], { timeoutMs: 300 }))
+  const { client, sidecar } = await scene(t, [null, noLeader])
+  timeOutAfter(t, sidecar, 2)
+  const error = await failure(client.proposeBatch([1, 2]))
   assert.deepEqual([error.code, error.outcome], ['no-leader', 'unknown'])
   const tooLarge = await scene(t, [problem(413, 'command-too-large', { outcome: 'not_applied' })])
   assert.equal((await failure(tooLarge.client.proposeBatch([1]))).code, 'command-too-large')

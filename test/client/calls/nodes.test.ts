@@ -6,7 +6,7 @@ import { freePorts } from '../../../scripts/harness/ports.ts'
 import { addressesOf } from '../../../src/client/calls/addresses.ts'
 import { createClient } from '../../../src/client/client.ts'
 import { type Answers, type FakeSidecar, startFakeSidecar } from '../../cli/fake-sidecar.ts'
-import { applied, connect, failure, noLeader, ok } from '../client-kit.ts'
+import { applied, connect, failure, noLeader, ok, problem } from '../client-kit.ts'
 
 async function node(t: TestContext, answers: Answers): Promise<FakeSidecar> {
   const sidecar = await startFakeSidecar(answers)
@@ -86,7 +86,8 @@ test('barrier, isLeader and snapshot never get the answer of another node than t
 test('a write without a key is not sent to another node after its answer was lost', async (t) => {
   let count = 0
   const first = await node(t, (request) => (request.method !== 'GET' && ++count < 3 ? null : serving(request)))
-  const second = await node(t, serving)
+  // Until the first write, this node is no choice, even if the other one answers its probe late.
+  const second = await node(t, (request) => (count === 0 ? problem(500, 'internal') : serving(request)))
   await connect(t, { url: [first.url, second.url] }).demoteMember('n2')
   assert.deepEqual([writesOf(first).length, writesOf(second).length], [3, 0])
 })

@@ -79,11 +79,22 @@ test('a worker reports each unknown name once', async (t) => {
 test('a worker reports a handler that keeps its slot after maxRun, and none that has returned', async (t) => {
   const queue = start(t).queue<string>('hanging')
   const errors: string[] = []
+  const started = new Set<string>()
   queue.work(
-    ({ data }, { signal }) => new Promise((resolve) => data === 'listens' && signal.addEventListener('abort', resolve)),
+    ({ data }, { signal }) => {
+      started.add(data)
+      return new Promise((resolve) => data === 'listens' && signal.addEventListener('abort', resolve))
+    },
     { graceMs: 0, onError: (error, job) => void errors.push(`${job?.data}: ${error}`) },
   )
-  for (const data of ['listens', 'hangs']) await queue.add(data, { maxRun: '1s', attempts: 1 })
+  for (const id of ['listens', 'hangs']) {
+    await queue.configure({ maxRun: '1h' })
+    await queue.add(id, { id, attempts: 1 })
+    // With a short limit from the start, the job could time out before its handler is called.
+    await until(() => started.has(id))
+    await queue.configure({ maxRun: 1 })
+    await until(async () => (await queue.get(id))?.state === 'failed')
+  }
   const first = await until(async () => errors[0] ?? null)
   assert.match(first, /^hangs: .*longer than maxRun allows, but its handler has not returned, and keeps its slot/)
 })
@@ -214,16 +225,19 @@ test('a trace continues from the add to each attempt, to children and to follow-
 test('a job without a trace begins its own, and the span of a failed attempt has the type of the error', async (t) => {
   const { ended, inSpan } = startTracing(t)
   const queue = start(t).queue<string>('untraced')
+  let isHanging = false
   await inSpan('startup', async () => {
     queue.work(async ({ data }, { signal }) => {
       if (data === 'throws') throw new RangeError('too far')
       if (data === 'coded') throw Object.assign(new Error('reset'), { code: 'ECONNRESET' })
-      if (data === 'hangs' && !signal.aborted) await once(signal, 'abort')
+      isHanging = data === 'hangs'
+      if (isHanging) await once(signal, 'abort')
       return data === 'unstorable' ? { toJSON: assert.fail } : null
     })
   })
-  for (const id of ['done', 'throws', 'coded', 'unstorable']) await queue.add(id, { id, attempts: 1 })
-  await queue.add('hangs', { id: 'hangs', attempts: 1, maxRun: 500 })
+  for (const id of ['done', 'throws', 'coded', 'unstorable', 'hangs']) await queue.add(id, { id, attempts: 1 })
+  await until(() => isHanging)
+  await queue.configure({ maxRun: 1 })
   await until(() => ended.length === 6)
   const spans = ended.slice(1)
   assert.deepEqual(

@@ -1,6 +1,7 @@
 """Traces, with the SDK of OpenTelemetry if it is installed."""
 
 import importlib
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import small_opentelemetry
@@ -103,17 +104,26 @@ class Traces(Case):
         def decline(job):
             raise JobError("declined")
 
+        hangs = threading.Event()
+
+        def hang(job):
+            hangs.set()
+            job.cancelled.wait()
+
         handlers = {
             "KeyError": lambda job: {}["card"],
             "JobError": decline,
             "ValueError": lambda job: job.step(Step("a", attempts=1), int, "no number"),
             "TypeError": lambda job: object(),
             "job-not-found": lambda job: self.queue.result("missing"),
-            "job-timed-out": lambda job: job.cancelled.wait(),
+            "job-timed-out": hang,
         }
         with self.queue.start({**handlers, "waits": lambda job: job.sleep("a", "1h")}, slots=7):
             for name in (*handlers, "waits"):
-                self.queue.add(id=name, name=name, attempts=1, max_run="1s" if name == "job-timed-out" else None)
+                self.queue.add(id=name, name=name, attempts=1, max_run=None if name == "job-timed-out" else "1h")
+            # With a short limit from the start, the job could time out before its handler is called.
+            until(hangs.is_set)
+            self.queue.configure(max_run="1ms")
             for name in handlers:
                 span = self.span_of(name)
                 self.assertEqual((span.attributes["error.type"], span.status.status_code), (name, api.StatusCode.ERROR))

@@ -1,4 +1,4 @@
-// How a client finds its sidecar, shares its connections, and outlasts short faults on the way.
+// How a client finds its sidecar, and outlasts short faults on the way.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -59,7 +59,8 @@ export const connections: Scenarios = {
 
   async 'a call to a missing sidecar ends with unreachable when its time is over'(s) {
     await s.start({ url: await missingNode() })
-    await assert.rejects(s.queue('add', { data: 1, timeout: 300 }), { code: 'unreachable' })
+    // Go gives up a tenth before the deadline of its context. That tenth must outlast a delay on a busy machine.
+    await assert.rejects(s.queue('add', { data: 1, timeout: 3000 }), { code: 'unreachable' })
   },
 
   async 'a call names the address of a server that closes its connections without an answer'(s) {
@@ -69,24 +70,6 @@ export const connections: Scenarios = {
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
     await s.start({ url })
     await assert.rejects(s.call('leader'), { code: 'no-answer', message: new RegExp(url) })
-  },
-
-  async 'calls share open connections, and concurrent ones travel together with their own answers'(s) {
-    const proxy = await NodeProxy.withDriver(s)
-    for (let data = 0; data < 20; data++) await s.queue('add', { data })
-    assert.ok(proxy.connections <= 3, `20 calls opened ${proxy.connections} connections`)
-    // On a busy machine, each answer could otherwise arrive before the driver has begun the next call.
-    proxy.delayMs = 300
-    proxy.sent = ''
-    const ids = Array.from({ length: 100 }, (_, at) => `job-${at}`)
-    const added = Promise.all(ids.map((id) => s.add(id)))
-    assertHas(
-      await added,
-      ids.map((id) => ({ id, existed: false })),
-    )
-    const requests = proxy.sent.match(/ HTTP\/1\.1\r\n/g)?.length ?? 0
-    assert.ok(requests <= 50, `100 calls made ${requests} requests`)
-    assertHas(await s.ask(`queues/${s.name}`), { waiting: 120 })
   },
 
   async 'an invalid call fails none of the calls that travel with it'(s) {

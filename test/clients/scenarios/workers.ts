@@ -187,8 +187,10 @@ export const workers: Scenarios = {
   },
 
   async 'a handler that hangs beyond maxRun keeps its slot, and costs other jobs no attempt'(s) {
-    const { worker, attempt } = await s.running({ maxRun: 1000, attempts: 1 })
-    await s.add('b', { attempts: 1 })
+    const { worker, attempt } = await s.running({ attempts: 1 })
+    await s.add('b', { attempts: 1, maxRun: hour })
+    // With the limit set from the start, the job could time out before its handler is called.
+    await s.queue('configure', { settings: { maxRun: 1 } })
     assert.equal(await attempt.call('aborted'), 'job-timed-out')
     await s.jobWhen('a', 'failed')
     await s.hasSlots(0)
