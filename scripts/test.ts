@@ -73,9 +73,10 @@ const long = [
 
 /**
  * These check promises that hold only while each process gets a processor in time: a lock lasts, calls share a request,
- * or a leader does not hand over to a faster instance. So they run after all others.
+ * a node notices that its worker stops, or a leader does not hand over to a faster instance. So they run after all
+ * others.
  */
-const quiet = ['test/clients/quiet/', 'test/cluster/flow-control']
+const quiet = ['test/clients/quiet/', 'test/cluster/flow-control', 'test/cluster/stop-with-workers']
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
 const longest = [

@@ -64,7 +64,10 @@ test('the signal of an attempt that times out aborts, and its job starts again w
   await stored.configure({ maxRun: '1s' })
   const worker = work(
     async ({ attemptsStarted }, _token, signal) => {
-      if (attemptsStarted === 1) await once(signal as AbortSignal, 'abort')
+      if (attemptsStarted === 1) {
+        await once(signal as AbortSignal, 'abort')
+        await stored.configure({ maxRun: '1h' })
+      }
       reasons.push(signal?.reason)
     },
     { lockDuration: 3_600_000 },

@@ -28,7 +28,7 @@ test('the status of three nodes names what is wrong', async (t) => {
   const cluster = await startHooked()
   t.after(() => cluster.close())
   const { processes } = cluster
-  const [leader, other, third] = await cluster.ranked()
+  let [leader, other, third] = await cluster.ranked()
 
   await t.test('a healthy cluster has no problem', async (t) => {
     assert.equal(await shows(t, third.sidecar, 'All is well'), 0)
@@ -59,6 +59,8 @@ test('the status of three nodes names what is wrong', async (t) => {
     const browser = await openBrowser()
     t.after(() => browser.close())
     const page = await browser.newPage()
+    // A busy machine may have caused an election since the start.
+    ;[leader, other, third] = await cluster.ranked()
     await page.goto(`${other.sidecar.apiUrl}/#/cluster`)
     const row = (id: string) => page.locator('tbody tr', { hasText: id })
     await row(leader.id).getByText('leader for').waitFor()

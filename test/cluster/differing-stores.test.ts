@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { rename } from 'node:fs/promises'
 import { after, before, describe, it } from 'node:test'
 import { compileText } from '../../scripts/build/compile.ts'
-import { ClusterProcesses, type Status } from '../../scripts/harness/processes.ts'
+import { ClusterProcesses, patientElections, type Status } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { type Client, createClient } from '../../src/client/client.ts'
 
@@ -21,7 +21,7 @@ let client: Client
 
 before(async () => {
   const faulty = await compileText('differing-store', "import './src/main.ts'", [wrongCount])
-  cluster = await ClusterProcesses.prepare({ size: 3, env: () => ({ COMPARE_STORES_MS: '200' }) })
+  cluster = await ClusterProcesses.prepare({ size: 3, env: () => ({ ...patientElections, COMPARE_STORES_MS: '200' }) })
   cluster.start('n1')
   cluster.start('n2')
   cluster.start('n3', faulty)
