@@ -9,8 +9,8 @@ export interface Cut {
   /** The node's process, and the port of its relay. */
   readonly pid: number
   readonly port: number
-  /** `deaf`: the node hears nothing, but is heard. */
-  readonly kind: 'isolated' | 'deaf'
+  /** `deaf`: the node hears nothing, but is heard. `mute`: it hears, but is not heard. */
+  readonly kind: 'isolated' | 'deaf' | 'mute'
 }
 
 interface Connection {
@@ -98,11 +98,11 @@ class Direction {
 function judge(connections: Iterable<Connection>, cut: Cut | null): void {
   if (cut === null) return
   const own = connectionsUnlessEnded(cut.pid)
+  const [isDeaf, isMute] = [cut.kind !== 'mute', cut.kind !== 'deaf']
   for (const { port, callerPort, outward, back } of connections) {
     const [isCalled, isCaller] = [port === cut.port, own.has(`${callerPort}>${port}`)]
-    const isIsolated = cut.kind === 'isolated' && (isCalled || isCaller)
-    if (isCaller || isIsolated) back.hold()
-    if (isCalled || isIsolated) outward.hold()
+    if ((isCaller && isDeaf) || (isCalled && isMute)) back.hold()
+    if ((isCalled && isDeaf) || (isCaller && isMute)) outward.hold()
     else outward.release()
   }
 }

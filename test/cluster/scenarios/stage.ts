@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { ApplicationCluster, type ClusterNode, prepareNodes } from '../../../scripts/harness/application-cluster.ts'
-import { Network } from '../../../scripts/harness/network.ts'
+import { type Cut, Network } from '../../../scripts/harness/network.ts'
 import { freePorts } from '../../../scripts/harness/ports.ts'
 import { buildPreviousRelease, type Release } from '../../../scripts/harness/previous-release.ts'
 import type { Status } from '../../../scripts/harness/processes.ts'
@@ -83,9 +83,9 @@ export class Stage extends ApplicationCluster<Tally> {
     await this.cluster.caughtUp(id)
   }
 
-  cutOff({ id }: StageNode): void {
+  cutOff({ id }: StageNode, kind: Cut['kind'] = 'isolated'): void {
     const pid = this.cluster.get(id).child?.pid ?? assert.fail(`${id} is not running`)
-    this.network.cut({ pid, port: this.#peerPort(id), kind: 'isolated' })
+    this.network.cut({ pid, port: this.#peerPort(id), kind })
   }
 
   #peerPort(id: string): number {
