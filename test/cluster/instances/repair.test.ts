@@ -44,11 +44,7 @@ describe('a leader whose application differs from the majority', () => {
   })
 
   it('shows the command and the answer of each instance', async () => {
-    // The node leaves out a member that answers late.
-    const body = await until('all members to answer', async () => {
-      const { body } = await cluster.request(healthy, 'GET', `/v1/commands/${index}/results`)
-      return Object(body).results?.length === cluster.ids.length && body
-    })
+    const { body } = await cluster.request(healthy, 'GET', `/v1/commands/${index}/results`)
     const results = cluster.ids.map((member) => ({ member, result: member === odd ? '5' : '18', before: null }))
     assert.deepEqual(body, { index, command: '13', results })
   })
