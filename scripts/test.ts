@@ -76,7 +76,12 @@ const long = [
  * a node notices that its worker stops, or a leader does not hand over to a faster instance. So they run after all
  * others.
  */
-const quiet = ['test/clients/quiet/', 'test/cluster/flow-control', 'test/cluster/stop-with-workers']
+const quiet = [
+  'test/clients/quiet/',
+  'test/cluster/flow-control',
+  'test/cluster/stop-with-workers',
+  'test/cli/programs/lock-and-work',
+]
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
 const longest = [
@@ -128,8 +133,8 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter(isChosen)
   .sort()
 
-/** These change their process, so they need one of their own, too. */
-const alone = [...waiting, 'test/store/heap']
+/** These need a process of their own, too: they run later than their folder, or they change their process. */
+const alone = [...waiting, ...quiet, 'test/store/heap']
 
 const groups = new Map<string, string[]>()
 for (const file of files) {
