@@ -127,6 +127,8 @@ export class Restorer {
     at.reset()
     if (!(await this.restore(true))) return
     source.rules.replaced()
+    // The report that ends the repair must not say that the application is still being restored.
+    if (state.stage.type !== 'paused') state.obstacle.overcome()
     this.#repair.restored()
     onRepaired()
   }

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { TestContext } from 'node:test'
 import { startCluster } from '../../scripts/harness/application-cluster.ts'
-import { patientElections, type Status } from '../../scripts/harness/processes.ts'
+import type { Status } from '../../scripts/harness/processes.ts'
 import { createHooks, PoisonCommand } from '../../src/client/hooks.ts'
 
 export interface Release {
@@ -72,10 +72,7 @@ export async function startSeats(
   release: Release,
   env: (id: string) => Record<string, string> = () => ({}),
 ) {
-  const cluster = await startCluster({
-    env: (id) => ({ ...patientElections, ...env(id) }),
-    application: ({ port }) => new Seats(port, release),
-  })
+  const cluster = await startCluster({ env, application: ({ port }) => new Seats(port, release) })
   t.after(() => cluster.close())
   const [{ client, application: n1 }, { application: n2 }, { application: n3 }] = cluster.nodes
   const untilStatus = (id: string, holds: (status: Status) => unknown) => cluster.shows(id, String(holds), holds)

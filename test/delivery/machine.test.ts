@@ -238,6 +238,20 @@ describe('a repair', () => {
     assert.deepEqual([delivery.appliedIndex, delivery.answerTo(2)], [5, { type: 'known', json: '"right"' }])
   })
 
+  test('is never reported as done while the application counts as being restored', async () => {
+    const { hooks, log, clock, delivery } = await setUpAt(5)
+    const apply = hooks.apply.bind(hooks)
+    const blockedWhenDone = new Set<string | null>()
+    hooks.apply = (...request) => {
+      if (delivery.instance.repair?.step === 'done') blockedWhenDone.add(delivery.blocked)
+      return apply(...request)
+    }
+    log.snapshot = new FakeSnapshot(3, 3, 'right')
+    log.rules.repair = { index: 3, hasSnapshot: true }
+    await clock.advance(4000)
+    assert.deepEqual([...blockedWhenDone], [null])
+  })
+
   for (const [answer, why] of [
     [null, /no snapshot hooks/],
     [new Error('it holds a Map'), /it holds a Map/],

@@ -14,8 +14,12 @@ type Uses = Pick<Core, 'store' | 'voters'>
 type All = readonly ReportedInstance[]
 
 /** Whether the instance can answer the newest request for digests, and has not yet. */
-export function owesDigest({ store }: Uses, { report, isRunning }: ReportedInstance): boolean {
-  return isRunning && report?.machine?.digest === true && report.digest?.index !== store.application.digestIndex
+export function owesDigest({ store }: Uses, { id, report, isRunning }: ReportedInstance): boolean {
+  const { repair } = instanceOf(store.application, id)
+  // A follower can learn from the log that a repair is done, while its last report is from the time of the restore.
+  const isRestored = repair?.state === 'done' && report?.repair?.index === repair.index && report.repair.step !== 'done'
+  const canAnswer = (isRunning || isRestored) && report?.machine?.digest === true
+  return canAnswer && report.digest?.index !== store.application.digestIndex
 }
 
 /** False when its own node knows that the state does not follow from the log. */

@@ -86,7 +86,8 @@ Command ${index}: {"seat":"D1","user":"bob\u009b\u202e"}
   assert.equal(repaired.exitCode, 0, repaired.stderr)
   assert.match(await readFile(file, 'utf8'), /"D1":"bob/)
   assert.deepEqual(seats.n3.sold, { D1: 'ada' })
-  assert.equal((await run('compare')).exitCode, 0)
+  const afterwards = await run('compare')
+  assert.equal(afterwards.exitCode, 0, afterwards.stdout)
 
   await cluster.caughtUp('n3')
   await cluster.end()
