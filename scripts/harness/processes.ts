@@ -13,7 +13,7 @@ import { until } from './until.ts'
 /** What `npm run build` wrote. `npm test` names a copy of it that starts more quickly. */
 const defaultProgram = process.env.CACHED_SIDECAR ?? sidecarProgram
 
-/** For tests that ask only once whether the leader has a quorum. It keeps that through a delay on a busy machine. */
+/** Longer election timeouts, so that the leader keeps its quorum when a busy machine delays it. */
 export const patientElections = { ELECTION_TIMEOUT_MIN_MS: '3000', ELECTION_TIMEOUT_MAX_MS: '4000' }
 
 export interface SidecarProcess {

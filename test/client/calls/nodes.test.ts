@@ -86,7 +86,7 @@ test('barrier, isLeader and snapshot never get the answer of another node than t
 test('a write without a key is not sent to another node after its answer was lost', async (t) => {
   let count = 0
   const first = await node(t, (request) => (request.method !== 'GET' && ++count < 3 ? null : serving(request)))
-  // Until the first write, this node is no choice, even if the other one answers its probe late.
+  // This node fails its health check until the first write. Otherwise the client picks it when `first` answers late.
   const second = await node(t, (request) => (count === 0 ? problem(500, 'internal') : serving(request)))
   await connect(t, { url: [first.url, second.url] }).demoteMember('n2')
   assert.deepEqual([writesOf(first).length, writesOf(second).length], [3, 0])

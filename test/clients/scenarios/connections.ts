@@ -59,7 +59,7 @@ export const connections: Scenarios = {
 
   async 'a call to a missing sidecar ends with unreachable when its time is over'(s) {
     await s.start({ url: await missingNode() })
-    // Go gives up a tenth before the deadline of its context. That tenth must outlast a delay on a busy machine.
+    // The Go client stops retrying up to 250 ms before the deadline. A shorter timeout leaves a busy machine no margin.
     await assert.rejects(s.queue('add', { data: 1, timeout: 3000 }), { code: 'unreachable' })
   },
 
