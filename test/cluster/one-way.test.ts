@@ -1,5 +1,5 @@
-// A node of an idle cluster whose bytes are lost in one direction. Only the silence shows it: the network closes
-// no connection, and there is no write that could fail.
+// A follower of an idle cluster loses its traffic in one direction. No connection closes and no write fails, so the
+// nodes must notice the missing messages.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

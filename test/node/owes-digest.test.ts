@@ -1,10 +1,10 @@
-// For which instances a comparison waits.
+// Which instances `compare` waits for.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { owesDigest } from '../../src/node/application/source-choice.ts'
 
-/** n3 takes no commands, as its last report says. The log has the state of its repair, and the report has the step. */
+/** The last report of n3 says that it is blocked. `state` comes from the log, and `step` from that report. */
 function owes(state: string, step: string): boolean {
   const application = { digestIndex: 9, instances: [{ member: 'n3', repair: { index: 5, state } }] }
   const report = { machine: { digest: true }, digest: null, repair: { index: 5, step } }
