@@ -31,6 +31,7 @@ import { encodeEntry } from '../storage/log/record.ts'
 import { KnownPeersFile } from '../storage/small-files/known-peers.ts'
 import type { Identity } from '../storage/small-files/metafile.ts'
 import { PastFile } from '../storage/small-files/past-file.ts'
+import { SymptomsFile } from '../storage/small-files/symptoms-file.ts'
 import { type DurableStorage, openStorage } from '../storage/storage.ts'
 import { Activity, sampleEveryMs } from '../telemetry/activity.ts'
 import { openAuditJournal } from '../telemetry/audit-journal.ts'
@@ -179,6 +180,7 @@ async function assemble(
     const { application, listener } = await openReceivers(config, { storage, logger, onFatal })
     const isCompared = application !== null && config.compareApplications
     const past = isCompared ? await PastFile.open(resultsFileOptions(config, storage, logger)) : null
+    const symptomStore = await SymptomsFile.open(storage.background, config.dataDir)
     const { identity } = storage
     const join = (newcomer: Newcomer) => node.join(newcomer, joinTimeoutMs)
     const answer = answerAsMember(identity, () => node.cluster(), join)
@@ -210,6 +212,7 @@ async function assemble(
       delivery: application?.delivery ?? null,
       listener,
       past,
+      symptomStore,
       digest: commandDigest,
       clock: systemClock,
       random: Math.random,

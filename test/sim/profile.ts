@@ -76,6 +76,8 @@ export interface NodeSettings {
 
 export interface Profile extends NodeSettings {
   readonly seed: number
+  /** The history checks the status, so nodes keep their counts of failed calls across restarts. */
+  readonly checksStatus?: boolean
   /** Clients also use sessions, locks, transactions, queues and schedules. */
   readonly hasSessions: boolean
   /** Null: the machines stay the same, unless an operator changes the members. */

@@ -24,6 +24,7 @@ import type {
   Peer,
   Run,
   Storage,
+  SymptomStore,
   Transport,
 } from '../ports.ts'
 import { Clocks } from './clocks.ts'
@@ -50,6 +51,8 @@ export interface NodeOptions {
   readonly listener?: Listener | null
   /** Keeps the hashes of the application's results. Without it, this node takes no part in the comparison. */
   readonly past?: PastStore | null
+  /** Without it, each process begins to count failed calls anew. */
+  readonly symptomStore?: SymptomStore | null
   /** Distinguishes commands with the same idempotency key. */
   readonly digest: Digest
   readonly clock: Clock

@@ -1,17 +1,14 @@
 // Decides whether most calls of one kind have failed for ten seconds. It has no timer, and a success only raises a
 // counter. So a healthy node pays almost nothing for it.
 
+import type { TallyMark as Mark, SavedTally } from '../ports.ts'
+
 const windowMs = 10_000
 const markEveryMs = 500
 /** Without further calls, nothing shows whether the fault has ended. So the verdict then stays for this long. */
 const quietMs = 50_000
-
-/** The totals just after a failure. */
-interface Mark {
-  readonly atMs: number
-  readonly failures: number
-  readonly successes: number
-}
+/** The restart may have fixed the cause, so the error must not look new. */
+const earlier = '(before the node restarted) '
 
 export class FailureTally {
   #successes = 0
@@ -44,7 +41,31 @@ export class FailureTally {
     return this.#verdict === null || this.#isOver(this.#verdict, nowMs) ? null : this.#lastError
   }
 
+  /** The state, with times that are relative to now. Null when no failure counts any more. */
+  save(nowMs: number): SavedTally | null {
+    if (this.#isOver(this.#last, nowMs)) return null
+    const marks = this.#marks.map((mark) => moved(mark, -nowMs))
+    const verdict = this.#verdict && moved(this.#verdict, -nowMs)
+    return { successes: this.#successes, last: moved(this.#last, -nowMs), lastError: this.#lastError, marks, verdict }
+  }
+
+  /**
+   * Continues with the state that an earlier process saved at `savedMs`. The time since then makes a verdict older, but
+   * does not count as time in which calls have failed.
+   */
+  restore({ successes, last, lastError, marks, verdict }: SavedTally, savedMs: number, nowMs: number): void {
+    this.#successes = successes
+    this.#last = moved(last, savedMs)
+    this.#lastError = lastError.startsWith(earlier) ? lastError : earlier + lastError
+    this.#marks = marks.map((mark) => moved(mark, nowMs))
+    this.#verdict = verdict && moved(verdict, savedMs)
+  }
+
   #isOver({ atMs, successes }: Mark, nowMs: number): boolean {
     return nowMs - atMs >= (this.#successes > successes ? windowMs : quietMs)
   }
+}
+
+function moved(mark: Mark, byMs: number): Mark {
+  return { ...mark, atMs: mark.atMs + byMs }
 }

@@ -3,7 +3,7 @@
 
 import { ProposalError, type ReadError } from '../../base/errors.ts'
 import type { AppliedCommand, CallKind, FailingCalls, NewCommand } from '../contract.ts'
-import type { Clock } from '../ports.ts'
+import type { Clock, SavedTallies } from '../ports.ts'
 import { FailureTally } from './failure-tally.ts'
 
 type CallError = ProposalError | ReadError
@@ -116,5 +116,22 @@ export class Symptoms {
     const errors = Object.entries(this.#tallies).map(([kind, tally]) => [kind, tally.lastingError(nowMs)] as const)
     const failing = errors.filter(([, error]) => error !== null)
     return failing.length === 0 ? null : Object.fromEntries(failing)
+  }
+
+  /** Null when no failure counts any more. */
+  save(nowMs: number): SavedTallies | null {
+    const counting = Object.entries(this.#tallies).flatMap(([kind, tally]) => {
+      const saved = tally.save(nowMs)
+      return saved === null ? [] : [[kind, saved] as const]
+    })
+    return counting.length === 0 ? null : Object.fromEntries(counting)
+  }
+
+  restore(tallies: SavedTallies, ageMs: number): void {
+    const nowMs = this.#clock.monotonicMs()
+    for (const [kind, tally] of Object.entries(this.#tallies)) {
+      const saved = tallies[kind]
+      if (saved !== undefined) tally.restore(saved, nowMs - ageMs, nowMs)
+    }
   }
 }

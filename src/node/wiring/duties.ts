@@ -35,6 +35,7 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     parts.relay,
     parts.contacts,
     parts.status,
+    parts.symptomKeeper,
     parts.storeComparer,
     ...(options.delivery === null ? [] : [parts.resultComparer, parts.repairs]),
     // The report includes what the duties above have found.

@@ -160,7 +160,7 @@ export class Loop implements Turns {
   /** Transfers leadership, lets requests in progress finish, and closes everything. `graceMs` bounds the wait. */
   async stop(graceMs: number): Promise<void> {
     const { transport, delivery, storage } = this.#options
-    const { proposals, knownPeers } = this.parts
+    const { proposals, knownPeers, ownResults, symptomKeeper } = this.parts
     if (this.core.state === 'running') {
       this.core.become('stopping')
       proposals.refuseQueued()
@@ -169,7 +169,7 @@ export class Loop implements Turns {
     if (this.core.state === 'stopped') return
     this.core.halt()
     await Promise.allSettled([delivery?.close(), this.#options.listener?.close()])
-    await Promise.allSettled([transport.close(), knownPeers.close(), this.parts.ownResults.save()])
+    await Promise.allSettled([transport.close(), knownPeers.close(), ownResults.save(), symptomKeeper.settled()])
     await Promise.allSettled([storage.close()])
   }
 

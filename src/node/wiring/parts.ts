@@ -41,6 +41,7 @@ import { Fetcher } from '../standby/fetcher.ts'
 import { Relay } from '../standby/relay.ts'
 import { Reporter } from '../status/reporter.ts'
 import { Status } from '../status/status.ts'
+import { SymptomKeeper } from '../status/symptom-keeper.ts'
 import { ResultsOfOthers } from '../writes/known-results.ts'
 import { LeaderChanges } from '../writes/leader-changes.ts'
 import { Proposals } from '../writes/proposals.ts'
@@ -55,6 +56,7 @@ export function createParts(core: Core) {
   const { id, clock } = core.options
   const lags = new Lags()
   const symptoms = new Symptoms(clock)
+  const symptomKeeper = new SymptomKeeper(core.options, symptoms)
   const proposals = new Proposals(core)
   const reports = new MemberReports(core)
   const snapshots = new Snapshots(core)
@@ -157,6 +159,7 @@ export function createParts(core: Core) {
   return {
     lags,
     symptoms,
+    symptomKeeper,
     listeners,
     proposals,
     resultsOfOthers,

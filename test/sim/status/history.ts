@@ -59,7 +59,7 @@ export function runPlot(plot: Plot, listener: ((line: string) => void) | null = 
 
 function profileOf({ members, learners, receiver }: Plot): Profile {
   const calm = calmProfile(members)
-  const profile = { ...calm, learners, reserveBytes: 40_000 }
+  const profile = { ...calm, learners, reserveBytes: 40_000, checksStatus: true }
   if (receiver === 'listener') return { ...profile, listener: 'plain' }
   const machine = { deterministic: true, digest: true, firstRelease: 1, isUpgraded: false }
   const hooks = { hidesPosition: false, offersSnapshots: true }

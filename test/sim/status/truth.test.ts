@@ -15,9 +15,18 @@ async function play(plot: Partial<Plot>): Promise<number> {
 }
 
 const plots: Readonly<Record<string, Partial<Plot>>> = {
-  'applications that print a warning before their results': { faults: [['noisy-application', 'all']] },
+  'applications that print a warning before their results': { seed: 3, faults: [['noisy-application', 'all']] },
   'a follower whose forwarded writes vanish': { faults: [['black-hole', 'other']] },
   'workers that hang': { members: 1, faults: [['hanging-workers', 'all']] },
+  'failing commands on a node that also keeps crashing': {
+    seed: 634_681_674,
+    receiver: 'none',
+    calmMs: 3000,
+    faults: [
+      ['noisy-application', 'other'],
+      ['crashing-node', 'other'],
+    ],
+  },
   'a node that is down': { faults: [['dead-node', 'other']] },
   'a listener that is down': { receiver: 'listener', faults: [['dead-application', 'other']] },
   'an instance whose results differ': { faults: [['wrong-application', 'leader']] },
