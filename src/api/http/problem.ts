@@ -68,7 +68,7 @@ export const codes = {
   'queue-full': [507, 'The queue would exceed its maxWaiting or maxBytes. Nothing changed'],
   'read-timeout': [504, 'No quorum confirmed the read in time'],
   'request-timeout': [408, 'The request did not arrive in time'],
-  'result-unknown': [504, 'The command was applied, but no node keeps its result'],
+  'result-unknown': [504, 'The command was applied, but this node cannot get its result'],
   'session-ended': [410, 'The session has ended, or never existed'],
   'set-aside': [503, 'The application of this node differs from the majority. Use another node'],
   'shutting-down': [503, 'The node is shutting down', 5],

@@ -3,7 +3,7 @@
 
 import { ProposalError, type ProposalErrorCode } from '../../base/errors.ts'
 import type { EntryId } from '../../raft/entry.ts'
-import type { CommandResult, CommittedCommand, ProposalCounters } from '../contract.ts'
+import type { AppliedCommand, CommandResult, CommittedCommand, ProposalCounters } from '../contract.ts'
 import type { Pending, PendingProposals } from './pending.ts'
 
 export class Outcomes {
@@ -73,8 +73,7 @@ export class Outcomes {
 
   /** The command was applied, but its result is lost. */
   resultUnknown(pending: Pending, why: string, place: EntryId | null = placeOf(pending)): void {
-    const sentence = `The command was applied at index ${place?.index}, but its result is unknown: ${why}`
-    this.fail(pending, 'result-unknown', 'committed', sentence, place)
+    this.fail(pending, 'result-unknown', 'committed', unknownResultText(place?.index, why), place)
   }
 
   skipped(pending: Pending, index: number, reason: string): void {
@@ -125,6 +124,24 @@ export class Outcomes {
     if (mayCommitLater) pending.batch?.failed(pending, error)
     pending.answer(error)
   }
+}
+
+/** An instance can be set aside while the first results of a batch wait for the last one. They may then be wrong. */
+export function withoutResults(
+  answers: readonly (AppliedCommand | ProposalError)[],
+  lines: readonly number[],
+): readonly (AppliedCommand | ProposalError)[] {
+  const withheld = new Set(lines)
+  return answers.map((answer, at) => {
+    if (answer instanceof ProposalError || !withheld.has(at)) return answer
+    const { index, term } = answer
+    const sentence = unknownResultText(index, 'the instance that gave it has been set aside since')
+    return new ProposalError('result-unknown', 'committed', sentence, { index, term })
+  })
+}
+
+function unknownResultText(index: number | undefined, why: string): string {
+  return `The command was applied at index ${index}, but its result is unknown: ${why}`
 }
 
 function placeOf({ stage }: Pending): EntryId | null {

@@ -19,6 +19,7 @@ import {
 import type { Core } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { BatchWait } from './batch-wait.ts'
+import { withoutResults } from './outcomes.ts'
 import { type Answer, Batch } from './pending.ts'
 import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
@@ -88,10 +89,14 @@ export class Routing implements Duty {
       let left = commands.length
       if (left === 0) resolve(answers)
       const batch = commands.length > 1 ? new Batch() : null
+      /** Lines whose results have come from this node's instance, before it was set aside. */
+      const ownResults: number[] = []
       commands.forEach((command, at) => {
         this.#take(command, wait, nowMs, timeoutMs, batch, (answer) => {
+          const { isSetAside } = this.#core
           answers[at] = answer
-          if (--left === 0) resolve(answers)
+          if (!isSetAside && wait === 'applied' && command.kind !== 'store') ownResults.push(at)
+          if (--left === 0) resolve(isSetAside ? withoutResults(answers, ownResults) : answers)
         })
       })
     })

@@ -288,6 +288,11 @@ const setAsideBugs: readonly PlantedBug[] = [
   ),
   shownBy(
     'differences',
+    'a batch that waits when its node is set aside',
+    bug('batch keeps wrong results', 'node/writes/routing.ts', 'ownResults.push(at)', 'ownResults.push(-1)'),
+  ),
+  shownBy(
+    'differences',
     'a leader that is set aside refuses commands',
     bug(
       'set-aside instance keeps leading',

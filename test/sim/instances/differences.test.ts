@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ProposalError } from '../../../src/base/errors.ts'
 import { encodeSet } from '../../../src/store/command.ts'
 import type { Scene } from '../scene.ts'
 import { flawsOf, isTrueOf } from './deviation.ts'
@@ -94,6 +95,25 @@ test('requests that wait when their node is set aside get nothing of its instanc
     for (const end of answers)
       assert.doesNotMatch(end.status === 'fulfilled' ? JSON.stringify(end) : 'flawed', /flawed/)
     assert.equal(findingOf(scene, leader), null)
+  }))
+
+// Seed 729280740.
+test('a batch that waits when its node is set aside keeps only the results of other instances and of the store', () =>
+  play({}, (scene, _, follower) => {
+    follower.app.goWrong('shown')
+    const index = proposeTelling(scene, follower, 'early-')
+    follower.app.delayMs = 2000
+    const repeat = command(scene.invariants.committed(index)?.entry.key)
+    const set = { kind: 'store', payload: encodeSet('a', Buffer.from('1'), null) } as const
+    const batch = follower.node?.proposeBatch([repeat, set, command('late')], 'applied', 20_000)
+    const [early, ...others] = scene.result(batch)
+    assert.ok(follower.isSetAside)
+    assert.ok(early instanceof ProposalError)
+    assert.deepEqual([early.code, early.outcome, early.committed?.index], ['result-unknown', 'committed', index])
+    assert.deepEqual(
+      others.map((answer) => 'result' in answer && !JSON.stringify(answer).includes('flawed')),
+      [true, true],
+    )
   }))
 
 test('a node that is set aside gives its kept results to no other member', () =>
