@@ -51,7 +51,7 @@ export interface NodeOptions {
   readonly listener?: Listener | null
   /** Keeps the hashes of the application's results. Without it, this node takes no part in the comparison. */
   readonly past?: PastStore | null
-  /** Without it, each process begins to count failed calls anew. */
+  /** Saves the counts of failed calls. Without it, a restart resets them to zero. */
   readonly symptomStore?: SymptomStore | null
   /** Distinguishes commands with the same idempotency key. */
   readonly digest: Digest

@@ -1,5 +1,5 @@
 // Saves the counts of failed calls for the next process of this node. Calls must fail for ten seconds before the status
-// shows it. If each process began to count anew, the status would say that all is well after every restart.
+// shows it. If a restart reset the counts, the status would say that all is well for the next ten seconds.
 
 import type { NodeOptions } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
