@@ -121,6 +121,15 @@ export interface SkipOptions extends CallOptions {
    * has.
    */
   readonly force?: boolean
+  /** Also refuses if a listener has taken the command, or may have. It cannot be combined with `force`. */
+  readonly strict?: boolean
+}
+
+export interface BarrierOptions extends CallOptions {
+  /** `lease` needs no round trip, if the node allows it. */
+  readonly mode?: 'read-index' | 'lease'
+  /** `delivered` also waits for this node's listener. */
+  readonly wait?: 'delivered'
 }
 
 export interface MembershipOptions extends CallOptions {
@@ -135,8 +144,8 @@ export interface AddMemberOptions extends MembershipOptions {
 
 /**
  * Calls are repeated until their deadline if the failure may be transient. Calls for the current state (`leader`,
- * `status`, …) are sent only once. With several addresses, "this node" is the first one for `barrier`, `isLeader` and
- * `snapshot`. For all other calls, it is the one in use.
+ * `status`, …) are sent only once. With several addresses, "this node" is the first one for `barrier`, `isLeader`,
+ * `snapshot` and deliveries. For all other calls, it is the one in use.
  */
 export interface Client extends JobAndLockCalls, Operations {
   /**
@@ -146,7 +155,7 @@ export interface Client extends JobAndLockCalls, Operations {
    */
   propose<Result = unknown>(
     command: unknown,
-    options?: ProposeOptions & { readonly wait?: 'applied' },
+    options?: ProposeOptions & { readonly wait?: 'applied' | 'delivered' },
   ): Promise<Applied<Result>>
   propose(command: unknown, options: ProposeOptions & { readonly wait: 'committed' }): Promise<Committed>
   /**
@@ -156,7 +165,7 @@ export interface Client extends JobAndLockCalls, Operations {
    */
   proposeBatch<Result = unknown>(
     commands: readonly unknown[],
-    options?: ProposeOptions & { readonly wait?: 'applied' },
+    options?: ProposeOptions & { readonly wait?: 'applied' | 'delivered' },
   ): Promise<readonly (Applied<Result> | SidecarError)[]>
   proposeBatch(
     commands: readonly unknown[],
@@ -168,10 +177,12 @@ export interface Client extends JobAndLockCalls, Operations {
    */
   transaction(transaction: Transaction, options?: TransactionOptions): Promise<TransactionResponse>
   /**
-   * After this, reads from this node's application are linearizable. The mode `lease` needs no round trip, if the node
-   * allows it.
+   * Waits until this node's listener has every committed command. `position` is its last command. A read is
+   * linearizable if it finds at least that position in the listener's database.
    */
-  barrier(options?: CallOptions & { readonly mode?: 'read-index' | 'lease' }): Promise<BarrierResponse>
+  barrier(options: BarrierOptions & { readonly wait: 'delivered' }): Promise<Required<BarrierResponse>>
+  /** After this, reads from this node's application are linearizable, if it has hooks. */
+  barrier(options?: BarrierOptions): Promise<BarrierResponse>
   /** Null when this node knows no leader, or when it led and a quorum no longer confirms it. */
   leader(options?: NowOptions): Promise<LeaderResponse | null>
   /** Whether this node leads and a quorum has recently confirmed it. */
@@ -264,9 +275,9 @@ export function createClient(options: ClientOptions = {}): Client {
       proposeBatch(caller, commands, options) as Promise<never>,
     kv: createKeyValue(caller, transactions, session),
     transaction: (transaction, options) => transactions.run(transaction, options),
-    barrier: async (options) =>
-      await caller.callRequest(
-        toFirst(requestOf('barrier', 'GET /v1/barrier', options, { ...call, mode: '?mode' })),
+    barrier: async (options?: BarrierOptions) =>
+      await caller.callRequest<never>(
+        toFirst(requestOf('barrier', 'GET /v1/barrier', options, { ...call, mode: '?mode', wait: '?wait' })),
         options,
       ),
     leader: (options) => leader('leader', options),
@@ -288,8 +299,11 @@ export function createClient(options: ClientOptions = {}): Client {
     setMaxVoters: (maxVoters, options) =>
       changeMember('setMaxVoters', 'PUT /v1/voters', options, JSON.stringify({ maxVoters })),
     // A repeated request cannot skip another command.
-    skip: (index, options) =>
-      caller.call('skip', `POST /v1/commands/${index}/skip`, options, { ...call, force: '?force' }),
+    skip(index, options) {
+      // A node of release 0.7 would refuse `strict=false`.
+      const places = { ...call, force: '?force', strict: options?.strict === false ? '' : '?strict' }
+      return caller.call('skip', `POST /v1/commands/${index}/skip`, options, places)
+    },
     async transfer(to, options) {
       const timeoutMs = options?.timeoutMs ?? 10_000
       // The sidecar takes 100ms to 60s.

@@ -6,6 +6,7 @@ import type { Caller, CallOptions } from './calls/caller.ts'
 import { Gathering } from './calls/gathering.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { type Body, call, idempotencyKey, jsonOf, requestOf } from './calls/request.ts'
+import type { Node } from './calls/send.ts'
 import { isVersion, versionRange } from './version.ts'
 
 const maxBatchKeyLength = 255 - '/10000'.length
@@ -16,8 +17,11 @@ export interface ProposeOptions extends CallOptions {
    * Default: a new key.
    */
   readonly key?: string
-  /** When to answer. Default: `applied`. */
-  readonly wait?: 'applied' | 'committed'
+  /**
+   * When to answer. `committed`: a majority has the command. `applied`, the default: this node's hooks have applied it.
+   * `delivered` also waits for a listener, and always asks the first address.
+   */
+  readonly wait?: 'applied' | 'committed' | 'delivered'
   /** W3C trace context. It travels through the log to the application's hooks. */
   readonly traceparent?: string
   /**
@@ -39,18 +43,24 @@ const batchTarget = 'POST /v1/commands/batch'
 
 export function createPropose(caller: Caller): (command: unknown, options?: ProposeOptions) => Promise<never> {
   // A request has only one `wait` and one version.
-  const gatherings = { applied: new Map<number, Gathering>(), committed: new Map<number, Gathering>() }
+  const gatherings = {
+    applied: new Map<number, Gathering>(),
+    committed: new Map<number, Gathering>(),
+    delivered: new Map<number, Gathering>(),
+  }
   function gatheringFor(wait: keyof typeof gatherings, version: number): Gathering {
     let gathering = gatherings[wait].get(version)
     if (gathering === undefined) {
       const query = { ...(wait !== 'applied' && { wait }), ...(version !== 1 && { version: String(version) }) }
-      gathering = new Gathering(writeTogether(caller, batchTarget, query))
+      gathering = new Gathering(writeTogether(caller, batchTarget, query, nodeFor(caller, wait)))
       gatherings[wait].set(version, gathering)
     }
     return gathering
   }
-  const alone = (options: ProposeOptions | undefined, ...body: Body) =>
-    caller.write<never, ProposeOptions>('propose', 'POST /v1/commands', toSend(options), places, ...body)
+  const alone = async (options: ProposeOptions | undefined, ...body: Body) => {
+    const request = requestOf('propose', 'POST /v1/commands', toSend(options), places, ...body)
+    return await caller.writeRequest<never>({ ...request, node: nodeFor(caller, options?.wait) }, options)
+  }
   return async (command, options) => {
     const version = versionOf('propose', options)
     if (command instanceof Uint8Array) return await alone(options, new Uint8Array(command), 'application/octet-stream')
@@ -86,7 +96,8 @@ export async function proposeBatch(
     )
     const results: unknown[] = commands.map(() => null)
     if (results.length === 0) return results
-    const { errors, failure } = await sendBatch(caller, request, results.length, options, (at, answer) => {
+    const node = nodeFor(caller, options?.wait)
+    const { errors, failure } = await sendBatch(caller, { ...request, node }, results.length, options, (at, answer) => {
       results[at] = answer
     })
     if (failure !== null) throw failure
@@ -95,6 +106,11 @@ export async function proposeBatch(
   return await (options?.key === undefined
     ? caller.keys.use(commands.length, send)
     : send(idempotencyKey(options.key, maxBatchKeyLength)))
+}
+
+/** After a delivery to the listener of another node, the caller would not find its write in its own database. */
+function nodeFor(caller: Caller, wait: ProposeOptions['wait']): Node | undefined {
+  return wait === 'delivered' ? caller.nodes.first : undefined
 }
 
 /** Throws TypeError for an invalid version. `name` is the function that was called. */

@@ -7,6 +7,7 @@ import type { Caller, CallOptions } from './caller.ts'
 import type { Call, Together } from './gathering.ts'
 import { type ApiRequest, requestOf } from './request.ts'
 import { isTransient } from './retries.ts'
+import type { Node } from './send.ts'
 
 export interface BatchEnd {
   /** For each line without an answer: its error, with the outcome of all attempts. */
@@ -35,7 +36,7 @@ export async function sendBatch(
   const note = (at: number, error: SidecarError) => errors.set(at, afterEarlier(errors.get(at) ?? null, error))
 
   async function attempt(attemptMs: number): Promise<void> {
-    const node = caller.nodes.current
+    const node = request.node ?? caller.nodes.current
     let results: readonly object[]
     try {
       results = resultsOf(await caller.attempt(request, attemptMs, options?.signal), count)
@@ -68,7 +69,7 @@ export async function sendBatch(
   }
 
   try {
-    await caller.repeat(options, attempt)
+    await caller.repeat(options, attempt, request.node)
     return { errors, failure: null }
   } catch (error) {
     if (!(error instanceof SidecarError)) throw error
@@ -91,14 +92,14 @@ function resultsOf(answer: unknown, count: number): readonly object[] {
   throw malformed(`The sidecar did not answer with one result for each of ${count} commands`, 200, true)
 }
 
-/** Sends gathered writes to a route that takes lines. */
-export function writeTogether(caller: Caller, target: string, query: ApiRequest['query'] = {}): Together {
+/** Sends gathered writes to a route that takes lines. With `node`, only that node gets them. */
+export function writeTogether(caller: Caller, target: string, query: ApiRequest['query'] = {}, node?: Node): Together {
   const { method, path } = requestOf('', target, {}, {})
   return (calls, timeoutMs) =>
     caller.keys.use(calls.length, async (key) => {
       const body = calls.map(({ line }) => line).join('\n')
       const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
-      const request = { method, path, query, headers, body }
+      const request = { method, path, query, headers, body, node }
       const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
       // The sidecar may take fewer commands at a time than the request has. A finish may have an earlier form.
       const mayPassAlone = ({ status, code }: SidecarError) =>

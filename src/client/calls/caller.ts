@@ -192,7 +192,7 @@ export class Caller {
   async writeRequest<Answer>(request: ApiRequest, options: RepeatOptions | undefined): Promise<Answer> {
     const sendWith = (key: string) => {
       const keyed = { ...request, headers: { ...request.headers, 'idempotency-key': key } }
-      return this.repeat(options, (attemptMs) => this.attempt(keyed, attemptMs, options?.signal))
+      return this.repeat(options, (attemptMs) => this.attempt(keyed, attemptMs, options?.signal), request.node)
     }
     const chosen = request.headers['idempotency-key']
     return (await (chosen === undefined ? this.keys.use(1, sendWith) : sendWith(idempotencyKey(chosen)))) as Answer
@@ -221,7 +221,8 @@ export class Caller {
         const givesUp = options?.awaitsUpgrade === false && error.code === 'upgrade-pending'
         const mayRepeat = !givesUp && (mayMove || this.mayRepeat(error, failure === null))
         // The pause that one node asks for does not apply to the next one.
-        const pauseMs = failure === null && this.nodes.mayHelp(error) ? null : error.retryAfterMs
+        const pauseMs =
+          failure === null && onlyNode === undefined && this.nodes.mayHelp(error) ? null : error.retryAfterMs
         failure = afterEarlier(failure, error)
         if (!mayRepeat || !(await retries.again(pauseMs))) throw failure
         if (isAway(error) && nowMs() - startedMs >= quietOutageMs) this.reportOutage(error)
