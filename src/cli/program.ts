@@ -162,6 +162,12 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     )
     .addOption(
       new Option(
+        '--delivered',
+        "with --wait: also wait until this node's listener has taken every committed command",
+      ).implies({ wait: true }),
+    )
+    .addOption(
+      new Option(
         '--safe-to-stop',
         'only say whether writes continue without this node; exit code 0 only when that is known',
       ).conflicts(['watch', 'wait']),
@@ -242,7 +248,11 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       'idempotency key: a command that is proposed again with the same key takes effect only once (default: a new key)',
       parseKey,
     )
-    .addOption(new Option('--wait <until>', 'what to wait for').choices(['applied', 'committed']).default('applied'))
+    .addOption(
+      new Option('--wait <until>', "what to wait for; only delivered waits for this node's listener")
+        .choices(['applied', 'committed', 'delivered'])
+        .default('applied'),
+    )
     .action(
       call(async (client, json: string | undefined, options: ProposalOptions) =>
         propose(client, await commandOf(json, options, environment), options),

@@ -737,7 +737,7 @@ describe('wrong command lines', () => {
       ['propose', '{a:1}'],
       /^raft-sidecar: Not JSON: \{a:1\}; quote it for the shell, or send bytes with --bytes-file\n$/,
     ],
-    [['propose', '1', '--wait', 'never'], /Allowed choices are applied, committed\./],
+    [['propose', '1', '--wait', 'never'], /Allowed choices are applied, committed, delivered\./],
     [['propose', '--bytes-file', '/nowhere'], /^raft-sidecar: Cannot read \/nowhere: ENOENT/],
     [['propose', '--bytes-file', '/'], /^raft-sidecar: \/ is a directory: give a file\n$/],
     [['delete'], /Give either a key or --prefix\n$/],

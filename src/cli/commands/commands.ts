@@ -3,6 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { messageOf } from '../../base/errors.ts'
 import type { Client, KeyEvent, Leader, LoggedCommand, Transaction, WriteOptions } from '../../client/client.ts'
+import { hasCode } from '../../client/error.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, serviceAdvice, usageError } from '../failure.ts'
 import { given, parseDocument, parseValue } from '../input.ts'
@@ -20,7 +21,7 @@ export interface TimeoutOption {
 
 export interface ProposeOptions extends TimeoutOption {
   readonly key?: string
-  readonly wait: 'applied' | 'committed'
+  readonly wait: 'applied' | 'committed' | 'delivered'
 }
 
 export interface ConditionOptions extends TimeoutOption {
@@ -48,6 +49,8 @@ export interface StatusOptions {
   readonly watch?: boolean
   /** How long to wait until the node is ready. True for the default. */
   readonly wait?: number | true
+  /** Whether to wait for a listener too. */
+  readonly delivered?: boolean
   readonly instance?: string
 }
 
@@ -64,20 +67,26 @@ const waitAdvice = 'To wait for it, run `raft-sidecar status --wait`.'
 /** Yields once, or repeatedly with `watch`. */
 export async function* showStatus(
   client: Client,
-  { watch = false, wait, instance }: StatusOptions,
+  { watch = false, wait, delivered = false, instance }: StatusOptions,
   waiting: Waiting,
 ): AsyncGenerator<Printed> {
   const timeoutMs = wait === true ? defaultWaitMs : wait
   const unreachable = instance === undefined ? '' : `; ${serviceAdvice(instance)}`
-  const isReady = timeoutMs === undefined || (await waitUntilReady(client, timeoutMs, unreachable, waiting))
+  const check = async (leftMs: number) =>
+    (await whyNotReady(client, unreachable)) ??
+    (await whyApplicationIsNotReady(client, unreachable)) ??
+    (delivered ? await whyNotDelivered(client, leftMs) : null)
+  const reason = timeoutMs === undefined ? null : await waitUntilReady(check, timeoutMs, waiting)
   for (;;) {
     const status = await client.status()
     // A rolling restart uses `--wait`, and is how a full store gets a higher limit.
-    const isWell = wait === undefined ? !isCritical(status) : status.acceptsWrites && isReady
+    const isWell = wait === undefined ? !isCritical(status) : status.acceptsWrites && reason === null
     const exitCode = isWell ? cliExitCodes.ok : cliExitCodes.refused
     const problems = status.problems.map((each) => (each.next === waitAdvice ? { ...each, next: null } : each))
     const text = statusScreen(wait === undefined ? status : { ...status, problems }, Date.now())
     yield { json: status, text, exitCode, replaces: watch }
+    // The screen may lack the cause, because a listener becomes a problem only after it has failed for a while.
+    if (delivered && reason !== null) throw new CliFailure(exitCode, 'not-delivered', `Gave up waiting: ${reason}`)
     if (!watch) return
     await delay(statusEveryMs)
   }
@@ -91,29 +100,26 @@ export interface Waiting {
   hasFailed(): boolean
 }
 
-/**
- * False when the node is not ready in time. The status then says what is wrong. `advice` follows the reason while the
- * sidecar cannot be reached.
- */
+/** Repeats `check` until it returns null. Otherwise it resolves with the last reason why the node is not ready. */
 async function waitUntilReady(
-  client: Client,
+  check: (leftMs: number) => Promise<string | null>,
   timeoutMs: number,
-  advice: string,
   { tell, hasFailed }: Waiting,
-): Promise<boolean> {
+): Promise<string | null> {
   const startMs = performance.now()
   for (let told = ''; ; ) {
-    const reason = (await whyNotReady(client, advice)) ?? (await whyApplicationIsNotReady(client, advice))
+    const reason = (await check(startMs + timeoutMs - performance.now()))?.replace(` ${waitAdvice}`, '') ?? null
     const waitedMs = performance.now() - startMs
-    if (reason === null || waitedMs >= timeoutMs || hasFailed()) return reason === null
+    if (reason === null || waitedMs >= timeoutMs || hasFailed()) return reason
     if (waitedMs >= quietMs && reason !== told) {
       told = reason
-      tell(reason.replace(` ${waitAdvice}`, ''))
+      tell(reason)
     }
     await delay(statusEveryMs)
   }
 }
 
+/** `advice` follows the reason while the sidecar cannot be reached. */
 function whyNotReady(client: Client, advice: string): Promise<string | null> {
   return client.ready().then(
     ({ ready, detail }) => (ready ? null : (/^\[-\](.*)/m.exec(detail)?.[1] ?? 'the node is not ready')),
@@ -130,6 +136,20 @@ async function whyApplicationIsNotReady(client: Client, advice: string): Promise
   if ((await client.status()).application === null) return null
   const failure = await client.barrier({ timeoutMs: barrierMs }).then(() => null, messageOf)
   return (await whyNotReady(client, advice)) ?? failure
+}
+
+/** Null for a node without a listener, so that one script serves all machines. */
+async function whyNotDelivered(client: Client, leftMs: number): Promise<string | null> {
+  if (!(await client.status()).listener) return null
+  const timeoutMs = Math.min(Math.max(leftMs, statusEveryMs), barrierMs)
+  try {
+    await client.barrier({ wait: 'delivered', timeoutMs })
+    return null
+  } catch (error) {
+    // Waiting does not help with a node of an earlier release.
+    if (hasCode(error, 'invalid-parameter')) throw error
+    return messageOf(error)
+  }
 }
 
 export async function showWhy(client: Client): Promise<Printed> {
@@ -208,6 +228,11 @@ export async function propose(client: Client, command: unknown, options: Propose
   if (options.wait === 'committed') {
     const committed = await client.propose(command, { ...asked, wait: 'committed' })
     return { json: committed, text: `Committed ${place(committed)}${repeated(committed)}` }
+  }
+  if (options.wait === 'delivered') {
+    const delivered = await client.propose(command, { ...asked, wait: 'delivered' })
+    const result = delivered.result === null ? '' : `: ${jsonOf(delivered.result)}`
+    return { json: delivered, text: `Delivered ${place(delivered)}${repeated(delivered)}${result}` }
   }
   const applied = await client.propose(command, asked)
   return { json: applied, text: `Applied ${place(applied)}${repeated(applied)}: ${jsonOf(applied.result)}` }
