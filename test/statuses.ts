@@ -2,6 +2,7 @@
 // Only this file lists every field, so a new field needs a default here and no change in other tests.
 
 import { describe, type StatusResponse } from '../src/api/cluster/status.ts'
+import { since } from '../src/base/cluster-version.ts'
 import type {
   ApplicationStatus,
   DiskStatus,
@@ -182,7 +183,7 @@ export function withInstances(
   const members = ['n1', 'n2', 'n3'].map((id) =>
     member(id, { report: report({ leader: 'n2', application, instance: { ...instance, ...changes[id] } }) }),
   )
-  return { clusterVersion: 10, application, machine: { ...machine, ...change }, members }
+  return { clusterVersion: since.instances, application, machine: { ...machine, ...change }, members }
 }
 
 export function nodeStatus(change: Partial<NodeStatus> = {}): NodeStatus {
@@ -190,7 +191,7 @@ export function nodeStatus(change: Partial<NodeStatus> = {}): NodeStatus {
     id: 'n1',
     role: 'follower',
     term: 3,
-    clusterVersion: 5,
+    clusterVersion: since.commandsAndKeys,
     upgradeWaitsFor: [],
     leader: { id: 'n2', term: 3, self: false, appUrl: null },
     holdsQuorum: false,

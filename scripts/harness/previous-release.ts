@@ -11,6 +11,9 @@ import { project } from '../build/compile.ts'
 /** The commit with this subject is the previous release. Name the next one when it is published. */
 const subject = 'release: version 0.4.0'
 
+/** The newest cluster version that each release supports. */
+export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10 } as const
+
 /** The released commit of each cluster version. */
 const releasedCommits: Readonly<Record<number, string>> = {
   5: '80d5300',

@@ -2,37 +2,138 @@
 // only then uses what that version brings. A released version never changes: new formats and rules need the next one.
 
 export const since = {
-  /** Commands, keys, and this table. Release 0.4.0. */
-  v5: 5,
-  /** Transactions, sessions, locks, queues, schedules and numbered keys. */
-  v6: 6,
-  /** The cluster chooses its voters. Members without a vote fetch the log from followers. */
-  v7: 7,
-  /** Short forms of transactions in the log, and of jobs in snapshots. `retry-job` also ends a backoff. */
-  v8: 8,
-  /**
-   * Release 0.5.0.
-   *
-   * A job has meta and settings of its own, and a transaction can test and change the job. There are unique keys,
-   * children, fair groups, and limits of groups and queues.
-   *
-   * A job no longer loses an attempt for a fault that is not its own. Finishes may use a reserve of the store, silent
-   * sessions get no jobs, and a retry prefers another worker. A cancelled attempt keeps its place while it stops.
-   *
-   * For the BullMQ backend: takes, places at the front and the back, finishes that delete, and numbered jobs.
-   *
-   * Also: timed pauses of queues, kept ids, the count of wide characters, data without escapes in every short form,
-   * cron steps such as 0/15, the comparison of stores, reports of backups, and the audit record.
-   */
-  v9: 9,
-  /**
-   * Release 0.6.0. Versions of the application, the comparison of its instances, and their repair.
-   *
-   * Workflows: waits that the store ends, messages, fixed outcomes of children, and updates that keep the steps.
-   * An add with `replace` gives the job its options too. Waits and failures do not grow the history on a full store.
-   */
-  v10: 10,
-  /** Release 0.7.0. Every node keeps the log that the listener of any member may lack. */
+  // Version 5, release 0.4.0.
+  /** Commands, keys, and the cluster version itself. */
+  commandsAndKeys: 5,
+
+  // Version 6. Versions 6 to 8 lie between the releases 0.4.0 and 0.5.0.
+  /** Transactions, and the tables that came with them: sessions, locks, queues and schedules. */
+  tables: 6,
+  /** A job has data, an id, a due time, a group and a priority. */
+  jobs: 6,
+  /** A client can number its idempotency keys. */
+  numberedKeys: 6,
+  /** The store keeps the timestamp of the last entry. */
+  storeTimestamp: 6,
+  /** The log sets the most bytes that the store may hold. */
+  storeLimit: 6,
+
+  // Version 7.
+  /** The cluster chooses its voters. */
+  managedVoters: 7,
+  /** Members without a vote fetch the log from followers, which relay their reports. */
+  fetching: 7,
+
+  // Version 8.
+  /** Transactions have a short form in the log. */
+  shortTransactions: 8,
+  /** Jobs have a short form in snapshots. */
+  shortJobRows: 8,
+  /** `retry-job` also ends a backoff. */
+  retryInBackoff: 8,
+
+  // Version 9, release 0.5.0.
+  /** A job has a name, meta, settings of its own, and the time of its adding. */
+  jobDetails: 9,
+  /** A transaction can test, take, change, snooze and block a job, draw a number, and publish. */
+  jobTransactions: 9,
+  /** A finish can change the meta, choose a place, name a failed step, and delete jobs. */
+  finishOptions: 9,
+  /** A job can have a unique key, and an add can replace the job that has this key. */
+  uniqueJobs: 9,
+  /** A job can have children. */
+  children: 9,
+  /** A job can go to the front or the back of its queue. */
+  places: 9,
+  /** A queue can number its jobs, as BullMQ does. */
+  numberedJobs: 9,
+  /** Groups can take turns. */
+  fairGroups: 9,
+  /** A queue can limit its backlog, and the concurrency and the rate of each group. */
+  queueLimits: 9,
+  /** The pause of a queue can end automatically. */
+  timedPauses: 9,
+  /** A queue can be deleted. */
+  deletingQueues: 9,
+  /** A chosen id outlasts its job, so limits drop jobs with such an id like any other. */
+  keptIds: 9,
+  /** The newest done jobs keep their data. */
+  keptData: 9,
+  /** A queue counts the failed jobs that it has dropped. */
+  droppedFailures: 9,
+  /** Snapshots have rows for children, stopping attempts, kept ids, kept data and groups. */
+  laterJobRows: 9,
+  /** A job loses no attempt for a fault of its worker, and a retry prefers another worker. */
+  fairBlame: 9,
+  /** The history of a job has the worker and the stack of each attempt. */
+  attemptDetails: 9,
+  /** A cancelled attempt keeps its place while it stops. */
+  stoppingAttempts: 9,
+  /** Backoffs differ a little from job to job. */
+  backoffJitter: 9,
+  /** A silent session gets no jobs. */
+  silentSessions: 9,
+  /** Attempts may use a reserve of a full store. Their failures then leave no record. */
+  reserve: 9,
+  /** The log records that the leader's disk is full. */
+  fullDisks: 9,
+  /** The size of the store counts two bytes per character of a wide text, and more of the overhead of a job. */
+  wideCharacters: 9,
+  /** The short form of every transaction holds data without escapes, and can hold names and unique keys. */
+  unescapedLines: 9,
+  /** A full table of idempotency keys forgets long results before it forgets keys. */
+  forgottenResults: 9,
+  /** A cron expression can have steps such as 0/15. */
+  cronSteps: 9,
+  /** A schedule that is set again does not repeat a time that has run. */
+  pastScheduleTimes: 9,
+  /** The members compare their stores. */
+  storeComparison: 9,
+  /** The log records each backup. */
+  backupReports: 9,
+  /** A restore can pause all queues and schedules until an operator resumes them. */
+  pausedRestores: 9,
+  /** The store keeps the audit record. */
+  audit: 9,
+
+  // Version 10, release 0.6.0.
+  /** The application has versions, and its instances are compared and repaired. */
+  instances: 10,
+  /** A finish can name its step and its waits, an update can keep the steps, and a take can ask for a lock. */
+  workflows: 10,
+  /** A job can receive messages. */
+  messages: 10,
+  /** A failed step fails its job at once, and a retry by hand runs that step again. */
+  failedSteps: 10,
+  /** A parent keeps the outcome of a child that is retried or deleted. */
+  fixedOutcomes: 10,
+  /** A job that begins to sleep while it has signals is blocked. */
+  signalsInSleep: 10,
+  /** A snooze does not copy the details of its job. */
+  sharedDetails: 10,
+  /** An add with `replace` gives the job its options too. */
+  replacingOptions: 10,
+  /** A job that does not start in time can be cancelled. */
+  jobExpiry: 10,
+  /** A job that fails for good can add a job to another queue. */
+  onFailure: 10,
+  /** A queue can delete an ended job together with its data and its id. */
+  wholeJobs: 10,
+  /** A taken job stays locked after its session is lost, unless its process has certainly ended. */
+  jobLocks: 10,
+  /** A job keeps the `traceparent` of the request that added it. */
+  jobTraces: 10,
+  /** In a fair queue, the jobs without a group keep their order when one of them is a suspect. */
+  sharedTurn: 10,
+  /** The search for a free job number leaps over long runs of chosen ids. */
+  leapingNumbers: 10,
+  /** A store that is short of room holds new jobs back, lets one family lead, and grows no history. */
+  roomRules: 10,
+  /** The size of the store counts what stays when a job is gone. */
+  countedRemains: 10,
+
+  // Version 11, release 0.7.0.
+  /** Every node keeps the log that the listener of any member may lack. */
   listeners: 11,
   /** A vote can say that its node is unconfirmed. Two nodes use this as soon as both support it. */
   unconfirmedVotes: 11,

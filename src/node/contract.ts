@@ -605,7 +605,7 @@ export interface SessionListener {
   event(event: SessionEvent): void
 }
 
-/** All else that a session does is a command of the store. The store must have `since.v6`. */
+/** All else that a session does is a command of the store. The store must have `since.tables`. */
 export interface NodeSessions {
   /** `id` must be new and random. The session ends unless it gets a stream within 10 s. Rejects with ProposalError. */
   open(id: string, label: string | null, timeoutMs: number): Promise<TableResult>

@@ -119,7 +119,7 @@ export interface CommandStateResponse extends Envelope {
   readonly state: CommandState
 }
 
-/** Asks for the hashes of the receiver's results between two indexes, from `since.v10` on. */
+/** Asks for the hashes of the receiver's results between two indexes, from `since.instances` on. */
 export interface HashesRequest extends Envelope {
   readonly type: 'HashesRequest'
   readonly after: number
@@ -133,7 +133,7 @@ export interface HashesResponse extends Omit<HashesRequest, 'type'> {
   readonly bytes: Uint8Array
 }
 
-/** Asks what the receiver's application has answered to a command, for an operator. From `since.v10` on. */
+/** Asks what the receiver's application has answered to a command, for an operator. From `since.instances` on. */
 export interface QuoteRequest extends Envelope {
   readonly type: 'QuoteRequest'
   readonly index: number
@@ -145,7 +145,7 @@ export interface QuoteResponse extends Omit<QuoteRequest, 'type'> {
 }
 
 /**
- * Asks for committed entries, from `since.v7` on. It replaces the sender's last request. See
+ * Asks for committed entries, from `since.fetching` on. It replaces the sender's last request. See
  * standby/relay.ts.
  */
 export interface FetchEntries extends Envelope {
@@ -169,7 +169,7 @@ export interface MemberReportMessage extends Envelope {
   readonly progress: readonly ReportedMember[]
 }
 
-/** Reports of members to which the receiver may have no connection, from `since.v7` on. */
+/** Reports of members to which the receiver may have no connection, from `since.fetching` on. */
 export interface RelayedReports extends Envelope {
   readonly type: 'RelayedReports'
   readonly reports: readonly RelayedReport[]

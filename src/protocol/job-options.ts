@@ -25,34 +25,34 @@ export interface JobOption {
 const addOptions = {
   id: {
     kind: 'name',
-    since: since.v6,
+    since: since.jobs,
     notFor: ['child', 'schedule'],
     about: 'While a job with this id exists, and for 24 hours after its end, nothing is added',
   },
-  delayMs: { kind: 'duration', since: since.v6, notFor: ['schedule'], about: 'The job starts after this time' },
-  atMs: { kind: 'time', since: since.v6, notFor: ['schedule'], about: 'The job starts at this time' },
+  delayMs: { kind: 'duration', since: since.jobs, notFor: ['schedule'], about: 'The job starts after this time' },
+  atMs: { kind: 'time', since: since.jobs, notFor: ['schedule'], about: 'The job starts at this time' },
   group: {
     kind: 'name',
-    since: since.v6,
+    since: since.jobs,
     about: 'Jobs of one group start in the order of adding, and one at a time by default',
   },
-  priority: { kind: 'priority', since: since.v6, about: 'Jobs with a higher number start first; 0 by default' },
-  name: { kind: 'name', since: since.v9, about: 'The kind of job, by which a worker chooses its handler' },
+  priority: { kind: 'priority', since: since.jobs, about: 'Jobs with a higher number start first; 0 by default' },
+  name: { kind: 'name', since: since.jobDetails, about: 'The kind of job, by which a worker chooses its handler' },
   unique: {
     kind: 'name',
-    since: since.v9,
+    since: since.uniqueJobs,
     notFor: ['child'],
     about: 'While a job with this key has not started, nothing is added. Once it has, the new job waits for its end',
   },
   replace: {
     kind: 'flag',
-    since: since.v9,
+    since: since.uniqueJobs,
     notFor: ['child', 'schedule'],
     about: 'With `unique`: the job that has not started gets this data, this due time and these options',
   },
   maxDelayMs: {
     kind: 'duration',
-    since: since.v9,
+    since: since.uniqueJobs,
     notFor: ['child', 'schedule'],
     about: 'With `replace`: the job is due at most this long after its first add',
   },
@@ -60,29 +60,37 @@ const addOptions = {
 
 /** The job keeps these as its `settings`, and its record shows them. Every job takes them. */
 const jobSettings = {
-  attempts: { kind: 'count', since: since.v9, about: 'How many attempts the job gets; as in its queue by default' },
+  attempts: {
+    kind: 'count',
+    since: since.jobDetails,
+    about: 'How many attempts the job gets; as in its queue by default',
+  },
   minBackoffMs: {
     kind: 'duration',
-    since: since.v9,
+    since: since.jobDetails,
     about: 'The backoff before the first retry; as in its queue by default',
   },
-  maxBackoffMs: { kind: 'duration', since: since.v9, about: 'The longest backoff; as in its queue by default' },
+  maxBackoffMs: { kind: 'duration', since: since.jobDetails, about: 'The longest backoff; as in its queue by default' },
   maxRunMs: {
     kind: 'duration',
     least: 1,
-    since: since.v9,
+    since: since.jobDetails,
     about: 'The timeout of each attempt; as in its queue by default',
   },
-  keepMs: { kind: 'duration', since: since.v9, about: 'How long a done or cancelled job and its chosen id are kept' },
+  keepMs: {
+    kind: 'duration',
+    since: since.jobDetails,
+    about: 'How long a done or cancelled job and its chosen id are kept',
+  },
   expiresMs: {
     kind: 'duration',
     least: 1,
-    since: since.v10,
+    since: since.jobExpiry,
     about: 'The job is cancelled if it has not had its first start this long after it was due',
   },
   onFailure: {
     kind: 'target',
-    since: since.v10,
+    since: since.onFailure,
     about: 'When the job fails for good, this queue gets a job with its id, error and data',
   },
 } as const satisfies Readonly<Record<string, Omit<JobOption, 'notFor'>>>

@@ -70,7 +70,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       sessions.resume(command.session, command.run)
       return done
     case 'end-session': {
-      const isDead = command.isDead === true && tables.version >= since.v10
+      const isDead = command.isDead === true && tables.version >= since.jobLocks
       const existed =
         !sessions.isOutdated(command) && sessions.end(command.session, command.isOrderly ? 'closed' : 'lost', isDead)
       tables.freeEnded(budget)
@@ -110,7 +110,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       if (tables.version >= since.unreadMessages && unreadLoopOf(queues, command.queue, command.settings) !== null)
         return 'unread-loop'
       queues.change(command.queue).configure(command.settings)
-      if (command.pauseForMs !== undefined && tables.version >= since.v9)
+      if (command.pauseForMs !== undefined && tables.version >= since.timedPauses)
         queues.change(command.queue).pauseFor(command.pauseForMs)
       return done
     case 'delete-queue': {
@@ -130,7 +130,8 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       const queue = queues.get(command.queue)
       const job = queue?.jobs.get(command.id)
       if (queue === undefined || job === undefined) return 'job-not-found'
-      if (isPausing(job) && tables.version >= since.v8) queues.change(queue.name).life.reschedule(job, now.timestampMs)
+      if (isPausing(job) && tables.version >= since.retryInBackoff)
+        queues.change(queue.name).life.reschedule(job, now.timestampMs)
       else if (job.state !== 'failed') return 'job-not-failed'
       else if (queue.mayRetry(job)) queues.change(queue.name).life.retry(job)
       else return 'unique-in-use'

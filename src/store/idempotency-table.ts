@@ -63,16 +63,16 @@ export class IdempotencyTable {
 
   /** When the table is at a limit: the cluster time of the command that must give way next. */
   blockingSinceMs(maxKeys: number, version: number): number | undefined {
-    if (version < since.v9) return this.#weight < maxKeys ? undefined : this.oldest?.clusterTimeMs
+    if (version < since.forgottenResults) return this.#weight < maxKeys ? undefined : this.oldest?.clusterTimeMs
     if (this.#weight - this.size >= maxKeys) return this.#firstLong()?.clusterTimeMs
     return this.size < maxKeys ? undefined : this.oldest?.clusterTimeMs
   }
 
   expire(clusterTimeMs: number, maxKeys: number, version: number): void {
-    if (version >= since.v9) this.#forgetLongResults(clusterTimeMs, maxKeys)
+    if (version >= since.forgottenResults) this.#forgetLongResults(clusterTimeMs, maxKeys)
     for (let oldest = this.oldest; oldest !== null; oldest = this.oldest) {
       const ageMs = clusterTimeMs - oldest.clusterTimeMs
-      const count = version >= since.v9 ? this.size : this.#weight
+      const count = version >= since.forgottenResults ? this.size : this.#weight
       const isExpired = ageMs >= keyLifetimeMs || (count > maxKeys && ageMs >= minKeyLifetimeMs)
       if (!isExpired) break
       this.#oldest++

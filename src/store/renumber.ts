@@ -67,7 +67,11 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
       const bounded = (index: number) => Math.min(moved(index), Number.MAX_SAFE_INTEGER)
       const list = command.list.map((transaction) => movedTransaction(transaction, bounded))
       // Only requests that need no digest use the short form.
-      if (hasLines(payload)) return encodeLines(list, isKnownAt(payload, since.v8) ? since.v8 : since.v9)
+      if (hasLines(payload))
+        return encodeLines(
+          list,
+          isKnownAt(payload, since.shortTransactions) ? since.shortTransactions : since.unescapedLines,
+        )
       return encodeStoreCommand({ ...command, list, digest: command.digest ?? digestOf('store', payload) })
     }
     case 'listeners':

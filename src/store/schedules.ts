@@ -80,7 +80,7 @@ export class Schedules {
     const old = this.get(name)
     const isSame = old !== undefined && JSON.stringify(old.timing) === JSON.stringify(timing)
     // An older instance of the application may set a time again that has run already.
-    const ranMs = version >= since.v9 ? (old?.lastMs ?? 0) : 0
+    const ranMs = version >= since.pastScheduleTimes ? (old?.lastMs ?? 0) : 0
     const fromMs = timing.kind === 'at' ? Math.max(timing.atMs - 1, ranMs) : now.timestampMs
     const { startMs, throughMs } = isSame ? old : { startMs: now.timestampMs, throughMs: fromMs }
     const pause = old?.isPaused && { isPaused: old.isPaused }

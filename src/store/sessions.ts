@@ -22,7 +22,7 @@ export const Session = object({
   state: oneOf('open', 'closed', 'lost'),
   /** Its client or its node has not been heard for some seconds, or it belongs to an earlier cluster. */
   isSilent: optional(oneOf(true)),
-  /** It is lost because its process has certainly ended. Only from `since.v10` on. */
+  /** It is lost because its process has certainly ended. Only from `since.jobLocks` on. */
   isDead: optional(oneOf(true)),
 })
 export type Session = ValueOf<typeof Session>

@@ -11,9 +11,9 @@ export const heapPerCountedByte = 1.5
 
 export class Size {
   bytes = 0
-  /** The part of `bytes` that counts only from `since.v9` on. */
+  /** The part of `bytes` that counts only from `since.wideCharacters` on. */
   wideBytes = 0
-  /** The part of `bytes` that counts only from `since.v10` on. */
+  /** The part of `bytes` that counts only from `since.countedRemains` on. */
   remainsBytes = 0
 
   /** `sign` is 1 to add, and -1 to take away. Returns the bytes of the text. */
@@ -31,12 +31,12 @@ export class Size {
     return this.#count(bytes, bytes, sign)
   }
 
-  /** For memory that counts from `since.v9` on. */
+  /** For memory that counts from `since.wideCharacters` on. */
   countNew(bytes: number, sign: number): number {
     return this.#count(bytes, 0, sign)
   }
 
-  /** For what may stay when its job is gone, such as the starts of a group. It counts from `since.v10` on. */
+  /** For what may stay when its job is gone, such as a group's starts. It counts from `since.countedRemains` on. */
   countRemains(bytes: number, sign: number): number {
     this.remainsBytes += sign * bytes
     return this.countFixed(bytes, sign)
@@ -44,8 +44,8 @@ export class Size {
 
   /** The count of this cluster version. */
   total(version: number): number {
-    if (version >= since.v10) return this.bytes
-    return this.bytes - this.remainsBytes - (version >= since.v9 ? 0 : this.wideBytes)
+    if (version >= since.countedRemains) return this.bytes
+    return this.bytes - this.remainsBytes - (version >= since.wideCharacters ? 0 : this.wideBytes)
   }
 
   #count(bytes: number, earlierBytes: number, sign: number): number {

@@ -119,7 +119,7 @@ export function* encodeRows(copy: RowsCopy, version: number): Generator<string, 
     yield `r ${JSON.stringify(link)}${result === undefined ? '' : `\t${result}`}\n`
   for (const { head, jobs, stopping, keptIds, keptData, groups } of queues) {
     yield `q ${JSON.stringify(head)}\n`
-    for (const ofState of jobs) yield* jobLines(ofState, version >= since.v8)
+    for (const ofState of jobs) yield* jobLines(ofState, version >= since.shortJobRows)
     for (const attempt of stopping) yield `p ${JSON.stringify(attempt)}\n`
     for (const packed of keptIds) yield `d ${JSON.stringify(unpackId(packed))}\n`
     for (const { id, json } of keptData) yield `a ${stringJson(id)}\t${json}\n`
@@ -189,25 +189,27 @@ export class RowReader {
       case 'q ':
         return QueueHead(head) && this.#queueHead(head)
       case 'b ':
-        if (this.#tables.version < since.v9 || !Backups(head)) return false
+        if (this.#tables.version < since.backupReports || !Backups(head)) return false
         this.#tables.backups = loadBackups(head)
         return true
       case 'u ':
-        return this.#tables.version >= since.v9 && AuditLine(head) && this.#tables.audit.load(head, this.#tables.now)
+        return this.#tables.version >= since.audit && AuditLine(head) && this.#tables.audit.load(head, this.#tables.now)
       case 'o ':
-        return this.#tables.version >= since.v10 && RoomHead(head) && this.#tables.queues.room.loadHead(head)
+        return this.#tables.version >= since.roomRules && RoomHead(head) && this.#tables.queues.room.loadHead(head)
       case 'w ':
-        return this.#tables.version >= since.v10 && RefusedAttempt(head) && this.#tables.queues.room.loadRefused(head)
+        return (
+          this.#tables.version >= since.roomRules && RefusedAttempt(head) && this.#tables.queues.room.loadRefused(head)
+        )
       case 't ':
         if (this.#tables.version < since.listeners || !ListenerRecord(head)) return false
         Object.assign(this.#tables.listeners, { members: head.members, lastCommand: head.lastCommand })
         return head.lastCommand <= this.#tables.now.index
       case 'v ':
-        if (this.#tables.version < since.v10 || !ApplicationRecord(head)) return false
+        if (this.#tables.version < since.instances || !ApplicationRecord(head)) return false
         this.#tables.application = head
         return fitsLog(head, this.#tables.now.index)
       default:
-        return this.#tables.version >= since.v9 && this.#laterRow(kind, head, json)
+        return this.#tables.version >= since.laterJobRows && this.#laterRow(kind, head, json)
     }
   }
 
@@ -246,7 +248,7 @@ export class RowReader {
   #job(head: unknown, json: string): boolean {
     const { queues, now } = this.#tables
     if (JobHead(head)) this.#lastJob = head
-    else if (!ShortJobHead(head) || this.#tables.version < since.v8) return false
+    else if (!ShortJobHead(head) || this.#tables.version < since.shortJobRows) return false
     if (this.#queue === null || this.#lastJob === null) return false
     const { jobs, keptIds, workers } = this.#queue
     const [id, isNamed, sequence, group, priority] = head

@@ -36,7 +36,7 @@ export function copyOf(tables: Tables) {
   const { now, maxKeys, version, maxBytes, queues } = tables
   const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: queues.sequence, ...refusalsOf(tables) }
   return {
-    head: { clusterTimeMs: now.clusterTimeMs, maxKeys, version, ...(version < since.v6 ? {} : newer) },
+    head: { clusterTimeMs: now.clusterTimeMs, maxKeys, version, ...(version < since.tables ? {} : newer) },
     idempotencyKeys: tables.idempotencyKeys.all(),
     numberedKeys: tables.numberedKeys.all(),
     skipped: tables.skips.skipped,
@@ -181,7 +181,7 @@ class StoreReader {
       else if (kind === 'k ') this.#key(content)
       else if (kind === 's ') this.#skip(content)
       else if (kind === 'h ') this.#hold(content)
-      else if (kind[1] === ' ' && this.#tables.version >= since.v6) this.#row(kind, content)
+      else if (kind[1] === ' ' && this.#tables.version >= since.tables) this.#row(kind, content)
       else this.#end(line.toString())
     }
     this.#lines++

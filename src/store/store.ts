@@ -13,7 +13,7 @@ import type { Backups } from './backups.ts'
 import type { Change } from './changes.ts'
 import { maxDeletedKeys, parseStoreCommand, type StoreCommand } from './command.ts'
 import { limits } from './commands/limits.ts'
-import { needsVersion9, needsVersion10, type TableCommand, versionOf } from './commands/table-command.ts'
+import { needsJobTransactions, needsMessages, type TableCommand, versionOf } from './commands/table-command.ts'
 import type { Now } from './entry-context.ts'
 import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
 import type { Queues } from './jobs/queues.ts'
@@ -207,7 +207,7 @@ export class Store implements StoreView {
   }
 
   isNumbered(key: string): boolean {
-    return this.version >= since.v6 && this.#tables.numberedKeys.isNumbered(key)
+    return this.version >= since.numberedKeys && this.#tables.numberedKeys.isNumbered(key)
   }
 
   /** See NumberedKeys. */
@@ -224,7 +224,7 @@ export class Store implements StoreView {
   }
 
   #digestOf(kind: Entry['kind'], payload: Uint8Array): string {
-    return this.#digest(kind, kind === 'store' && this.version >= since.v9 ? unsigned(payload) : payload)
+    return this.#digest(kind, kind === 'store' && this.version >= since.audit ? unsigned(payload) : payload)
   }
 
   /**
@@ -242,7 +242,7 @@ export class Store implements StoreView {
   /** Cluster time of the key that gives way next, in a table that is at `maxKeys`. Null when both have room. */
   get crowdedKeysSinceMs(): number | null {
     const { idempotencyKeys, numberedKeys, maxKeys } = this.#tables
-    const count = this.version >= since.v9 ? idempotencyKeys.size : idempotencyKeys.weight
+    const count = this.version >= since.forgottenResults ? idempotencyKeys.size : idempotencyKeys.weight
     const ordinary = count < maxKeys ? undefined : idempotencyKeys.oldest?.clusterTimeMs
     const numbered = numberedKeys.weight < maxKeys ? undefined : numberedKeys.oldestMs
     return (ordinary ?? numbered) === undefined ? null : Math.max(ordinary ?? 0, numbered ?? 0)
@@ -273,7 +273,7 @@ export class Store implements StoreView {
     // Time must never go back, even if a faulty leader wrote the entry.
     now.clusterTimeMs = Math.max(now.clusterTimeMs, clusterTimeMs)
     // Earlier snapshots do not hold the timestamp, so it would differ between the nodes.
-    if (this.version >= since.v6)
+    if (this.version >= since.storeTimestamp)
       now.timestampMs = Math.min(Math.max(now.timestampMs, entry.timestampMs), limits.unixMs)
     this.#tables.noteRefusals()
     const isReadable = kind === 'store' && isKnownAt(entry.payload, this.version)
@@ -313,7 +313,7 @@ export class Store implements StoreView {
 
   #executeAndRecord(command: StoreCommand | null, entry: Entry): StoreResult {
     if (command === null) return invalid
-    const signature = this.version >= since.v9 ? signatureOf(entry.payload) : null
+    const signature = this.version >= since.audit ? signatureOf(entry.payload) : null
     if (signature === null) return this.#execute(command, entry)
     const effectOf = watchEffect(this, command)
     const result = this.#execute(command, entry)
@@ -359,7 +359,7 @@ export class Store implements StoreView {
         tables.maxKeys = command.maxKeys
         return done
       case 'compare':
-        return tables.version < since.v9 ? invalid : { ok: true, comparedIndex: entry.index }
+        return tables.version < since.storeComparison ? invalid : { ok: true, comparedIndex: entry.index }
       case 'version':
         tables.raiseVersion(command.version)
         return done
@@ -373,21 +373,22 @@ export class Store implements StoreView {
       case 'repair':
       case 'copy-instance':
       case 'compare-instances': {
-        if (tables.version < (command.op === 'copy-instance' ? since.inheritedFindings : since.v10)) return invalid
+        if (tables.version < (command.op === 'copy-instance' ? since.inheritedFindings : since.instances))
+          return invalid
         const changed = withCommand(tables.application, command, tables.now)
         tables.application = changed ?? tables.application
         return changed === null ? outdated : done
       }
       default:
-        if (tables.version < since.v9 && needsVersion9(command)) return invalid
-        if (tables.version < since.v10 && needsVersion10(command)) return invalid
+        if (tables.version < since.jobTransactions && needsJobTransactions(command)) return invalid
+        if (tables.version < since.messages && needsMessages(command)) return invalid
         return tables.version < versionOf(command) ? invalid : applyToTables(tables, this.#traced(command, entry))
     }
   }
 
   /** A client with numbered keys gathers the calls of several traces in one request, and writes the meta itself. */
   #traced(command: TableCommand, { key, traceparent }: Entry): TableCommand {
-    if (traceparent === null || this.version < since.v10 || (key !== null && this.isNumbered(key))) return command
+    if (traceparent === null || this.version < since.jobTraces || (key !== null && this.isNumbered(key))) return command
     return withTrace(command, traceparent)
   }
 

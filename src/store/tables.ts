@@ -76,12 +76,12 @@ export class Tables {
 
   /** Queues hold their new jobs back. See jobs/room.ts for this and the next. */
   get isShort(): boolean {
-    return this.sizeBytes > this.maxBytes * roomLevels.short && this.version >= since.v10
+    return this.sizeBytes > this.maxBytes * roomLevels.short && this.version >= since.roomRules
   }
 
   /** Only the lead may grow. */
   get isTight(): boolean {
-    return this.sizeBytes > this.queues.room.bytesAt('tight') && this.version >= since.v10
+    return this.sizeBytes > this.queues.room.bytesAt('tight') && this.version >= since.roomRules
   }
 
   /** Finishes that need room are refused now. The last one that was accepted may have passed the reserve. */
@@ -95,12 +95,13 @@ export class Tables {
   }
 
   get #mayRefuseFinishes(): boolean {
-    if (this.version < since.v10) return this.version >= since.v9 && (this.isDiskFull || this.isBeyondReserve)
+    if (this.version < since.roomRules)
+      return this.version >= since.reserve && (this.isDiskFull || this.isBeyondReserve)
     return this.isDiskFull || this.isTight || this.queues.room.refused.size > 0
   }
 
   raiseVersion(version: number): void {
-    const getsRules = this.version < since.v10 && version >= since.v10
+    const getsRules = this.version < since.roomRules && version >= since.roomRules
     this.version = Math.max(this.version, version)
     if (getsRules) this.queues.room.inherit()
   }

@@ -40,7 +40,7 @@ export function encodeLines(list: readonly Transaction[], version: number): Buff
 }
 
 function generalLineOf(transaction: Transaction, version: number): string {
-  if (version < since.v9) return JSON.stringify(transaction)
+  if (version < since.unescapedLines) return JSON.stringify(transaction)
   let texts = ''
   const changes = transaction.changes.map((change) => {
     if (!('json' in change) || change.json === undefined) return change
@@ -82,9 +82,9 @@ export function hasLines(payload: Uint8Array): boolean {
 
 /** Below its cluster version, a form must be as invalid here as it is on a node of an earlier release. */
 export function isKnownAt(payload: Uint8Array, version: number): boolean {
-  if (version >= since.v9 || !hasLines(payload)) return true
+  if (version >= since.unescapedLines || !hasLines(payload)) return true
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length)
-  return version >= since.v8 && !bytes.includes('\nn\t') && !bytes.includes('\nt\t')
+  return version >= since.shortTransactions && !bytes.includes('\nn\t') && !bytes.includes('\nt\t')
 }
 
 /** Gives the text for the JSON of a user between these positions of the payload. */

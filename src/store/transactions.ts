@@ -51,7 +51,7 @@ export interface TransactionRefusal {
 
 export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 
-/** Before `since.v9`, only results have a reserve, and it has this size. */
+/** Before `since.reserve`, only results have a reserve, and it has this size. */
 const earlierReserveBytes = 128 * 1024 * 1024
 
 export function transact(tables: Tables, given: Transaction, budget: Budget): TransactionResult {
@@ -91,7 +91,7 @@ function failedCondition(tables: Tables, conditions: readonly Condition[]): Tran
 function refusedChange(tables: Tables, transaction: Transaction): TransactionRefusal | null {
   const { queues, version } = tables
   // What an attempt does must not stop halfway, so the limits of queues do not hold for it, and it has a reserve.
-  const isOfAttempt = version >= since.v9 && isInAttempt(transaction)
+  const isOfAttempt = version >= since.reserve && isInAttempt(transaction)
   let growthBytes = 0
   let added: Map<Queue, { jobs: number; bytes: number }> | undefined
   for (const [at, change] of transaction.changes.entries()) {
@@ -119,7 +119,7 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
 
 function fitsReserve(tables: Tables, transaction: Transaction, growthBytes: number): boolean {
   const { queues, version } = tables
-  if (version < since.v10) return growthBytes <= 0 || !tables.isBeyondReserve
+  if (version < since.roomRules) return growthBytes <= 0 || !tables.isBeyondReserve
   // Each change may finish a child, which stays although its growth counts it as deleted.
   if (queues.room.hasPlentyFor(growthBytes + jobOverheadBytes * transaction.changes.length)) return true
   const growthOfFinish = (finish: FinishJob) => growthOf(tables, finish, transaction) as number
@@ -155,7 +155,7 @@ function growthOf(
     case 'finish': {
       const found = queues.findRunning(change)
       if (typeof found === 'string') return found
-      if (tables.version >= since.v9) return growthOfFinish(found.job, change, tables.now)
+      if (tables.version >= since.reserve) return growthOfFinish(found.job, change, tables.now)
       const grows = (change.json?.length ?? 0) > found.job.json.length + jobOverheadBytes
       return grows && tables.sizeBytes > tables.maxBytes + earlierReserveBytes ? 'store-full' : 0
     }
@@ -199,7 +199,8 @@ function growthOfFinish(job: Job, finish: FinishJob, now: Now): number | Refusal
 }
 
 function carryOutAll(tables: Tables, changes: readonly TransactionChange[], budget: Budget): readonly ChangeResult[] {
-  if (tables.version < since.v9 || !changes.some(deletesJobs)) return changes.map((one) => carryOut(tables, one))
+  if (tables.version < since.finishOptions || !changes.some(deletesJobs))
+    return changes.map((one) => carryOut(tables, one))
   const deleting = changes.filter(deletesJobs).map((finish) => ({ finish, found: tables.queues.findRunning(finish) }))
   const results = changes.map((one) => carryOut(tables, one))
   for (const { finish, found } of deleting)

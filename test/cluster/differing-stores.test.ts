@@ -7,6 +7,7 @@ import { after, before, describe, it } from 'node:test'
 import { compileText } from '../../scripts/build/compile.ts'
 import { ClusterProcesses, patientElections, type Status } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
+import { since } from '../../src/base/cluster-version.ts'
 import { type Client, createClient } from '../../src/client/client.ts'
 
 const ids = ['n1', 'n2', 'n3']
@@ -27,7 +28,9 @@ before(async () => {
   cluster.start('n3', faulty)
   await cluster.serve()
   client = createClient({ url: cluster.get('n1').apiUrl })
-  await until('cluster version 9', async () => ((await client.status()).clusterVersion >= 9 ? true : null))
+  await until('the cluster version', async () =>
+    (await client.status()).clusterVersion >= since.storeComparison ? true : null,
+  )
 })
 after(async () => {
   await client.close()

@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
-import { buildPreviousRelease, releaseOf } from '../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { newestVersion, since } from '../../src/base/cluster-version.ts'
+import { newestVersion } from '../../src/base/cluster-version.ts'
 import { type Client, createClient, type Job, type JobContext, type JobState } from '../../src/client/client.ts'
 import { failure } from '../client/client-kit.ts'
 
@@ -22,9 +22,9 @@ const orders = ages.flatMap((first) =>
 )
 
 test('workflows that began under release 0.5 finish on this one, with old and new workers', {
-  skip: releaseOf(since.v9) === '' && 'needs release 0.5.0 in the history',
+  skip: releaseOf(versionOfRelease['0.5.0']) === '' && 'needs release 0.5.0 in the history',
 }, async (t) => {
-  const { clients, upgrade } = await startRelease(t, since.v9)
+  const { clients, upgrade } = await startRelease(t, versionOfRelease['0.5.0'])
   const queue = clients.new.queue('orders')
   const works: string[] = []
 
@@ -72,9 +72,9 @@ test('workflows that began under release 0.5 finish on this one, with old and ne
 })
 
 test('workflows that began under release 0.6 finish without a warning, with old and new workers', {
-  skip: releaseOf(since.v10) === '' && 'needs release 0.6.0 in the history',
+  skip: releaseOf(versionOfRelease['0.6.0']) === '' && 'needs release 0.6.0 in the history',
 }, async (t) => {
-  const { clients, upgrade } = await startRelease(t, since.v10)
+  const { clients, upgrade } = await startRelease(t, versionOfRelease['0.6.0'])
   const queue = clients.new.queue('orders')
   const ids = ages.flatMap((second) => ages.map((third) => `${second} ${third}`))
   const works: string[] = []

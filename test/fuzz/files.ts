@@ -65,7 +65,7 @@ async function writtenByNode(hasSnapshot: boolean): Promise<Files> {
   const { node } = lone
   const random = new Random(1)
   const write = (payload: Buffer, key: string) => lone.settles(node.propose({ kind: 'store', payload, key }, timeoutMs))
-  await write(encodeStoreCommand({ op: 'version', version: since.v6 }), 'upgrade')
+  await write(encodeStoreCommand({ op: 'version', version: since.tables }), 'upgrade')
   for (let n = 1; !hasEveryRow(node.store); n++)
     await write(encodeStoreCommand(randomCommand(random, node.store)), `~0123456789abcdef.${n}.${n}`)
   for (let n = 0; n < 12; n++) {

@@ -150,7 +150,8 @@ export class Nemesis {
     const needed = this.#withQuorums([], able) ?? able
     const others = able.filter((member) => !needed.includes(member))
     // Under the rules of release 0.6, a leader that is set aside never sends its snapshot.
-    const mayWithhold = this.#profile.app?.deviation !== undefined && this.#invariants.model.version === since.v10
+    const mayWithhold =
+      this.#profile.app?.deviation !== undefined && this.#invariants.model.version === since.inheritedFindings - 1
     const needsAll = this.#profile.faults.has('membership') || mayWithhold
     const first = [
       ...needed,

@@ -15,7 +15,7 @@ import { DrivenStore, hourMs, set } from './driven-store.ts'
 import { randomCommand, withOddValue } from './random-commands.ts'
 import { linesOf, storeFrom, textOf } from './store-kit.ts'
 
-const versions = fc.constantFrom(since.v6, since.v8, newestVersion, newestVersion)
+const versions = fc.constantFrom(since.tables, since.shortTransactions, newestVersion, newestVersion)
 const seeds = fc.array(fc.noShrink(fc.noBias(fc.nat())), { maxLength: 150, size: 'max' })
 
 /** Checks a store after some entries. `later` has the randomness for further ones. */

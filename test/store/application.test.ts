@@ -21,7 +21,7 @@ const finding = {
 const record = { member: 'n1', clearedIndex: 0, changedIndex: 1, finding, repair: null }
 const replace = (revision: number) => commandOf({ op: 'instances', revision, instances: [record] })
 
-function storeOf(version: number = since.v10) {
+function storeOf(version: number = since.instances) {
   const store = newStore()
   change(store, commandOf({ op: 'version', version }))
   return store
@@ -45,7 +45,7 @@ test('a decision about the instances counts only if no entry has changed their r
 })
 
 test('before cluster version 10, these entries are invalid, as they are for the previous release', async () => {
-  const store = storeOf(since.v10 - 1)
+  const store = storeOf(since.instances - 1)
   for (const result of change(store, raise(2), replace(0), repair, compare))
     assert.deepEqual(result, { ok: false, code: 'invalid-command' })
   assert.doesNotMatch(await textOf(store), /^v /m)
@@ -66,11 +66,11 @@ test('a snapshot holds all of it, and one that no log can have caused is refused
 })
 
 test('a copy inherits the finding of its source, but only from its cluster version on', () => {
-  for (const version of [since.v10, since.inheritedFindings]) {
+  for (const version of [since.inheritedFindings - 1, since.inheritedFindings]) {
     const store = storeOf(version)
     change(store, replace(0))
     change(store, commandOf({ op: 'copy-instance', member: 'n3', from: 'n1', snapshotIndex: 1 }))
-    const expected = version === since.v10 ? null : { ...finding, copiedFrom: 'n1' }
+    const expected = version === since.inheritedFindings - 1 ? null : { ...finding, copiedFrom: 'n1' }
     assert.deepEqual(instanceOf(store.application, 'n3').finding, expected)
   }
 })

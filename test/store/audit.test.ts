@@ -100,7 +100,7 @@ test('a repeat of a request is the same command, whichever node has signed it', 
 
 test('an earlier cluster version ignores a signature, as its releases do', () => {
   const kit = new DrivenStore()
-  kit.run({ op: 'version', version: since.v9 - 1 })
+  kit.run({ op: 'version', version: since.audit - 1 })
   kit.add()
   assert.deepEqual([run(kit, cancelTwo), linesOf(kit)], [{ ok: true, count: 1 }, []])
 })

@@ -27,7 +27,7 @@ export class DrivenStore {
 
   /** Opens these sessions on n1. */
   constructor(...sessions: readonly string[]) {
-    this.run({ op: 'version', version: since.v6 })
+    this.run({ op: 'version', version: since.tables })
     for (const session of sessions) this.open(session)
   }
 
@@ -58,9 +58,9 @@ export class DrivenStore {
     const numbered = `~0123456789abcde${random.integer(2)}.${this.index}.${random.integer(this.index)}`
     const key = random.chance(0.1) ? random.pick([`k${this.index}`, numbered, `${numbered}/3`]) : null
     const command = nextCommand(random, this.store)
-    const isShort = command.op === 'transactions' && this.store.version >= since.v8 && random.chance(0.5)
+    const isShort = command.op === 'transactions' && this.store.version >= since.shortTransactions && random.chance(0.5)
     const payload = isShort ? encodeLines(command.list, this.store.version) : commandOf(command)
-    const isSigned = !isShort && this.store.version >= since.v9 && random.chance(0.2)
+    const isSigned = !isShort && this.store.version >= since.audit && random.chance(0.2)
     return this.apply({ kind: 'store', key, payload: isSigned ? signed(payload, randomSignature(random)) : payload })
   }
 

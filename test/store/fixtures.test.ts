@@ -12,7 +12,7 @@ import { Store } from '../../src/store/store.ts'
 import { entry } from '../entries.ts'
 import { linesOf, textOf } from './store-kit.ts'
 
-for (const version of clusterVersions.filter((each) => each >= since.v6 && each < newestVersion)) {
+for (const version of clusterVersions.filter((each) => each >= since.tables && each < newestVersion)) {
   const read = (name: string) =>
     readFileSync(new URL(`fixtures/cluster-version-${version}/${name}.txt`, import.meta.url))
   const log = read('log').toString().split('\n').slice(0, -1)

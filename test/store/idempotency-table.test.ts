@@ -86,7 +86,7 @@ test('expired keys leave nothing in the table, even after a hundred thousand of 
 
 test('long results push no key out: the oldest ones are forgotten after a minute, and their keys stay', async () => {
   const store = limited(10)
-  change(store, commandOf({ op: 'version', version: since.v9 }))
+  change(store, commandOf({ op: 'version', version: since.forgottenResults }))
   use(store, 'small', 0)
   const changes = Array.from({ length: 40 }, (_, at) => ({ op: 'set', key: `k${at}`, json: '1' }) as const)
   const payload = commandOf({ op: 'transactions', list: [{ changes }] })

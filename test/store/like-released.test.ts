@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
+import { versionOfRelease } from '../../scripts/harness/previous-release.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import type { TableCommand } from '../../src/store/commands/table-command.ts'
 import type { JobChange, Publication } from '../../src/store/jobs/queues.ts'
@@ -28,9 +28,9 @@ const entriesPerSnapshot = 40
 
 /** The version of a log, and the version after an upgrade in its middle. */
 const versions = [
-  [since.v8, since.v8],
-  [since.v8, since.v9],
-  ...Array.from({ length: 6 }, () => [since.v9, since.v9] as const),
+  [versionOfRelease['0.5.0'] - 1, versionOfRelease['0.5.0'] - 1],
+  [versionOfRelease['0.5.0'] - 1, versionOfRelease['0.5.0']],
+  ...Array.from({ length: 6 }, () => [versionOfRelease['0.5.0'], versionOfRelease['0.5.0']] as const),
 ] as const
 
 test('random entries give the same results and snapshots as on the store of release 0.5.0', {

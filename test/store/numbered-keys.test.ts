@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../src/base/cluster-version.ts'
 import { keyLifetimeMs, minKeyLifetimeMs } from '../../src/store/idempotency-table.ts'
 import { DrivenStore } from './driven-store.ts'
 import { change, commandOf, newStore, nextEntry } from './store-kit.ts'
@@ -58,7 +59,7 @@ test('only a client that never raises its floor fills the table, and ordinary ke
 test('a numbered key from before the upgrade is still found after it', () => {
   const store = newStore()
   for (const end of ['1.1', '2.2']) store.apply(nextEntry(store, { key: `${client}.${end}` }))
-  change(store, commandOf({ op: 'version', version: 6 }))
+  change(store, commandOf({ op: 'version', version: since.numberedKeys }))
   assert.equal(store.find(`${client}.1.1`)?.id.index, 1)
 })
 

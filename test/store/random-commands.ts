@@ -85,13 +85,13 @@ export function randomCommand(random: Random, store: StoreView): TableCommand {
     configure: {
       queue,
       settings: settingsOf(random),
-      pauseForMs: isAtVersion9(store) ? maybe(random, [0, 100]) : undefined,
+      pauseForMs: store.version >= since.timedPauses ? maybe(random, [0, 100]) : undefined,
     },
     'remove-job': { queue, id },
     'retry-job': { queue, id },
     'remove-jobs': {
       queue,
-      state: random.pick(jobStates.filter((state) => isAtVersion9(store) || state !== 'blocked')),
+      state: random.pick(jobStates.filter((state) => store.version >= since.jobTransactions || state !== 'blocked')),
       count: 2,
     },
     'retry-jobs': { queue, count: 2 },
@@ -135,9 +135,13 @@ export function randomJobCommand(random: Random, store: StoreView): TableCommand
   if (running.length > 0 && random.chance(0.45)) return only(finishOf(random, store, queue, random.pick(running)))
   if (running.length === 0 && random.chance(0.2))
     return { op: 'work', queue, session: sessionOf(random, store), slots: 3 }
-  if (isAtVersion10(store) && random.chance(0.2)) return only(messageOf(random, store))
-  if (isAtVersion9(store) && random.chance(0.15)) return only(removalOf(random, store))
-  return only(isAtVersion9(store) && random.chance(0.6) ? updateOf(random, store) : addOf(random, store, queue))
+  if (store.version >= since.messages && random.chance(0.2)) return only(messageOf(random, store))
+  if (store.version >= since.jobTransactions && random.chance(0.15)) return only(removalOf(random, store))
+  return only(
+    store.version >= since.jobTransactions && random.chance(0.6)
+      ? updateOf(random, store)
+      : addOf(random, store, queue),
+  )
 }
 
 export function randomSignature(random: Random): Signature {
@@ -179,7 +183,7 @@ export function withOddValue(random: Random, text: string): string {
 
 function conditionOf(random: Random, store: StoreView): Condition {
   const name = random.pick(names)
-  if (isAtVersion9(store) && random.chance(0.5)) {
+  if (store.version >= since.jobTransactions && random.chance(0.5)) {
     const { queue, id, job } = jobOf(random, store)
     const [token, version] = [maybe(random, [job?.runs.token ?? 1]), maybe(random, [job ? jobVersion(job) : name])]
     const more = random.pick([{ lacksMeta: name }, { hasMeta: name }, { awaits: true }, { isMissing: true }, {}, {}])
@@ -193,8 +197,8 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
   const [key, json, queue] = [random.pick(names), random.pick(texts), random.pick(queues)]
   const running = store.queues.get(queue)?.jobs.byState.running.all() ?? []
   if (running.length > 0 && random.chance(0.4)) return finishOf(random, store, queue, random.pick(running))
-  if (isAtVersion10(store) && random.chance(0.1)) return messageOf(random, store)
-  if (isAtVersion9(store) && random.chance(0.1))
+  if (store.version >= since.messages && random.chance(0.1)) return messageOf(random, store)
+  if (store.version >= since.jobTransactions && random.chance(0.1))
     return {
       op: 'take',
       queue,
@@ -203,7 +207,7 @@ function changeOf(random: Random, store: StoreView): TransactionChange {
       waits: random.chance(0.5),
       lockMs: maybe(random, [3000]),
     }
-  if (isAtVersion9(store) && random.chance(0.15)) {
+  if (store.version >= since.jobTransactions && random.chance(0.15)) {
     if (random.chance(0.3)) return removalOf(random, store)
     if (random.chance(0.05)) return { op: 'publish', queue, event: key, json }
     return random.chance(0.05) ? { op: 'draw-number', queue } : updateOf(random, store)
@@ -230,12 +234,12 @@ function addOf(random: Random, store: StoreView, queue: string): AddJob {
     priority: maybe(random, [-1, 1]),
     ...maybe(random, [...durationsMs.map((delayMs) => ({ delayMs })), { atMs: store.now.timestampMs + 100 }]),
     ...(random.chance(0.6) && optionsOf(random, store)),
-    ...(isAtVersion9(store) && maybe(random, [...places, { numbered: true }])),
+    ...(store.version >= since.places && maybe(random, [...places, { numbered: true }])),
   }
 }
 
 function finishOf(random: Random, store: StoreView, queue: string, { id, runs, details }: Job): FinishJob {
-  const later = isAtVersion9(store) ? (['snoozed', 'blocked', 'lost'] as const) : []
+  const later = store.version >= since.jobTransactions ? (['snoozed', 'blocked', 'lost'] as const) : []
   const finish: FinishJob = {
     op: 'finish',
     id,
@@ -249,10 +253,12 @@ function finishOf(random: Random, store: StoreView, queue: string, { id, runs, d
     leavesGroup: random.chance(0.5),
     failedStep: maybe(random, steps),
     retryInMs: maybe(random, [null, 0, 100, 5000]),
-    ...(isAtVersion9(store) && random.pick([{}, {}, ...places, { deletes: true }, { trim: { count: 1, ageMs: 100 } }])),
+    ...(store.version >= since.finishOptions &&
+      random.pick([{}, {}, ...places, { deletes: true }, { trim: { count: 1, ageMs: 100 } }])),
   }
-  if (isAtVersion10(store) && random.chance(0.4)) return { ...finish, outcome: 'snoozed', ...waitsOf(random) }
-  if (isAtVersion10(store) && finish.outcome === 'failed') return { ...finish, step: maybe(random, steps) }
+  if (store.version >= since.workflows && random.chance(0.4))
+    return { ...finish, outcome: 'snoozed', ...waitsOf(random) }
+  if (store.version >= since.workflows && finish.outcome === 'failed') return { ...finish, step: maybe(random, steps) }
   if (finish.outcome === 'snoozed' && random.chance(0.5)) return { ...finish, retryInMs: 60_000 }
   // In a family, a job often fails for good, and a parent often waits for its children.
   if ((details.family ?? details.parent) !== undefined && random.chance(0.3))
@@ -300,7 +306,7 @@ function updateOf(random: Random, store: StoreView): UpdateJob {
     { delayMs: 100 },
     { atMs: store.now.timestampMs + 100 },
     ...retries,
-    ...(isAtVersion10(store)
+    ...(store.version >= since.workflows
       ? [
           { json, keepsSteps: true },
           { delayMs: 0, endsBackoffs: true },
@@ -355,14 +361,6 @@ function jobOf(random: Random, store: StoreView) {
   const away = random.chance(0.5) ? all.filter(({ details }) => details.isAway) : []
   const job = all.length === 0 ? undefined : random.pick(away.length > 0 ? away : all)
   return { queue, id: job?.id ?? 'none', job }
-}
-
-function isAtVersion9({ version }: StoreView): boolean {
-  return version >= since.v9
-}
-
-function isAtVersion10({ version }: StoreView): boolean {
-  return version >= since.v10
 }
 
 function sessionOf(random: Random, { sessions }: StoreView): string {

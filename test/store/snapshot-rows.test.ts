@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../src/base/cluster-version.ts'
 import { InvalidSnapshotError } from '../../src/base/errors.ts'
 import { DrivenStore, set } from './driven-store.ts'
 import { change, commandOf, newStore, nextEntry, setOf, storeFrom, textOf } from './store-kit.ts'
@@ -11,7 +12,7 @@ test('a store below version 6 writes the bytes of the previous release', async (
   const store = newStore()
   change(
     store,
-    commandOf({ op: 'version', version: 5 }),
+    commandOf({ op: 'version', version: since.tables - 1 }),
     setOf('a', '[1]'),
     commandOf({ op: 'limit-bytes', maxBytes: 1 }),
   )

@@ -28,7 +28,7 @@ function randomStore(seed: number, version = newestVersion): DrivenStore {
 
 test('a store that was loaded from a snapshot has the digest of the original, also after an upgrade', async () => {
   for (let seed = 1; seed <= 40; seed++) {
-    const kit = randomStore(seed, seed % 2 === 0 ? since.v8 : newestVersion)
+    const kit = randomStore(seed, seed % 2 === 0 ? since.storeComparison - 1 : newestVersion)
     const random = new Random(-seed)
     for (let left = 30; left > 0; left--) {
       const payload = Buffer.from(withOddValue(random, JSON.stringify(randomCommand(random, kit.store))))
@@ -64,7 +64,7 @@ test('a job with hundreds of steps has the same digest on a node that has restar
   assert.notEqual(await digestOf(other), await digestOf(kit.store))
 })
 
-for (const version of [since.v6, since.v7, since.v8]) {
+for (const version of [since.tables, since.managedVoters, since.shortJobRows]) {
   test(`a snapshot that a release of version ${version} wrote has the digest of its log`, async () => {
     const read = (name: string) =>
       readFileSync(new URL(`fixtures/cluster-version-${version}/${name}.txt`, import.meta.url), 'utf8')

@@ -15,7 +15,7 @@ import { randomCommand } from './random-commands.ts'
 import { commandOf, digest, storeFrom, textOf } from './store-kit.ts'
 
 const head = '{"op":"transaction-lines"}'
-const versions = [since.v8, since.v9]
+const versions = [since.shortTransactions, since.unescapedLines]
 const single = (change: TransactionChange): Transaction => ({ changes: [change] })
 
 /** Without the fields that are undefined. */
@@ -25,7 +25,7 @@ function read(payload: Uint8Array): unknown {
 
 function upgraded(): DrivenStore {
   const kit = new DrivenStore('s0')
-  kit.run({ op: 'version', version: since.v8 })
+  kit.run({ op: 'version', version: since.shortTransactions })
   return kit
 }
 
@@ -42,25 +42,25 @@ const example = Buffer.from([head, ...examples.map(([line]) => line)].join('\n')
 test('a change with a field that its line cannot hold stays JSON', () => {
   for (const field of [{ replace: false }, { maxDelayMs: 1 }, { name: 'a\tb' }, { unique: 'ü', name: 'n' }]) {
     const list = [single({ op: 'add', queue: 'q', json: '1', ...field })]
-    assert.deepEqual(read(encodeLines(list, since.v8)), { op: 'transactions', list })
+    assert.deepEqual(read(encodeLines(list, since.shortTransactions)), { op: 'transactions', list })
   }
 })
 
 // A change that breaks this test needs a new cluster version.
 test('transactions have the bytes of cluster version 8', () => {
   const list = examples.map(([, transaction]) => transaction)
-  assert.equal(encodeLines(list, since.v8).toString(), example.toString())
+  assert.equal(encodeLines(list, since.shortTransactions).toString(), example.toString())
   assert.deepEqual(read(example), { op: 'transactions', list })
 })
 
 test('a job with a name or a unique key has a line from cluster version 9 on', () => {
   const list = [single({ op: 'add', queue: 'q', group: 'g', name: 'send', unique: 'u', json: '1' })]
-  const payload = encodeLines(list, since.v8)
+  const payload = encodeLines(list, since.shortTransactions)
   assert.equal(payload.toString(), `${head}\nn\tq\t\tg\tsend\tu\t1`)
   assert.deepEqual(read(payload), { op: 'transactions', list })
   const kit = upgraded()
   assert.deepEqual(kit.apply({ kind: 'store', payload }), refused('invalid-command'))
-  kit.run({ op: 'version', version: since.v9 })
+  kit.run({ op: 'version', version: since.unescapedLines })
   assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
 })
 
@@ -79,11 +79,11 @@ const unescaped = Buffer.from(
 )
 
 test('the data of any transaction has no escapes from cluster version 9 on', () => {
-  assert.equal(encodeLines(withOptions, since.v9).toString(), unescaped.toString())
+  assert.equal(encodeLines(withOptions, since.unescapedLines).toString(), unescaped.toString())
   assert.deepEqual(read(unescaped), { op: 'transactions', list: withOptions })
   const kit = upgraded()
   assert.deepEqual(kit.apply({ kind: 'store', payload: unescaped }), refused('invalid-command'))
-  kit.run({ op: 'version', version: since.v9 })
+  kit.run({ op: 'version', version: since.unescapedLines })
   assert.equal(kit.apply({ kind: 'store', payload: unescaped })?.ok, true)
   assert.equal(kit.store.get('l')?.valueJson, '0')
 })
@@ -111,7 +111,7 @@ test('every transaction means the same in both forms', () => {
 })
 
 test('an empty list stays one', () => {
-  assert.deepEqual(read(encodeLines([], since.v8)), { op: 'transactions', list: [] })
+  assert.deepEqual(read(encodeLines([], since.shortTransactions)), { op: 'transactions', list: [] })
 })
 
 test('no option of a change is lost', () => {
@@ -133,11 +133,11 @@ test('no option of a change is lost', () => {
 })
 
 test('below its cluster version the form is invalid, as it is for earlier releases', () => {
-  const payload = encodeLines([single(set('k'))], since.v8)
+  const payload = encodeLines([single(set('k'))], since.shortTransactions)
   const kit = new DrivenStore()
-  kit.run({ op: 'version', version: since.v8 - 1 })
+  kit.run({ op: 'version', version: since.shortTransactions - 1 })
   assert.deepEqual(kit.apply({ kind: 'store', payload }), refused('invalid-command'))
-  kit.run({ op: 'version', version: since.v8 })
+  kit.run({ op: 'version', version: since.shortTransactions })
   kit.apply({ kind: 'store', payload })
   assert.equal(kit.store.get('k')?.modifiedIndex, kit.index)
 })
@@ -167,13 +167,13 @@ for (const [what, lines] of Object.entries({
     .join('\n'),
 })) {
   test(`a leader refuses ${what}`, () => {
-    assert.notEqual(storeCommandProblem(Buffer.from(`${head}\n${lines}`), since.v8), null)
+    assert.notEqual(storeCommandProblem(Buffer.from(`${head}\n${lines}`), since.shortTransactions), null)
   })
 }
 
 for (const [version, bytes] of [
-  [since.v8, example],
-  [since.v9, unescaped],
+  [since.shortTransactions, example],
+  [since.unescapedLines, unescaped],
 ] as const) {
   test(`whatever a leader accepts after a byte of version ${version} has changed, the store applies and keeps`, async () => {
     const kit = upgraded()

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../src/base/cluster-version.ts'
 import { DrivenStore, hourMs, refused, set } from './driven-store.ts'
 import { change, commandOf, newStore, setOf } from './store-kit.ts'
 
@@ -60,7 +61,7 @@ test('the transactions of one entry are applied in order, and fail independently
 
 test('a store below version 6 refuses a transaction, as the previous release does', () => {
   const transaction = commandOf({ op: 'transactions', list: [{ changes: [set('a')] }] })
-  assert.deepEqual(change(newStore(), commandOf({ op: 'version', version: 5 }), transaction), [
+  assert.deepEqual(change(newStore(), commandOf({ op: 'version', version: since.tables - 1 }), transaction), [
     { ok: true },
     refused('invalid-command'),
   ])

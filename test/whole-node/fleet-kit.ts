@@ -12,13 +12,13 @@ export function managed(voters: readonly NodeId[], standbys: readonly NodeId[], 
   const member = (role: Member['role']) => (id: NodeId) => ({ id, peerAddress: `${id}:1`, role })
   const members = [...voters.map(member('voter')), ...standbys.map(member('standby'))]
   const configuration: Configuration = { members, maxVoters: 5 }
-  return { configuration, version: since.v7, hasApplication: false, ...more }
+  return { configuration, version: since.managedVoters, hasApplication: false, ...more }
 }
 
 /** These members run this release, and report this. */
 export async function meet(kit: NodeKit, reports: Readonly<Record<NodeId, Partial<MemberReport>>>): Promise<void> {
   for (const [id, report] of Object.entries(reports)) {
-    kit.transport.versions.set(id, since.v7)
+    kit.transport.versions.set(id, since.managedVoters)
     await kit.receive(memberReport(id, report))
   }
 }

@@ -11,17 +11,17 @@ import { commandOf } from '../store/store-kit.ts'
 
 type Command = Exclude<StoreCommand, { readonly op: 'set' }>
 
-const upgrade = { op: 'version', version: since.v6 } as const
+const upgrade = { op: 'version', version: since.tables } as const
 
 export async function upgradedLeader(setup: KitSetup = {}): Promise<NodeKit> {
-  const kit = await leader({ version: since.v6, hasApplication: false, ...setup })
+  const kit = await leader({ version: since.tables, hasApplication: false, ...setup })
   await commit(kit, upgrade)
   await kit.advanceAnswered(300, 'n2', 'n3')
   return kit
 }
 
 export async function upgradedFollower(): Promise<NodeKit> {
-  const kit = await follower({ version: since.v6 })
+  const kit = await follower({ version: since.tables })
   await replicate(kit, upgrade)
   return kit
 }

@@ -46,7 +46,7 @@ export function addAudit(route: AddRoute, context: ApiContext): void {
     },
     async (request) => {
       await readStore(context, request)
-      await requireClusterVersion(context, request, since.v9)
+      await requireClusterVersion(context, request, since.audit)
       return { actions: context.node.store.audit.lines.map(actionOf) }
     },
   )

@@ -235,7 +235,7 @@ class ManyJobs {
   /** With `ids`, it looks only at those jobs. */
   async *#find(filter: JobFilter, ids?: readonly string[]): AsyncGenerator<Job, void, undefined> {
     if (ids === undefined) await readStore(this.#context, this.#request)
-    await requireClusterVersion(this.#context, this.#request, since.v9)
+    await requireClusterVersion(this.#context, this.#request, since.jobTransactions)
     const search = { queue: this.#queue, filter, order: 'by-state', after: null, isLong: true } as const
     yield* this.#context.jobSearches.find({ ...search, ids, signal: this.#ended })
   }

@@ -76,7 +76,7 @@ export function readSettings(request: Readonly<Record<string, unknown>>): readon
     ...settingRows.filter((row) => isText(row) && given.includes(row)),
   ]
   const settings = rows.map(([name, row]) => [name, read(publicName(name), row, request[publicName(name)])])
-  return [Object.fromEntries(settings), Math.max(since.v6, ...rows.map(([, row]) => row.since ?? 0))]
+  return [Object.fromEntries(settings), Math.max(since.jobs, ...rows.map(([, row]) => row.since ?? 0))]
 }
 
 function read(name: string, { kind, least = 0 }: Setting, value: unknown): unknown {

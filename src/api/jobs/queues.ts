@@ -134,7 +134,11 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
       const { pauseFor, ...given } = checked(QueueSettingsRequest, parsed, 'The body')
       const [settings, version] = readSettings(given)
       const pauseForMs = pauseFor === undefined ? undefined : durationOf('pauseFor', pauseFor)
-      await requireClusterVersion(context, request, pauseFor === undefined ? version : Math.max(version, since.v9))
+      await requireClusterVersion(
+        context,
+        request,
+        pauseFor === undefined ? version : Math.max(version, since.timedPauses),
+      )
       await recordChange(context, request, ['configure-queue', queue], () =>
         changeStore(context, request, { op: 'configure', queue, settings, pauseForMs }),
       ).catch((error) => {

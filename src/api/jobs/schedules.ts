@@ -114,7 +114,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const timing = timingOf(wanted)
       const target = targetOf(wanted, texts)
       await requireClear(context, request, name, timing)
-      if (hasShortStep(timing)) await requireClusterVersion(context, request, since.v9)
+      if (hasShortStep(timing)) await requireClusterVersion(context, request, since.cronSteps)
       if (target.job !== null) await requireClusterVersion(context, request, versionOfAdd(target.job))
       const { existed } = await recordChange(context, request, ['set-schedule', name], () =>
         changeStore(context, request, { op: 'schedule', name, timing, missed, ...target }),

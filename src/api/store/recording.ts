@@ -96,7 +96,7 @@ export async function recordEvent(context: ApiContext, request: FastifyRequest, 
 async function begin(context: ApiContext, request: FastifyRequest, action: Action, state: 'running' | 'done') {
   const { node } = context
   // A node that still replays its log does not know the cluster version.
-  if (node.store.version < since.v9 && node.leader() !== null && node.status().storeLagMs === null)
+  if (node.store.version < since.audit && node.leader() !== null && node.status().storeLagMs === null)
     await node.readBarrier('store', patienceMs).catch(() => {})
   const name = nodeNames.get(context) ?? node.status().id
   nodeNames.set(context, name)
@@ -128,7 +128,7 @@ class Recording {
   }
 
   get #isInLog(): boolean {
-    return this.#context.node.store.version >= since.v9
+    return this.#context.node.store.version >= since.audit
   }
 
   /** `payload` is a command of one line. */

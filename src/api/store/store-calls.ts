@@ -10,7 +10,7 @@ import { maxWaits } from '../../protocol/workflow.ts'
 import { encodeStoreCommand } from '../../store/command.ts'
 import { limits } from '../../store/commands/limits.ts'
 import type { RefusalCode } from '../../store/commands/refusals.ts'
-import { needsVersion9, type TableCommand, versionOf } from '../../store/commands/table-command.ts'
+import { needsJobTransactions, type TableCommand, versionOf } from '../../store/commands/table-command.ts'
 import type { Transaction, TransactionChange } from '../../store/commands/transaction.ts'
 import { versionOfFields } from '../../store/commands/transaction.ts'
 import type { StoreResult, StoreView } from '../../store/store.ts'
@@ -124,7 +124,7 @@ const versionPatienceMs = 1000
 export async function requireClusterVersion(
   { node }: ApiContext,
   request: FastifyRequest,
-  version: number = since.v6,
+  version: number = since.tables,
 ): Promise<void> {
   if (node.store.version >= version) return
   const timeoutMs = timeoutMsOf((request.query as { readonly timeout?: string }).timeout)
@@ -160,7 +160,11 @@ export async function changeStore(
   command: TableCommand,
 ): Promise<{ readonly existed?: boolean; readonly count?: number }> {
   refuseConditions(request.headers)
-  await requireClusterVersion(context, request, needsVersion9(command) ? since.v9 : versionOf(command))
+  await requireClusterVersion(
+    context,
+    request,
+    needsJobTransactions(command) ? since.jobTransactions : versionOf(command),
+  )
   const applied = await writeStore(context, request, withinLimit(encodeStoreCommand(command)))
   const result = applied.result as StoreResult
   if (!result.ok) throw refusalOf(result.code as RefusalCode, applied)
@@ -218,7 +222,7 @@ export async function transactMany(
 /** A cluster that has the newest version needs no look at the transactions. */
 function versionFor({ node }: ApiContext, list: readonly Transaction[]): number {
   if (node.store.version >= newestVersion) return newestVersion
-  let version: number = needsVersion9({ op: 'transactions', list }) ? since.v9 : since.v6
+  let version: number = needsJobTransactions({ op: 'transactions', list }) ? since.jobTransactions : since.tables
   for (const { changes } of list) for (const change of changes) version = Math.max(version, versionOfFields(change))
   return version
 }
@@ -287,7 +291,7 @@ export function keyReused(): Refusal {
 
 /** A repeat with an ordinary key is compared byte for byte, also across an upgrade. So its form never changes. */
 function transactionsPayload({ node }: ApiContext, key: string | null, list: readonly Transaction[]): Buffer {
-  const isShort = node.store.version >= since.v8 && (key === null || node.store.isNumbered(key))
+  const isShort = node.store.version >= since.shortTransactions && (key === null || node.store.isNumbered(key))
   return withinLimit(isShort ? encodeLines(list, node.store.version) : encodeStoreCommand({ op: 'transactions', list }))
 }
 

@@ -103,7 +103,7 @@ export async function restore(
  */
 async function* pausing({ lastIncluded: { term }, timestampMs, clusterTimeMs }: SnapshotMetadata, after: EntryId) {
   const common = { term, timestampMs, clusterTimeMs, origin: 0, sequence: 0, key: null, traceparent: null }
-  const commands = [{ op: 'version', version: since.v9 }, { op: 'pause-all' }] as const
+  const commands = [{ op: 'version', version: since.pausedRestores }, { op: 'pause-all' }] as const
   for (const [at, command] of commands.entries())
     yield encodeEntry({ ...common, index: after.index + at + 1, kind: 'store', payload: encodeStoreCommand(command) })
 }

@@ -31,7 +31,7 @@ export class ApplicationChanges {
   next(clusterTimeMs: number): ApplicationCommand | null {
     const { store, options } = this.#core
     const nowMs = options.clock.monotonicMs()
-    if (options.delivery === null || store.version < since.v10) return null
+    if (options.delivery === null || store.version < since.instances) return null
     if (nowMs - this.#lookedMs < options.raft.heartbeatIntervalMs / 3) return null
     this.#lookedMs = nowMs
     const members = this.#instances.all(nowMs)

@@ -58,7 +58,7 @@ export class Inquiries {
     const ids = instances.all(clock.monotonicMs()).flatMap(({ id, report }) => {
       const isNamed = store.application.instances.some(({ member, finding }) => member === id && finding !== null)
       const matters = this.#core.voters.includes(id) || isNamed || Boolean(report?.pastDifference)
-      return matters && report !== null && store.version >= since.v10 ? [id] : []
+      return matters && report !== null && store.version >= since.instances ? [id] : []
     })
     contacts.reach(ids, timeoutMs)
     const askMissing = () => {

@@ -137,7 +137,7 @@ export class Instances {
       version,
       newestVersion,
       heldBackBy: newestVersion > version ? this.holders(newestVersion, nowMs) : [],
-      isAvailable: store.version >= since.v10,
+      isAvailable: store.version >= since.instances,
       findings: this.#findings,
       repairs: instances.flatMap((instance) => repairOf(instance) ?? []),
       ...(clearedIndex > 0 && { clearedIndex }),

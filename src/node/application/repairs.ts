@@ -139,7 +139,7 @@ export class Repairs implements Duty {
     const deadlineMs = clock.monotonicMs() + timeoutMs
     if (delivery === null) throw new RepairError('cannot-repair', `${attempt}: this node has no application (APP_URL)`)
     await this.#neighbours.reads.barrier('store', timeoutMs, 'read-index')
-    if (this.#core.store.version < since.v10)
+    if (this.#core.store.version < since.instances)
       throw new RepairError('upgrade-pending', `${attempt}: every member must first run release 0.6 or later`)
     return () => Math.max(deadlineMs - clock.monotonicMs(), 0)
   }

@@ -67,7 +67,7 @@ export class ResultComparer implements Duty {
       this.#judge(nowMs)
       for (const { finding } of store.application.instances.slice(0, maxDisputesInAnswer))
         if (finding?.by === 'results') this.#own.quotes.pin(finding.index)
-      if (store.version >= since.v10) for (const id of this.#witnesses) this.#ask(id)
+      if (store.version >= since.instances) for (const id of this.#witnesses) this.#ask(id)
     })
   }
 

@@ -41,7 +41,7 @@ export class StoreDigests {
     const { store, members, options } = this.#core
     const { compareStoresMs: periodMs, storage } = options
     if (periodMs === undefined || this.#writtenMs === null) return false
-    if (store.version < since.v9 || members.length < 2 || storage.isFull) return false
+    if (store.version < since.storeComparison || members.length < 2 || storage.isFull) return false
     return Math.floor(clusterTimeMs / periodMs) > Math.floor(this.#writtenMs / periodMs)
   }
 

@@ -62,7 +62,7 @@ export class Membership {
   async change(change: MembershipChange, timeoutMs: number, isDryRun: boolean): Promise<ChangedMembership> {
     if (change.kind === 'voters') {
       // A leader of an earlier release would not understand the order.
-      if (this.#core.store.version < since.v7) {
+      if (this.#core.store.version < since.managedVoters) {
         const why = 'not every member runs a release that offers this. `raft-sidecar status` names them'
         throw new MembershipError('upgrade-pending', `Cannot set the number of voters: ${why}`)
       }

@@ -74,8 +74,8 @@ export class Roster implements Duty {
     }
     // A member with a newer term ignores what followers relay, until its refusal has made this leader step down. A
     // member of an earlier release cannot fetch, and learns from the log that it is too old.
-    const version = this.#core.peer(id)?.version ?? since.v7
-    if (this.#core.isManaged && (term > raft.currentTerm || version < since.v7))
+    const version = this.#core.peer(id)?.version ?? since.fetching
+    if (this.#core.isManaged && (term > raft.currentTerm || version < since.fetching))
       this.#core.enqueue({ type: 'replicateTo', id })
   }
 
@@ -85,7 +85,7 @@ export class Roster implements Duty {
     const { index, configuration } = raft.log.configuration
     const { heartbeatIntervalMs, replaceAfterMs } = options.raft
     const isPlanned = this.#planned?.index === index && nowMs - this.#planned.atMs < heartbeatIntervalMs / 2
-    if (role.name !== 'leader' || store.version < since.v7 || isPlanned || raft.commitIndex < index) return
+    if (role.name !== 'leader' || store.version < since.managedVoters || isPlanned || raft.commitIndex < index) return
     this.#planned = { index, atMs: nowMs }
     if (this.#term !== raft.currentTerm) {
       this.#term = raft.currentTerm

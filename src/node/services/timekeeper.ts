@@ -59,7 +59,8 @@ export class Timekeeper implements Duty {
     // The backup may be of an earlier release. A new cluster has only this member, so the version can rise now.
     const version = sessions.length === 0 ? 0 : Math.max(store.version, this.#core.commonVersion() ?? 0)
     const changes = [ownChange({ op: 'version', version }), ownChange({ op: 'silence', sessions, isSilent: true })]
-    if (version < since.v9 || this.#routing.appendOwn(changes, nowMs) !== null) this.#checkedTerm = currentTerm
+    if (version < since.silentSessions || this.#routing.appendOwn(changes, nowMs) !== null)
+      this.#checkedTerm = currentTerm
   }
 
   dueMs(): number {
@@ -98,7 +99,7 @@ export class Timekeeper implements Duty {
   /** The member itself ends the silence of its sessions: see node/services/sessions/local-session.ts. */
   #silenceMembers(nowMs: number): void {
     const { store } = this.#core
-    if (store.version < since.v9 || store.appliedIndex < this.#silenceIndex) return
+    if (store.version < since.silentSessions || store.appliedIndex < this.#silenceIndex) return
     const silent = [...this.#heardMs].filter(([, heardMs]) => nowMs - heardMs >= silentAfterMs)
     const sessions = silent
       .flatMap(([member]) => store.sessions.idsOf(member))

@@ -205,7 +205,7 @@ export class Fetcher implements Duty {
   /** Any member that does not hear a leader asks, too. It may have missed that it must fetch the log. */
   #isNeeded(nowMs: number): boolean {
     const { raft, options } = this.#core
-    if (raft.role.name === 'leader' || options.version < since.v7) return false
+    if (raft.role.name === 'leader' || options.version < since.fetching) return false
     const { configuration } = raft.log.configuration
     if (!isMember(configuration, raft.id) || (this.#core.isManaged && !isVoter(configuration, raft.id))) return true
     return !raft.hearsLeader && nowMs - this.#leaderHeardMs > options.raft.electionTimeoutMaxMs
@@ -253,7 +253,7 @@ export class Fetcher implements Duty {
 
   #isUsable(id: NodeId): boolean {
     const peer = this.#core.peer(id)
-    return peer?.connected === true && (peer.version ?? 0) >= since.v7 && this.#reports.of(id) !== null
+    return peer?.connected === true && (peer.version ?? 0) >= since.fetching && this.#reports.of(id) !== null
   }
 
   #leads(id: NodeId): boolean {

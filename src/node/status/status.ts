@@ -195,7 +195,7 @@ export class Status implements Duty {
       sizeBytes,
       maxBytes: maxBytes === Number.MAX_SAFE_INTEGER ? null : maxBytes,
       bytes: store.bytesOf,
-      isBeyondReserve: store.version >= since.v9 && store.isBeyondReserve,
+      isBeyondReserve: store.version >= since.reserve && store.isBeyondReserve,
       ...describeRoom(queues.room, unixMs),
       shortKeyWindowMs: shortKeyWindowMs(store, unixMs),
       timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),

@@ -9,15 +9,15 @@ import { type AddJob, type JobSettings, type JobTarget, jobTarget } from './job-
 export type Added = Omit<AddJob, 'op'>
 
 const fieldsSince: Readonly<Record<keyof Added, number>> = {
-  queue: since.v6,
-  json: since.v6,
+  queue: since.jobs,
+  json: since.jobs,
   ...byName(addOptionRows, (row) => row.since),
-  settings: since.v9,
-  meta: since.v9,
-  parent: since.v9,
-  numbered: since.v9,
-  toFront: since.v9,
-  toBack: since.v9,
+  settings: since.jobDetails,
+  meta: since.jobDetails,
+  parent: since.children,
+  numbered: since.numberedJobs,
+  toFront: since.places,
+  toBack: since.places,
 }
 const settingsSince = byName(jobSettingRows, (row) => row.since)
 
@@ -42,9 +42,9 @@ function fieldsAt(version: number) {
   }
 }
 
-const first = fieldsAt(since.v6)
+const first = fieldsAt(since.jobs)
 /** Oldest first. */
-const later = clusterVersions.filter((version) => version > since.v6).map(fieldsAt)
+const later = clusterVersions.filter((version) => version > since.jobs).map(fieldsAt)
 
 /** From this cluster version on, a cluster knows every field of an add. */
 const allFieldsSince = Math.max(...Object.values(fieldsSince), ...Object.values(settingsSince))

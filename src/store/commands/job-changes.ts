@@ -164,7 +164,7 @@ export const TakeJobs = object({
   session: name,
   count: integer(0, limits.itemsPerEntry),
   waits: optional(flag),
-  /** From `since.v10` on: the `lockDuration` of the worker. See jobs/stopping.ts. */
+  /** From `since.jobLocks` on: the `lockDuration` of the worker. See jobs/stopping.ts. */
   lockMs: optional(durationMs),
 })
 export type TakeJobs = ValueOf<typeof TakeJobs>

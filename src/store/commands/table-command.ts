@@ -33,27 +33,27 @@ export const TableCommand = either(
 export type TableCommand = ValueOf<typeof TableCommand>
 
 const laterOps: Partial<Record<TableCommand['op'], number>> = {
-  'disk-full': since.v9,
-  silence: since.v9,
-  'delete-queue': since.v9,
-  'free-ids': since.v9,
-  'end-pauses': since.v9,
-  backup: since.v9,
-  'pause-all': since.v9,
-  resume: since.v9,
-  note: since.v9,
+  'disk-full': since.fullDisks,
+  silence: since.silentSessions,
+  'delete-queue': since.deletingQueues,
+  'free-ids': since.keptIds,
+  'end-pauses': since.timedPauses,
+  backup: since.backupReports,
+  'pause-all': since.pausedRestores,
+  resume: since.pausedRestores,
+  note: since.audit,
 }
 
 /** The cluster version that a command needs. Below it, the command is as invalid as it is for an earlier release. */
 export function versionOf({ op }: Pick<TableCommand, 'op'>): number {
-  return laterOps[op] ?? since.v6
+  return laterOps[op] ?? since.tables
 }
 
 /**
  * Whether the command holds more than earlier releases can ignore. They take it as invalid, so every node must, until
- * `since.v9`.
+ * `since.jobTransactions`.
  */
-export function needsVersion9(command: TableCommand): boolean {
+export function needsJobTransactions(command: TableCommand): boolean {
   if (command.op === 'remove-jobs') return command.state === 'blocked'
   const isLater = (change: TransactionChange) =>
     change.op === 'finish'
@@ -65,7 +65,7 @@ export function needsVersion9(command: TableCommand): boolean {
   )
 }
 
-/** The same for `since.v10`. */
-export function needsVersion10(command: TableCommand): boolean {
+/** The same for `since.messages`. */
+export function needsMessages(command: TableCommand): boolean {
   return command.op === 'transactions' && command.list.some(({ changes }) => changes.some(({ op }) => op === 'send'))
 }

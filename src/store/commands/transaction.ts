@@ -61,13 +61,14 @@ export function isInAttempt({ conditions, changes }: Transaction): boolean {
 export function versionOfFields(change: TransactionChange): number {
   if (change.op === 'add') return versionOfAdd(change)
   if (listsMessages(change)) return since.waitForAny
-  if (change.op === 'send' || withoutVersion10Fields(change) !== change) return since.v10
-  return change.op === 'finish' && hasLaterFields(change) ? since.v9 : since.v6
+  if (change.op === 'send') return since.messages
+  if (withoutWorkflowFields(change) !== change) return since.workflows
+  return change.op === 'finish' && hasLaterFields(change) ? since.finishOptions : since.tables
 }
 
 /** The change as the release of an earlier cluster version reads it. */
 export function withKnownFields(change: TransactionChange, version: number): TransactionChange {
-  if (version < since.v10) return withoutVersion10Fields(change)
+  if (version < since.workflows) return withoutWorkflowFields(change)
   if (change.op !== 'finish' || !listsMessages(change)) return change
   return { ...change, waits: change.waits?.map((wait) => ({ ...wait, messages: undefined })) }
 }
@@ -76,7 +77,7 @@ function listsMessages(change: TransactionChange): boolean {
   return change.op === 'finish' && change.waits?.some(({ messages }) => messages !== undefined) === true
 }
 
-function withoutVersion10Fields(change: TransactionChange): TransactionChange {
+function withoutWorkflowFields(change: TransactionChange): TransactionChange {
   if (change.op === 'update-job' && change.keepsSteps !== undefined) return { ...change, keepsSteps: undefined }
   if (change.op === 'take' && change.lockMs !== undefined) return { ...change, lockMs: undefined }
   if (change.op !== 'finish' || (change.step ?? change.waits) === undefined) return change
@@ -88,7 +89,7 @@ export function restarts({ json, keepsSteps }: UpdateJob): boolean {
   return json !== undefined && !keepsSteps
 }
 
-/** Whether the finish has fields that are ignored before `since.v9`. */
+/** Whether the finish has fields that are ignored before `since.finishOptions`. */
 export function hasLaterFields({ meta, toFront, toBack, failedStep, deletes, trim }: FinishJob): boolean {
   return (meta ?? toFront ?? toBack ?? failedStep ?? deletes ?? trim) !== undefined
 }

@@ -41,7 +41,7 @@ export function growthOfAdd(queues: Queues, given: Added, version: number): Grow
   const match = matchOf(queues, added)
   if (match?.replaced !== undefined) return growthOfReplace(match.replaced, added, version)
   if (match !== null) return { jobs: 0, bytes: 0 }
-  const bytes = jobOverheadBytes + (version >= since.v9 ? memoryOf(json) : Buffer.byteLength(json))
+  const bytes = jobOverheadBytes + (version >= since.wideCharacters ? memoryOf(json) : Buffer.byteLength(json))
   if (isPlain(added)) return { jobs: 1, bytes }
   const details = detailsOf(added, 0)
   return isTooLarge(details.meta) ? 'meta-too-large' : { jobs: 1, bytes: bytes + detailsBytes(details) }
@@ -74,7 +74,7 @@ export function addJob(
   const atMs = dueMs > now.timestampMs ? dueMs : (expiresFromMs(added, queue.settings, now) ?? dueMs)
   const state = atMs > now.timestampMs ? 'delayed' : 'waiting'
   // `addedMsOf` reads the time of adding from an id of the store, or from the `atMs` of a named job that waits.
-  const needsTime = added.id !== undefined && (atMs !== now.timestampMs || !isNamed) && version >= since.v9
+  const needsTime = added.id !== undefined && (atMs !== now.timestampMs || !isNamed) && version >= since.jobDetails
   let details = noDetails
   if (needsTime || !isPlain(added)) {
     const isAway = unique !== undefined && queue.jobs.uniqueKeys.isHeld(unique)
@@ -85,7 +85,7 @@ export function addJob(
       isAway || undefined,
     )
     const { parent } = details
-    if (parent !== undefined && version >= since.v10)
+    if (parent !== undefined && version >= since.roomRules)
       details = withRoot(details, queues.get(parent.queue)?.jobs.get(parent.id))
   }
   queue.totals.added++
@@ -120,14 +120,14 @@ function growthOfReplace(job: Job, added: Added, version: number): Growth | Refu
 
 /**
  * Debounce: the job gets the data, the due time and every option that the add gives, and waits again. It keeps its id,
- * its signals and its messages. Before `since.v10`, it gets only the data and the due time.
+ * its signals and its messages. Before `since.replacingOptions`, it gets only the data and the due time.
  */
 function replace(queues: Queues, job: Job, { added, version, now }: { added: Added; version: number; now: Now }): void {
   const { life, settings } = queues.change(added.queue)
   const { timestampMs } = now
   const latestMs = (addedMsOf(job) ?? timestampMs) + (added.maxDelayMs ?? Number.POSITIVE_INFINITY)
   const dueMs = Math.min(dueMsOf(added, now), latestMs)
-  const { group = job.group, priority = job.priority } = version >= since.v10 ? added : job
+  const { group = job.group, priority = job.priority } = version >= since.replacingOptions ? added : job
   // In another group, a later job may be running.
   const sequence = group === job.group ? job.sequence : ++queues.sequence
   const edit = { json: added.json, group, priority, sequence, details: replacedDetails(job, added, version) }
@@ -141,7 +141,7 @@ function replace(queues: Queues, job: Job, { added, version, now }: { added: Add
 
 function replacedDetails({ group, details }: Job, added: Added, version: number): Details {
   const edits = (details.edits ?? 0) + 1
-  if (version < since.v10) return { ...details, edits }
+  if (version < since.replacingOptions) return { ...details, edits }
   const given = detailsOf(added, null)
   const settings = Object.entries(given.settings ?? {}).filter(([, value]) => value !== undefined)
   return {

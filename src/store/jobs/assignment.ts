@@ -30,7 +30,7 @@ export function nextAssignment(
   const ordinary = jobs.next(false)
   const suspect = jobs.next(true)
   if (suspect !== undefined && (ordinary === undefined || comesFirst(suspect, ordinary, version))) {
-    const session = version < since.v9 ? workers.next : workerFor(suspect.job, true, workers, sessions)
+    const session = version < since.fairBlame ? workers.next : workerFor(suspect.job, true, workers, sessions)
     if (session !== undefined) return { job: suspect.job, session }
   }
   if (ordinary === undefined) return null
@@ -43,7 +43,7 @@ export function nextAssignment(
  * In a fair queue, all jobs without a group share one turn. So their turns do not show that one was sent to the front.
  */
 function comesFirst(suspect: Turn, ordinary: Turn, version: number): boolean {
-  const shareTurn = version >= since.v10 && suspect.job.group === null && ordinary.job.group === null
+  const shareTurn = version >= since.sharedTurn && suspect.job.group === null && ordinary.job.group === null
   return shareTurn ? byPriority(suspect.job, ordinary.job) < 0 : isBefore(suspect, ordinary)
 }
 

@@ -37,10 +37,6 @@ export class Attempts {
     this.#store = store
   }
 
-  get #isV9(): boolean {
-    return this.#store.version >= since.v9
-  }
-
   start(job: Job, session: string): void {
     this.giveToWorker(this.#queue.life.start(job, this.#runsOfStart(job.runs, session)))
     this.#store.sessions.notify({ about: 'job', session, queue: this.#queue.name, id: job.id })
@@ -55,11 +51,11 @@ export class Attempts {
 
   finish(job: Job, finish: FinishJob): void {
     const { outcome, meta } = finish
-    const hasPatch = meta !== undefined && this.#isV9
+    const hasPatch = meta !== undefined && this.#store.version >= since.finishOptions
     const edited = hasPatch
       ? { ...job.details, meta: patched(job.details.meta, meta), edits: (job.details.edits ?? 0) + 1 }
       : job.details
-    const details = this.#isV9 ? withRequestedPlace(edited, job.group, finish) : edited
+    const details = this.#store.version >= since.places ? withRequestedPlace(edited, job.group, finish) : edited
     if (outcome === 'done') this.#succeed(job, finish.json ?? 'null', details)
     else if (outcome === 'failed') this.#reportFailure(job, finish, details)
     else if (suspends(finish)) this.#suspend(job, withWaits(details, finish, this.#store.now.timestampMs))
@@ -117,12 +113,12 @@ export class Attempts {
     if (isSuspect(job)) sessions.countSuspect(session, -1)
     sessions.notify({ about: 'job', session, queue: name, id })
     const mayGoOn = outcome === 'cancelled' || outcome === 'timed-out' || (lockMs > 0 && !sessions.isOpen(session))
-    if (mayGoOn && this.#isV9) this.#keepPlace(job, lockMs)
+    if (mayGoOn && this.#store.version >= since.stoppingAttempts) this.#keepPlace(job, lockMs)
     const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
     const same = last?.history.at(-1)
     if (same?.outcome === outcome && same.error === error && same.stack === stack && same.step === step)
       return last as Runs
-    const worker = this.#isV9 ? sessions.get(session) : undefined
+    const worker = this.#store.version >= since.attemptDetails ? sessions.get(session) : undefined
     const attempt = {
       token,
       outcome,
@@ -167,7 +163,8 @@ export class Attempts {
   #succeed(job: Job, result: string, details: Details): void {
     const { totals, jobs, settings } = this.#queue
     // A crowded store deletes a whole job a second later, so its data does not hold room for long.
-    const keepsData = this.#isV9 && settings.keepData > 0 && (settings.wholeJobs || !this.#store.isCrowded)
+    const keepsData =
+      this.#store.version >= since.keptData && settings.keepData > 0 && (settings.wholeJobs || !this.#store.isCrowded)
     totals.done++
     const done = this.#queue.life.succeed(job, result, {
       runs: this.#ofLastAttempt(job, this.stop(job, 'done')),
@@ -181,15 +178,18 @@ export class Attempts {
   #reportFailure(job: Job, { error = '', stack, retryInMs, failedStep, step }: FinishJob, details: Details): void {
     const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
     // A handler that puts its job away has judged the job. That says nothing against the worker.
-    const isVerdict = this.#isV9 && retryInMs !== undefined && (retryInMs === null || retryInMs >= maxPauseMs)
+    const isVerdict =
+      this.#store.version >= since.fairBlame &&
+      retryInMs !== undefined &&
+      (retryInMs === null || retryInMs >= maxPauseMs)
     const runs = this.stop(job, 'failed', {
       error,
-      stack: this.#isV9 ? stack : undefined,
+      stack: this.#store.version >= since.attemptDetails ? stack : undefined,
       step,
       pausesSlot: !isVerdict,
     })
     // Another attempt would only find the same failed step, or the same failed children.
-    if (failedStep !== undefined && (details.family !== undefined || this.#store.version >= since.v10))
+    if (failedStep !== undefined && (details.family !== undefined || this.#store.version >= since.failedSteps))
       this.#fail(job, runs, null, { ...details, failedStep })
     else this.#fail(job, runs, pauseMs, details)
   }
@@ -204,7 +204,7 @@ export class Attempts {
 
   /** Release 0.5 gives the job its own details, and its snapshots show that. */
   #snooze(job: Job, durationMs: number, details: Details): void {
-    const kept = this.#store.version >= since.v10 ? details : { ...details }
+    const kept = this.#store.version >= since.sharedDetails ? details : { ...details }
     this.#tryAgain(job, this.#stopUnspent(job, 'snoozed'), durationMs, kept)
   }
 
@@ -212,7 +212,7 @@ export class Attempts {
   #sleep(job: Job, durationMs: number, details: Details): void {
     const { version, now } = this.#store
     const runs = this.#stopUnspent(job, 'snoozed')
-    if (version >= since.v10 && hasSignals(details.meta))
+    if (version >= since.signalsInSleep && hasSignals(details.meta))
       this.#queue.life.block(
         job,
         { atMs: now.timestampMs + durationMs },
@@ -262,8 +262,8 @@ export class Attempts {
   #withinRoom(job: Job, runs: Runs): Runs {
     const { isFull, isTight, version } = this.#store
     const outcome = runs.history.at(-1)?.outcome
-    if (version >= since.v10) return (outcome === 'lost' ? isTight : isFull) ? unrecorded(job, runs) : runs
-    const isLeftOut = this.#isV9 && isFull && (outcome === 'failed' || outcome === 'released')
+    if (version >= since.roomRules) return (outcome === 'lost' ? isTight : isFull) ? unrecorded(job, runs) : runs
+    const isLeftOut = this.#store.version >= since.reserve && isFull && (outcome === 'failed' || outcome === 'released')
     return isLeftOut ? { ...runs, history: job.runs.history } : runs
   }
 
@@ -272,7 +272,7 @@ export class Attempts {
     const leastMs = own?.minBackoffMs ?? this.#queue.settings.minBackoffMs
     const mostMs = Math.max(leastMs, own?.maxBackoffMs ?? this.#queue.settings.maxBackoffMs)
     const pauseMs = doubled(leastMs, Math.max(attempts - 1, 0), mostMs)
-    if (!this.#isV9) return pauseMs
+    if (this.#store.version < since.backoffJitter) return pauseMs
     const hash = Math.imul(sequence + 7919 * attempts, 0x9e3779b1) >>> 24
     return Math.min(pauseMs + Math.floor((pauseMs * hash) / 1024), mostMs)
   }

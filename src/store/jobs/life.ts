@@ -255,9 +255,9 @@ export class Life {
     const { families } = this.#queues
     const edited = edit.details ?? job.details
     const { failedStep: step } = edited
-    const isV10 = this.#store.version >= since.v10
-    const given = isV10 && edited.meta !== null ? { ...edited, meta: withoutFailures(edited.meta, step) } : edited
-    const hasChildren = step !== undefined && (!isV10 || families.countAt(given.family, step) > 0)
+    const retriesStep = this.#store.version >= since.failedSteps
+    const given = retriesStep && edited.meta !== null ? { ...edited, meta: withoutFailures(edited.meta, step) } : edited
+    const hasChildren = step !== undefined && (!retriesStep || families.countAt(given.family, step) > 0)
     const family = hasChildren ? families.get(given.family) : undefined
     const next = this.#move('retry', job, {
       ...edit,
@@ -353,7 +353,8 @@ export class Life {
    * first transition may overwrite `atMs`, so the time moves into the details then. `addedMsOf` reads both places.
    */
   #keepingAddedMs(job: Job, changes: Partial<Job>): Partial<Job> {
-    if (!job.isNamed || job.state !== 'waiting' || hasStarted(job) || this.#store.version < since.v9) return changes
+    if (!job.isNamed || job.state !== 'waiting' || hasStarted(job) || this.#store.version < since.jobDetails)
+      return changes
     const details = changes.details ?? job.details
     return details.addedMs === undefined ? { ...changes, details: { ...details, addedMs: job.atMs } } : changes
   }

@@ -20,7 +20,7 @@ export interface Meta {
 
 /** These records belong to the data of the job, so new data deletes them. */
 const stepPrefixes = Object.values(prefixes).filter((prefix) => prefix !== prefixes.message)
-const stepPrefixesOfVersion10 = stepPrefixes.filter(
+const stepPrefixesBeforeWaitForAny = stepPrefixes.filter(
   (prefix) => prefix !== prefixes.anyEnd && prefix !== prefixes.passed,
 )
 /** An entry whose name begins like this blocks its job until it is deleted. See signals.ts. */
@@ -48,7 +48,7 @@ export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta |
 }
 
 export function withoutSteps(meta: Meta | null, version: number): Meta | null {
-  const earlier = version >= since.v10 ? stepPrefixesOfVersion10 : [prefixes.success]
+  const earlier = version >= since.workflows ? stepPrefixesBeforeWaitForAny : [prefixes.success]
   return without(meta, namesWith(meta, version >= since.waitForAny ? stepPrefixes : earlier))
 }
 

@@ -163,10 +163,10 @@ export class Queue implements OpenQueue {
 
   /**
    * Skips the numbers that clients have chosen as ids. Trying a million of them would block every node, so from
-   * `since.v10` on, it leaps over a long run of them. Undefined when even that finds no free number.
+   * `since.leapingNumbers` on, it leaps over a long run of them. Undefined when even that finds no free number.
    */
   nextNumber(): string | undefined {
-    const isBounded = this.#store.version >= since.v10
+    const isBounded = this.#store.version >= since.leapingNumbers
     for (let tries = 0; !isBounded || tries < numberSearch.tries; tries++) {
       const doublings = isBounded ? Math.max(tries - numberSearch.singleSteps, 0) : 0
       this.#lastNumber += doubled(1, doublings, numberSearch.longestLeap)
@@ -311,7 +311,7 @@ export class Queue implements OpenQueue {
       const id = nextFreeId(this, clusterTimeMs)
       return id !== undefined && this.keptIds.delete(id)
     }
-    if (job.state === 'failed' && version >= since.v9)
+    if (job.state === 'failed' && version >= since.droppedFailures)
       this.droppedFailed = { count: (this.droppedFailed?.count ?? 0) + 1, lastMs: timestampMs }
     if (job.state === 'running') this.attempts.timeOut(job)
     else if (job.state === 'delayed') this.life.becomeDue(job)

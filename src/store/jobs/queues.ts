@@ -117,7 +117,7 @@ export class Queues implements Shared {
       parent?.isPinned &&
       hasEnded(old) &&
       next?.state !== old.state &&
-      this.#store.version >= since.v10
+      this.#store.version >= since.fixedOutcomes
     )
       keepOutcome(this.families, this.get(parent.queue)?.jobs.get(parent.id), old)
     this.jobChanges?.push({

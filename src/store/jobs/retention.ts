@@ -19,7 +19,7 @@ type Retaining = Pick<OpenQueue, 'jobs' | 'life' | 'keptIds' | 'settings'>
 export function nextOutdated({ jobs, settings }: Retaining, version: number, clusterTimeMs: number): Job | undefined {
   const { results, namedResults, failures, ownKept } = jobs
   const { keepResultsMs, maxResults, maxFailed } = settings
-  if (version >= since.v9) {
+  if (version >= since.keptIds) {
     const keepMs = results.size + namedResults.size > maxResults ? 0 : keepResultsMs
     const own = ifBefore(ownKept.first, clusterTimeMs - minResultMs)
     if (own !== undefined && ownEndMs(own, 'keepMs') <= clusterTimeMs) return own
@@ -51,17 +51,17 @@ export function nextFreeId({ keptIds }: Retaining, clusterTimeMs: number): strin
 /** Deletes an ended job because of its age or of a limit. */
 export function drop({ jobs, keptIds, life, settings }: Retaining, job: Job, version: number, now: Now): void {
   const { id, isNamed, state, runs, details } = job
-  if (version < since.v9 && state === 'failed' && isNamed) life.keepId(job)
+  if (version < since.keptIds && state === 'failed' && isNamed) life.keepId(job)
   else life.delete(job)
   if (settings.wholeJobs) return
   const untilMs = runs.clusterTimeMs + (details.settings?.keepMs ?? keepNamedMs)
-  if (version >= since.v9 && isNamed && untilMs > now.clusterTimeMs && !jobs.isDeleted(job))
+  if (version >= since.keptIds && isNamed && untilMs > now.clusterTimeMs && !jobs.isDeleted(job))
     keptIds.add([id, state as KeptId[1], Math.ceil(untilMs / 1000)])
 }
 
 /** Earlier versions keep the whole result of a job with a chosen id. */
 function oldestResult({ results, namedResults }: JobTable, version: number): Job | undefined {
-  const [plain, named] = [results.first, version >= since.v9 ? namedResults.first : undefined]
+  const [plain, named] = [results.first, version >= since.keptIds ? namedResults.first : undefined]
   return plain === undefined || (named !== undefined && byClusterTime(named, plain) < 0) ? named : plain
 }
 

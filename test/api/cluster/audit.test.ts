@@ -96,7 +96,7 @@ test('an action of an operator leaves a line, unless it is a dry run or is refus
 })
 
 test('before the record has its cluster version, the node that takes a request prints its line', async (t) => {
-  const { ok, add, refuses, journal, withTicks } = await start(t, { version: since.v9 - 1 })
+  const { ok, add, refuses, journal, withTicks } = await start(t, { version: since.audit - 1 })
   await add(1100)
   await ok('DELETE /v1/jobs/q?state=waiting')
   for (const _ of [1, 2]) await ok('PUT /v1/schedules/payroll', schedule)

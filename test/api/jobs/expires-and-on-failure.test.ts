@@ -71,7 +71,7 @@ test('a wrong `expires` or `onFailure` is refused with its cause, and changes no
 })
 
 test('a queue takes neither before cluster version 10', async (t) => {
-  const { refuses } = await startStoreApi(t, { version: since.v10 - 1 })
+  const { refuses } = await startStoreApi(t, { version: since.jobExpiry - 1 })
   for (const settings of [{ expires: '1m' }, { onFailure: { queue: 'dead' } }])
     await refuses(/^503 upgrade-pending: .*needs cluster version 10/, 'PUT /v1/queues/q', settings)
 })

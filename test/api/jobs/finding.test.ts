@@ -218,7 +218,7 @@ test('a retry of all reaches the jobs after a whole entry of jobs whose unique k
 })
 
 test('before the upgrade, searches and changes without a filter work, and the others say why not', async (t) => {
-  const { add, finishAll, ok, refuses, ids } = await start(t, { version: since.v9 - 1 })
+  const { add, finishAll, ok, refuses, ids } = await start(t, { version: since.jobTransactions - 1 })
   await add({ id: 'a', data: 'x' })
   await finishAll(() => ({ error: 'no', retryIn: 'never' }))
   assert.equal(await ids('search=x'), 'a 1')

@@ -120,7 +120,7 @@ test('bad input is refused with its cause, and changes nothing', async (t) => {
 })
 
 test('until the last member is upgraded, new features wait and the others work', async (t) => {
-  const { ok, refuses } = await startStoreApi(t, { version: since.v9 - 1 })
+  const { ok, refuses } = await startStoreApi(t, { version: since.jobDetails - 1 })
   await ok('POST /v1/jobs/q?id=a&group=g', '1')
   await ok('PUT /v1/queues/q', '{"attempts":3}')
   for (const [request, body] of [

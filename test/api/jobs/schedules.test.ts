@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../src/base/cluster-version.ts'
 import { findProblems } from '../../../src/node/status/diagnosis.ts'
 import { encodeStoreCommand } from '../../../src/store/command.ts'
 import { settings } from '../../statuses.ts'
@@ -93,7 +94,7 @@ for (const [what, timing, next, cause] of [
 }
 
 test('a step that begins at a number is accepted only when every leader can read it', async (t) => {
-  const old = await startStoreApi(t, { version: 8 })
+  const old = await startStoreApi(t, { version: since.cronSteps - 1 })
   const current = await startStoreApi(t)
   for (const cron of ['0/15 * * * *', '/15 * * * *', '0 1,12/4 * * *']) {
     await old.refuses(/^503 upgrade-pending: .*version 9/, 'PUT /v1/schedules/s', { cron, command: 1 })

@@ -69,7 +69,7 @@ test('options that contradict each other are refused', async (t) => {
 })
 
 test('all of it waits for its cluster version', async (t) => {
-  const { refuses } = await startStoreApi(t, { version: since.v9 - 1 })
+  const { refuses } = await startStoreApi(t, { version: since.jobTransactions - 1 })
   const finish = { finishJob: 'a', token: 1 }
   for (const change of [
     { takeJobs: 'q', session: 's', count: 1 },

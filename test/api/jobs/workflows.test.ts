@@ -160,7 +160,7 @@ test('wrong waits are refused with the reason, and the job keeps running', async
 })
 
 test('a cluster of version 9 refuses messages, waits and keepSteps until it is upgraded', async (t) => {
-  const { refuses, finishOf, job } = await running(t, { version: since.v9 })
+  const { refuses, finishOf, job } = await running(t, { version: since.workflows - 1 })
   const pending = / upgrade-pending: /
   await refuses(pending, `${messages}/paid`)
   await refuses(pending, transact, { then: [{ sendMessage: 'w', queue: 'q', name: 'paid' }] })
@@ -325,7 +325,7 @@ test('a wrong list of messages and a loop of onUnread are refused with the reaso
 })
 
 test('a list of messages and onUnread name the cluster version that they need', async (t) => {
-  const { refuses, finishOf } = await running(t, { version: since.v10 })
+  const { refuses, finishOf } = await running(t, { version: since.waitForAny - 1 })
   const pending = / upgrade-pending: This request needs cluster version 11/
   await refuses(pending, 'POST /v1/jobs/finish', finishOf({ waits: [answer] }))
   await refuses(pending, 'PUT /v1/queues/q', { onUnread: { queue: 'r' } })
@@ -334,8 +334,8 @@ test('a list of messages and onUnread name the cluster version that they need', 
 for (const [version, backoff, query, count] of [
   [since.endingBackoffs, '2h', '', 1],
   [since.endingBackoffs, '1m', '?search=etimedout', 1],
-  [since.v10, '1m', '', 1],
-  [since.v10, '2h', '', 0],
+  [since.endingBackoffs - 1, '1m', '', 1],
+  [since.endingBackoffs - 1, '2h', '', 0],
 ] as const) {
   test(`a retry of many jobs ${count ? 'ends' : 'leaves'} a step's backoff of ${backoff} at version ${version}, and keeps another wait`, async (t) => {
     const { ok, finish, job } = await running(t, { version })

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../src/base/cluster-version.ts'
 import { hasLines } from '../../../src/store/transaction-lines.ts'
 import { openEvents } from '../event-source.ts'
 import { linesType, startStoreApi } from '../store-api.ts'
@@ -160,7 +161,7 @@ test('a full store answers 507, and takes writes again after a delete', async (t
 })
 
 test('before the upgrade, no new kind of entry reaches the log', async (t) => {
-  const { refuses, kit } = await startStoreApi(t, { version: 5 })
+  const { refuses, kit } = await startStoreApi(t, { version: since.tables - 1 })
   const { lastIndex } = kit
   const pending = /^503 upgrade-pending: .*version 6, and the cluster has 5/
   for (const [request, body] of growing) await refuses(pending, request, body)

@@ -8,19 +8,20 @@ import { sidecarProgram } from '../../../scripts/build/compile.ts'
 import { buildPreviousRelease, type Release, releaseOf } from '../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
+import { since } from '../../../src/base/cluster-version.ts'
 import { connect, failure } from '../client-kit.ts'
 
-describe('an earlier cluster', { skip: releaseOf(8) === '' && 'needs the history' }, () => {
+describe('an earlier cluster', { skip: releaseOf(since.jobDetails - 1) === '' && 'needs the history' }, () => {
   let release: Release
   let cluster: ClusterProcesses
 
   before(async () => {
-    release = await buildPreviousRelease(releaseOf(8))
+    release = await buildPreviousRelease(releaseOf(since.jobDetails - 1))
     cluster = await ClusterProcesses.start({ size: 2, program: release.program })
     await cluster.serve()
     await cluster.kill('n2', 'SIGTERM')
     cluster.start('n2', sidecarProgram)
-    await until(async () => (await cluster.status('n2'))?.clusterVersion === 8)
+    await until(async () => (await cluster.status('n2'))?.clusterVersion === since.jobDetails - 1)
     await cluster.serve()
   })
   after(async () => {

@@ -8,9 +8,8 @@ import { join } from 'node:path'
 import { before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { build } from 'esbuild'
-import { extract, releaseOf } from '../../../scripts/harness/previous-release.ts'
+import { extract, releaseOf, versionOfRelease } from '../../../scripts/harness/previous-release.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { since } from '../../../src/base/cluster-version.ts'
 import { defineMachine } from '../../../src/machine/machine.ts'
 import { ignoreSidecarError, patiently, Stage } from './stage.ts'
 
@@ -36,7 +35,7 @@ const atomic = defineMachine({ ...wallets, version: 2, atomic: true })
 async function loadReleasedLibrary(): Promise<typeof defineMachine> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
   try {
-    await extract(releaseOf(since.v10), directory, ['src', 'package.json'])
+    await extract(releaseOf(versionOfRelease['0.6.0']), directory, ['src', 'package.json'])
     const [entry, outfile] = [join(directory, 'src/machine/machine.ts'), join(directory, 'machine.cjs')]
     await build({ entryPoints: [entry], outfile, bundle: true, platform: 'node', logLevel: 'error' })
     return createRequire(outfile)(outfile).defineMachine
@@ -77,7 +76,9 @@ function stops(stage: Stage, reason: RegExp) {
   ])
 }
 
-describe('the library of release 0.6', { skip: releaseOf(since.v10) === '' && 'needs the history' }, () => {
+describe('the library of release 0.6', {
+  skip: releaseOf(versionOfRelease['0.6.0']) === '' && 'needs the history',
+}, () => {
   let defineReleased: typeof defineMachine
 
   before(async () => {

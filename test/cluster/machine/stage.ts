@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { ApplicationCluster, prepareNodes } from '../../../scripts/harness/application-cluster.ts'
 import { until } from '../../../scripts/harness/until.ts'
+import { since } from '../../../src/base/cluster-version.ts'
 import { type Fetch, SidecarError } from '../../../src/client/client.ts'
 import type { Instance, Machine, StartOptions } from '../../../src/machine/machine.ts'
 
@@ -29,7 +30,7 @@ export class Stage extends ApplicationCluster<Deployment> {
       env: (_, { statusPort }) => ({ STATUS_LISTEN: `127.0.0.1:${statusPort}`, ...env }),
       application: () => new Deployment(),
     })
-    return await new Stage(nodes).open(({ clusterVersion }) => clusterVersion >= 10)
+    return await new Stage(nodes).open(({ clusterVersion }) => clusterVersion >= since.instances)
   }
 
   /** Where an instance finds this sidecar, and where it must listen. */

@@ -5,10 +5,10 @@ import { rename, rm, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { pretendBoot } from '../../../scripts/harness/boot.ts'
-import { buildPreviousRelease, releaseOf } from '../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { newestVersion, since } from '../../../src/base/cluster-version.ts'
+import { newestVersion } from '../../../src/base/cluster-version.ts'
 import { command } from '../kit/command.ts'
 import { missingOn, Workload } from '../kit/workload.ts'
 
@@ -36,9 +36,9 @@ test('with one machine dead, the boot of another stops the election until the fi
 })
 
 test('a cluster with nodes of release 0.6 survives boots, and its nodes can return to that release', {
-  skip: releaseOf(since.v10) === '' && 'needs release 0.6.0 in the history',
+  skip: releaseOf(versionOfRelease['0.6.0']) === '' && 'needs release 0.6.0 in the history',
 }, async (t) => {
-  const release = await buildPreviousRelease(releaseOf(since.v10))
+  const release = await buildPreviousRelease(releaseOf(versionOfRelease['0.6.0']))
   const cluster = await ClusterProcesses.prepare({ size: 3, env })
   t.after(() => cluster.close().then(() => rm(release.directory, { recursive: true })))
   const ids = ['n1', 'n2', 'n3']

@@ -4,12 +4,11 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { extract, releaseOf } from '../../../scripts/harness/previous-release.ts'
-import { since } from '../../../src/base/cluster-version.ts'
+import { extract, releaseOf, versionOfRelease } from '../../../scripts/harness/previous-release.ts'
 import { first, second } from './program.ts'
 
 const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
-await extract(releaseOf(since.v10), directory, ['src', 'package.json'])
+await extract(releaseOf(versionOfRelease['0.6.0']), directory, ['src', 'package.json'])
 const [{ Replica }, { rulesOf }, { beginOf, upgradeOf }] = await Promise.all(
   ['replica', 'rules', 'log-commands'].map((name) => import(join(directory, `src/machine/${name}.ts`))),
 ).finally(() => rm(directory, { recursive: true }))

@@ -13,7 +13,7 @@ function start(knownCommitIndex: number, applied: Record<string, number> = {}) {
   const sentTo: string[] = []
   const voters = ['n1', 'n2', 'n3']
   const transport = { send: ({ to }: { to: string }) => sentTo.push(to) }
-  const store = { version: since.v10, appliedIndex: 9, application: noApplication }
+  const store = { version: since.instances, appliedIndex: 9, application: noApplication }
   const core = {
     voters,
     knownIds: voters,

@@ -27,28 +27,28 @@ async function write(kit: NodeKit): Promise<number> {
 }
 
 test('one comparison follows a write, and an idle cluster appends none', async () => {
-  const kit = await leaderAt(since.v9)
+  const kit = await leaderAt(since.storeComparison)
   const index = await write(kit)
   await pass(kit, 4)
   assert.deepEqual([kit.lastIndex, digestsOf(kit).at(-1)?.index], [index + 1, index + 1])
 })
 
 test('steady writes get one comparison in each period', async () => {
-  const kit = await leaderAt(since.v9)
+  const kit = await leaderAt(since.storeComparison)
   const before = kit.lastIndex
   for (let left = 100; left > 0; left--) await write(kit)
   assert.equal(kit.lastIndex - before - 100, 5)
 })
 
 test('no comparison enters the log before its cluster version', async () => {
-  const kit = await leaderAt(since.v9 - 1)
+  const kit = await leaderAt(since.storeComparison - 1)
   const index = await write(kit)
   await pass(kit, 2)
   assert.deepEqual([kit.lastIndex, digestsOf(kit)], [index, []])
 })
 
 test('the digest of another release does not count, and the journal gets a difference once', async () => {
-  const kit = await leaderAt(since.v9)
+  const kit = await leaderAt(since.storeComparison)
   const digests = digestsOf(kit)
   const wrong = digests.map(({ index, digest }) => ({ index, digest: digest + 1 }))
   const outcomes = () => kit.events.flatMap((event) => (event.type === 'storesCompared' ? [event.outcome] : []))

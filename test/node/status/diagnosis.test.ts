@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { since } from '../../../src/base/cluster-version.ts'
 import type { NodeStatus, OtherCluster } from '../../../src/node/contract.ts'
 import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../../src/node/status/diagnosis.ts'
 import { application, disk, fleet, lost, member, nodeStatus, report, settings, troubledFleet } from '../../statuses.ts'
@@ -402,7 +403,11 @@ const cases: readonly Case[] = [
   },
   {
     when: 'a member keeps the cluster at version 6',
-    change: { clusterVersion: 6, maxVoters: null, upgradeWaitsFor: [{ id: 'n3', reason: 'older-release' }] },
+    change: {
+      clusterVersion: since.managedVoters - 1,
+      maxVoters: null,
+      upgradeWaitsFor: [{ id: 'n3', reason: 'older-release' }],
+    },
     says: 'Until cluster version 7, every node that joins becomes a voter, and lost voters are not replaced. Names, unique keys, own settings, progress, steps and children of jobs need cluster version 9. So do fair groups, the limits of groups and queues, editing a job, and deleting a queue. The cluster stays at 6, because n3 runs an older release. Start this release on n3.',
   },
   {

@@ -190,8 +190,8 @@ test('a full store names its largest parts, and advice that deletes something sa
   }
   const queues = Array.from({ length: 100 }, (_, n) => queue(`q${n}`, { bytes: { ...noBytes, keptIds: 750 + n } }))
   assert.match(problemsOf({ ...full, queues }), /the ids of ended jobs of 100 queues, most in q99 \(80 %\)/)
-  assert.match(problemsOf(full, { clusterVersion: since.v9 }), /leaves no record.*Delete keys/)
-  assert.doesNotMatch(problemsOf(full, { clusterVersion: since.v9 - 1 }), /no record/)
+  assert.match(problemsOf(full, { clusterVersion: since.reserve }), /leaves no record.*Delete keys/)
+  assert.doesNotMatch(problemsOf(full, { clusterVersion: since.reserve - 1 }), /no record/)
 })
 
 test('a full store advises no retry and no deletion of failed jobs while a restore keeps a queue paused', () => {
@@ -216,7 +216,7 @@ test('advice that deletes done jobs says that the results of children stay', () 
 /** A store with the session `a`, which takes jobs. */
 function working(slots: number): DrivenStore {
   const driven = new DrivenStore('a')
-  driven.run({ op: 'version', version: since.v9 })
+  driven.run({ op: 'version', version: since.children })
   driven.work('a', slots)
   return driven
 }
@@ -271,14 +271,14 @@ test('the status names the members that keep the cluster version too low', () =>
     { id: 'n3', reason: 'unreachable' },
   ] as const
   assert.match(
-    problemsOf({}, { clusterVersion: 5, upgradeWaitsFor }),
+    problemsOf({}, { clusterVersion: since.tables - 1, upgradeWaitsFor }),
     /^upgrade-pending: .*stays at 5, because n2 runs an older release and n3 is not reachable\./,
   )
   assert.match(
-    problemsOf({}, { clusterVersion: 8, upgradeWaitsFor }),
+    problemsOf({}, { clusterVersion: since.jobDetails - 1, upgradeWaitsFor }),
     /^upgrade-pending: Names, unique keys, .* need cluster version 9\..*stays at 8, because n2/,
   )
-  assert.equal(problemsOf({}, { clusterVersion: 8, upgradeWaitsFor: [] }), '')
+  assert.equal(problemsOf({}, { clusterVersion: since.jobDetails - 1, upgradeWaitsFor: [] }), '')
 })
 
 test('the status says when jobs wait because the clocks were set back', () => {

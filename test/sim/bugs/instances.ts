@@ -103,7 +103,7 @@ const versionBugs: readonly PlantedBug[] = [
     bug(
       'digests requested beside older nodes',
       'node/application/repairs.ts',
-      'if (this.#core.store.version < since.v10)',
+      'if (this.#core.store.version < since.instances)',
       'if (false)',
     ),
   ),
@@ -111,7 +111,7 @@ const versionBugs: readonly PlantedBug[] = [
     bug(
       'quotes asked of older nodes',
       'node/application/inquiries.ts',
-      'matters && report !== null && store.version >= since.v10',
+      'matters && report !== null && store.version >= since.instances',
       'matters',
     ),
   ),

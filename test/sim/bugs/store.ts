@@ -119,7 +119,7 @@ export const storeBugs: readonly PlantedBug[] = [
     bug(
       'numbered key used before the version was raised',
       'store/store.ts',
-      'this.version >= since.v6 && this.#tables',
+      'this.version >= since.numberedKeys && this.#tables',
       'this.#tables',
     ),
     // Schedules

@@ -54,7 +54,7 @@ export class Applications {
     for (;;) {
       const id = stage.unique('s')
       const opened = await stage.call(member, ({ store, sessions }) =>
-        store.version < since.v6 ? null : sessions.open(id, null, requestTimeoutMs),
+        store.version < since.tables ? null : sessions.open(id, null, requestTimeoutMs),
       )
       const isOpen = opened !== null && !(opened instanceof ProposalError) && opened.ok
       await stage.sleep(isOpen ? 1 : 500, owner)

@@ -66,7 +66,7 @@ export class Coordination {
   complete(core: readonly Member[], isGaining: () => boolean): void {
     const { model } = this.#stage
     this.#applications.hosts = core
-    if (model.version >= since.v6 && core[0] !== undefined) this.#completeWork(core[0], isGaining)
+    if (model.version >= since.tables && core[0] !== undefined) this.#completeWork(core[0], isGaining)
     this.#applications.hosts = []
     this.#await('sessions of dead processes end', boundMs, () => [
       ...model.sessions,

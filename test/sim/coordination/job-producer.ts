@@ -1,4 +1,4 @@
-// Applications and operators that use what `since.v9` has brought: unique keys, fair groups, jobs with steps
+// Applications and operators that use what release 0.5.0 has brought: unique keys, fair groups, jobs with steps
 // and children, changes of single jobs, and the limits of queues. Some histories have none of this.
 
 import type { AddJob } from '../../../src/store/commands/job-changes.ts'

@@ -83,7 +83,7 @@ export class Producer {
   }
 
   #draw(): NewCommand {
-    if (this.#stage.model.version >= since.v6 && this.#random.chance(0.9)) return storeCommand(this.#command())
+    if (this.#stage.model.version >= since.tables && this.#random.chance(0.9)) return storeCommand(this.#command())
     return { kind: 'json', payload: Buffer.from(this.#applicationCommand()) }
   }
 

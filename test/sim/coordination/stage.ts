@@ -78,9 +78,9 @@ export class Stage {
     const sentMs = this.world.trueMs
     const batch = await this.call(member, async (node) => {
       // The API refuses these commands in the same way.
-      if (node.store.version < since.v6 && commands.some(({ kind }) => kind === 'store')) return null
+      if (node.store.version < since.tables && commands.some(({ kind }) => kind === 'store')) return null
       const { version } = node.store
-      const sent = version < since.v8 ? commands : commands.map((one) => inShortForm(one, version))
+      const sent = version < since.shortTransactions ? commands : commands.map((one) => inShortForm(one, version))
       if (sent.length > 1) return node.proposeBatch(sent, 'applied', timeoutMs)
       return [await node.propose(sent[0] as NewCommand, timeoutMs)]
     })
@@ -114,7 +114,10 @@ export class Stage {
   #check({ id }: Member, command: NewCommand, { index, result }: AppliedCommand): void {
     const { kind, payload, key = null } = command
     const committed = this.invariants.committed(index)
-    const forms = [payload, ...[since.v8, since.v9].map((one) => inShortForm(command, one).payload)]
+    const forms = [
+      payload,
+      ...[since.shortTransactions, since.unescapedLines].map((one) => inShortForm(command, one).payload),
+    ]
     const isIt =
       committed?.entry.key === key && forms.some((form) => Buffer.compare(committed.entry.payload, form) === 0)
     if (isIt && (kind !== 'store' || JSON.stringify(result) === committed.storeResult)) return

@@ -1,6 +1,7 @@
 // A worker that asks for its jobs, as far as it does that. It uses every kind of finish, and sometimes pauses its queue
 // for a time. Its takes get lost, repeated and overtaken like any other request. It runs whatever its stream brings.
 
+import { since } from '../../../src/base/cluster-version.ts'
 import type { FinishJob, TakeJobs } from '../../../src/store/commands/job-changes.ts'
 import type { TableCommand } from '../../../src/store/commands/table-command.ts'
 import type { Outcome } from './flow.ts'
@@ -20,7 +21,7 @@ export class Taker {
 
   constructor(session: Session, hasSlots: boolean) {
     this.#session = session
-    this.#lockMs = session.stage.model.isV10 && !hasSlots ? lockMs : undefined
+    this.#lockMs = session.stage.model.version >= since.jobLocks && !hasSlots ? lockMs : undefined
     this.#client = new NumberedClient(session.stage, session.process.random)
   }
 

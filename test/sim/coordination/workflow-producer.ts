@@ -30,7 +30,7 @@ export class WorkflowProducer {
     const stage = this.#stage
     const client = new NumberedClient(stage, this.#random)
     while (!stage.isHealed) {
-      if (stage.model.isV10) void client.send([storeCommand(this.#command())])
+      if (stage.model.version >= since.workflows) void client.send([storeCommand(this.#command())])
       const ofUnread = this.#commandForUnread()
       if (ofUnread !== undefined) void client.send([storeCommand(ofUnread)])
       await stage.sleep(this.#random.exponential(350))

@@ -19,7 +19,7 @@ test('a learner that has missed the upgrade receives a snapshot that takes long'
   return Scene.play({ ...calm, learners: 1, snapshots, raft: { ...calm.raft, maxLogEntries: 0 } }, (scene) => {
     const learner = scene.members[3] as Member
     scene.watchers.push({
-      committed: () => scene.invariants.model.version >= since.v7 && !scene.isHealed && learner.crash(),
+      committed: () => scene.invariants.model.version >= since.managedVoters && !scene.isHealed && learner.crash(),
     })
     const leader = scene.untilManaged()
     const write = () => scene.world.soon(scene.world.nature, () => void scene.write(leader))

@@ -76,7 +76,7 @@ export class Deviation {
   async #strike(): Promise<void> {
     const { members, invariants, profile } = this.#site
     do await this.#requests.pause(profile.safetyMs / 4)
-    while (invariants.model.version < since.v10 && !this.#site.isHealed)
+    while (invariants.model.version < since.instances && !this.#site.isHealed)
     if (this.#site.isHealed) return
     const { app } = (this.#random.chance(0.5) ? this.#site.leader : undefined) ?? this.#random.pick(members)
     const { deviation } = this.#profile

@@ -44,8 +44,8 @@ export class Isolation implements Watcher {
 
   received({ type, from, to }: PeerMessage): void {
     if (!newTypes.includes(type)) return
-    const version = this.#site.memberOf(to)?.clusterVersion ?? since.v10
-    if (version < since.v10)
+    const version = this.#site.memberOf(to)?.clusterVersion ?? since.instances
+    if (version < since.instances)
       this.#site.world.violated(
         'new messages wait for their version',
         `${to} of version ${version} gets ${type} from ${from}`,

@@ -31,7 +31,7 @@ export class Releases {
     this.#site.await('the version rises when every application knows it', withinMs, () => {
       const { version } = invariants.model.application
       const isHeldBack =
-        invariants.model.version < since.v10 ||
+        invariants.model.version < since.instances ||
         invariants.configuration.members.some(({ id }) => !core.some((member) => member.id === id))
       return isHeldBack || version === newestRelease ? null : `version ${version} is in force`
     })

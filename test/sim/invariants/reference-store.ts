@@ -102,7 +102,7 @@ export class ReferenceStore {
 
   #remember(key: string, entry: Entry, resultJson: string): void {
     const { index, kind, term, timestampMs, clusterTimeMs, payload } = entry
-    const isNumbered = this.model.version >= since.v6 && key.startsWith('~')
+    const isNumbered = this.model.version >= since.numberedKeys && key.startsWith('~')
     const fields = [key, index, term, timestampMs, clusterTimeMs, isNumbered ? kind : digestOf(kind, payload)]
     const line = `k ${JSON.stringify(fields)}\t${resultJson}`
     if (isNumbered) {
@@ -131,10 +131,10 @@ export class ReferenceStore {
       clusterTimeMs: now.clusterTimeMs,
       maxKeys: this.#maxKeys,
       version,
-      ...(version < since.v6 ? {} : newer),
+      ...(version < since.tables ? {} : newer),
       ...(isDiskFull || resumedMs > 0 ? { isDiskFull, resumedMs } : {}),
     }
-    const rows = version < since.v6 ? [] : [...encodeRows(copyRows(this.#witnessTables), version)]
+    const rows = version < since.tables ? [] : [...encodeRows(copyRows(this.#witnessTables), version)]
     return [
       `raft-sidecar-store 1 ${JSON.stringify(head)}`,
       ...[...this.#skipped].map(([index, reason]) => `s ${JSON.stringify([index, reason])}`),
@@ -206,10 +206,11 @@ export class ReferenceStore {
         this.#maxKeys = maxKeys
         return { ok: true }
       case 'compare':
-        if (model.version < since.v9) this.#findings.violated('new entries wait for their version', head)
+        if (model.version < since.storeComparison) this.#findings.violated('new entries wait for their version', head)
         return { ok: true, comparedIndex: at }
       case 'version':
-        if (model.version === 5 && version > 5) this.#findings.reached('version raised from 5')
+        if (model.version === since.commandsAndKeys && version > since.commandsAndKeys)
+          this.#findings.reached('version raised from 5')
         if (version > model.version) model.versionIndex = at
         model.version = Math.max(model.version, version)
         return { ok: true }
@@ -221,15 +222,15 @@ export class ReferenceStore {
       case 'repair':
       case 'copy-instance':
       case 'compare-instances':
-        if (model.version < (op === 'copy-instance' ? since.inheritedFindings : since.v10))
+        if (model.version < (op === 'copy-instance' ? since.inheritedFindings : since.instances))
           this.#findings.violated('new entries wait for their version', head)
         return model.application.execute(JSON.parse(head) as ApplicationCommand, at, clusterTimeMs)
       case 'transaction-lines':
-        if (model.version < (value.some(hasTexts) ? since.v9 : since.v8))
+        if (model.version < (value.some(hasTexts) ? since.unescapedLines : since.shortTransactions))
           this.#findings.violated('new entries wait for their version', head)
         return model.execute({ op: 'transactions', list: value.map(transactionOf) }, found)
       default:
-        if (model.version < (fairBlameOps.includes(op) ? since.v9 : since.v6))
+        if (model.version < (fairBlameOps.includes(op) ? since.fairBlame : since.tables))
           this.#findings.violated('new entries wait for their version', head)
         return model.execute(JSON.parse(head) as TableCommand, found)
     }

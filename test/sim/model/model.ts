@@ -69,11 +69,7 @@ export class Model {
   }
 
   get isFair(): boolean {
-    return this.version >= since.v9
-  }
-
-  get isV10(): boolean {
-    return this.version >= since.v10
+    return this.version >= since.fairBlame
   }
 
   get isFull(): boolean {
@@ -92,7 +88,7 @@ export class Model {
   get sizeBytes(): number {
     const queues = [...this.queues.values()]
     const bytes = [this.values, this.schedules, ...queues].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    if (this.version < since.v10) return bytes
+    if (this.version < since.countedRemains) return bytes
     return [this.families, ...queues].reduce((sum, { remainsBytes }) => sum + remainsBytes, bytes)
   }
 
@@ -121,7 +117,11 @@ export class Model {
 
   /** Call it before each entry. */
   begin(index: number, clusterTimeMs: number, timestampMs: number): void {
-    Object.assign(this.now, { index, clusterTimeMs, timestampMs: this.version < since.v6 ? 0 : timestampMs })
+    Object.assign(this.now, {
+      index,
+      clusterTimeMs,
+      timestampMs: this.version < since.storeTimestamp ? 0 : timestampMs,
+    })
     this.#isSweep = false
     this.room.begin()
     if (this.#wasRefusing) this.runsCountFromMs = clusterTimeMs + resendMs
@@ -219,7 +219,7 @@ export class Model {
         const queue = this.queue(command.queue)
         const job = queue.jobs.get(command.id)
         if (job === undefined) return refused('job-not-found')
-        if (job.pauseEndMs !== null && this.version >= since.v8) {
+        if (job.pauseEndMs !== null && this.version >= since.retryInBackoff) {
           queue.wait(job, this.now.timestampMs)
           this.findings.reached('pause ended by hand')
         } else if (job.state !== 'failed') return refused('job-not-failed')
@@ -278,7 +278,8 @@ export class Model {
       this.findings.violated('the store knows its size', `${store.sizeBytes} bytes instead of ${sizeBytes}`)
     this.#bytesBefore = sizeBytes
     room.compare(store)
-    this.#wasRefusing = this.isFair && (this.isDiskFull || (this.isV10 ? room.mayRefuse : !this.hasReserve))
+    this.#wasRefusing =
+      this.isFair && (this.isDiskFull || (this.version >= since.roomRules ? room.mayRefuse : !this.hasReserve))
   }
 
   /** Whether the session is open, and no later run of its node has continued it. */

@@ -2,7 +2,7 @@
 // character beyond ASCII takes at least two bytes for each of its characters.
 
 export interface Counting {
-  /** Whether the rules of `since.v9` apply. */
+  /** Whether the rules of `since.wideCharacters` apply. */
   readonly isFair: boolean
 }
 

@@ -1,5 +1,6 @@
 // A transaction takes effect completely or not at all. The production store must give the same result as the model.
 
+import { since } from '../../../src/base/cluster-version.ts'
 import type { JobCondition, SendMessage } from '../../../src/store/commands/job-changes.ts'
 import type { Condition, Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
 import type { TakeResult } from '../../../src/store/jobs/takes.ts'
@@ -148,7 +149,7 @@ function refusedChange(model: Model, transaction: Transaction): Refusal | null {
   }
   const mayUseReserve = attempts.length > 0 || transaction.changes.every(({ op }) => op === 'send')
   const isAdmitted =
-    mayUseReserve && model.isV10
+    mayUseReserve && model.version >= since.roomRules
       ? model.room.admits(writeOf(model, transaction, bytes))
       : model.hasRoom(bytes) || (mayUseReserve && model.hasReserve)
   if (isAdmitted) {

@@ -231,7 +231,7 @@ test('a silent session keeps its jobs and gets no others, also after a snapshot 
 
 test('the new commands are invalid before their cluster version', () => {
   const kit = new DrivenStore('s')
-  kit.run({ op: 'version', version: since.v9 - 1 })
+  kit.run({ op: 'version', version: since.fairBlame - 1 })
   assert.deepEqual(kit.run({ op: 'silence', sessions: ['s'], isSilent: true }), refused('invalid-command'))
 })
 

@@ -135,10 +135,10 @@ test('a parent continues when its last open child expires', () => {
 
 test('cluster version 9 ignores `expires`, also after the upgrade', () => {
   const kit = new DrivenStore()
-  kit.run({ op: 'version', version: since.v9 })
+  kit.run({ op: 'version', version: since.jobExpiry - 1 })
   kit.configure({ expiresMs: 1 })
   kit.add('a', within(1))
-  kit.run({ op: 'version', version: since.v10 })
+  kit.run({ op: 'version', version: since.jobExpiry })
   kit.pass(hourMs)
   assert.equal(kit.job('a').state, 'waiting')
 })

@@ -28,7 +28,7 @@ for (const row of optionRows) {
       list,
     })
     assert.equal(versionOfAdd(add), row.since)
-    for (let version: number = since.v6; version <= newestVersion; version++)
+    for (let version: number = since.jobs; version <= newestVersion; version++)
       assert.equal(JSON.stringify(asKnown(add, version)).includes(`"${row.name}"`), version >= row.since)
   })
 }
@@ -45,7 +45,7 @@ test('a job shows every setting as it was given, also after a snapshot', async (
 })
 
 test('the job of a schedule gets the settings that the cluster version knows', () => {
-  for (let version: number = since.v8; version <= newestVersion; version++) {
+  for (let version: number = since.jobDetails - 1; version <= newestVersion; version++) {
     const kit = new DrivenStore()
     kit.run({ op: 'version', version })
     const dueMs = kit.timestampMs + 1

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../src/base/cluster-version.ts'
 import { limits } from '../../../src/store/commands/limits.ts'
 import type { SomeQueueSettings } from '../../../src/store/jobs/settings.ts'
 import { DrivenStore, hourMs, refused, set } from '../driven-store.ts'
@@ -164,7 +165,7 @@ test('from version 8 on, a retry ends the pause after a failed attempt, and the 
   kit.add('later', { delayMs: hourMs })
   kit.finish('a', 'failed')
   assert.deepEqual(retry('a'), refused('job-not-failed'))
-  kit.run({ op: 'version', version: 8 })
+  kit.run({ op: 'version', version: since.retryInBackoff })
   assert.deepEqual(retry('a'), { ok: true, count: 1 })
   assert.deepEqual([kit.ids('running'), kit.job('a').runs.attempts], [['a'], 2])
   for (const id of ['a', 'b', 'later']) assert.deepEqual(retry(id), refused('job-not-failed'))

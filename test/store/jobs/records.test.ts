@@ -193,7 +193,7 @@ test('a deleted queue is empty at once, keeps its workers and the jobs that come
 
 test('before their cluster version, new changes are invalid and new fields are ignored, as in earlier releases', () => {
   const kit = new DrivenStore('s')
-  kit.run({ op: 'version', version: since.v9 - 1 })
+  kit.run({ op: 'version', version: since.jobDetails - 1 })
   kit.configure({ fair: true })
   kit.add('a', { name: 'n', unique: 'key' })
   assert.deepEqual([kit.job('a').details, kit.store.queues.get('q')?.settings.fair], [noDetails, false])

@@ -40,11 +40,11 @@ const cases: Readonly<Record<string, Remains>> = {
 for (const [what, { bytes, leave }] of Object.entries(cases)) {
   test(`the store counts ${what} after the upgrade, also from a snapshot, and frees the room again`, async () => {
     const kit = new DrivenStore('s')
-    kit.run({ op: 'version', version: since.v9 })
+    kit.run({ op: 'version', version: since.countedRemains - 1 })
     kit.work('s', 1)
     leave(kit)
     const before = kit.store.sizeBytes
-    kit.run({ op: 'version', version: since.v10 })
+    kit.run({ op: 'version', version: since.countedRemains })
     const loaded = await storeFrom(await textOf(kit.store), kit.index)
     assert.deepEqual([kit.store.sizeBytes, loaded.sizeBytes], [before + bytes, before + bytes])
     if (before > 0) kit.run({ op: 'delete-queue', queue: 'q' })

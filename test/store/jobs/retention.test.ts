@@ -69,7 +69,7 @@ test('from the upgrade on, a text with one wide character counts two bytes for e
   kit.transact([set('k', { json })])
   kit.run({ op: 'schedule', name: 'n', timing: { kind: 'every', everyMs: 1 }, missed: 'skip', job: null, json })
   const before = kit.store.sizeBytes
-  kit.run({ op: 'version', version: since.v9 })
+  kit.run({ op: 'version', version: since.wideCharacters })
   assert.equal(kit.store.sizeBytes - before, 3 * (2000 - 1002))
   kit.run({ op: 'limit-bytes', maxBytes: kit.store.sizeBytes + 1900 })
   for (const change of [set('l', { json }), { op: 'add', queue: 'q', json } as const])

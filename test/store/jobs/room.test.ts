@@ -28,7 +28,7 @@ test('backlogs that cluster version 9 has jammed drain after the upgrade, and ta
   const from = Number(process.env.SEED ?? 1)
   let jams = 0
   for (let seed = from; seed < from + Number(process.env.RUNS ?? 10); seed++) {
-    const backlog = new Backlog(new Random(seed), since.v9)
+    const backlog = new Backlog(new Random(seed), since.roomRules - 1)
     if (await backlog.drain()) continue
     jams++
     backlog.upgrade()
@@ -91,7 +91,7 @@ test('children start before the new jobs that are held, and in the order of thei
 
 test('cluster version 9 holds no queue, and lets every attempt use the whole reserve', () => {
   const kit = new DrivenStore('s')
-  kit.run({ op: 'version', version: since.v9 })
+  kit.run({ op: 'version', version: since.roomRules - 1 })
   const store = new SmallStore(2, kit)
   store.add('sleeper a b')
   store.becomes('tight')
@@ -292,7 +292,7 @@ test('a grandchild of the lead starts first in another queue that is held, and m
 
 test('a grandchild from before cluster version 10 takes a slot for its lead', () => {
   const kit = new DrivenStore('s')
-  kit.run({ op: 'version', version: since.v9 })
+  kit.run({ op: 'version', version: since.roomRules - 1 })
   const store = new SmallStore(3, kit)
   store.add('lead other')
   const [child = '', sibling = ''] = store.addChildren('lead', {}, {})
@@ -300,7 +300,7 @@ test('a grandchild from before cluster version 10 takes a slot for its lead', ()
   const [grandchild] = store.addChildren(child, {})
   kit.work('s', 1)
   kit.finish(child, 'blocked')
-  kit.run({ op: 'version', version: since.v10 })
+  kit.run({ op: 'version', version: since.roomRules })
   store.becomes('tight')
   assert.deepEqual([store.save(sibling), store.save('other'), store.lead], [true, false, 'lead'])
   assert.equal(store.stopEvicted(), 'other')

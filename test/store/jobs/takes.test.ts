@@ -209,8 +209,8 @@ test('numbers skip ids in use, outlast their jobs, and begin again with a delete
 })
 
 for (const [version, id] of [
-  [since.v9, '1001'],
-  [since.v10, '1123'],
+  [since.leapingNumbers - 1, '1001'],
+  [since.leapingNumbers, '1123'],
 ] as const) {
   test(`at cluster version ${version}, the number after 1,000 chosen ones is ${id}`, () => {
     const kit = new DrivenStore()
@@ -262,7 +262,7 @@ test('a snapshot keeps credit, places, numbers and the timed pause', async () =>
 
 test('earlier cluster versions refuse a take, and ignore the new fields', () => {
   const kit = new DrivenStore('s')
-  kit.run({ op: 'version', version: since.v9 - 1 })
+  kit.run({ op: 'version', version: since.jobTransactions - 1 })
   assert.deepEqual(kit.run({ op: 'transactions', list: [{ changes: [take(1)] }] }), refused('invalid-command'))
   kit.run({ op: 'configure', queue: 'q', settings: {}, pauseForMs: 100 })
   kit.add('a')

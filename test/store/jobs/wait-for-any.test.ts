@@ -176,7 +176,7 @@ test('the setting that would close a loop with onUnread is refused, and a loop o
 
 test('cluster version 10 knows none of this', () => {
   const kit = new DrivenStore('s')
-  kit.run({ op: 'version', version: since.v10 })
+  kit.run({ op: 'version', version: since.waitForAny - 1 })
   running(kit)
   send(kit, 'cancel')
   send(kit, 'paid')

@@ -348,7 +348,7 @@ test('a snapshot keeps the waits, and a message that nests as deep as a value ma
 
 test('below cluster version 10, the store ignores waits and takes a message for an invalid command', () => {
   const kit = new DrivenStore('s')
-  kit.run({ op: 'version', version: since.v9 })
+  kit.run({ op: 'version', version: since.workflows - 1 })
   kit.work('s', 1)
   kit.add('w')
   suspend(kit, sleep('a', hourMs))

@@ -12,7 +12,7 @@ import { opening, replicate } from '../store-changes.ts'
 /** The member n4 has a session. The read with which the follower has caught up is long past. */
 async function quiet(setup: KitSetup = {}): Promise<NodeKit> {
   const kit = await follower(managed(['n1', 'n2', 'n3'], ['n4', 'n5'], setup), 1)
-  await replicate(kit, { op: 'version', version: since.v7 }, opening('s', 'n4'))
+  await replicate(kit, { op: 'version', version: since.managedVoters }, opening('s', 'n4'))
   for (let waitedMs = 0; waitedMs <= usedForMs; waitedMs += momentMs) {
     await kit.advance(momentMs)
     await replicate(kit)

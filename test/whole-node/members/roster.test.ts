@@ -23,8 +23,8 @@ const raft = { replaceAfterMs: 6000 }
 
 async function leading(standbys: readonly string[], more: KitSetup = {}): Promise<NodeKit> {
   const kit = await leader(managed(three, standbys, { raft, ...more }))
-  for (const id of [...three, ...standbys]) kit.transport.versions.set(id, since.v7)
-  await commit(kit, { op: 'version', version: since.v7 })
+  for (const id of [...three, ...standbys]) kit.transport.versions.set(id, since.managedVoters)
+  await commit(kit, { op: 'version', version: since.managedVoters })
   return kit
 }
 

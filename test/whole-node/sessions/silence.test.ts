@@ -44,7 +44,7 @@ test('the first job of a new leader goes to no session of an earlier cluster, ev
   const kit = await follower({ version: newestVersion })
   for (const id of ['n2', 'n3']) kit.transport.versions.set(id, newestVersion)
   const earlier = { ...opening('s', 'n3'), beginning: 7 }
-  await replicate(kit, { op: 'version', version: since.v8 }, earlier, working('s'))
+  await replicate(kit, { op: 'version', version: since.silentSessions - 1 }, earlier, working('s'))
   await elect(kit)
   propose(kit, adding)
   await kit.advanceAnswered(300, 'n2', 'n3')

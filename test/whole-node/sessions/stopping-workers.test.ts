@@ -43,8 +43,8 @@ test('a node waits for a worker that asks for its jobs only after it has said th
     [true, false],
     [false, true],
   ]) {
-    const kit = await upgradedLeader({ version: since.v9 })
-    await commit(kit, { op: 'version', version: since.v9 })
+    const kit = await upgradedLeader({ version: since.jobTransactions })
+    await commit(kit, { op: 'version', version: since.jobTransactions })
     const take = { op: 'take', queue: 'q', session: 's', count: 1 } as const
     await commit(kit, opening('s', 'n1'))
     await commit(kit, { op: 'transactions', list: [{ changes: [{ op: 'add', queue: 'q', json: '1' }, take] }] })

@@ -112,6 +112,6 @@ for (const [what, wait] of Object.entries(waits))
 test('a leader of an earlier release is not told of patience, because it would refuse the field', () => {
   const answer = matched({ from: 'n2', term: 1, matchIndex: 1 })
   const sentTo = (version: number) => encodeMessage(forVersion({ ...answer, isPatient: true }, version))
-  assert.deepEqual(sentTo(since.v10), encodeMessage(answer))
+  assert.deepEqual(sentTo(since.patientFollowers - 1), encodeMessage(answer))
   assert.notDeepEqual(sentTo(since.patientFollowers), encodeMessage(answer))
 })

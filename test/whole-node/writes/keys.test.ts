@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
+import { newestVersion, since } from '../../../src/base/cluster-version.ts'
 import type { NewCommand } from '../../../src/node/contract.ts'
 import type { ForwardedProposal } from '../../../src/node/peer-messages.ts'
 import type { Entry, EntryId } from '../../../src/raft/entry.ts'
@@ -141,7 +141,7 @@ test('a different command with a used key is refused, whether or not the first o
 })
 
 test('a repeat with a numbered key may have another form than its uncommitted first request', async () => {
-  const kit = await leader({ version: 8 })
+  const kit = await leader({ version: since.shortTransactions })
   kit.transport.versions.set('n2', 8).set('n3', 8)
   await kit.advanceAnswered(momentMs, 'n2', 'n3')
   const key = '~0123456789abcdef.1.1'

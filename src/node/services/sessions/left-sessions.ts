@@ -58,6 +58,6 @@ export class LeftSessions implements Duty {
     if (ends.length === 0) return
     // Otherwise a job of one session could go to the next one, and lose another attempt there.
     const silence = ownChange({ op: 'silence', sessions: earlier.map(({ id }) => id), isSilent: true })
-    this.#routing.appendOwn(version < since.v9 ? ends : [silence, ...ends], nowMs)
+    this.#routing.appendOwn(version < since.silentSessions ? ends : [silence, ...ends], nowMs)
   }
 }

@@ -145,7 +145,7 @@ export class LocalSession {
   /** A late copy of either entry does no harm, because the next tick corrects it. */
   #reportSilence(nowMs: number): void {
     const { store } = this.#core
-    if (store.version < since.v9 || !this.isOpenHere) return
+    if (store.version < since.silentSessions || !this.isOpenHere) return
     const isSilent = nowMs - (this.#endMs - freeAfterMs) >= silentAfterMs
     // The leader would silence the session again if it had not heard this node.
     const isHeard = this.#stream?.state === 'valid' && nowMs - this.#confirmedMs < silentAfterMs
@@ -295,7 +295,7 @@ export class LocalSession {
     const isTaken = !found?.workers.usesOnlySlots(this.#id)
     const addedMs = addedMsOf(job)
     const mayBeWorkflow = (details.meta ?? details.family ?? details.waits) !== undefined
-    const waits = mayBeWorkflow && this.#core.store.version >= since.v10 ? (details.waits?.open ?? []) : undefined
+    const waits = mayBeWorkflow && this.#core.store.version >= since.workflows ? (details.waits?.open ?? []) : undefined
     const event = {
       type: 'job',
       queue,

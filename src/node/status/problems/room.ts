@@ -56,7 +56,7 @@ export function roomProblems({ store, clusterVersion }: NodeStatus): readonly Fo
   }
   if (isFull(store)) {
     const records =
-      clusterVersion < since.v9 ? '' : ' Above the limit, a failed attempt leaves no record if another follows.'
+      clusterVersion < since.reserve ? '' : ' Above the limit, a failed attempt leaves no record if another follows.'
     const what = `The store is full: new keys, jobs and schedules are refused. Deletes and workers continue.${records}`
     return [warning('store-full', what + waits + room, next)]
   }

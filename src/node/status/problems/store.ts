@@ -77,7 +77,7 @@ function timeProblems(status: NodeStatus): readonly FoundProblem[] {
 /** When no member holds the version back, the leader raises it within a moment. */
 function versionProblems(status: NodeStatus): readonly FoundProblem[] {
   const { clusterVersion, upgradeWaitsFor } = status
-  if (clusterVersion >= since.v9 || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
+  if (clusterVersion >= since.jobDetails || upgradeWaitsFor.length === 0 || !isCurrent(status)) return []
   const cause = (wanted: string, one: string, many: string) => {
     const ids = upgradeWaitsFor.flatMap(({ id, reason }) => (reason === wanted ? [id] : []))
     return ids.length === 0 ? [] : [`${some(ids)} ${ids.length === 1 ? one : many}`]
@@ -93,11 +93,11 @@ function versionProblems(status: NodeStatus): readonly FoundProblem[] {
 
 /** What users miss most at this cluster version. */
 function missingAt(version: number): string {
-  if (version < since.v6)
-    return `Jobs, locks, schedules, transactions and expiring keys need cluster version ${since.v6}.`
-  const ofJobs = `Names, unique keys, own settings, progress, steps and children of jobs need cluster version ${since.v9}. So do fair groups, the limits of groups and queues, editing a job, and deleting a queue.`
-  if (version >= since.v7) return ofJobs
-  return `Until cluster version ${since.v7}, every node that joins becomes a voter, and lost voters are not replaced. ${ofJobs}`
+  if (version < since.tables)
+    return `Jobs, locks, schedules, transactions and expiring keys need cluster version ${since.tables}.`
+  const ofJobs = `Names, unique keys, own settings, progress, steps and children of jobs need cluster version ${since.jobDetails}. So do fair groups, the limits of groups and queues, editing a job, and deleting a queue.`
+  if (version >= since.managedVoters) return ofJobs
+  return `Until cluster version ${since.managedVoters}, every node that joins becomes a voter, and lost voters are not replaced. ${ofJobs}`
 }
 
 /** Otherwise the store may be outdated, and another problem says so. */

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
+import { since } from '../../../../src/base/cluster-version.ts'
 import { deferred } from '../../../../src/client/calls/waiting.ts'
 import { JobError } from '../../../../src/client/client.ts'
 import { failing, shareNode, startOwnNode } from './workflow-kit.ts'
@@ -223,7 +224,7 @@ test('the list of children can be filtered by state', async (t) => {
 })
 
 test('before cluster version 10, finishes fall back at once, also when they travel together', async (t) => {
-  const { raft, queue, pass, reported } = await startOwnNode(t, { version: 9 })
+  const { raft, queue, pass, reported } = await startOwnNode(t, { version: since.workflows - 1 })
   const ids = ['a', 'b', 'c']
   const failed = new Set<string>()
   raft.queue('parts').work(() => 'part')

@@ -223,7 +223,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
     bug(
       'byte limit written before the version was raised',
       'node/writes/leader-changes.ts',
-      'store.version >= since.v6 && ',
+      'store.version >= since.storeLimit && ',
       '',
     ),
     // Numbered keys

@@ -1,6 +1,7 @@
 // Adds a job, unless one stands for it already: by its id, by its position among the children of its parent, or by its
 // unique key.
 
+import { since } from '../../../../src/base/cluster-version.ts'
 import type { AddJob } from '../../../../src/store/commands/job-changes.ts'
 import { jsonBytes } from '../texts.ts'
 import { expiresMsOf } from './expiry.ts'
@@ -22,7 +23,8 @@ export function growthOfAdd(queue: ModelQueue, families: ModelFamilies, added: A
   const bytes = jsonBytes(added.json, queue.around)
   const twin = unstartedTwin(queue, added)
   if (twin !== undefined) {
-    const more = queue.around.isV10 ? extraBytes(replacedExtras(twin, added)) - extraBytes(twin) : 0
+    const more =
+      queue.around.version >= since.replacingOptions ? extraBytes(replacedExtras(twin, added)) - extraBytes(twin) : 0
     return { jobs: 0, bytes: added.replace ? bytes - jsonBytes(twin.json, queue.around) + more : 0 }
   }
   return { jobs: 1, bytes: 256 + bytes + extraBytes(extrasOf(added)) }
@@ -60,7 +62,7 @@ export function add(
   if (twin !== undefined) {
     findings.reached(added.replace ? 'waiting job replaced' : 'add joined a waiting job')
     if (added.replace && dueMs < wantedMs) findings.reached('maxDelay ended a debounce')
-    if (added.replace && queue.around.isV10) replaceOptions(queue, twin, added)
+    if (added.replace && queue.around.version >= since.replacingOptions) replaceOptions(queue, twin, added)
     if (added.replace && twin.state === 'blocked') Object.assign(twin, { json, awaiting: awaitingOf({ atMs: dueMs }) })
     else if (added.replace) {
       const dueSinceMs = dueSinceMsOf(queue, twin, { dueMs, atMs: added.atMs }, twin.dueSinceMs)

@@ -1,6 +1,7 @@
 // Parents and their children, over all queues. What a command does to one of them reaches the others in the same
 // entry. What time does, and the deletion of a queue, reaches them after the next command.
 
+import { since } from '../../../../src/base/cluster-version.ts'
 import type { AddJob } from '../../../../src/store/commands/job-changes.ts'
 import type { StoreView } from '../../../../src/store/store.ts'
 import type { Findings } from '../findings.ts'
@@ -138,7 +139,7 @@ export class ModelFamilies {
     if (parent.step !== undefined) this.#findings.reached('child got children')
     const family = this.found(parent)
     family.children.set(`${position} ${step}`, child)
-    const root = this.#queue(queue).around.isV10 ? this.rootOf(parent) : undefined
+    const root = this.#queue(queue).around.version >= since.roomRules ? this.rootOf(parent) : undefined
     this.#byChild.set(child, { family, root: root ?? family })
   }
 

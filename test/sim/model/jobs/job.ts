@@ -17,7 +17,7 @@ export interface Run {
   /** The data and the meta of the job at the start. */
   readonly json: string
   readonly meta: Meta
-  /** Whether it has started under the rules of `since.v9`. */
+  /** Whether it has started under the rules of `since.fairBlame`. */
   readonly isFair: boolean
   /** Whether its group could run only one job at its start. */
   readonly isAlone: boolean

@@ -1,6 +1,7 @@
 // The jobs of one queue, and what commands do to them. The model carries out the commands itself. The production store
 // chooses when jobs start, time out and are deleted: choices.ts checks each such choice, and then follows it.
 
+import { since } from '../../../../src/base/cluster-version.ts'
 import type { FinishJob } from '../../../../src/store/commands/job-changes.ts'
 import type { Now } from '../../../../src/store/entry-context.ts'
 import type { Attempt } from '../../../../src/store/jobs/job.ts'
@@ -19,7 +20,6 @@ interface Surroundings extends Counting {
   readonly now: Now
   readonly sessions: ReadonlyMap<string, { readonly isSilent: boolean }>
   readonly version: number
-  readonly isV10: boolean
   readonly room: { readonly isTight: boolean; readonly mayBeShort: boolean; isOfLead(job: Job): boolean }
   readonly isFull: boolean
   readonly isCrowded: boolean
@@ -173,7 +173,7 @@ export class ModelQueue {
 
   configure(changed: object): void {
     const before = this.settings
-    this.settings = { ...before, ...changed, ...(!this.around.isV10 && { wholeJobs: false }) }
+    this.settings = { ...before, ...changed, ...(this.around.version < since.wholeJobs && { wholeJobs: false }) }
     if (this.settings.wholeJobs) this.keptIds = new ModelKeptIds(this.findings, this.around.now)
     const differs = (name: 'rate' | 'groupRate') => JSON.stringify(this.settings[name]) !== JSON.stringify(before[name])
     if (differs('rate')) this.startsMs = []
@@ -269,10 +269,10 @@ export class ModelQueue {
     this.around.families.keepOutcome(job)
     Object.assign(job, { place, attempts: 0, failedStep: undefined })
     this.findings.reached('job retried by hand')
-    const { isV10, families, now } = this.around
+    const { version, families, now } = this.around
     if (`step!${failedStep}` in job.meta) this.findings.reached('failed step tried again')
-    if (isV10) job.meta = withoutFailures(job.meta, failedStep)
-    if (failedStep === undefined || (isV10 && families.childrenOf(job, failedStep).length === 0))
+    if (version >= since.failedSteps) job.meta = withoutFailures(job.meta, failedStep)
+    if (failedStep === undefined || (version >= since.failedSteps && families.childrenOf(job, failedStep).length === 0))
       this.wait(job, now.timestampMs)
     else {
       job.state = 'blocked'
@@ -349,9 +349,11 @@ export class ModelQueue {
     const hasRoom = this.settings.wholeJobs || !around.isCrowded
     const keepsData = outcome === 'done' && around.isFair && hasRoom
     const hasSignals = signalsOf(patched(job.meta, meta)).length > 0
-    if (outcome === 'failed' && (around.isV10 || around.families.has(job))) job.failedStep = failedStep
+    if (outcome === 'failed' && (around.version >= since.failedSteps || around.families.has(job)))
+      job.failedStep = failedStep
     if (outcome === 'snoozed' && leavesGroup) {
-      if (around.isV10 && hasSignals) job.awaiting = awaitingOf({ atMs: around.now.timestampMs + (retryInMs ?? 0) })
+      if (around.version >= since.signalsInSleep && hasSignals)
+        job.awaiting = awaitingOf({ atMs: around.now.timestampMs + (retryInMs ?? 0) })
       else job.away = 'sleeps'
     }
     if (outcome === 'blocked' && hasSignals) {
@@ -409,18 +411,19 @@ export class ModelQueue {
     const isLast = isSpent && (pause === null || job.attempts >= (job.settings?.attempts ?? this.settings.attempts))
     const isHandedBack = outcome === 'released' || (outcome === 'failed' && !isLast)
     const trace = { token, outcome, error, session: isFair ? session : null, stack: isFair ? stack : '', step }
-    const { isV10, isCrowded } = this.around
+    const { version, isCrowded } = this.around
     // The store chooses the order of the time-outs, deletions and starts in one entry, and each changes its size. So
     // near the limit, only the store knows whether there was room.
-    const isUnknown = run.isEvicted || (isV10 && isCrowded && outcome === 'timed-out')
+    const isUnknown = run.isEvicted || (version >= since.roomRules && isCrowded && outcome === 'timed-out')
     const isRecorded = job.seen?.runs.history.some((attempt) => attempt.token === token) ?? false
     const [isFull, isTight] = isUnknown ? [!isRecorded, !isRecorded] : [this.around.isFull, this.around.room.isTight]
     const continues = !isLast && outcome !== 'done' && outcome !== 'cancelled'
     const usesReserve = outcome === 'lost' || !continues
-    const lacksRoom = isV10
-      ? (continues || (job.isPinned && outcome !== 'cancelled')) && (usesReserve ? isTight : isFull)
-      : isFair && isHandedBack && isFull
-    job.unrecorded = isV10 && lacksRoom ? trace : undefined
+    const lacksRoom =
+      version >= since.roomRules
+        ? (continues || (job.isPinned && outcome !== 'cancelled')) && (usesReserve ? isTight : isFull)
+        : isFair && isHandedBack && isFull
+    job.unrecorded = version >= since.roomRules && lacksRoom ? trace : undefined
     if (lacksRoom) this.findings.reached('failure left no record on a full store')
     else job.history = [...job.history, trace].slice(-10)
     job.run = null

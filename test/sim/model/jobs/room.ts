@@ -2,6 +2,7 @@
 // chooses the order of the deletions and starts in one entry, and each changes its size. So a start is judged only if
 // room was short, or not short, in any such order.
 
+import { since } from '../../../../src/base/cluster-version.ts'
 import type { StoreView } from '../../../../src/store/store.ts'
 import type { Findings } from '../findings.ts'
 import type { ModelFamilies } from './families.ts'
@@ -19,7 +20,7 @@ export interface Write {
 }
 
 interface Surroundings {
-  readonly isV10: boolean
+  readonly version: number
   readonly sizeBytes: number
   readonly maxBytes: number
   readonly now: { readonly index: number }
@@ -172,11 +173,11 @@ export class ModelRoom {
   /** Most histories have a store that is never full, and adding up its size takes time. */
   get #isInUse(): boolean {
     const hasState = this.#lead !== null || this.#refused.size > 0 || Boolean(this.#inheritedBytes)
-    return (this.#around.isV10 && this.#around.maxBytes < 2 ** 30) || hasState
+    return (this.#around.version >= since.roomRules && this.#around.maxBytes < 2 ** 30) || hasState
   }
 
   #isAbove(sixteenths: number): boolean {
-    return this.#around.isV10 && this.#around.sizeBytes > this.#bytesAt(sixteenths)
+    return this.#around.version >= since.roomRules && this.#around.sizeBytes > this.#bytesAt(sixteenths)
   }
 
   #bytesAt(sixteenths: number): number {
@@ -184,7 +185,8 @@ export class ModelRoom {
   }
 
   #followUpgrade(): void {
-    if (this.#around.isV10) this.#inheritedBytes ??= Math.max(Math.ceil(this.#around.sizeBytes - this.#bytesAt(18)), 0)
+    if (this.#around.version >= since.roomRules)
+      this.#inheritedBytes ??= Math.max(Math.ceil(this.#around.sizeBytes - this.#bytesAt(18)), 0)
   }
 
   #clear(): void {
