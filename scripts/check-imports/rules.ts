@@ -56,12 +56,16 @@ const folders: Readonly<Record<string, Folder>> = {
   protocol: { values: [], types: [] },
   raft: { values: [], types: [] },
   store: { values: ['raft/assert.ts', 'protocol', 'base/errors.ts', 'json'], types: ['raft'] },
+  status: { values: ['node/shared/problem.ts', 'store/commands/job-changes.ts'], types: ['raft'] },
   node: {
     values: ['protocol/workflow.ts', 'raft', 'store', 'base/errors.ts', 'json', 'base/sleeper.ts'],
-    types: ['protocol/machine-report.ts'],
+    types: ['protocol/machine-report.ts', 'status'],
   },
   storage: { values: ['base/errors.ts', 'json', 'base/sleeper.ts'], types: ['raft', 'node/ports.ts'] },
-  peers: { values: ['base/errors.ts', 'json', 'base/schema.ts', 'config/address.ts'], types: ['raft', ...nodeTypes] },
+  peers: {
+    values: ['base/errors.ts', 'json', 'base/schema.ts', 'config/address.ts', 'status'],
+    types: ['raft', ...nodeTypes],
+  },
   founding: {
     values: [
       'base/errors.ts',
@@ -95,6 +99,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'base/errors.ts',
       'json',
       'base/schema.ts',
+      'status',
       'telemetry',
       'protocol',
       'config/address.ts',

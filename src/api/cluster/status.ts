@@ -4,42 +4,16 @@
 import { type Static, Type } from 'typebox'
 import type { NodeStatus } from '../../node/contract.ts'
 import { type KnownProblem, type ProblemName, summarize } from '../../node/status/diagnosis.ts'
-import { MachineResponse } from '../application/schemas.ts'
+import { Status } from '../../status/node.ts'
+import { ShownProblem } from '../../status/problem.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json, text } from '../http/route.ts'
-import {
-  ApplicationOrNone,
-  ConfiguredMembers,
-  closed,
-  DiskResponse,
-  FoundCluster,
-  LeaderOrNone,
-  MaxVoters,
-  NoQuery,
-  orNull,
-  Role,
-  Sentence,
-  SnapshotOrNone,
-  WaitQuery,
-} from '../http/schemas.ts'
+import { closed, NoQuery, orNull, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { ListenerResponse, MemberResponse, memberOf } from './member-response.ts'
-import { problemFields } from './problem-response.ts'
+import { memberOf } from './member-response.ts'
 import { SelectionQuery, selectQueues, sharing } from './queue-selection.ts'
-import { StoreResponse } from './status-store.ts'
 
-export const ProblemResponse = Type.Object({
-  ...problemFields,
-  severity: Type.Enum(['critical', 'warning'], {
-    description:
-      '`critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or stores or deterministic instances differ. `warning`: they succeed, within the limits of the store, or will in a moment',
-  }),
-  member: orNull(Type.String(), 'The other member that the problem is about, if it is about one'),
-  others: Type.Optional(
-    Type.Array(Type.String(), { description: 'More members without a vote that have the same problem' }),
-  ),
-  since: Type.String({ format: 'date-time', description: 'When the problem began, or when this node first saw it' }),
-})
+export const ProblemResponse = ShownProblem
 export type ProblemResponse = Static<typeof ProblemResponse>
 
 export const ActivityResponse = Type.Object(
@@ -64,68 +38,7 @@ export const ActivityResponse = Type.Object(
 )
 export type ActivityResponse = Static<typeof ActivityResponse>
 
-export const StatusResponse = Type.Object(
-  {
-    cluster: Type.String(),
-    version: Type.String(),
-    id: Type.String(),
-    role: Role,
-    term: Type.Integer(),
-    clusterVersion: Type.Integer({
-      description:
-        'Version of the formats that the cluster uses. It rises when every member runs a release that supports the next version',
-    }),
-    upgradeWaitsFor: Type.Optional(
-      Type.Array(Type.Object({ id: Type.String(), reason: Type.Enum(['older-release', 'unreachable']) }), {
-        description:
-          'The members that keep the cluster version below that of this release. Only the leader knows all of them',
-      }),
-    ),
-    leader: LeaderOrNone,
-    holdsQuorum: Type.Boolean(),
-    commitIndex: Type.Integer(),
-    storeIndex: Type.Integer({ description: 'The store has applied every entry through this index' }),
-    storeLagMs: orNull(
-      Type.Number(),
-      'For how long the store has lacked a committed entry; null until it has everything that was committed when this node found its leader',
-    ),
-    store: Type.Optional(StoreResponse),
-    application: ApplicationOrNone,
-    machine: Type.Optional(MachineResponse),
-    listener: Type.Optional(ListenerResponse),
-    lastIndex: Type.Integer(),
-    durableIndex: Type.Integer(),
-    firstIndex: Type.Integer(),
-    members: Type.Array(MemberResponse),
-    configuration: Type.Object({ members: ConfiguredMembers }),
-    maxVoters: MaxVoters,
-    pendingProposals: Type.Integer(),
-    snapshot: SnapshotOrNone,
-    compactionBlocked: Sentence,
-    disk: DiskResponse,
-    otherCluster: Type.Optional(
-      orNull(
-        Type.Object({
-          ...FoundCluster,
-          continues: Type.Enum(['here', 'there', 'neither'], { description: 'Which of the two may accept writes' }),
-          isNewerState: Type.Boolean({
-            description:
-              'The other one is this cluster with newer members: the data of this node is from an earlier time',
-          }),
-        }),
-        'Another cluster with the same name that members have found',
-      ),
-    ),
-    uptimeMs: Type.Number(),
-    acceptsWrites: Type.Boolean({
-      description:
-        'Whether writes through this node succeed: it is a member, and no problem but `history-forked`, `store-full`, `stores-differ` and `instances-differ` is critical',
-    }),
-    diagnosis: Type.String({ description: 'The worst problem and what to do about it, or that all is well' }),
-    problems: Type.Array(ProblemResponse, { description: 'Everything that is wrong now, the worst first' }),
-  },
-  { $id: 'Status' },
-)
+export const StatusResponse = Status
 export type StatusResponse = Static<typeof StatusResponse>
 
 /**

@@ -2,8 +2,8 @@
 
 import { type Static, Type } from 'typebox'
 import { diagnoseJob, diagnoseQueue, jobWaitReasons } from '../../node/status/queue-diagnosis.ts'
+import { QueueStatus } from '../../status/store.ts'
 import { QueueProblem } from '../cluster/problem-response.ts'
-import { QueueStatus } from '../cluster/status-store.ts'
 import { queueNameOf } from '../http/fields.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { orNull } from '../http/schemas.ts'

@@ -2,7 +2,9 @@
 // the alerts then show it.
 
 import type { NodeId } from '../../raft/entry.ts'
-import type { JobState } from '../../store/commands/job-changes.ts'
+import type { Remedy } from '../../status/remedy.ts'
+
+export type { Remedy }
 
 /** The checks of /readyz. A problem may fail some of them. */
 export const readyChecks = ['leader', 'storage', 'caught-up', 'application', 'shutdown'] as const
@@ -114,16 +116,6 @@ export const waitReasons = [
   'unhandled-failures',
 ] as const
 export type WaitReason = (typeof waitReasons)[number]
-
-export const remedyActions = ['resume-queue', 'retry-failed', 'change-settings', 'show-jobs', 'show-workers'] as const
-
-/** A step that a page can offer as a button. None destroys data. */
-export interface Remedy {
-  readonly action: (typeof remedyActions)[number]
-  readonly queue: string
-  /** For `show-jobs`. */
-  readonly state?: JobState
-}
 
 export interface Problem {
   readonly name: ProblemName

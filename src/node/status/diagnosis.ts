@@ -23,7 +23,6 @@ export {
   type ReadyCheck,
   type Remedy,
   readyChecks,
-  remedyActions,
   waitReasons,
 } from '../shared/problem.ts'
 

@@ -1,10 +1,9 @@
-// The store as GET /v1/status shows it.
+// The store and its queues.
 
 import { Type } from 'typebox'
-import type { StoreComparison } from '../../node/contract.ts'
-import { waitReasons } from '../../node/status/diagnosis.ts'
-import { jobStates } from '../../store/commands/job-changes.ts'
-import { orNull } from '../http/schemas.ts'
+import { waitReasons } from '../node/shared/problem.ts'
+import { jobStates } from '../store/commands/job-changes.ts'
+import { added, listOf, orNull, type View } from './fields.ts'
 
 export const KeptIdCount = Type.Integer({ description: 'Chosen ids that stay in use after their jobs are gone' })
 
@@ -16,13 +15,14 @@ export const QueueBytes = Type.Object(
     failed: Type.Integer(),
     done: Type.Integer(),
     cancelled: Type.Integer(),
-    blocked: Type.Optional(Type.Integer()),
-    keptData: Type.Optional(Type.Integer({ description: 'The data that done jobs keep beside their results' })),
+    blocked: added(Type.Integer()),
+    keptData: added(Type.Integer({ description: 'The data that done jobs keep beside their results' })),
     keptIds: Type.Integer(),
-    groupStarts: Type.Optional(Type.Integer({ description: 'The recent starts that `groupRate` remembers' })),
+    groupStarts: added(Type.Integer({ description: 'The recent starts that `groupRate` remembers' })),
   },
   { description: 'Approximate memory of the jobs in each state, and of what the queue keeps beside them' },
 )
+export type QueueBytes = View<typeof QueueBytes>
 
 export const QueueStatus = Type.Object({
   name: Type.String(),
@@ -31,10 +31,10 @@ export const QueueStatus = Type.Object({
     description: 'Not due yet, sleeping, waiting for a message, or pausing after a failed attempt',
   }),
   running: Type.Integer(),
-  blocked: Type.Optional(Type.Integer({ description: 'Waiting for their children or for signals' })),
+  blocked: added(Type.Integer({ description: 'Waiting for their children or for signals' })),
   failed: Type.Integer({ description: 'Without any attempt left' }),
-  keptIds: Type.Optional(KeptIdCount),
-  bytes: Type.Optional(QueueBytes),
+  keptIds: added(KeptIdCount),
+  bytes: added(QueueBytes),
   oldestWaitingMs: orNull(Type.Integer(), 'For how long the oldest waiting job has waited'),
   workers: Type.Integer(),
   slots: Type.Integer(),
@@ -47,14 +47,14 @@ export const QueueStatus = Type.Object({
     description:
       'A job has waited for a minute and not by design, or waits while the queue is paused or has no worker that answers',
   }),
-  hasBlockedGroup: Type.Optional(
+  hasBlockedGroup: added(
     Type.Boolean({ description: 'A job waits for an earlier job of its group that has failed an attempt' }),
   ),
   isFailing: Type.Boolean({
     description:
       'The next job that is tried again, or the oldest running one, has failed three times, or one of its steps has',
   }),
-  fullAt: Type.Optional(
+  fullAt: added(
     orNull(
       Type.Enum(['maxWaiting', 'maxBytes']),
       'The setting that leaves no room for another job of the average size',
@@ -63,7 +63,7 @@ export const QueueStatus = Type.Object({
   refusedAttempts: Type.Optional(
     Type.Integer({ description: 'Running jobs whose worker keeps a step or an outcome until the store has room' }),
   ),
-  childrenStuckIn: Type.Optional(orNull(Type.String(), 'A stuck queue in which children of its jobs wait')),
+  childrenStuckIn: added(orNull(Type.String(), 'A stuck queue in which children of its jobs wait')),
   failedChildrenOf: Type.Optional(
     Type.String({ description: 'The queue of a parent that still needs one of the oldest failed jobs' }),
   ),
@@ -73,7 +73,7 @@ export const QueueStatus = Type.Object({
       done: Type.Integer(),
       failed: Type.Integer(),
       retried: Type.Integer(),
-      expired: Type.Optional(Type.Integer()),
+      expired: added(Type.Integer()),
     },
     { description: 'Jobs since the queue exists. `retried` counts failed attempts after which another one follows' },
   ),
@@ -84,6 +84,7 @@ export const QueueStatus = Type.Object({
     ),
   ),
 })
+export type QueueStatus = View<typeof QueueStatus>
 
 const BackupFailure = Type.Object({ ageMs: Type.Integer(), member: Type.String(), reason: Type.String() })
 
@@ -99,7 +100,7 @@ const Backups = Type.Object({
     'The newest backup whose file was completely written and verified',
   ),
   lastFailure: orNull(BackupFailure),
-  failing: Type.Array(BackupFailure, { description: 'Members whose last regular backup has failed, the latest first' }),
+  failing: listOf(BackupFailure, 'Members whose last regular backup has failed, the latest first'),
   maxAgeMs: orNull(Type.Integer(), 'Age at which backups are overdue; null while no regular ones are expected'),
 })
 
@@ -109,18 +110,18 @@ const Comparison = Type.Object(
       Type.Integer(),
       'The stores were last found equal at this index; null when this node knows of no such comparison',
     ),
-    agreeing: Type.Array(Type.String(), {
-      description: 'The members that had the digest of the majority in the newest comparison that had one',
-    }),
+    agreeing: listOf(
+      Type.String(),
+      'The members that had the digest of the majority in the newest comparison that had one',
+    ),
     difference: orNull(
       Type.Object({
         index: Type.Integer({ description: 'The first comparison after `equalIndex` that has shown it' }),
-        outliers: Type.Array(Type.String(), {
-          description: 'The members whose stores differ from that of a majority of the voters; empty without one',
-        }),
-        groups: Type.Array(Type.Array(Type.String()), {
-          description: 'Only without a majority: the members, grouped by their digests',
-        }),
+        outliers: listOf(
+          Type.String(),
+          'The members whose stores differ from that of a majority of the voters; empty without one',
+        ),
+        groups: listOf(listOf(Type.String()), 'Only without a majority: the members, grouped by their digests'),
       }),
       'Null while no store is known to differ',
     ),
@@ -128,18 +129,18 @@ const Comparison = Type.Object(
   { description: "What the digests of the stores show, among the members that run this node's release" },
 )
 
-export const StoreResponse = Type.Object(
+export const StoreStatus = Type.Object(
   {
     keys: Type.Integer(),
     sizeBytes: Type.Integer({ description: 'Approximate memory of keys, jobs and schedules' }),
     maxBytes: orNull(Type.Integer(), 'MAX_STORE_BYTES of the leader; null before cluster version 6'),
-    bytes: Type.Optional(
+    bytes: added(
       Type.Object(
         { keys: Type.Integer(), schedules: Type.Integer() },
         { description: 'The parts of `sizeBytes` that belong to no queue' },
       ),
     ),
-    isBeyondReserve: Type.Optional(
+    isBeyondReserve: added(
       Type.Boolean({ description: 'The store refuses outcomes of jobs that need room, so the workers keep them' }),
     ),
     lead: Type.Optional(
@@ -152,8 +153,8 @@ export const StoreResponse = Type.Object(
         { description: 'On a full store: the job that alone may use the rest of the reserve, with its descendants' },
       ),
     ),
-    evictedAttempts: Type.Optional(Type.Integer({ description: 'Attempts that have given their slot to a lead' })),
-    shortKeyWindowMs: Type.Optional(
+    evictedAttempts: added(Type.Integer({ description: 'Attempts that have given their slot to a lead' })),
+    shortKeyWindowMs: added(
       orNull(
         Type.Integer(),
         'For how long idempotency keys are kept, while MAX_IDEMPOTENCY_KEYS makes that less than a day',
@@ -179,22 +180,22 @@ export const StoreResponse = Type.Object(
         Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
         'Schedules whose timing this machine cannot read, and the first of them',
       ),
-      skipped: Type.Optional(
+      skipped: added(
         orNull(
           Type.Object({ count: Type.Integer(), name: Type.String(), agoMs: Type.Integer() }),
           'Schedules that skipped due times within the last hour, and the one that did so last',
         ),
       ),
-      ambiguous: Type.Optional(
+      ambiguous: added(
         orNull(
           Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
           'Schedules whose timing would be refused as ambiguous if it were new, and the first of them',
         ),
       ),
     }),
-    comparison: Type.Optional(Type.Unsafe<StoreComparison>(Comparison)),
-    backups: Type.Optional(Backups),
-    pausedByRestore: Type.Optional(Type.Object({ queues: Type.Integer(), schedules: Type.Integer() })),
+    comparison: added(Comparison),
+    backups: added(Backups),
+    pausedByRestore: added(Type.Object({ queues: Type.Integer(), schedules: Type.Integer() })),
     selected: Type.Optional(
       Type.Object(
         {
@@ -211,3 +212,8 @@ export const StoreResponse = Type.Object(
   },
   { description: 'The store on this node. Release 0.4 does not report it' },
 )
+export type StoreStatus = Omit<View<typeof StoreStatus>, 'selected'>
+export type SchedulesStatus = StoreStatus['schedules']
+export type BackupsStatus = StoreStatus['backups']
+export type StoreComparison = StoreStatus['comparison']
+export type StoreDifference = NonNullable<StoreComparison['difference']>

@@ -1,0 +1,26 @@
+// The listener of a member. It is part of the member's report, so a new field must be optional.
+
+import { Type } from 'typebox'
+import { orNull, type View } from './fields.ts'
+
+export const ListenerStatus = Type.Object(
+  {
+    deliveredIndex: Type.Integer({ description: 'No command through this index is left to deliver' }),
+    safeIndex: Type.Integer({ description: 'Every node keeps the log after this index for the listener' }),
+    position: Type.Integer({ description: 'The value of `after` in the next request' }),
+    lagMs: orNull(
+      Type.Number(),
+      'Time since the listener last had every committed command; null after a restart, until it has caught up',
+    ),
+    isHealthy: Type.Boolean({ description: 'False while APP_HEALTH does not answer with 2xx' }),
+    blocked: orNull(Type.String(), 'Why no commands are delivered'),
+    unansweredMs: orNull(Type.Number(), 'Age of the request in progress'),
+    stopsAt: orNull(Type.Integer(), 'The command that has failed or hung alone, until it passes'),
+    missedAgoMs: orNull(
+      Type.Number(),
+      'Time since the listener missed commands; null when it has missed none for a day',
+    ),
+  },
+  { description: 'Missing without APP_WEBHOOK_URL' },
+)
+export type ListenerStatus = View<typeof ListenerStatus>

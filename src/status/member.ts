@@ -1,0 +1,170 @@
+// A member: what it reports about itself, and what this node knows about it.
+
+import { Type } from 'typebox'
+import { ApplicationOrNone, InstanceReport } from './application.ts'
+import { added, listOf, onWire, orNull, Sentence, type View } from './fields.ts'
+import { ListenerStatus } from './listener.ts'
+
+export const MemberRole = Type.Enum(['voter', 'learner', 'joining', 'standby'], {
+  description:
+    'Only voters count towards a majority. `standby` gets a vote when the cluster needs one, and `learner` only by `promote`. `joining` is catching up after it was added',
+})
+
+/** A cluster with the same name, as one of its nodes describes it. */
+export const FoundCluster = Type.Object({
+  id: Type.String({ description: 'The node that answered' }),
+  peerAddress: Type.String(),
+  digest: Type.String({ description: 'Identifies the cluster' }),
+  after: Type.Object(
+    { index: Type.Integer(), term: Type.Integer() },
+    { description: 'Its log began after this entry' },
+  ),
+  voters: Type.Integer(),
+  configurationIndex: Type.Integer(),
+  hasQuorum: Type.Boolean({ description: 'Whether it had a majority within the last seconds' }),
+})
+export type FoundCluster = View<typeof FoundCluster>
+
+export const DiskStatus = Type.Object({
+  isStalled: Type.Boolean({ description: 'A write takes longer than an election timeout' }),
+  isFull: Type.Boolean({ description: 'A leader accepts no new keys, jobs or commands until there is free space' }),
+  syncMs: orNull(Type.Number(), 'Mean time to make a write durable, in the last seconds; null after too few writes'),
+  room: orNull(Type.Object({ freeBytes: Type.Number(), totalBytes: Type.Number() })),
+})
+export type DiskStatus = View<typeof DiskStatus>
+export type DiskRoom = NonNullable<DiskStatus['room']>
+
+/** `commands` and `barriers` go to the application, `writes` and `reads` to the store. */
+export type CallKind = 'deliveries' | 'commands' | 'barriers' | 'writes' | 'reads'
+
+/** The last error of each kind of call that has mostly failed for ten seconds. */
+export type FailingCalls = { readonly [Kind in CallKind]?: string }
+
+const text = { minLength: 1, maxLength: 2000 }
+
+/** Members send this to each other. A new field must be optional, because earlier releases do not send it. */
+export const MemberReport = Type.Object({
+  version: onWire(text, Type.String({ description: 'Its release' })),
+  runtime: Type.Optional(
+    onWire(text, Type.String({ description: 'Its version of Node.js; missing before release 0.6' })),
+  ),
+  settings: onWire(
+    { maxProperties: 100 },
+    Type.Record(Type.String(), onWire(text, Type.String()), {
+      description: 'Its values of the settings that every member should share',
+    }),
+  ),
+  roleMs: Type.Number({ description: 'How long it has led, or has not led' }),
+  disk: DiskStatus,
+  application: ApplicationOrNone,
+  leader: Type.Optional(orNull(Type.String(), 'The leader that it follows; missing in version 0.4')),
+  leaderAddress: Type.Optional(orNull(Type.String(), 'Where it reaches that leader')),
+  unreached: Type.Optional(
+    listOf(
+      Type.Object({ id: Type.String(), refusal: Sentence }),
+      'The members that it needs and does not reach, and for a leader with members that do not vote also those that it does not hear; missing in version 0.4',
+    ),
+  ),
+  otherCluster: Type.Optional(orNull(FoundCluster, 'A node of another cluster that it has found')),
+  zone: Type.Optional(onWire(text, Type.String({ description: 'Missing when it has no ZONE' }))),
+  source: Type.Optional(
+    orNull(
+      Type.String(),
+      'The member from which it fetches the log; null while it has none, and missing when the leader sends it the log',
+    ),
+  ),
+  digests: Type.Optional(
+    onWire(
+      { maxItems: 16 },
+      listOf(
+        Type.Object({ index: Type.Integer(), digest: Type.Integer() }),
+        'The newest digests of its store. Only those of one release can be compared',
+      ),
+    ),
+  ),
+  instance: Type.Optional(InstanceReport),
+  unconfirmedMs: Type.Optional(
+    Type.Number({ description: 'What is left of BOOT_WAIT_MS; missing once its vote counts fully' }),
+  ),
+  listener: Type.Optional(ListenerStatus),
+  failing: Type.Optional(
+    Type.Unsafe<FailingCalls>(
+      onWire(
+        { maxProperties: 20 },
+        Type.Record(Type.String(), Type.String(), {
+          description:
+            'The last error of its `deliveries`, `commands`, `barriers`, `writes` or `reads`, while most of them fail',
+        }),
+      ),
+    ),
+  ),
+  restarts: Type.Optional(
+    Type.Integer({ description: 'Present while it restarts too often to end the sessions of former clients' }),
+  ),
+  snapshotTurn: Type.Optional(
+    Type.Object(
+      { isTaking: Type.Boolean(), newestIndex: Type.Integer() },
+      { description: 'Present while it takes a snapshot of its application, or waits for its turn' },
+    ),
+  ),
+  isStopping: Type.Optional(
+    Type.Literal(true, { description: 'Present while it was told to stop, but still serves workers' }),
+  ),
+  allowsInsecurePeers: Type.Optional(
+    Type.Literal(true, {
+      description: 'It accepts peers without TLS (PEER_INSECURE); missing before release 0.7',
+    }),
+  ),
+  isLeaving: Type.Optional(Type.Literal(true, { description: 'It stops, and leaves the cluster (LEAVE_ON_STOP)' })),
+})
+export type MemberReport = View<typeof MemberReport>
+export type UnreachedMember = NonNullable<MemberReport['unreached']>[number]
+export type StoreDigest = NonNullable<MemberReport['digests']>[number]
+export type SnapshotTurn = NonNullable<MemberReport['snapshotTurn']>
+
+/** How much of the leader's log a member has. Everything is null until the leader or the member has reported it. */
+export const MemberProgress = Type.Object({
+  matchIndex: orNull(Type.Integer(), 'Index through which its log matches that of the leader; null without a leader'),
+  lag: orNull(Type.Integer(), 'Number of entries that its log lacks'),
+  lagMs: orNull(Type.Number(), 'Age of its log'),
+  snapshotPercent: orNull(Type.Integer(), 'How much of a snapshot it has received; null while it receives none'),
+})
+export type MemberProgress = View<typeof MemberProgress>
+
+export const Member = Type.Object({
+  id: Type.String(),
+  peerAddress: Type.String(),
+  role: MemberRole,
+  self: Type.Boolean(),
+  leader: Type.Boolean(),
+  zone: added(orNull(Type.String(), 'Its ZONE; null when it has none, and until it has reported')),
+  lostSince: Type.Optional(
+    orNull(
+      Type.String({ format: 'date-time' }),
+      'When the leader declared it lost, after a minute without contact. It leaves the list a day later. Null for a voter, and for a member that is present',
+    ),
+  ),
+  reachable: Type.Boolean({
+    description:
+      'Whether it has answered this node within about the last second. If the two need no connection, whether it answers the leader',
+  }),
+  reachesBack: Type.Boolean({ description: 'Whether its own connection to this node works' }),
+  since: orNull(
+    Type.String({ format: 'date-time' }),
+    'When `reachable` changed last; null for this node, and when it is unknown',
+  ),
+  appUrl: orNull(
+    Type.String(),
+    'URL at which clients reach its application; null when it has none, or while it is unknown',
+  ),
+  clockAheadMs: orNull(Type.Number(), "How far its wall clock is ahead of the quorum's; null while it is unknown"),
+  refusal: orNull(Type.String(), "Why this node and the member refuse each other's connections"),
+  ...MemberProgress.properties,
+  report: orNull(MemberReport, 'What it says about itself; null while it is not reachable, and until it has reported'),
+})
+
+/** Within the node, the two times are in Unix ms. */
+export interface MemberStatus extends Omit<View<typeof Member>, 'since' | 'lostSince'> {
+  readonly sinceMs: number | null
+  readonly lostAtMs: number | null
+}

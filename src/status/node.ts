@@ -1,0 +1,128 @@
+// The whole status of a node. `id` is the name that users give a node (NODE_ID), and not its unique id in the log.
+
+import { Type } from 'typebox'
+import type { Configuration } from '../raft/configuration.ts'
+import { ApplicationOrNone, MachineStatus } from './application.ts'
+import { added, orNull, Sentence, type View } from './fields.ts'
+import { ListenerStatus } from './listener.ts'
+import { DiskStatus, FoundCluster, Member, MemberRole, type MemberStatus } from './member.ts'
+import { ShownProblem } from './problem.ts'
+import { StoreStatus } from './store.ts'
+
+export const LeaderView = Type.Object({
+  id: Type.String({ examples: ['n2'] }),
+  term: Type.Integer(),
+  self: Type.Boolean({ description: 'This node leads' }),
+  appUrl: orNull(Type.String(), "URL at which clients reach the leader's application"),
+})
+export type LeaderView = View<typeof LeaderView>
+
+/** A snapshot that is durable on the node. */
+export const SnapshotView = Type.Object(
+  { index: Type.Integer(), term: Type.Integer(), sizeBytes: Type.Integer() },
+  { $id: 'Snapshot' },
+)
+export type SnapshotView = View<typeof SnapshotView>
+
+export const LeaderOrNone = orNull(LeaderView)
+
+export const SnapshotOrNone = orNull(SnapshotView)
+
+export const Role = Type.Enum(['follower', 'precandidate', 'candidate', 'leader', 'learner'], {
+  description: '`learner` stands for every member that does not vote',
+})
+
+export const MaxVoters = added(
+  orNull(
+    Type.Integer(),
+    'The leader keeps an odd number of voters, up to this. Null before cluster version 7; missing in earlier releases',
+  ),
+)
+
+export const ConfiguredMembers = Type.Array(
+  Type.Object({ id: Type.String(), peerAddress: Type.String(), role: MemberRole }),
+)
+
+export const Status = Type.Object(
+  {
+    cluster: Type.String(),
+    version: Type.String(),
+    id: Type.String(),
+    role: Role,
+    term: Type.Integer(),
+    clusterVersion: Type.Integer({
+      description:
+        'Version of the formats that the cluster uses. It rises when every member runs a release that supports the next version',
+    }),
+    upgradeWaitsFor: added(
+      Type.Array(Type.Object({ id: Type.String(), reason: Type.Enum(['older-release', 'unreachable']) }), {
+        description:
+          'The members that keep the cluster version below that of this release. Only the leader knows all of them',
+      }),
+    ),
+    leader: LeaderOrNone,
+    holdsQuorum: Type.Boolean(),
+    commitIndex: Type.Integer(),
+    storeIndex: Type.Integer({ description: 'The store has applied every entry through this index' }),
+    storeLagMs: orNull(
+      Type.Number(),
+      'For how long the store has lacked a committed entry; null until it has everything that was committed when this node found its leader',
+    ),
+    store: added(StoreStatus),
+    application: ApplicationOrNone,
+    machine: Type.Optional(MachineStatus),
+    listener: Type.Optional(ListenerStatus),
+    lastIndex: Type.Integer(),
+    durableIndex: Type.Integer(),
+    firstIndex: Type.Integer(),
+    members: Type.Array(Member),
+    configuration: Type.Object({ members: ConfiguredMembers }),
+    maxVoters: MaxVoters,
+    pendingProposals: Type.Integer(),
+    snapshot: SnapshotOrNone,
+    compactionBlocked: Sentence,
+    disk: DiskStatus,
+    otherCluster: Type.Optional(
+      orNull(
+        Type.Object({
+          ...FoundCluster.properties,
+          continues: Type.Enum(['here', 'there', 'neither'], { description: 'Which of the two may accept writes' }),
+          isNewerState: Type.Boolean({
+            description:
+              'The other one is this cluster with newer members: the data of this node is from an earlier time',
+          }),
+        }),
+        'Another cluster with the same name that members have found',
+      ),
+    ),
+    uptimeMs: Type.Number(),
+    acceptsWrites: Type.Boolean({
+      description:
+        'Whether writes through this node succeed: it is a member, and no problem but `history-forked`, `store-full`, `stores-differ` and `instances-differ` is critical',
+    }),
+    diagnosis: Type.String({ description: 'The worst problem and what to do about it, or that all is well' }),
+    problems: Type.Array(ShownProblem, { description: 'Everything that is wrong now, the worst first' }),
+  },
+  { $id: 'Status' },
+)
+
+type AddedByApi = 'cluster' | 'version' | 'acceptsWrites' | 'diagnosis' | 'problems'
+
+export interface NodeStatus extends Omit<View<typeof Status>, AddedByApi | 'members' | 'configuration'> {
+  readonly members: readonly MemberStatus[]
+  readonly configuration: Configuration
+  /** This node is not in its list of members, but no operator has removed it. */
+  readonly mayReturn: boolean
+  /** Absent when there are none. */
+  readonly forks?: readonly ForkedPeer[]
+  /** Running voters that this node has not met since its recent start. Absent when there are none. */
+  readonly unmetVoters?: readonly string[]
+}
+export type OtherCluster = NonNullable<NodeStatus['otherCluster']>
+
+/** A node whose log has forked from this node's, so that they refuse each other. */
+export interface ForkedPeer {
+  readonly id: string
+  /** The first entry that differs, if it is known. */
+  readonly index: number | null
+}

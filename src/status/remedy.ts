@@ -1,0 +1,14 @@
+// A step against a problem that a page can offer as a button. None destroys data.
+
+import { Type } from 'typebox'
+import { jobStates } from '../store/commands/job-changes.ts'
+import type { View } from './fields.ts'
+
+const remedyActions = ['resume-queue', 'retry-failed', 'change-settings', 'show-jobs', 'show-workers'] as const
+
+export const Remedy = Type.Object({
+  action: Type.Enum(remedyActions, { description: 'Later releases may add others' }),
+  queue: Type.String(),
+  state: Type.Optional(Type.Enum([...jobStates], { description: 'For `show-jobs`' })),
+})
+export type Remedy = View<typeof Remedy>
