@@ -26,6 +26,7 @@ const advice: Advice = {
   'apply-pending': ['committed', `Check that the application runs. ${sameKey}`],
   'batch-too-large': ['not_applied', 'Send the batch in parts.'],
   'cannot-join': ['not_applied', 'Check that the new node runs, and read `detail`.'],
+  'cannot-redeliver': ['not_applied', 'Choose a position that `detail` names.'],
   'cannot-repair': ['not_applied', 'Remove the cause, and try again.'],
   'change-in-progress': ['not_applied', 'Retry after that change.'],
   'command-skipped': ['not_applied', 'Fix the command or the application, and propose a new command.'],

@@ -18,7 +18,7 @@ import { addAudit } from './cluster/audit.ts'
 import { addBackups } from './cluster/backups.ts'
 import { addCaller } from './cluster/caller.ts'
 import { addDashboard } from './cluster/dashboard.ts'
-import { withoutErrorTexts } from './cluster/error-texts.ts'
+import { jsonWithoutQuotes, withoutErrorTexts } from './cluster/error-texts.ts'
 import { addEvents } from './cluster/events.ts'
 import { addHealth } from './cluster/health.ts'
 import { addLeader, addTransfer } from './cluster/leader.ts'
@@ -29,6 +29,7 @@ import { addBarrier } from './commands/barrier.ts'
 import { addBatch } from './commands/batch.ts'
 import { addCommandLog } from './commands/command-log.ts'
 import { addCommands } from './commands/commands.ts'
+import { addDeliveries } from './commands/deliveries.ts'
 import { addSkip } from './commands/skip.ts'
 import { addRaftHeaders } from './http/answer.ts'
 import {
@@ -139,6 +140,7 @@ export function createApi(options: ApiOptions): Api {
     statusListen === null
       ? null
       : createListener(context, createSiteCheck(statusListen, false), statusConnections, statusHint, (app) => {
+          app.setReplySerializer(jsonWithoutQuotes)
           const route = routesOf(app, readOnlyGuard, [])
           for (const add of [addHealth, addLeader, addMetrics, addActivity]) add(route, context)
           addStatus(route, context, withoutErrorTexts)
@@ -196,6 +198,7 @@ const routes = [
   addBatch,
   addCommandLog,
   addSkip,
+  addDeliveries,
   addDifferences,
   addRepair,
   addBarrier,

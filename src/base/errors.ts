@@ -86,6 +86,11 @@ export class SkipError extends CodedError<'already-applied' | 'member-unreachabl
   override readonly name = 'SkipError'
 }
 
+/** A listener was not set back, and nothing has changed. Source: the delivery or the node. */
+export class RedeliveryError extends CodedError<'cannot-redeliver'> {
+  override readonly name = 'RedeliveryError'
+}
+
 /** A repair, an acceptance or a comparison of the application's instances did not begin. Source: the node. */
 export class RepairError extends CodedError<'cannot-repair' | 'unknown-member' | 'upgrade-pending'> {
   override readonly name = 'RepairError'

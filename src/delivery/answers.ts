@@ -1,20 +1,16 @@
 // Interprets the answers of the application, as the table in docs/webhooks/protocol.md defines them. Pure. Only an
 // answer that fits the contract in every part counts as success.
 
-import { hasCode, messageOf } from '../base/errors.ts'
+import { messageOf } from '../base/errors.ts'
 import { depthProblem, fieldsOf, isIndex, jsonProblem, maxAnswerDepth, parseJson } from '../json/json.ts'
 import type { Entry } from '../raft/entry.ts'
-import type { ApplyOutcome, Failure, RestoreOutcome } from './hooks.ts'
+import type { ApplyOutcome, Failure, HookAnswer, RestoreOutcome } from './hooks.ts'
 import { type Description, judgeMachine } from './machine.ts'
 import { firstBackoffMs, slowRetryMs } from './obstacle.ts'
+import { readableText } from './readable-text.ts'
 import { textsOfResults } from './results-text.ts'
 
-export interface HookAnswer {
-  readonly status: number
-  readonly retryAfter: string | null
-  /** Null when the body was too long to read. */
-  readonly body: string | null
-}
+export type { HookAnswer }
 
 /**
  * Upper limit for `Retry-After`. With it, an application that works again gets requests after an hour at the latest.
@@ -34,32 +30,36 @@ export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[],
   return isAboutHook(status) ? misconfigured(sentence) : malformed(sentence)
 }
 
-export type ListenerOutcome = { readonly type: 'acknowledged' } | Extract<ApplyOutcome, { type: 'elsewhere' }> | Failure
+/** A listener's 409. */
+export interface NamedPosition extends Extract<ApplyOutcome, { type: 'elsewhere' }> {
+  /** Timestamp of the command at that position, if the listener saves it. */
+  readonly timestampMs?: number
+}
+
+export type ListenerOutcome = { readonly type: 'acknowledged' } | NamedPosition | Failure
 
 export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
   const { status } = answer
   if (status >= 200 && status < 300) return { type: 'acknowledged' }
-  if (status === 409) return judgeElsewhere(answer)
+  if (status === 409) return judgeNamedPosition(answer)
   const isExplained = !isTransient(status) && (isAboutHook(status) || status === 413)
   const failure = unavailable(answer, unixMs, isExplained ? `, ${remedy(status, 'its route', 'APP_WEBHOOK_URL')}` : '')
   return isAboutHook(status) ? { ...failure, kind: 'misconfigured' } : failure
 }
 
-/**
- * Pause after a refused connection. The application is probably starting, and its first clients should not wait long.
- */
-const refusedRetryMs = 1000
+/** RFC 3339, and the shorter forms that PostgreSQL and Java print. Without a zone, a time would be ambiguous. */
+const timestampForm = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)$/i
 
-/** The application did not answer, for this reason. */
-export function unanswered(error: unknown, prefix = ''): Failure {
-  const cause = error instanceof Error ? error.cause : null
-  const reason = `${prefix}${messageOf(error)}`
-  const failure: Failure = { type: 'failed', kind: 'unavailable', reason, retryAfterMs: null }
-  if (hasCode(cause, 'ECONNREFUSED')) return { ...failure, retryAfterMs: refusedRetryMs, cause: 'refused' }
-  const isTimeout = ['ETIMEDOUT', 'UND_ERR_HEADERS_TIMEOUT', 'UND_ERR_BODY_TIMEOUT'].some((code) =>
-    hasCode(cause, code),
-  )
-  return isTimeout ? { ...failure, cause: 'timeout' } : failure
+function judgeNamedPosition(answer: HookAnswer): NamedPosition | Failure {
+  const outcome = judgeElsewhere(answer)
+  const text = fieldsIn(answer).positionTimestamp ?? ''
+  if (outcome.type === 'failed' || outcome.position === 0 || text === '') return outcome
+  const [, day, time, hours = '+00', minutes = '00'] = (typeof text === 'string' && timestampForm.exec(text)) || []
+  const timestampMs = day === undefined ? Number.NaN : Date.parse(`${day}T${time}${hours}:${minutes}`)
+  if (!Number.isNaN(timestampMs)) return { ...outcome, timestampMs }
+  const wanted =
+    'give positionTimestamp as the timestamp of that command, such as "2030-01-01T08:00:00.000Z", or as null'
+  return { ...unfit(answer, wanted), kind: 'misconfigured' }
 }
 
 /** A 409 that names the position which the request has named, too. Sending the batch again would change nothing. */
@@ -275,9 +275,22 @@ function unfit(answer: HookAnswer, why: string): Failure {
   return malformed(`${describe(answer)}, which does not fit the contract: ${why}`)
 }
 
-function describe({ status, body }: HookAnswer): string {
+/** api/cluster/error-texts.ts recognises the quote by the words before it. */
+function describe(answer: HookAnswer): string {
+  const { status, body } = answer
   if (body === null) return `The application answered ${status} with a body that is too long`
-  return `The application answered ${status}${body === '' ? '' : ` ${clipped(body)}`}`
+  const text = startOf(answer)
+  return `The application answered ${status}${text === null ? '' : ` ${clipped(text)}`}`
+}
+
+const maxStartLength = 1000
+
+/** The readable start of an answer. Null when it has no text. */
+export function startOf({ status, body, censor }: HookAnswer): string | null {
+  const readable = readableText(body ?? '')
+  const text = censor?.(readable, status) ?? readable
+  // This makes a copy. A slice would keep the whole body in memory.
+  return Buffer.from(text.length > maxStartLength ? `${text.slice(0, maxStartLength)}…` : text).toString() || null
 }
 
 /** Quotes and shortens a text, so that it fits into a log line. */
@@ -287,5 +300,7 @@ function clipped(text: string, limit = 200): string {
 
 function fieldsIn({ body }: HookAnswer) {
   const value = body === null ? undefined : parseJson(body, maxAnswerDepth)
-  return fieldsOf<Record<'results' | 'position' | 'index' | 'reason' | 'machine' | 'digest' | 'error', unknown>>(value)
+  return fieldsOf<
+    Record<'results' | 'position' | 'positionTimestamp' | 'index' | 'reason' | 'machine' | 'digest' | 'error', unknown>
+  >(value)
 }

@@ -2,12 +2,13 @@
 
 import type { Clock } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
-import { type HookAnswer, unanswered } from './answers.ts'
+import type { HookAnswer } from './answers.ts'
 import { sharedTraceparent } from './apply-request.ts'
 import type { HookClient } from './hook-client.ts'
-import type { Failure } from './hooks.ts'
+import type { Exchange, Failure } from './hooks.ts'
+import { unanswered } from './no-answer.ts'
 
-export interface BatchPosterOptions {
+export interface BatchPosterOptions extends Pick<HookAnswer, 'censor'> {
   readonly client: HookClient
   readonly path: string
   readonly clock: Pick<Clock, 'monotonicMs'>
@@ -28,13 +29,12 @@ export class BatchPoster {
     this.#options = options
   }
 
-  /** See ApplyAnswer for `load`. */
   async post<Outcome extends object>(
     commands: readonly Entry[],
     body: Buffer,
     judge: (answer: HookAnswer) => Outcome,
-  ): Promise<(Outcome | Failure) & { readonly load: number }> {
-    const { client, path, clock, timeoutMs } = this.#options
+  ): Promise<(Outcome | Failure) & Exchange> {
+    const { client, path, clock, timeoutMs, censor } = this.#options
     const name = `${commands[0]?.index}-${commands.at(-1)?.index}`
     const sentMs = clock.monotonicMs()
     const timeShare = () => (clock.monotonicMs() - sentMs) / timeoutMs
@@ -42,10 +42,11 @@ export class BatchPoster {
     try {
       answer = await client.request({ method: 'POST', path, name, body, traceparent: sharedTraceparent(commands) })
     } catch (error) {
-      return { ...unanswered(error), load: timeShare() }
+      return { ...unanswered(error), load: timeShare(), http: null }
     }
     const load = Math.max(timeShare(), this.#sizeShare(body.length, answer))
-    return { ...judge(answer), load }
+    const http = censor === undefined ? answer : { ...answer, censor }
+    return { ...judge(http), load, http }
   }
 
   /** Part of the limits for size that a request and its answer have used. */

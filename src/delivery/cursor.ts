@@ -27,6 +27,8 @@ export class CursorSaver {
   #saved: number
   #saving: Promise<void> | null = null
   #isClosing = false
+  /** Callers of `flush` that wait for the next save. */
+  readonly #flushes: ((isSaved: boolean) => void)[] = []
 
   constructor(store: CursorStore, clock: Pick<Clock, 'after'>, logger: Logger) {
     this.#store = store
@@ -52,6 +54,14 @@ export class CursorSaver {
     if (position !== this.#saved) this.#saving ??= this.#save()
   }
 
+  /** Saves without the usual pause, even if the position is unchanged. Resolves with whether that has succeeded. */
+  flush(): Promise<boolean> {
+    const saved = new Promise<boolean>((resolve) => this.#flushes.push(resolve))
+    this.#sleeper.wake()
+    this.#saving ??= this.#save()
+    return saved
+  }
+
   /** Resolves when the latest position is saved, or when the save has failed. */
   async close(): Promise<void> {
     this.#isClosing = true
@@ -60,8 +70,11 @@ export class CursorSaver {
   }
 
   async #save(): Promise<void> {
-    while (this.#position !== this.#saved) {
+    while (this.#position !== this.#saved || this.#flushes.length > 0) {
+      const waiting = this.#flushes.splice(0)
       const hasFailed = !(await this.#try(this.#position))
+      for (const resolve of waiting) resolve(!hasFailed)
+      if (this.#flushes.length > 0) continue
       if (this.#isClosing && hasFailed) break
       if (!this.#isClosing && (hasFailed || this.#position >= this.#saved)) await this.#sleeper.sleep(restMs)
     }

@@ -30,6 +30,8 @@ export interface HealthOptions {
   readonly clock: Pick<Clock, 'after'>
   readonly timeoutMs: number
   readonly signer: WebhookSigner | null
+  /** See HookClientOptions. */
+  readonly shownAs?: string
 }
 
 /** Pause between an answer and the next request. */
@@ -52,15 +54,15 @@ export class HealthCheck implements HealthGate {
   #doubts = 0
   #isClosed = false
 
-  constructor({ origin, path, clock, timeoutMs, signer }: HealthOptions) {
+  constructor({ origin, path, clock, timeoutMs, signer, shownAs }: HealthOptions) {
     this.#path = path
-    this.#url = `${origin}${path}`
+    this.#url = shownAs ?? `${origin}${path.split('?')[0]}`
     const sentence = `GET ${this.#url} has not answered yet, so delivery waits`
     this.#unknown = { type: 'unknown', sentence }
     this.#health = this.#unknown
     this.#sleeper = new Sleeper(clock)
     const boundedMs = Math.min(timeoutMs, maxTimeoutMs)
-    this.#client = new HookClient({ origin, clock, timeoutMs: boundedMs, maxResponseBytes, signer })
+    this.#client = new HookClient({ origin, clock, timeoutMs: boundedMs, maxResponseBytes, signer, shownAs: this.#url })
   }
 
   get health(): Health {

@@ -2,9 +2,9 @@
 // Answers are bounded in time and size.
 
 import { Client, type Dispatcher, errors } from 'undici'
-import { messageOf } from '../base/errors.ts'
 import type { Clock } from '../node/ports.ts'
 import type { HookAnswer } from './answers.ts'
+import { UnsentError, whyNoAnswer } from './no-answer.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
 
 export interface HookClientOptions {
@@ -16,6 +16,8 @@ export interface HookClientOptions {
   /** Whether a 2xx counts even if its body breaks off or never ends. */
   readonly needsNoBody?: boolean
   readonly signer: WebhookSigner | null
+  /** What errors call the target, if its path may hold a secret. Default: the URL without its query. */
+  readonly shownAs?: string
 }
 
 export interface HookRequest {
@@ -44,10 +46,13 @@ export class HookClient {
   readonly #timeoutMs: number
   readonly #signer: WebhookSigner | null
   readonly #needsNoBody: boolean
+  readonly #shownAs: string | undefined
+  #reader: AnswerReader | null = null
   /** Counts the connections that have closed. */
   disconnects = 0
 
-  constructor({ origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody = false }: HookClientOptions) {
+  constructor({ origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody = false, shownAs }: HookClientOptions) {
+    this.#shownAs = shownAs
     this.#needsNoBody = needsNoBody
     this.#origin = origin
     this.#clock = clock
@@ -66,10 +71,16 @@ export class HookClient {
     this.#client.on('disconnect', () => this.disconnects++)
   }
 
+  /** Whether the request in progress has no connection yet. */
+  get isConnecting(): boolean {
+    return this.#reader?.isSent === false
+  }
+
   /** Rejects with a sentence when there is no complete answer in time. */
   async request(request: HookRequest): Promise<HookAnswer> {
     const { method, path, body } = request
     const reader = new AnswerReader()
+    this.#reader = reader
     // undici's own time-outs begin again with every part of an answer. This one bounds the whole answer.
     const cancel = this.#clock.after(this.#timeoutMs, () =>
       reader.abort(Object.assign(new Error(`no complete answer within ${this.#timeoutMs} ms`), { code: 'ETIMEDOUT' })),
@@ -81,11 +92,12 @@ export class HookClient {
       const { status } = reader
       if (this.#needsNoBody && status >= 200 && status < 300) return { status, retryAfter: null, body: null }
       // A query may hold a token, and this sentence goes to the log and to every member.
-      throw new Error(`${method} ${this.#origin}${path.split('?')[0]} got no answer: ${messageOf(error)}`, {
-        cause: error,
-      })
+      const target = this.#shownAs ?? `${this.#origin}${path.split('?')[0]}`
+      const sentence = `${method} ${target} got no answer: ${whyNoAnswer(error)}`
+      throw reader.isSent ? new Error(sentence, { cause: error }) : new UnsentError(sentence, { cause: error })
     } finally {
       cancel()
+      this.#reader = null
     }
   }
 
@@ -117,6 +129,10 @@ class AnswerReader implements Dispatcher.DispatchHandler {
   #status = 0
   #retryAfter: string | null = null
   readonly #parts: Buffer[] = []
+
+  get isSent(): boolean {
+    return this.#controller !== null
+  }
 
   /** 0 until the answer has begun. */
   get status(): number {

@@ -5,6 +5,15 @@ import type { Entry } from '../raft/entry.ts'
 import type { Description } from './machine.ts'
 import type { FailedAttempt } from './obstacle.ts'
 
+export interface HookAnswer {
+  readonly status: number
+  readonly retryAfter: string | null
+  /** Null when the body was too long to read. */
+  readonly body: string | null
+  /** Removes secrets from a quote of the body. */
+  readonly censor?: (text: string, status: number) => string
+}
+
 /**
  * `malformed`: the answer does not fit the contract. `misconfigured`: an operator must change a setting or the
  * application.
@@ -25,13 +34,18 @@ export type ApplyOutcome =
   | { readonly type: 'rejected'; readonly index: number; readonly reason: string }
   | Failure
 
-export type ApplyAnswer = ApplyOutcome & {
+/** What HTTP adds to the outcome of a request with commands. */
+export interface Exchange {
   /**
    * Part of the limits for time and size that the request has used. 1: it has failed because of a limit. Missing:
    * unknown.
    */
   readonly load?: number
+  /** Null without an answer. */
+  readonly http?: HookAnswer | null
 }
+
+export type ApplyAnswer = ApplyOutcome & Exchange
 
 /** After a failure, the application may have its old or its new state, because only the answer may have been lost. */
 export type RestoreOutcome = { readonly type: 'restored' } | { readonly type: 'not-offered' } | Failure
@@ -58,6 +72,8 @@ export interface ApplicationHooks {
   readonly description: Description
   /** Whether the connection has closed since that answer. Another process may serve the hooks now. */
   readonly isReconnected: boolean
+  /** Whether the request in progress has no connection yet. */
+  readonly isConnecting?: boolean
   /**
    * `commands` are in log order, without gaps except for entries that the application must not get. `after` is the
    * index of the last command before them. `versionAt` is given for an application that describes itself.

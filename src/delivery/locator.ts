@@ -1,7 +1,7 @@
 // Asks the application for its position, and continues from there. Invariant: delivery accepts only a position that
 // this cluster has committed.
 
-import { unanswered } from './answers.ts'
+import { unanswered } from './no-answer.ts'
 import { failed, pollMs } from './obstacle.ts'
 import type { Parts } from './parts.ts'
 import type { Stage } from './state.ts'

@@ -45,7 +45,7 @@ export class DeliveryLoop {
       state: new DeliveryState(options, release),
       at: new ApplicationPosition(options.cursor, events, options.positionHook.load()),
       batches: new Batches(suspects),
-      requests: new Requests(options.clock, suspects),
+      requests: new Requests(options.clock, suspects, options.hooks),
     }
     this.#digestMarker = new DigestMarker(source.rules)
     this.#locator = new Locator(this.#parts)

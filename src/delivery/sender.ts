@@ -7,6 +7,7 @@ import type { Locator } from './locator.ts'
 import { differs } from './machine.ts'
 import { failed } from './obstacle.ts'
 import type { Parts } from './parts.ts'
+import { attemptOf } from './requests.ts'
 import type { Restorer } from './restorer.ts'
 import type { Stage } from './state.ts'
 
@@ -39,7 +40,11 @@ export class Sender {
     const outcome =
       answer.type === 'elsewhere' && answer.position === at.position ? refusedInPlace(at.position) : answer
     if (outcome.type !== 'applied') this.#mayRepeatThrough = Math.max(this.#mayRepeatThrough, batch.lastIndex)
-    events.answered(outcome.type, clock.monotonicMs() - askedMs, 'reason' in outcome ? outcome.reason : null)
+    const durationMs = clock.monotonicMs() - askedMs
+    const error = 'reason' in outcome ? outcome.reason : null
+    events.answered(
+      attemptOf(batch, answer, { after: at.position, missed: false, outcome: outcome.type, durationMs, error }),
+    )
     batches.answered(batch, answer.load ?? 0)
     if (state.phase !== 'stopped') this.#judge(outcome, batch, before)
   }

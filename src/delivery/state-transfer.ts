@@ -7,9 +7,10 @@ import type { Readable } from 'node:stream'
 import { Client, type Dispatcher } from 'undici'
 import { messageOf } from '../base/errors.ts'
 import type { Clock } from '../node/ports.ts'
-import { type HookAnswer, judgeRestoreAnswer, judgeSnapshotAnswer, unanswered } from './answers.ts'
+import { type HookAnswer, judgeRestoreAnswer, judgeSnapshotAnswer } from './answers.ts'
 import { doubtAboutEnd, withoutEndMark } from './end-mark.ts'
 import type { ApplicationState, RestoreOutcome } from './hooks.ts'
+import { unanswered } from './no-answer.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
 
 export interface StateTransfersOptions {

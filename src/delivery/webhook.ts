@@ -67,6 +67,10 @@ export class Webhook implements ApplicationHooks {
     return this.#client.disconnects > this.#disconnectsBefore
   }
 
+  get isConnecting(): boolean {
+    return this.#client.isConnecting
+  }
+
   async digest(): ReturnType<ApplicationHooks['digest']> {
     const path = `${this.#basePath}/digest`
     return judgeDigestAnswer(

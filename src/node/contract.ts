@@ -9,7 +9,7 @@ import type { TableResult } from '../store/apply-to-tables.ts'
 import type { Details, Job, Wait } from '../store/jobs/job.ts'
 import type { JobChange, Publication } from '../store/jobs/queues.ts'
 import type { StoreResult, StoreView } from '../store/store.ts'
-import type { ComparedStates, Quote, RepairStatus } from './shared/application-views.ts'
+import type { ComparedStates, DeliveryAttempt, Quote, Redelivered, RepairStatus } from './shared/application-views.ts'
 
 export type { ApplicationStatus } from '../status/application.ts'
 export type * from '../status/listener.ts'
@@ -65,9 +65,31 @@ export type Reader = 'store' | 'application'
 /** What one member's application has done with a command. `unknown`: the member or its application did not answer. */
 export type CommandState = 'applied' | 'rejected' | 'waiting' | 'no-application' | 'unknown'
 
+/** `plain`: only hooks can prevent the skip. `strict`: listeners can too. `forced`: nothing can. */
+export type SkipMode = 'plain' | 'strict' | 'forced'
+
 export interface SkippedCommand extends CommittedCommand {
   /** By member. An application that has `applied` the command has a different state than the others from now on. */
   readonly applications: Readonly<Record<string, CommandState>>
+  /** The members that have a listener. */
+  readonly listeners: readonly string[]
+}
+
+/** What a proposal waits for. `delivered`: the listener of this node has acknowledged it. */
+export type ProposalWait = 'applied' | 'committed' | 'delivered'
+
+export interface DeliveredBarrier {
+  readonly index: number
+  /** The last command that the listener or the hooks have got. */
+  readonly position: number
+}
+
+/** The latest of several equal attempts, and the Unix times at which the first and the latest have ended. */
+export interface KeptDelivery {
+  readonly attempt: DeliveryAttempt
+  readonly attempts: number
+  readonly sinceMs: number
+  readonly atMs: number
 }
 
 /** A command in the log. */
@@ -254,16 +276,24 @@ export interface Node {
    */
   proposeBatch(
     commands: readonly NewCommand[],
-    wait: 'applied' | 'committed',
+    wait: ProposalWait,
     timeoutMs: number,
   ): Promise<readonly (AppliedCommand | ProposalError)[]>
   /** Like `propose`, but resolves when the command is committed. */
   proposeCommitted(command: NewCommand, timeoutMs: number): Promise<CommittedCommand>
+  /** Like `propose`, but also waits until the listener of this node has acknowledged the command. */
+  proposeDelivered(command: NewCommand, timeoutMs: number): Promise<AppliedCommand>
   /**
    * Skips a command on every node, when no application can apply it any more. Rejects with ProposalError, or with
-   * SkipError when an application has applied the command or a member cannot be asked. `isForced` accepts both.
+   * SkipError when an application has applied the command or a member cannot be asked.
    */
-  skip(index: number, isForced: boolean, timeoutMs: number): Promise<SkippedCommand>
+  skip(index: number, mode: SkipMode, timeoutMs: number): Promise<SkippedCommand>
+  /** What receives the commands of this node. */
+  readonly receiver: 'hooks' | 'listener' | 'none'
+  /** The last requests with commands, newest first. */
+  deliveries(): readonly KeptDelivery[]
+  /** Sets the listener back to this position, and resolves with its first answer. Rejects with RedeliveryError. */
+  redeliver(after: number, timeoutMs: number): Promise<Redelivered>
   /**
    * Gives the application of a member the state of another one, by default of the majority. Resolves when that has
    * ended, or with the state `running` when the time is over. Rejects with RepairError, ReadError or ProposalError, as
@@ -321,6 +351,8 @@ export interface Node {
    * time of the call. Rejects with ReadError.
    */
   readBarrier(reader: Reader, timeoutMs: number, mode?: ReadMode): Promise<number>
+  /** Like the barrier of the application, but also waits for a listener. */
+  deliveredBarrier(timeoutMs: number, mode?: ReadMode): Promise<DeliveredBarrier>
   /** The last command in an application that describes itself. A process compares it with its own after a barrier. */
   readonly machinePosition: number | undefined
   /**

@@ -20,6 +20,20 @@ export const ListenerStatus = Type.Object(
       Type.Number(),
       'Time since the listener missed commands; null when it has missed none for a day',
     ),
+    takenIndex: Type.Optional(
+      Type.Integer({ description: 'The newest command that the listener is known to have, also during a redelivery' }),
+    ),
+    lastAnswer: Type.Optional(
+      orNull(
+        Type.Object({ status: Type.Integer(), agoMs: Type.Number() }),
+        'Null until the listener has answered this run of its node. Missing before release 0.8',
+      ),
+    ),
+    isStarving: Type.Optional(
+      Type.Literal(true, {
+        description: 'Requests with `wait=delivered` have lately timed out while the listener did not answer',
+      }),
+    ),
   },
   { description: 'Missing without APP_WEBHOOK_URL' },
 )

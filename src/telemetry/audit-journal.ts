@@ -28,6 +28,7 @@ export const actions = {
   'set-voters': 'Limit the voters to',
   'transfer-leadership': 'Transfer leadership to',
   'skip-command': 'Skip the command',
+  'redeliver-commands': 'Redeliver the commands after',
   'repair-instance': 'Repair the application of',
   'accept-answers': 'Accept the new answers of',
   'compare-instances': 'Compare the states of the application',

@@ -16,6 +16,7 @@ import type {
   NodeStatus,
   Reader,
   ReadMode,
+  SkipMode,
   SkippedCommand,
   SnapshotView,
 } from '../../src/node/contract.ts'
@@ -121,8 +122,8 @@ export class FakeNode implements Node {
     this.batches.push({ commands, wait, timeoutMs })
     return this.onBatch(commands)
   }
-  skip(index: number, isForced: boolean): Promise<SkippedCommand> {
-    return this.onSkip(index, isForced)
+  skip(index: number, mode: SkipMode): Promise<SkippedCommand> {
+    return this.onSkip(index, mode === 'forced').then((skipped) => ({ listeners: [], ...skipped }))
   }
   transferLeadership(to: string | null): Promise<LeaderView> {
     return this.onTransfer(to)

@@ -88,7 +88,7 @@ for (const [status, type] of [
       await until(() => told.length === 2)
       assert.equal(gate.health.type, 'unhealthy')
       const sentence = 'sentence' in gate.health ? gate.health.sentence : ''
-      assert.match(sentence, new RegExp(`not healthy: GET http.*/healthz\\?deep=1 answered ${status}`))
+      assert.match(sentence, new RegExp(`not healthy: GET http.*/healthz answered ${status}`))
     })
   })
 }

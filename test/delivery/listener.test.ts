@@ -3,56 +3,13 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { FatalError } from '../../src/base/errors.ts'
-import { judgeListenerAnswer } from '../../src/delivery/answers.ts'
-import { ListenerDelivery, type ListenerRequest } from '../../src/delivery/listener/listener.ts'
 import { Place } from '../../src/delivery/listener/place.ts'
+import { UnsentError } from '../../src/delivery/no-answer.ts'
 import { diskFailure } from '../../src/storage/damage.ts'
 import { entry } from '../entries.ts'
-import { FakeClock, FakeLog } from './fixtures.ts'
+import { FakeClock } from './fixtures.ts'
 import { command, commands, recordLog } from './kit.ts'
-
-type Answer = readonly [status: number, body?: string, retryAfter?: string]
-
-/** The log has the commands 1 to 6, but entry 3 is not a command. */
-function setUp(position = 0) {
-  const log = Object.assign(new FakeLog(), { commandBeforeLog: 0 as number | null })
-  log.append(...commands(1, 2), entry({ term: 3, index: 3, kind: 'noop' }), ...commands(4, 6))
-  const clock = new FakeClock()
-  const route = { calls: [] as string[], answer: (_request: ListenerRequest): Answer => [200] }
-  let saved = { index: position, position, missed: 0, missedAtMs: 0 }
-  async function post(request: ListenerRequest) {
-    const { after, isMissed, commands } = request
-    route.calls.push(`${isMissed ? 'missed ' : ''}${after}: ${commands.map(({ index }) => index).join(' ')}`)
-    const [status, body = '', retryAfter = null] = route.answer(request)
-    return judgeListenerAnswer({ status, body, retryAfter }, 0)
-  }
-  async function start() {
-    const listener = new ListenerDelivery({
-      hook: { post, close: async () => {} },
-      place: {
-        load: () => saved,
-        async save(place) {
-          saved = place
-        },
-      },
-      ...{ gate: null, clock, random: () => 1, logger: recordLog([]), onFatal: assert.fail },
-      ...{ maxBatchCommands: 100, maxBatchBytes: 1000 },
-    })
-    listener.start(log, { delivered: () => {} })
-    listener.commit(log.entries.length)
-    await clock.settle()
-    return listener
-  }
-  function compact(through: number, commandBeforeLog: number | null) {
-    log.compact(through)
-    log.commandBeforeLog = commandBeforeLog
-  }
-  return { log, clock, route, start, compact }
-}
-
-function strictAt(position: number) {
-  return ({ after }: ListenerRequest): Answer => (after === position ? [204] : [409, JSON.stringify({ position })])
-}
+import { type Answer, setUp, strictAt } from './listener-kit.ts'
 
 test('any 2xx acknowledges a batch whatever its body, and a restart continues after it', async () => {
   for (const answer of [[200, '{"ok":true}'], [201, '<html>'], [202], [204]] as const) {
@@ -235,5 +192,105 @@ test('a position that is not a committed command moves nothing', async () => {
     await clock.advance(10_000)
     assert.match(listener.progress.blocked ?? '', why)
     assert.equal(listener.progress.deliveredIndex, 0)
+  }
+})
+
+describe('a position of another history', () => {
+  const timestampOf = ({ timestampMs }: { timestampMs: number }) => new Date(timestampMs).toISOString()
+
+  test('stays refused when the log passes it, also after a crash, until the database is replaced', async () => {
+    const { log, clock, route, start } = setUp(4)
+    log.confirmed = Promise.resolve(6)
+    route.answer = strictAt(8)
+    await start()
+    log.append(...commands(7, 9))
+    log.confirmed = Promise.resolve(9)
+    const listener = await start()
+    await clock.advance(10_000)
+    assert.match(listener.blocked ?? '', /is at 8, which belongs to another .* copy another instance's database/)
+    assert.deepEqual([listener.progress.deliveredIndex, listener.acknowledgedIndex], [4, 0])
+    route.answer = strictAt(8, timestampOf(log.entries[7]))
+    await clock.advance(2000)
+    assert.deepEqual([listener.blocked, listener.acknowledgedIndex], [null, 9])
+  })
+
+  test('is refused although the log passes it while the majority is being asked', async () => {
+    const { log, clock, route, start } = setUp(4)
+    log.confirmed = new Promise((resolve) => clock.after(5000, () => resolve(6)))
+    route.answer = strictAt(8)
+    const listener = await start()
+    log.append(...commands(7, 9))
+    listener.commit(9)
+    await clock.advance(10_000)
+    assert.match(listener.blocked ?? '', /another cluster/)
+  })
+
+  test('is recognised by its timestamp, and blames no command', async () => {
+    const { clock, route, start } = setUp(1)
+    route.answer = () => [500]
+    const listener = await start()
+    await clock.advance(10_000)
+    route.answer = strictAt(5, '2001-01-01T00:00:00.000Z')
+    await clock.advance(2000)
+    assert.match(listener.blocked ?? '', /positionTimestamp is 2001-01-01T00:00:00.000Z, but that entry has/)
+    assert.deepEqual([listener.progress.deliveredIndex, listener.stopsAt], [1, null])
+  })
+
+  test('may be too large for the file', async () => {
+    const { log, route, disk, start } = setUp()
+    log.confirmed = Promise.resolve(6)
+    route.answer = strictAt(Number.MAX_SAFE_INTEGER)
+    assert.match((await start()).blocked ?? '', /another cluster/)
+    assert.equal(disk.saved.foreign, 2 ** 48 - 1)
+  })
+
+  test('is not suspected when only this node is behind', async () => {
+    const { log, clock, route, start } = setUp(4)
+    log.confirmed = Promise.resolve(8)
+    route.answer = strictAt(8)
+    const listener = await start()
+    log.append(...commands(7, 9))
+    listener.commit(9)
+    await clock.advance(2000)
+    assert.deepEqual([route.calls.at(-1), listener.blocked], ['8: 9', null])
+  })
+})
+
+test('nothing counts as acknowledged during an open gap, until a 2xx or a 409 that goes past the gap', async () => {
+  for (const answer of [(): Answer => [204], strictAt(6)]) {
+    const { clock, route, start, compact } = setUp(1)
+    compact(3, 2)
+    route.answer = () => [500]
+    const listener = await start()
+    assert.equal(listener.acknowledgedIndex, 0)
+    route.answer = answer
+    await clock.advance(2000)
+    assert.equal(listener.acknowledgedIndex, 6)
+  }
+})
+
+test('a connection that takes long and then fails blames no command, and is not an answer', async () => {
+  const { clock, route, start } = setUp(5)
+  route.isConnecting = true
+  route.answer = () => new Promise((resolve) => clock.after(6000, () => resolve(new UnsentError('no route'))))
+  const listener = await start()
+  await clock.advance(60_000)
+  assert.deepEqual([listener.blocked, listener.stopsAt, listener.progress.lastAnswer], ['no route', null, null])
+  assert.equal(await Promise.race([listener.stateOfCommand(6), clock.advance(10_000)]), 'waiting')
+})
+
+test('the state of a command follows the answer to the request in progress, and is unknown without one', async () => {
+  for (const [answer, wanted] of [
+    [[204], 'applied'],
+    [[409, '{"position":6}'], 'applied'],
+    [[500], 'waiting'],
+    [[504], 'unknown'],
+    [new Error('reset'), 'unknown'],
+  ] as const) {
+    const { clock, route, start } = setUp(4)
+    route.answer = () => new Promise((resolve) => clock.after(100, () => resolve(answer)))
+    const state = (await start()).stateOfCommand(5).catch(() => 'unknown')
+    await clock.advance(100)
+    assert.equal(await state, wanted)
   }
 })

@@ -150,6 +150,7 @@ function assertOutcome(outcome: ApplyOutcome, expected: object): void {
   const seen = {
     ...outcome,
     load: undefined,
+    http: undefined,
     ...('reason' in outcome && !('reason' in expected) && { reason: undefined }),
   }
   assert.deepEqual(JSON.parse(JSON.stringify(seen)), expected)

@@ -162,7 +162,7 @@ test('a failing listener moves no leader, and a command can be skipped without f
     scene.run(20_000)
     assert.deepEqual([result, scene.leader], [null, leader])
     assert.match(problemsOf(leader).join(), new RegExp(`listener-failing: .* stops at command ${index}`))
-    scene.result(leader.node?.skip(index, false, 5000))
+    scene.result(leader.node?.skip(index, 'plain', 5000))
     scene.until('the warning ends', () => !problemsOf(leader).join().includes('listener-'))
   }))
 

@@ -1,10 +1,31 @@
-// What a machine's commands throw may quote the data of users. Like the errors of jobs, it needs the role `read`, so
-// STATUS_LISTEN and /readyz leave it out.
+// What an application answers, and what a machine's commands throw, may quote secrets or the data of users. Like the
+// errors of jobs, it needs the role `read`, so STATUS_LISTEN and /readyz leave it out.
 
 import type { MemberStatus, NodeStatus } from '../../node/contract.ts'
 import type { Failures } from '../../protocol/machine-report.ts'
 
 const message = '`raft-sidecar why` shows the error.'
+
+/**
+ * The ways in which delivery/answers.ts quotes an answer. Quotes are found in finished sentences, because those also
+ * come from members of earlier releases. A long sentence may have lost its closing quotation mark on the way.
+ */
+const quote =
+  /(answered \d{3} |with raft-position |rejects command \d+[^:"]*: |last error: (?:\([^)]*\) )?)"(?:[^"\\]|\\.)*"?/g
+/** The reason of a rejected command is a quote without a sentence. It is also the last error of the deliveries. */
+const bareQuote = /^(\([^)]*\) )?".*/s
+const parserQuote = /(, but not with JSON): .*/s
+
+export function withoutQuotes(sentence: string): string {
+  return sentence.replace(parserQuote, `$1. ${message}`).replaceAll(quote, '$1"…"')
+}
+
+export function jsonWithoutQuotes(answer: unknown): string {
+  return JSON.stringify(answer, (key, value) => {
+    if (typeof value !== 'string') return value
+    return withoutQuotes(key === 'reason' || key === 'deliveries' ? value.replace(bareQuote, '$1"…"') : value)
+  })
+}
 
 export function withoutErrorTexts(status: NodeStatus): NodeStatus {
   const members = status.members.map(memberWithoutTexts)

@@ -9,7 +9,7 @@ import { type AddRoute, json, text } from '../http/route.ts'
 import { type Checks, closed, NoQuery, Role } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { checksOf } from './checks.ts'
-import { withoutErrorTexts } from './error-texts.ts'
+import { withoutErrorTexts, withoutQuotes } from './error-texts.ts'
 
 const ReadyQuery = Type.Object(
   {
@@ -114,7 +114,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext): void
 }
 
 function checkText({ name, ok, why }: Static<typeof Checks>[number]): string {
-  return ok ? `[+]${name} ok` : `[-]${name} failed: ${why}`
+  return ok ? `[+]${name} ok` : `[-]${name} failed: ${withoutQuotes(why ?? '')}`
 }
 
 function answerText(reply: FastifyReply, status: number, text: string): void {

@@ -6,10 +6,17 @@ import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { requireReceiver } from './receiver.ts'
 
 const BarrierQuery = Type.Object(
   {
     timeout: Timeout,
+    wait: Type.Optional(
+      Type.Enum(['applied', 'delivered'], {
+        description:
+          'applied, the default, does not wait for a listener; delivered: wait for the listener of this node too. A read of its database is linearizable if it finds at least `position` there',
+      }),
+    ),
     mode: Type.Optional(
       Type.Enum(['read-index', 'lease'], {
         description: 'read-index, the default; lease: answer without a round trip, which needs LEASE_READS=true',
@@ -23,7 +30,10 @@ export const BarrierResponse = Type.Object(
   {
     index: Type.Integer({ examples: [42] }),
     position: Type.Optional(
-      Type.Integer({ description: 'The last command in the application. Missing unless it describes its `machine`' }),
+      Type.Integer({
+        description:
+          'The last command in the application. Present with `wait=delivered`, or if it describes its `machine`',
+      }),
     ),
   },
   { $id: 'Barrier' },
@@ -46,14 +56,17 @@ export function addBarrier(route: AddRoute, { node, leaseReads }: ApiContext): v
       reader: 'application',
     },
     async (request) => {
-      const { mode = 'read-index' } = request.query
+      const { mode = 'read-index', wait } = request.query
+      requireReceiver(node, wait)
       if (mode === 'lease' && !leaseReads) {
         throw new Refusal(
           'invalid-parameter',
           'This node does not offer `mode=lease`: set LEASE_READS=true, or leave out the mode.',
         )
       }
-      const index = await node.readBarrier('application', await beginCall(node, request), mode)
+      const leftMs = await beginCall(node, request)
+      if (wait === 'delivered') return await node.deliveredBarrier(leftMs, mode)
+      const index = await node.readBarrier('application', leftMs, mode)
       const position = node.machinePosition
       return position === undefined ? { index } : { index, position }
     },

@@ -3,7 +3,7 @@
 
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../../base/errors.ts'
-import type { AppliedCommand, NewCommand } from '../../node/contract.ts'
+import type { AppliedCommand, NewCommand, ProposalWait } from '../../node/contract.ts'
 import { bodyTypeOf, readProposal, unsupported } from '../bodies/body.ts'
 import { requireJson } from '../bodies/json-body.ts'
 import { maxBatchBytes, maxBatchKeyLength, nextTurn, readLines, tooLarge } from '../bodies/lines.ts'
@@ -15,6 +15,7 @@ import { proposalHeaders, proposalHeadersOf, proposalProblems } from '../http/pr
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { requireReceiver } from './receiver.ts'
 import { CommandQuery, CommandResponse } from './schemas.ts'
 import { requireVersion } from './version.ts'
 
@@ -66,6 +67,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
     async (request, reply) => {
       const { headers } = request
       refuseConditions(headers)
+      requireReceiver(node, request.query.wait)
       const type = bodyTypeOf(headers)
       if (type !== 'lines' && type !== 'form')
         throw unsupported(headers, 'a batch as application/x-ndjson in UTF-8, one JSON command per line')
@@ -100,10 +102,7 @@ function indexOfResult(result: AppliedCommand | ProposalError): number {
   return result instanceof ProposalError ? (result.committed?.index ?? 0) : result.index
 }
 
-async function batchText(
-  results: readonly (AppliedCommand | ProposalError)[],
-  wait: 'applied' | 'committed',
-): Promise<string> {
+async function batchText(results: readonly (AppliedCommand | ProposalError)[], wait: ProposalWait): Promise<string> {
   const texts: string[] = []
   for (const result of results) {
     if (result instanceof ProposalError) texts.push(failureText(result))

@@ -12,6 +12,7 @@ import { proposalHeaders, proposalHeadersOf, proposalProblems } from '../http/pr
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { requireReceiver } from './receiver.ts'
 import { CommandQuery, CommandResponse } from './schemas.ts'
 import { requireVersion } from './version.ts'
 
@@ -26,7 +27,8 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
       role: 'application',
       tag: 'commands',
       summary: 'Propose one command',
-      description: 'Every node accepts it. The answer comes when the command is committed and applied on this node.',
+      description:
+        'Every node accepts it. The answer comes when the command is committed and applied on this node. It waits for a listener only with `wait=delivered`.',
       query: CommandQuery,
       headers: proposalHeaders,
       body: {
@@ -42,7 +44,9 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       const { headers } = request.raw
+      const { wait } = request.query
       refuseConditions(headers)
+      requireReceiver(node, wait)
       const kept = proposalHeadersOf(headers)
       const type = bodyTypeOf(headers)
       const payload = await readProposal(request, context)
@@ -56,11 +60,13 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
       const command = { kind, payload, ...kept } as const
       const leftMs = await waitForMinIndex(node, request, () => bodies.hold(payload.length))
       requireVersion(node, request.query.version)
-      if (request.query.wait === 'committed') {
+      if (wait === 'committed') {
         const committed = await node.proposeCommitted(command, leftMs)
         answerWrite(reply, context, committed, 202, commandText(committed, undefined))
       } else {
-        const applied = await node.propose(command, leftMs)
+        const applied = await (wait === 'delivered'
+          ? node.proposeDelivered(command, leftMs)
+          : node.propose(command, leftMs))
         answerWrite(reply, context, applied, 200, commandText(applied, resultText(applied)))
       }
     },

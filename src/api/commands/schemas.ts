@@ -7,8 +7,9 @@ export const CommandQuery = Type.Object(
   {
     timeout: Timeout,
     wait: Type.Optional(
-      Type.Enum(['applied', 'committed'], {
-        description: 'applied, the default: answer with the result; committed: answer 202 when it is committed',
+      Type.Enum(['applied', 'committed', 'delivered'], {
+        description:
+          'applied, the default: answer with the result; committed: answer 202 when it is committed; delivered: answer when the listener of this node has acknowledged it. With hooks, that is the same as applied',
       }),
     ),
     version: Type.Optional(
@@ -21,7 +22,7 @@ export const CommandQuery = Type.Object(
 export const CommandResponse = Type.Object(
   {
     ...CommittedResponse.properties,
-    result: Type.Unknown({ description: 'What the application of this node answered; null without an application' }),
+    result: Type.Unknown({ description: 'What the application of this node answered; null without hooks' }),
   },
   { $id: 'Command' },
 )

@@ -2,7 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import { SkipError } from '../../base/errors.ts'
-import type { CommandState } from '../../node/contract.ts'
+import type { CommandState, SkipMode, SkippedCommand } from '../../node/contract.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { isoTime } from '../http/answer.ts'
 import { beginCall } from '../http/min-index.ts'
@@ -16,6 +16,7 @@ import { recordAction } from '../store/recording.ts'
 const SkipQuery = Type.Object(
   {
     timeout: Timeout,
+    strict: flag('true: refuse if a listener has taken the command, or may have. Hooks always have this protection'),
     force: flag(
       'true: skip the command even if an application has applied it, or if a member does not say whether its application has',
     ),
@@ -29,7 +30,8 @@ export const SkipResponse = Type.Object(
   {
     ...CommittedResponse.properties,
     applications: Type.Record(Type.String(), StateSchema, {
-      description: 'What the application of each member has done with the command. unknown: the member did not answer',
+      description:
+        'What the hooks or the listener of each member have done with the command. unknown: there was no answer. For a listener, `waiting` is no proof, because a node that was just killed may have forgotten an acknowledgement',
     }),
     repair: Sentence,
   },
@@ -68,15 +70,15 @@ export function addSkip(route: AddRoute, context: ApiContext): void {
     async (request, reply) => {
       refuseBody(request.headers)
       const index = indexOf('index', request.params.index, 1)
+      const mode = modeOf(request.query)
       const leftMs = await beginCall(node, request)
       try {
-        const isForced = request.query.force === 'true'
-        const action = ['skip-command', String(index), isForced ? 'forced' : null] as const
-        const skipped = await recordAction(context, request, action, () => node.skip(index, isForced, leftMs))
+        const action = ['skip-command', String(index), mode === 'plain' ? null : mode] as const
+        const skipped = await recordAction(context, request, action, () => node.skip(index, mode, leftMs))
         reply.header('raft-index', Math.max(skipped.index, node.appliedIndex('store')))
-        const { timestampMs, duplicate, ...rest } = skipped
+        const { timestampMs, duplicate, listeners: _, ...rest } = skipped
         const more = { timestamp: isoTime(timestampMs), ...(duplicate ? { duplicate } : {}) }
-        return { ...rest, ...more, repair: repairOf(index, skipped.applications) } satisfies SkipResponse
+        return { ...rest, ...more, repair: repairOf(index, skipped) } satisfies SkipResponse
       } catch (error) {
         const { commitIndex } = node.status()
         if (!(error instanceof SkipError) || error.code !== 'not-skippable' || index <= commitIndex) throw error
@@ -86,15 +88,29 @@ export function addSkip(route: AddRoute, context: ApiContext): void {
   )
 }
 
+function modeOf({ strict, force }: Static<typeof SkipQuery>): SkipMode {
+  if (strict !== 'true') return force === 'true' ? 'forced' : 'plain'
+  if (force !== 'true') return 'strict'
+  throw new Refusal('invalid-parameter', 'Cannot skip with both `strict` and `force`: choose one of them, or neither.')
+}
+
+const repairs = {
+  application:
+    'Restart it with empty state, and its sidecar refills it without the command. Keep the old state until then. If a snapshot already holds the command, run `raft-sidecar repair NODE --from OTHER` instead, where OTHER has skipped it.',
+  listener:
+    'The other listeners never get it, so their data may differ now, and `status` does not show that. To make the databases equal, keep a copy of each, and then copy one of them to all machines.',
+}
+
 /** Null: the applications agree. */
-function repairOf(index: number, applications: Readonly<Record<string, CommandState>>): string | null {
-  const members = (state: CommandState) => Object.keys(applications).filter((id) => applications[id] === state)
-  const applied = members('applied')
-  const unknown = members('unknown')
-  if (applied.length + unknown.length === 0) return null
-  const findings = [
-    ...(applied.length === 0 ? [] : [`The application of ${applied.join(', ')} has applied command ${index}`]),
-    ...(unknown.length === 0 ? [] : [`The application of ${unknown.join(', ')} may have applied command ${index}`]),
-  ]
-  return `${findings.join('. ')}. Restart it with empty state, and its sidecar refills it without the command. Keep the old state until then. If a snapshot already holds the command, run \`raft-sidecar repair NODE --from OTHER\` instead, where OTHER has skipped it.`
+function repairOf(index: number, { applications, listeners }: SkippedCommand): string | null {
+  const advice = (['application', 'listener'] as const).flatMap((kind) => {
+    const ofKind = Object.keys(applications).filter((id) => listeners.includes(id) === (kind === 'listener'))
+    const finding = (state: CommandState, verb: string) => {
+      const members = ofKind.filter((id) => applications[id] === state)
+      return members.length === 0 ? [] : [`The ${kind} of ${members.join(', ')} ${verb} applied command ${index}.`]
+    }
+    const findings = [...finding('applied', 'has'), ...finding('unknown', 'may have')]
+    return findings.length === 0 ? [] : [...findings, repairs[kind]]
+  })
+  return advice.join(' ') || null
 }

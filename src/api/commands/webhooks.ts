@@ -72,6 +72,15 @@ const ListenerRequest = Type.Object({
     }),
   ),
 })
+const ListenerPosition = Type.Object({
+  ...Position.properties,
+  positionTimestamp: Type.Optional(
+    orNull(
+      Type.String({ format: 'date-time' }),
+      'The `timestamp` of the command at `position`. With it, the sidecar recognises a database of another history.',
+    ),
+  ),
+})
 const ApplyAnswer = Type.Object({
   results: Type.Array(Type.Unknown(), {
     description:
@@ -121,7 +130,7 @@ export const webhooks = {
         409: {
           description:
             'The listener saves its own position, and that differs from `after`. Delivery continues after that position. If the log no longer holds those commands, the sidecar keeps retrying.',
-          content: json(Position),
+          content: json(ListenerPosition),
         },
         default: {
           description:

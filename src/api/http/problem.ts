@@ -11,6 +11,7 @@ import {
   type Outcome,
   ProposalError,
   ReadError,
+  RedeliveryError,
   RepairError,
   SkipError,
   SnapshotError,
@@ -26,6 +27,7 @@ export const codes = {
   'apply-pending': [504, 'The command is committed, but the application of this node has not applied it in time'],
   'batch-too-large': [413, 'The batch has too many lines or bytes. Nothing was proposed'],
   'cannot-join': [422, 'The node to add does not answer, or does not fit the cluster'],
+  'cannot-redeliver': [409, 'The listener was not set back. `detail` says why'],
   'cannot-repair': [409, 'The application cannot be repaired or compared now. `detail` says why'],
   'change-in-progress': [503, 'Another change of the members is not committed yet', 1],
   'command-skipped': [422, 'The application rejected the command, and the cluster has skipped it'],
@@ -184,7 +186,11 @@ export function problemOf(error: unknown, request: FastifyRequest): Problem | nu
     return { detail: error.message, code: error.code }
   if (error instanceof CompactedError) return compactedProblem(error)
   const isKnown =
-    error instanceof SkipError || error instanceof RepairError || error instanceof ReadError || error instanceof Refusal
+    error instanceof SkipError ||
+    error instanceof RedeliveryError ||
+    error instanceof RepairError ||
+    error instanceof ReadError ||
+    error instanceof Refusal
   const refusal = isKnown ? error : refusalOfFastify(error, request)
   if (refusal === null) return null
   const more = refusal instanceof Refusal ? refusal.more : {}

@@ -8,6 +8,7 @@ import { HealthCheck } from '../health.ts'
 import { HookClient } from '../hook-client.ts'
 import { WebhookSigner } from '../webhook-signature.ts'
 import { ListenerDelivery, type ListenerHook, type ListenerOptions } from './listener.ts'
+import { censorOf } from './url-secrets.ts'
 
 export interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
   /** APP_WEBHOOK_URL */
@@ -27,14 +28,36 @@ export function connectListener(options: ConnectOptions): Listener {
   const { url, healthPath, cluster, node, timeoutMs, secrets, clock } = options
   const { origin, href } = new URL(url)
   const signer = secrets.length === 0 ? null : new WebhookSigner({ secrets, cluster, node, clock })
-  const gate = healthPath === null ? null : new HealthCheck({ origin, path: healthPath, clock, timeoutMs, signer })
-  const client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody: true })
-  const poster = new BatchPoster({ client, path: href.slice(origin.length), clock, timeoutMs, maxResponseBytes: null })
+  const gate =
+    healthPath === null
+      ? null
+      : new HealthCheck({ origin, path: healthPath, clock, timeoutMs, signer, shownAs: `${origin} (APP_HEALTH)` })
+  const client = new HookClient({
+    origin,
+    clock,
+    timeoutMs,
+    maxResponseBytes,
+    signer,
+    needsNoBody: true,
+    shownAs: origin,
+  })
+  const censor = censorOf(new URL(url))
+  const poster = new BatchPoster({
+    client,
+    path: href.slice(origin.length),
+    clock,
+    timeoutMs,
+    maxResponseBytes: null,
+    censor,
+  })
   const encoders = { usual: new ApplyBodyEncoder(cluster, node), missed: new ApplyBodyEncoder(cluster, node, true) }
   const hook: ListenerHook = {
     post({ after, isMissed, commands }) {
       const body = encoders[isMissed ? 'missed' : 'usual'].encode(after, commands)
       return poster.post(commands, body, (answer) => judgeListenerAnswer(answer, clock.unixMs()))
+    },
+    get isConnecting() {
+      return client.isConnecting
     },
     close: () => client.close(),
   }

@@ -1,21 +1,32 @@
-// Posts the committed commands to a listener, in order and at least once. Nothing else in the node waits for it.
+// Posts the committed commands to a listener, in order and at least once. Only `wait=delivered` waits for it.
 // Invariant: a command is left out only if the cluster skips it, or if the next request says `missed`.
 
 import { FatalError } from '../../base/errors.ts'
 import { Sleeper } from '../../base/sleeper.ts'
-import type { Clock, Listener, ListenerEvents, ListenerProgress, ListenerSource } from '../../node/ports.ts'
+import type {
+  Clock,
+  DeliveryOutcome,
+  Listener,
+  ListenerEvents,
+  ListenerProgress,
+  ListenerSource,
+  Redelivered,
+} from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
-import { type ListenerOutcome, refusedInPlace } from '../answers.ts'
+import { type ListenerOutcome, type NamedPosition, refusedInPlace } from '../answers.ts'
 import { atMost } from '../at-most.ts'
-import { type Batch, Batches } from '../batches.ts'
+import { type Batch, Batches, rangeOf } from '../batches.ts'
 import type { HealthGate } from '../health.ts'
+import type { ApplicationHooks, Exchange, Failure } from '../hooks.ts'
 import type { Logger } from '../logger.ts'
 import { type FailedAttempt, failed, Obstacle, pollMs } from '../obstacle.ts'
 import { type BatchLimits, readEntries } from '../read-entries.ts'
-import { Requests } from '../requests.ts'
+import { attemptOf, Requests } from '../requests.ts'
 import { Suspects } from '../suspects.ts'
-import { oldestStart, startAfter, whyNoStart } from './log-start.ts'
+import { oldestStart } from './log-start.ts'
+import { judgePosition } from './named-position.ts'
 import { Place, type PlaceStore } from './place.ts'
+import { Redelivery } from './redelivery.ts'
 
 export interface ListenerRequest {
   readonly after: number
@@ -24,9 +35,8 @@ export interface ListenerRequest {
 }
 
 /** The one route of a listener. */
-export interface ListenerHook {
-  /** See ApplyAnswer for `load`. */
-  post(request: ListenerRequest): Promise<ListenerOutcome & { readonly load?: number }>
+export interface ListenerHook extends Pick<ApplicationHooks, 'isConnecting'> {
+  post(request: ListenerRequest): Promise<ListenerOutcome & Exchange>
   close(): Promise<void>
 }
 
@@ -55,34 +65,78 @@ export class ListenerDelivery implements Listener {
   readonly #requests: Requests
   readonly #obstacle: Obstacle
   readonly #sleeper: Sleeper
+  readonly #redelivery: Redelivery
   #state: 'delivering' | 'paused' | 'closed' = 'delivering'
   #commitIndex = 0
   /** Number of batches in a row that the listener answered with another position. */
   #moves = 0
   #running = Promise.resolve()
+  /** The request in progress, until its answer has moved the place. */
+  #posting: { readonly lastIndex: number; readonly ended: Promise<void> } | null = null
+  /** The listener may have the commands through this index, although it has not acknowledged them. */
+  #doubtedThrough = 0
+  /** Whether the listener has named a position from which delivery cannot continue. */
+  #isAstray = false
+  #lastAnswer: ListenerProgress['lastAnswer'] = null
 
   constructor(options: ListenerOptions) {
     const { clock } = options
     this.#options = options
     this.#place = new Place(options)
-    this.#requests = new Requests(clock, this.#batches.suspects)
+    this.#requests = new Requests(clock, this.#batches.suspects, options.hook)
+    this.#redelivery = new Redelivery(this.#place, clock)
     this.#obstacle = new Obstacle({ ...options, activity: 'delivery', maxBackoffMs })
     this.#sleeper = new Sleeper(clock)
   }
 
   get progress(): ListenerProgress {
     const { index, position, missedAtMs } = this.#place.now
-    const health = this.#options.gate?.health ?? { type: 'healthy' }
     return {
       deliveredIndex: index,
       safeIndex: this.#place.safeIndex,
       position,
-      isHealthy: health.type === 'healthy',
-      blocked: health.type === 'healthy' ? this.#obstacle.sentence : health.sentence,
-      unanswered: this.#requests.unanswered,
-      stopsAt: this.#batches.suspects.stopsAt,
+      takenIndex: this.#place.takenIndex,
+      isHealthy: this.#whyUnhealthy === null,
+      blocked: this.blocked,
+      stopsAt: this.stopsAt,
+      lastAnswer: this.#lastAnswer,
       missedAtMs: missedAtMs || null,
     }
+  }
+
+  get blocked(): string | null {
+    return this.#whyUnhealthy ?? this.#obstacle.sentence
+  }
+
+  get unanswered(): Listener['unanswered'] {
+    return this.#requests.unanswered
+  }
+
+  get stopsAt(): number | null {
+    return this.#batches.suspects.stopsAt
+  }
+
+  get acknowledgedIndex(): number {
+    const { index, missed, foreign } = this.#place.now
+    return missed === 1 || foreign > 0 || this.#isAstray ? 0 : index
+  }
+
+  get #whyUnhealthy(): string | null {
+    const health = this.#options.gate?.health
+    return health === undefined || health.type === 'healthy' ? null : health.sentence
+  }
+
+  async stateOfCommand(index: number): Promise<'applied' | 'waiting'> {
+    if (index > this.#place.takenIndex && index <= (this.#posting?.lastIndex ?? 0)) await this.#posting?.ended
+    if (index <= this.#place.takenIndex) return 'applied'
+    if (index <= this.#doubtedThrough) throw new Error('the listener may have taken the command without an answer')
+    return 'waiting'
+  }
+
+  redeliver(after: number, timeoutMs: number): Promise<Redelivered> {
+    const outcome = this.#redelivery.order(after, timeoutMs)
+    this.#sleeper.wake()
+    return outcome
   }
 
   start(source: ListenerSource, events: ListenerEvents): void {
@@ -106,22 +160,39 @@ export class ListenerDelivery implements Listener {
     this.#state = 'closed'
     this.#resume()
     await atMost(stopTimeoutMs, this.#running, clock)
+    this.#redelivery.giveUp('This node is stopping')
     await Promise.all([gate?.close(), hook.close()])
     await atMost(stopTimeoutMs, this.#place.close(), clock)
   }
 
   async #run(source: ListenerSource, events: ListenerEvents): Promise<void> {
-    const { gate } = this.#options
     while (this.#state !== 'closed') {
       const { index } = this.#place.now
+      const reason = this.#whyUnhealthy
       // While a snapshot of the leader is being loaded, the log begins after what the store has applied.
       const isLoading = this.#commitIndex < source.firstIndex - 1
-      if (this.#state === 'paused' || isLoading || index >= this.#commitIndex) await this.#sleeper.sleep()
+      if (this.#redelivery.isQueued) await this.#goBack(source)
+      else if (this.#state === 'paused' || isLoading) await this.#sleeper.sleep()
+      else if (index >= this.#commitIndex) await this.#rest({ outcome: 'nothing-to-deliver' })
       else if (index < source.firstIndex - 1 && this.#batches.isEmpty) await this.#passGap(source)
-      else if (gate !== null && gate.health.type !== 'healthy') await this.#sleeper.sleep()
+      else if (reason !== null) await this.#rest({ outcome: 'failing', reason })
       else if (this.#batches.isEmpty) await this.#read(source)
       else await this.#deliver(source, events)
+      events.listenerMoved()
     }
+  }
+
+  /** No request follows soon, so a redelivery ends with this outcome. */
+  #rest(outcome: Redelivered): Promise<void> {
+    this.#redelivery.report(outcome)
+    return this.#sleeper.sleep()
+  }
+
+  async #goBack(source: ListenerSource): Promise<void> {
+    if (!(await this.#redelivery.begin(source, this.#commitIndex))) return
+    this.#batches.clear()
+    this.#moves = 0
+    this.#resume()
   }
 
   /** The log no longer has the next entries. */
@@ -153,7 +224,7 @@ export class ListenerDelivery implements Listener {
   }
 
   async #deliver(source: ListenerSource, events: ListenerEvents): Promise<void> {
-    const { clock, hook } = this.#options
+    const { clock } = this.#options
     const batch = this.#batches.next(this.#commitIndex, source, clock.monotonicMs())
     if (batch.type === 'stop') return await this.#sleeper.sleep(pollMs)
     if (batch.commands.length === 0) {
@@ -161,50 +232,81 @@ export class ListenerDelivery implements Listener {
       // The log may hold many entries that are not commands. They must not block the event loop.
       return await new Promise<void>((resolve) => clock.defer(resolve))
     }
+    this.#posting = { lastIndex: batch.lastIndex, ended: this.#post(batch, source, events) }
+    await this.#posting.ended
+    this.#posting = null
+  }
+
+  async #post(batch: Batch, source: ListenerSource, events: ListenerEvents): Promise<void> {
+    const { clock, hook } = this.#options
     const { position: after, missed } = this.#place.now
+    const sentMs = clock.monotonicMs()
     const request = hook.post({ after, isMissed: missed === 1, commands: batch.commands })
     const answer = await this.#requests.answerTo(batch, request)
+    const atMs = clock.monotonicMs()
+    const record = (outcome: DeliveryOutcome, error: string | null) =>
+      events.answered(
+        attemptOf(batch, answer, { after, missed: missed === 1, outcome, durationMs: atMs - sentMs, error }),
+      )
+    if (answer.http) this.#lastAnswer = { status: answer.http.status, atMs }
     this.#batches.answered(batch, answer.load ?? 0)
     const outcome = answer.type === 'elsewhere' && answer.position === after ? refusedInPlace(after) : answer
-    if (outcome.type === 'elsewhere') return await this.#continueAfter(source, outcome.position)
-    events.delivered(outcome.type === 'failed' ? outcome.reason : null)
-    if (outcome.type === 'acknowledged') return this.#advance(batch)
-    this.#batches.fail(batch, outcome)
-    this.#pause(outcome)
+    if (outcome.type === 'acknowledged') {
+      this.#advance(batch)
+      this.#redelivery.report({ outcome: 'taken' })
+      record('applied', null)
+    } else if (outcome.type === 'failed') {
+      this.#fail(batch, outcome)
+      record('failed', outcome.reason)
+    } else {
+      const refusal = await this.#continueAfter(source, outcome)
+      if (refusal === null) this.#redelivery.report({ outcome: 'overruled', position: outcome.position })
+      else this.#pause(refusal)
+      record(refusal === null || refusal.kind === 'ahead' ? 'elsewhere' : 'failed', refusal?.reason ?? null)
+    }
   }
 
   #advance({ commands, lastIndex: index }: Batch): void {
     const last = commands.at(-1)
-    this.#place.move(last === undefined ? { index } : { index, position: last.index, missed: 0 })
+    this.#place.move(last === undefined ? { index } : { index, position: last.index, missed: 0, foreign: 0 })
     this.#batches.advance(index)
-    if (last !== undefined) this.#moves = 0
-    this.#obstacle.overcome()
-  }
-
-  async #continueAfter(source: ListenerSource, position: number): Promise<void> {
-    const start = await startAfter(source, position, this.#commitIndex)
-    if (start === 'gone' && this.#hasTaken(source, position)) return this.#catchUp(position)
-    if (typeof start === 'string') {
-      const reason = whyNoStart(start, position, { place: this.#place.now, beginning: source.beginning })
-      return this.#pause(failed(start === 'gone' ? 'unreadable' : start, reason))
+    if (last !== undefined) {
+      this.#moves = 0
+      this.#isAstray = false
     }
-    const isAhead = position > this.#place.now.position
-    this.#place.move(start)
-    this.#batches.clear()
-    this.#batches.advance(start.index)
-    if (isAhead) this.#obstacle.overcome()
-    else if (++this.#moves > 1)
-      this.#pause(failed('malformed', 'The listener keeps answering with an earlier position'))
+    if (!this.#isAstray) this.#obstacle.overcome()
   }
 
-  /**
-   * Whether the listener has a command that this node does not count as delivered, and that has left the log. The node
-   * forgets deliveries in a crash, and the cluster may skip a command whose answer was lost.
-   */
-  #hasTaken(source: ListenerSource, position: number): boolean {
-    const place = this.#place.now
-    if (position <= place.index) return position > place.position && source.isSkipped(position)
-    return place.index < source.firstIndex - 1
+  #fail(batch: Batch, failure: Failure & Exchange): void {
+    const isAnswerLost = failure.cause === 'timeout' || (failure.http === null && failure.cause !== 'refused')
+    if (isAnswerLost) this.#doubtedThrough = Math.max(this.#doubtedThrough, rangeOf(batch).last)
+    this.#batches.fail(batch, failure)
+    this.#pause(failure)
+  }
+
+  /** Follows a 409. Resolves with the reason if delivery must pause. */
+  async #continueAfter(source: ListenerSource, named: NamedPosition): Promise<FailedAttempt | null> {
+    const { position } = named
+    this.#doubtedThrough = position
+    this.#isAstray = true
+    const verdict = await judgePosition(named, { source, place: this.#place, commitIndex: () => this.#commitIndex })
+    if (verdict.type === 'failed') {
+      // The position is the cause, so the status must not blame a command.
+      this.#batches.suspects.passed(Number.POSITIVE_INFINITY)
+      return verdict
+    }
+    this.#isAstray = false
+    const isAhead = position > this.#place.now.position
+    if (verdict.type === 'before-log') this.#catchUp(position)
+    else {
+      // The log continues right after the listener's last command, so this listener has no gap.
+      this.#place.move({ ...verdict.start, taken: position, foreign: 0, ...(position > 0 && { missed: 0 }) })
+      this.#batches.clear()
+      this.#batches.advance(verdict.start.index)
+    }
+    if (isAhead) this.#obstacle.overcome()
+    else if (++this.#moves > 1) return failed('malformed', 'The listener keeps answering with an earlier position')
+    return null
   }
 
   /** Continues with the rest of the batch, or at the gap. Advice then never names a position before the listener's. */
@@ -212,14 +314,14 @@ export class ListenerDelivery implements Listener {
     const { index } = this.#place.now
     const isInBatch = this.#batches.unacknowledged(position, () => false).at(-1)?.index === position
     if (position > index && !isInBatch) this.#batches.clear()
-    this.#place.move({ index: Math.max(index, position), position })
+    this.#place.move({ index: Math.max(index, position), position, taken: position, foreign: 0, missed: 0 })
     this.#batches.advance(position)
-    this.#obstacle.overcome()
   }
 
   #pause({ kind, reason, retryAfterMs }: FailedAttempt): void {
     if (this.#state === 'closed') return
     this.#state = 'paused'
+    this.#redelivery.report({ outcome: 'failing', reason })
     this.#obstacle.meet(kind, reason)
     this.#obstacle.retry(retryAfterMs && Math.min(retryAfterMs, maxRetryAfterMs), () => this.#resume())
   }

@@ -1,10 +1,10 @@
 // Where delivery to a listener can continue, given what is left of the log.
 
-import type { Beginning, ListenerSource } from '../../node/ports.ts'
+import type { ListenerSource } from '../../node/ports.ts'
 import { isCommand } from '../../raft/entry.ts'
 import type { SavedPlace } from './place.ts'
 
-type Start = Pick<SavedPlace, 'index' | 'position'>
+export type Start = Pick<SavedPlace, 'index' | 'position'>
 
 const maxReadBytes = 1024 * 1024
 
@@ -37,25 +37,4 @@ export async function startAfter(
   const index = source.firstIndex - 1
   if (position === index || position === source.commandBeforeLog) return { index, position }
   return position > 0 && position <= source.beginning.index ? 'foreign' : 'gone'
-}
-
-/** The advice never moves a position back, because the listener would then apply commands twice. */
-export function whyNoStart(
-  reason: 'gone' | 'ahead' | 'foreign',
-  position: number,
-  { place, beginning }: { readonly place: SavedPlace; readonly beginning: Beginning },
-): string {
-  const state = `The listener is at ${position}`
-  const copy = "Keep its database aside, and copy another instance's database to it"
-  if (reason === 'ahead') return `${state}, and this node does not know yet that the cluster has committed that much`
-  if (reason === 'gone') {
-    const giveUp = `If no instance works, set its position to ${place.position} to accept the gap`
-    return `${state}, and the log no longer has the commands after that. ${copy}. ${giveUp}`
-  }
-  if (position > place.renumberedAfter && position <= place.renumberedThrough) {
-    const moved = position - place.renumberedAfter + beginning.index
-    return `${state}, and the recovery has given that command another index. Set its position to ${moved}`
-  }
-  const manual = 'If no instance works, see "After a restore or a recovery" in docs/webhooks/listeners.md'
-  return `${state}, which belongs to another cluster, or to this one before it was restored. ${copy}. ${manual}`
 }

@@ -18,6 +18,10 @@ export interface SavedPlace {
   /** The old indexes of the entries with which `recover` has begun this node's log. Otherwise 0. */
   readonly renumberedAfter: number
   readonly renumberedThrough: number
+  /** The newest command that the listener was known to have before the last move. A redelivery does not lower it. */
+  readonly taken: number
+  /** A position of another history that the listener has named. 0 once it is back in this history. */
+  readonly foreign: number
 }
 
 export interface PlaceStore {
@@ -32,9 +36,13 @@ interface PlaceOptions {
   readonly onFatal: (error: FatalError) => void
 }
 
+/** The largest number that the file holds. No log reaches it. */
+const maxIndex = 2 ** 48 - 1
+
 export class Place {
   readonly #saver: CursorSaver
   #now: SavedPlace
+  #isRefusalSaved = true
 
   constructor({ place: store, clock, logger, onFatal }: PlaceOptions) {
     this.#now = store.load()
@@ -57,9 +65,28 @@ export class Place {
     return Math.min(this.#saver.saved, this.#now.index)
   }
 
+  /** The newest command that the listener is known to have. */
+  get takenIndex(): number {
+    const { taken, missed, position } = this.#now
+    return missed === 1 ? taken : Math.max(taken, position)
+  }
+
   move(to: Pick<SavedPlace, 'index'> & Partial<SavedPlace>): void {
-    this.#now = { ...this.#now, ...to }
+    this.#now = { ...this.#now, taken: this.takenIndex, ...to }
     this.#saver.note(to.index)
+  }
+
+  /** Remembers that this position belongs to another history. */
+  async refuse(position: number): Promise<void> {
+    const foreign = Math.min(position, maxIndex)
+    if (foreign === this.#now.foreign && this.#isRefusalSaved) return
+    this.#now = { ...this.#now, foreign }
+    this.#isRefusalSaved = await this.flush()
+  }
+
+  /** Saves the place now. Resolves with false on a full disk. */
+  flush(): Promise<boolean> {
+    return this.#saver.flush()
   }
 
   close(): Promise<void> {

@@ -16,7 +16,10 @@ import type { Core } from '../shared/core.ts'
 import type { Lags } from '../shared/lag.ts'
 import { some } from '../shared/problem.ts'
 
-type Uses = Pick<Core, 'beginning' | 'firstIndex' | 'members' | 'options' | 'peer' | 'raft' | 'startedMs' | 'store'>
+type Uses = Pick<
+  Core,
+  'beginning' | 'firstIndex' | 'listenerDelays' | 'members' | 'options' | 'peer' | 'raft' | 'startedMs' | 'store'
+>
 
 const warnOfGapMs = 24 * 60 * 60 * 1000
 /** Longer than the pause between two relayed reports in the largest cluster. */
@@ -105,7 +108,8 @@ export class Listeners {
   describe(nowMs: number): ListenerStatus | null {
     const { id, listener, clock } = this.#core.options
     if (!listener) return null
-    const { unanswered, missedAtMs, ...progress } = listener.progress
+    const { unanswered } = listener
+    const { lastAnswer, missedAtMs, ...progress } = listener.progress
     const { deliveredIndex } = progress
     const { lags } = this.#neighbours
     const missedAgoMs = missedAtMs === null ? warnOfGapMs : Math.abs(clock.unixMs() - missedAtMs)
@@ -116,6 +120,8 @@ export class Listeners {
       lagMs: deliveredIndex === 0 ? lags.ofMember(0, nowMs) : lags.ofApplication(deliveredIndex, nowMs),
       unansweredMs: unanswered && nowMs - unanswered.sinceMs,
       missedAgoMs: missedAgoMs < warnOfGapMs ? missedAgoMs : null,
+      lastAnswer: lastAnswer && { status: lastAnswer.status, agoMs: Math.max(nowMs - lastAnswer.atMs, 0) },
+      ...(this.#core.listenerDelays.isStarving(nowMs) && { isStarving: true }),
     }
   }
 

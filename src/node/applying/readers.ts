@@ -7,9 +7,10 @@ import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import type { StoreResult } from '../../store/store.ts'
 import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Events } from '../members/events.ts'
-import type { DeliveryEvents, DeliveryOutcome } from '../ports.ts'
+import type { DeliveryAttempt, DeliveryEvents, ListenerEvents } from '../ports.ts'
 import type { Reads } from '../reads/reads.ts'
 import type { Core } from '../shared/core.ts'
+import { Deliveries } from '../shared/deliveries.ts'
 import type { Lags } from '../shared/lag.ts'
 import type { Symptoms } from '../shared/symptoms.ts'
 import type { Proposals } from '../writes/proposals.ts'
@@ -31,7 +32,8 @@ interface Neighbours {
   readonly symptoms: Symptoms
 }
 
-export class Readers implements DeliveryEvents {
+export class Readers implements DeliveryEvents, ListenerEvents {
+  readonly deliveries = new Deliveries()
   readonly #core: Uses
   readonly #proposals: Proposals
   readonly #routing: Routing
@@ -187,7 +189,7 @@ export class Readers implements DeliveryEvents {
     )
   }
 
-  // The application: see DeliveryEvents.
+  // The application: see DeliveryEvents and ListenerEvents.
 
   applied(appliedIndex: number, entries: readonly Entry[], results: readonly string[] | null): void {
     const { options } = this.#core
@@ -226,9 +228,20 @@ export class Readers implements DeliveryEvents {
     this.#core.guard(() => this.#proposals.lookUp(options.clock.monotonicMs()))
   }
 
-  answered(outcome: DeliveryOutcome, durationMs: number, error: string | null): void {
+  listenerMoved(): void {
+    this.#core.guard(() => {
+      if (this.#proposals.hasLookups) this.#proposals.lookUp(this.#core.options.clock.monotonicMs())
+      this.#reads.releaseDelivered()
+    })
+  }
+
+  answered(attempt: DeliveryAttempt): void {
+    const { clock, listener, observer } = this.#core.options
+    const { outcome, durationMs, error, commands } = attempt
+    this.deliveries.add(attempt, clock.unixMs())
     if (outcome !== 'elsewhere') this.#symptoms.delivered(error)
-    this.#core.options.observer.event({ type: 'answered', outcome, durationMs })
+    observer.event({ type: 'answered', outcome, durationMs })
+    if (listener && outcome === 'applied') observer.event({ type: 'applied', commands })
   }
 
   /**

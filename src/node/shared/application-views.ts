@@ -37,3 +37,26 @@ export interface Quote {
   /** The earlier result, if a replay has given another one. */
   readonly before: string | null
 }
+
+/** One request with commands. api/commands/deliveries.ts describes the fields. */
+export interface DeliveryAttempt {
+  readonly after: number
+  readonly firstIndex: number
+  readonly lastIndex: number
+  readonly commands: number
+  readonly missed: boolean
+  readonly outcome: DeliveryOutcome
+  readonly status: number | null
+  readonly durationMs: number
+  readonly answer: string | null
+  readonly error: string | null
+}
+
+/** `elsewhere`: the application has another position. */
+export type DeliveryOutcome = 'applied' | 'elsewhere' | 'rejected' | 'failed'
+
+/** What became of the first request of a redelivery. */
+export type Redelivered =
+  | { readonly outcome: 'taken' | 'nothing-to-deliver' }
+  | { readonly outcome: 'failing'; readonly reason: string }
+  | { readonly outcome: 'overruled'; readonly position: number }

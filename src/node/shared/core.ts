@@ -22,12 +22,14 @@ import type {
   NodeObserver,
   PastStore,
   Peer,
+  Receiver,
   Run,
   Storage,
   SymptomStore,
   Transport,
 } from '../ports.ts'
 import { Clocks } from './clocks.ts'
+import { ListenerDelays } from './listener-delays.ts'
 
 export interface NodeOptions {
   readonly id: NodeId
@@ -126,6 +128,9 @@ export class Core {
   readonly raft: Raft
   readonly clocks: Clocks
   readonly beginning: Beginning
+  /** The hooks or the listener of this node. */
+  readonly receiver: Receiver | null
+  readonly listenerDelays = new ListenerDelays()
   /** Only applying/store-applier.ts changes or replaces it. */
   store: Store
   /** See members/leaving.ts. */
@@ -150,6 +155,7 @@ export class Core {
     this.raft = new Raft({ id, encodeEntry, random, recovered, saved, ...options.raft }, this.startedMs)
     this.clocks = new Clocks(options)
     this.beginning = options.beginning ?? { index: 0, isEmpty: true }
+    this.receiver = options.delivery ?? options.listener ?? null
     this.store = new Store(options.digest, null)
     this.#loop = loop
     this.#ownIndex = options.joinedIndex

@@ -48,7 +48,7 @@ export class Loop implements Turns {
     if (this.core.state !== 'new') return
     delivery?.start(deliverySource(this.core, this.parts), readers)
     this.parts.listeners.storeLoaded()
-    this.#options.listener?.start(deliverySource(this.core, this.parts), this.parts.symptoms)
+    this.#options.listener?.start(deliverySource(this.core, this.parts), readers)
     await transport.start(peerEvents)
     // The node may have been stopped, or have failed, in the meantime.
     if (this.core.state !== 'new') return
@@ -95,7 +95,7 @@ export class Loop implements Turns {
   get #isStoreDue(): boolean {
     const { proposals, reads, sessions, fetcher, storeApplier } = this.parts
     if (this.core.raft.role.name !== 'follower' || fetcher.source !== undefined) return true
-    if (this.#options.delivery !== null || this.#options.listener) return true
+    if (this.core.receiver !== null) return true
     if (proposals.size > 0 || storeApplier.hasManyPostponed) return true
     const nowMs = this.#options.clock.monotonicMs()
     return this.ticks.isDue || !this.ticks.isNear(nowMs) || reads.isUsed(nowMs) || sessions.needsNotices
@@ -104,7 +104,7 @@ export class Loop implements Turns {
   /** Whether nothing here waits for the writes of other nodes. The leader itself knows what a session waits for. */
   #isPatient(nowMs: number): boolean {
     const { proposals, reads, relay, jobs } = this.parts
-    if (this.#options.delivery !== null || this.#options.listener || relay.hasMembers) return false
+    if (this.core.receiver !== null || relay.hasMembers) return false
     if (!this.core.voters.includes(this.#options.id)) return false
     return jobs.watchers.isEmpty && !proposals.hasLookups && !reads.followsCommits(nowMs)
   }
@@ -159,7 +159,7 @@ export class Loop implements Turns {
 
   /** Transfers leadership, lets requests in progress finish, and closes everything. `graceMs` bounds the wait. */
   async stop(graceMs: number): Promise<void> {
-    const { transport, delivery, storage } = this.#options
+    const { transport, storage } = this.#options
     const { proposals, knownPeers, ownResults, symptomKeeper } = this.parts
     if (this.core.state === 'running') {
       this.core.become('stopping')
@@ -168,7 +168,7 @@ export class Loop implements Turns {
     }
     if (this.core.state === 'stopped') return
     this.core.halt()
-    await Promise.allSettled([delivery?.close(), this.#options.listener?.close()])
+    await Promise.allSettled([this.core.receiver?.close()])
     await Promise.allSettled([transport.close(), knownPeers.close(), ownResults.save(), symptomKeeper.settled()])
     await Promise.allSettled([storage.close()])
   }

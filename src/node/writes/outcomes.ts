@@ -97,6 +97,12 @@ export class Outcomes {
     }
   }
 
+  /** The time of a client that waits for the listener is over. */
+  undelivered(pending: Pending, why: string): void {
+    const sentence = `The command is committed at index ${placeOf(pending)?.index}, but the listener has not acknowledged it yet`
+    this.fail(pending, 'apply-pending', 'committed', `${sentence}. ${why}`)
+  }
+
   /** The node has stopped. */
   abandoned(pending: Pending): void {
     const { stage } = pending

@@ -3,7 +3,7 @@
 
 import type { ProposalError } from '../../base/errors.ts'
 import type { EntryId } from '../../raft/entry.ts'
-import type { AppliedCommand, CommittedCommand, NewCommand } from '../contract.ts'
+import type { AppliedCommand, CommittedCommand, NewCommand, ProposalWait } from '../contract.ts'
 import { type ForwardedProposal, maxForwardedProposals } from '../peer-messages.ts'
 
 export type Stage =
@@ -17,7 +17,7 @@ export type Stage =
   | { readonly state: 'repeating'; readonly term: number; readonly first: EntryId }
   /**
    * `isLookedUp`: the reader of the entry does not report the result, because the key is repeated or the answer was
-   * lost.
+   * lost. A proposal that waits for a listener is always looked up.
    */
   | { readonly state: 'committed'; readonly command: CommittedCommand; readonly isLookedUp: boolean }
 
@@ -26,7 +26,7 @@ export type Answer = (answer: AppliedCommand | ProposalError) => void
 
 export interface Pending extends ForwardedProposal {
   readonly origin: number
-  readonly wait: 'applied' | 'committed'
+  readonly wait: ProposalWait
   readonly arrivedMs: number
   readonly deadlineMs: number
   readonly answer: Answer
@@ -116,7 +116,7 @@ export class PendingProposals {
 
   add(
     { kind, payload, key = null, traceparent = null }: NewCommand,
-    wait: 'applied' | 'committed',
+    wait: ProposalWait,
     nowMs: number,
     timeoutMs: number,
     answer: Answer,

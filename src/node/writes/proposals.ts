@@ -5,22 +5,27 @@
 import type { ProposalError, ProposalErrorCode } from '../../base/errors.ts'
 import type { Entry, EntryId, Proposal } from '../../raft/entry.ts'
 import type { KeyedCommand } from '../../store/idempotency-table.ts'
-import type { CommandResult, CommittedCommand, NewCommand, ProposalCounters, Reader } from '../contract.ts'
+import type {
+  CommandResult,
+  CommittedCommand,
+  NewCommand,
+  ProposalCounters,
+  ProposalWait,
+  Reader,
+} from '../contract.ts'
 import type { ForwardedProposal, ForwardRefused } from '../peer-messages.ts'
 import type { KeptResult } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
+import { minStarvedMs } from '../shared/listener-delays.ts'
 import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
 import { type Answer, type Batch, type Pending, PendingProposals } from './pending.ts'
 
-type Uses = Pick<Core, 'isSetAside' | 'options' | 'origin' | 'store' | 'wakeBy'>
+type Uses = Pick<Core, 'isSetAside' | 'listenerDelays' | 'options' | 'origin' | 'store' | 'wakeBy'>
 
 const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
-
-/** Half of the default timeout. A client that waits much less is itself the cause of its timeout. */
-const minStarvedMs = 2500
 
 /** With more proposals, a tick costs less than the search for their first deadline after each turn. */
 const maxSearched = 32
@@ -87,7 +92,7 @@ export class Proposals implements Duty {
   /** Calls `answer` exactly once, perhaps before it returns. */
   add(
     command: NewCommand,
-    wait: 'applied' | 'committed',
+    wait: ProposalWait,
     nowMs: number,
     timeoutMs: number,
     answer: Answer,
@@ -220,7 +225,7 @@ export class Proposals implements Duty {
       if (pending === undefined || pending.stage.state === 'committed') continue
       count += 1
       oldestArrivalMs = Math.min(oldestArrivalMs, pending.arrivedMs)
-      this.#commit(pending, committedAs(entry), false)
+      this.#commit(pending, committedAs(entry), pending.wait === 'delivered')
     }
     return { count, oldestArrivalMs }
   }
@@ -234,7 +239,9 @@ export class Proposals implements Duty {
       const pending = result === undefined ? undefined : this.#pending.find(entry.origin, entry.sequence)
       if (result === undefined || pending === undefined) continue
       const { stage } = pending
-      this.#outcomes.answerResult(pending, stage.state === 'committed' ? stage.command : committedAs(entry), result)
+      const command = stage.state === 'committed' ? stage.command : committedAs(entry)
+      if (pending.wait !== 'delivered') this.#outcomes.answerResult(pending, command, result)
+      else if (stage.state !== 'committed') this.#commit(pending, command, true)
     }
     this.lookUp(nowMs)
   }
@@ -244,6 +251,7 @@ export class Proposals implements Duty {
     for (const pending of this.#pending) {
       const { kind, key, stage } = pending
       if (stage.state !== 'committed' || stage.command.index > appliedIndex) continue
+      if (pending.wait === 'delivered') continue
       if ((kind === 'store' || this.#core.options.delivery === null ? 'store' : 'application') !== reader) continue
       if (key === null) this.#outcomes.resultUnknown(pending, why)
       else {
@@ -328,11 +336,13 @@ export class Proposals implements Duty {
   #commitAsRepeat(pending: Pending, { id, timestampMs }: { readonly id: EntryId; readonly timestampMs: number }): void {
     const command = { ...id, timestampMs, duplicate: true }
     this.#commit(pending, command, true)
-    if (pending.wait === 'applied') this.#answerAsKnown(pending, command)
+    if (pending.wait !== 'committed') this.#answerAsKnown(pending, command)
   }
 
   #answerAsKnown(pending: Pending, command: CommittedCommand): void {
     const { store, options } = this.#core
+    const isUndelivered = pending.wait === 'delivered' && command.index > (options.listener?.acknowledgedIndex ?? 0)
+    if (isUndelivered && store.skips.skipOf(command.index) === null) return
     const known = knownResult(pending, command, store, options.delivery)
     // A kept result may come from the wrong state, before that was found. See `learned`.
     if (known.type === 'known' && pending.kind !== 'store' && this.#core.isSetAside) return
@@ -355,7 +365,7 @@ export class Proposals implements Duty {
 
   /** Answers proposals whose time is over with what is known about them, and lines that follow a failed line. */
   tick(nowMs: number): void {
-    const { delivery, raft } = this.#core.options
+    const { delivery, listener, raft } = this.#core.options
     const appliedIndex = delivery?.appliedIndex ?? 0
     this.#pending.renewCollections()
     for (const pending of this.#pending) {
@@ -363,6 +373,8 @@ export class Proposals implements Duty {
       const sinceMs = stage.state === 'queued' ? stage.sinceMs : Number.POSITIVE_INFINITY
       const earlierError = stage.state === 'queued' ? (pending.batch?.failureBefore(pending) ?? null) : null
       if (earlierError !== null) this.#outcomes.refuseAfter(pending, earlierError)
+      else if (nowMs >= deadlineMs && stage.state === 'committed' && pending.wait === 'delivered' && listener)
+        this.#outcomes.undelivered(pending, this.#core.listenerDelays.timedOut(listener, stage.command.index, nowMs))
       else if (nowMs >= deadlineMs || nowMs - Math.max(sinceMs, this.#leaderSeenMs) >= raft.electionTimeoutMaxMs) {
         const silentMs = nowMs - (delivery?.unanswered?.sinceMs ?? nowMs)
         if (stage.state === 'committed' && pending.kind !== 'store' && silentMs >= minStarvedMs) this.starvedMs = nowMs

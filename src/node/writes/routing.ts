@@ -7,7 +7,7 @@ import { isMember } from '../../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../../raft/entry.ts'
 import type { ProposalRefusal } from '../../raft/work.ts'
 import { addsData, encodeStoreCommand, storeCommandProblem } from '../../store/command.ts'
-import type { AppliedCommand, NewCommand } from '../contract.ts'
+import type { AppliedCommand, NewCommand, ProposalWait } from '../contract.ts'
 import type { Rivals } from '../members/rivals.ts'
 import {
   type ForwardedProposal,
@@ -59,7 +59,7 @@ export class Routing implements Duty {
   }
 
   /** Takes a command of this node's client. Rejects with ProposalError. */
-  propose(command: NewCommand, wait: 'applied' | 'committed', timeoutMs: number): Promise<AppliedCommand> {
+  propose(command: NewCommand, wait: ProposalWait, timeoutMs: number): Promise<AppliedCommand> {
     return new Promise((resolve, reject) => {
       const nowMs = this.#core.options.clock.monotonicMs()
       this.#take(command, wait, nowMs, timeoutMs, null, (answer) =>
@@ -74,7 +74,7 @@ export class Routing implements Duty {
    */
   proposeBatch(
     commands: readonly NewCommand[],
-    wait: 'applied' | 'committed',
+    wait: ProposalWait,
     timeoutMs: number,
   ): Promise<readonly (AppliedCommand | ProposalError)[]> {
     return new Promise((resolve) => {
@@ -104,7 +104,7 @@ export class Routing implements Duty {
 
   #take(
     command: NewCommand,
-    wait: 'applied' | 'committed',
+    wait: ProposalWait,
     nowMs: number,
     timeoutMs: number,
     batch: Batch | null,

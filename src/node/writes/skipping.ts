@@ -1,20 +1,23 @@
 // Skips a command that applications reject. First the command is held, so that no more applications receive it. Then
 // each member reports whether its application has already applied it. Only then is the command skipped or released. So
-// the applications on healthy nodes keep equal states.
+// the applications on healthy nodes keep equal states. Listeners report too, but only a strict skip depends on them.
 
 import { ProposalError, SkipError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import { isCommand, type NodeId } from '../../raft/entry.ts'
 import { encodeStoreCommand, type StoreCommand } from '../../store/command.ts'
 import type { StoreResult } from '../../store/store.ts'
-import type { AppliedCommand, CommandState, SkippedCommand } from '../contract.ts'
+import type { AppliedCommand, CommandState, SkipMode, SkippedCommand } from '../contract.ts'
 import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { CommandStateRequest, CommandStateResponse } from '../peer-messages.ts'
 import type { Core } from '../shared/core.ts'
 import type { Routing } from './routing.ts'
 
-type Uses = Pick<Core, 'members' | 'options' | 'raft' | 'readLog' | 'store'>
+type Uses = Pick<Core, 'members' | 'options' | 'raft' | 'readLog' | 'receiver' | 'store'>
+
+/** How many times a member is asked, if the decision does not depend on its answer. */
+const briefRounds = 4
 
 export class Skipping {
   readonly #core: Uses
@@ -32,7 +35,7 @@ export class Skipping {
   }
 
   /** See Node.skip. */
-  async skip(index: number, isForced: boolean, timeoutMs: number): Promise<SkippedCommand> {
+  async skip(index: number, mode: SkipMode, timeoutMs: number): Promise<SkippedCommand> {
     const { clock, delivery } = this.#core.options
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(deadlineMs - clock.monotonicMs(), 1)
@@ -40,8 +43,11 @@ export class Skipping {
     const hold = await this.#propose({ op: 'hold', index }, leftMs())
     if (!isDone(hold)) throw notSkippable(index, 'it is skipped already')
     // Leave half of the time for the decision.
-    const states = await this.#ask(index, hold.index, leftMs() / 2)
-    const problem = isForced ? null : problemOf(index, states)
+    const states = await this.#ask({ index, heldAt: hold.index }, mode, leftMs() / 2)
+    const listeners = this.#core.store.listeners.members.map(nodeName)
+    const ofHooks = new Map([...states].filter(([name]) => !listeners.includes(name)))
+    const ofListeners = mode === 'strict' ? problemOf(index, states, 'listener') : null
+    const problem = mode === 'forced' ? null : (problemOf(index, ofHooks, 'application') ?? ofListeners)
     if (problem !== null) {
       // The operator needs the reason, and not the error of this entry. If it is lost, the leader ends the hold later.
       await this.#propose({ op: 'release', index }, leftMs()).catch((error: unknown) => {
@@ -56,7 +62,7 @@ export class Skipping {
       throw new SkipError('member-unreachable', `Cannot skip command ${index}: the decision took too long. Try again`)
     }
     const { term, timestampMs, duplicate } = decision
-    return { index: decision.index, term, timestampMs, duplicate, applications: Object.fromEntries(states) }
+    return { index: decision.index, term, timestampMs, duplicate, applications: Object.fromEntries(states), listeners }
   }
 
   /**
@@ -73,7 +79,9 @@ export class Skipping {
   }
 
   answered({ from, heldAt, state }: CommandStateResponse): void {
-    this.#asked.get(heldAt)?.set(from, state)
+    // Release 0.7 gives this answer for a listener, whatever that listener has taken.
+    const isSilent = state === 'no-application' && this.#core.store.listeners.members.includes(from)
+    this.#asked.get(heldAt)?.set(from, isSilent ? 'unknown' : state)
   }
 
   async #mustBeSkippable(index: number): Promise<void> {
@@ -94,19 +102,23 @@ export class Skipping {
    * What each member's application has done with the command, by the member's name. `unknown` for members that do not
    * answer in time.
    */
-  async #ask(index: number, heldAt: number, timeoutMs: number): Promise<ReadonlyMap<string, CommandState>> {
+  async #ask(
+    { index, heldAt }: Pick<CommandStateRequest, 'index' | 'heldAt'>,
+    mode: SkipMode,
+    timeoutMs: number,
+  ): Promise<ReadonlyMap<string, CommandState>> {
     const { raft, options } = this.#core
     const { id, transport, clock } = options
     const members = this.#core.members.map((member) => member.id)
     this.#contacts.reach(members, timeoutMs)
-    // Listeners need not stay equal, so an absent member that has one does not block the decision.
-    const states = new Map<NodeId, CommandState>(
-      this.#core.store.listeners.members.map((each) => [each, 'no-application']),
-    )
+    const listeners = this.#core.store.listeners.members
+    const deciding = members.filter((member) => mode === 'strict' || !listeners.includes(member))
+    const states = new Map<NodeId, CommandState>()
     this.#asked.set(heldAt, states)
     const deadlineMs = clock.monotonicMs() + timeoutMs
     void this.#ownState(index).then((state) => states.set(id, state))
-    while (clock.monotonicMs() < deadlineMs && members.some((member) => !states.has(member))) {
+    for (let round = 0; clock.monotonicMs() < deadlineMs; round++) {
+      if ((round < briefRounds ? members : deciding).every((member) => states.has(member))) break
       for (const to of members) {
         if (to === id || states.has(to)) continue
         transport.send({ type: 'CommandStateRequest', from: id, to, term: raft.currentTerm, index, heldAt })
@@ -118,11 +130,11 @@ export class Skipping {
   }
 
   async #ownState(index: number): Promise<CommandState> {
-    const { options } = this.#core
+    const { options, receiver } = this.#core
     const { delivery, storage } = options
-    if (delivery === null) return 'no-application'
-    const state = await delivery.stateOfCommand(index).catch((): CommandState => 'unknown')
-    if (state === 'applied') return state
+    if (receiver === null) return 'no-application'
+    const state = await receiver.stateOfCommand(index).catch((): CommandState => 'unknown')
+    if (state === 'applied' || delivery === null) return state
     // An application that has restarted without its state gets it back from the newest snapshot, with this command.
     await this.#snapshotTaker.finished()
     const snapshotIndex = storage.hasApplicationState ? (storage.newestSnapshot?.lastIncluded.index ?? 0) : 0
@@ -142,20 +154,34 @@ function notSkippable(index: number, why: string): SkipError {
   return new SkipError('not-skippable', `Cannot skip command ${index}: ${why}`)
 }
 
+const force = 'Or force the skip, and give the applications that have applied it the state of another one'
+const loosely = 'If the listeners need not stay equal, skip the command without --strict'
+const remedies = {
+  application: {
+    applied: `Fix the applications that reject it. ${force}`,
+    unknown: `Bring these members back. Their applications need the hook GET /position. ${force}`,
+  },
+  listener: {
+    applied: `Fix the listeners that fail, or their databases. ${loosely}`,
+    unknown:
+      'A member is down or runs release 0.7, or its listener got the command and did not answer. If no database has the command, skip it without --strict',
+  },
+}
+
 /** Why the command cannot be skipped safely. Null when it can. */
-function problemOf(index: number, states: ReadonlyMap<string, CommandState>): SkipError | null {
+function problemOf(
+  index: number,
+  states: ReadonlyMap<string, CommandState>,
+  kind: keyof typeof remedies,
+): SkipError | null {
   const membersThat = (wanted: CommandState) => [...states].flatMap(([id, state]) => (state === wanted ? [id] : []))
   const applied = membersThat('applied')
   if (applied.length > 0) {
-    const sentence = `Cannot skip command ${index}: the application of ${applied.join(', ')} has applied it`
-    const remedy =
-      'Fix the applications that reject it. Or force the skip, and give the applications that have applied it the state of another one'
-    return new SkipError('already-applied', `${sentence}. ${remedy}`)
+    const sentence = `Cannot skip command ${index}: the ${kind} of ${applied.join(', ')} has applied it`
+    return new SkipError('already-applied', `${sentence}. ${remedies[kind].applied}`)
   }
   const unknown = membersThat('unknown')
   if (unknown.length === 0) return null
-  const sentence = `Cannot skip command ${index}: it is unknown whether the application of ${unknown.join(', ')} has applied it`
-  const remedy =
-    'Bring these members back. Their applications need the hook GET /position. Or force the skip, and give the applications that have applied it the state of another one'
-  return new SkipError('member-unreachable', `${sentence}. ${remedy}`)
+  const sentence = `Cannot skip command ${index}: it is unknown whether the ${kind} of ${unknown.join(', ')} has applied it`
+  return new SkipError('member-unreachable', `${sentence}. ${remedies[kind].unknown}`)
 }

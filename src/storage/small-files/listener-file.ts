@@ -5,7 +5,16 @@ import { NumbersFile, readNumbers } from './numbers-file.ts'
 
 export const listenerName = 'delivery-listener'
 
-const names = ['index', 'position', 'missed', 'missedAtMs', 'renumberedAfter', 'renumberedThrough'] as const
+const names = [
+  'index',
+  'position',
+  'missed',
+  'missedAtMs',
+  'renumberedAfter',
+  'renumberedThrough',
+  'taken',
+  'foreign',
+] as const
 const format = { file: listenerName, title: 'the position of the listener', names }
 
 export function openListenerFile(disk: Disk, directory: string): Promise<NumbersFile<(typeof names)[number]>> {

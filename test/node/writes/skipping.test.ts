@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ProposalError, SkipError } from '../../../src/base/errors.ts'
-import type { AppliedCommand, NewCommand, SkippedCommand } from '../../../src/node/contract.ts'
+import type { AppliedCommand, NewCommand, SkipMode, SkippedCommand } from '../../../src/node/contract.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { SnapshotFile } from '../../../src/node/ports.ts'
 import { Skipping } from '../../../src/node/writes/skipping.ts'
@@ -47,8 +47,8 @@ class Bench {
   }
 
   /** Asks n1 to skip a command. */
-  skip(index: number, isForced = false): Watched<SkippedCommand> {
-    return watch(this.member('n1').skipping.skip(index, isForced, timeoutMs))
+  skip(index: number, mode: SkipMode = 'plain'): Watched<SkippedCommand> {
+    return watch(this.member('n1').skipping.skip(index, mode, timeoutMs))
   }
 
   async advance(ms: number): Promise<void> {
@@ -90,6 +90,7 @@ class Bench {
         options: { id, delivery, storage, transport, clock: this.clock, raft: { heartbeatIntervalMs: 100 } },
         raft: { currentTerm: 1 },
         store,
+        receiver: delivery,
         readLog: async (index) => this.log.slice(index - 1, index),
         members: ids.map((each) => ({ id: each })),
       }),
@@ -197,7 +198,7 @@ describe('a command', () => {
     const bench = new Bench()
     bench.reachable('n2', false)
     bench.member('n3').delivery.appliedIndex = 2
-    const skipping = bench.skip(2, true)
+    const skipping = bench.skip(2, 'forced')
     await bench.advance(timeoutMs)
     assert.deepEqual(skipping.value?.applications, { n1: 'waiting', n2: 'unknown', n3: 'applied' })
     bench.reachable('n2', true)
@@ -268,7 +269,7 @@ describe('a command', () => {
 
   test('that two nodes skip at the same time is skipped once', async () => {
     const bench = new Bench()
-    const both = [bench.skip(2), watch(bench.member('n2').skipping.skip(2, false, timeoutMs))]
+    const both = [bench.skip(2), watch(bench.member('n2').skipping.skip(2, 'plain', timeoutMs))]
     await bench.advance(timeoutMs)
     assert.deepEqual(both.filter(({ state }) => state === 'resolved').length, 1)
     assert.deepEqual([bench.skipped, bench.held], [Array(3).fill(true), Array(3).fill(false)])

@@ -1,9 +1,9 @@
-// Whether the listener of a member gets its commands. Nothing waits for a listener, so these are only warnings.
+// Whether the listener of a member gets its commands. The cluster works without it, so these are only warnings.
 
 import { since } from '../../../base/cluster-version.ts'
 import type { ListenerStatus, NodeStatus } from '../../contract.ts'
+import { fullListenerPool } from '../../shared/listener-delays.ts'
 import { type FoundProblem, sentence, some, warning } from '../../shared/problem.ts'
-import { stoppingAt } from './application.ts'
 
 /** A healthy listener is never this slow, however busy it is. */
 const maxLagMs = 10_000
@@ -12,15 +12,34 @@ const kept = 'The log keeps its commands until the disk is nearly full.'
 
 /** `whose` begins the sentences. */
 export function listenerProblems(whose: string, listener: ListenerStatus, status: NodeStatus): readonly FoundProblem[] {
-  const { stopsAt, missedAgoMs } = listener
+  const { missedAgoMs } = listener
   const problem = deliveryProblem(whose, listener, status)
-  const problems = problem === null ? [] : [stopsAt === null ? problem : stoppingAt(stopsAt, problem)]
+  const problems = problem === null ? [] : [withCause(problem, listener, status)]
   if (missedAgoMs !== null) {
     const what = `${whose} has missed commands, which left the log before they were delivered.`
     const next = 'Rebuild what it derives from the commands, such as its cache. This warning ends after a day.'
     problems.push({ ...warning('listener-missed', what, next), ageMs: missedAgoMs })
   }
   return problems
+}
+
+/** A skipped command is lost, so `skip` is offered only while no listener is known to have the command. */
+function withCause(problem: FoundProblem, { stopsAt, isStarving }: ListenerStatus, status: NodeStatus): FoundProblem {
+  const advice = (more: string | null) =>
+    [problem.next, isStarving && fullListenerPool, more].filter(Boolean).join(' ') || null
+  if (stopsAt === null) return { ...problem, next: advice(null) }
+  const what = `${problem.what} Delivery stops at command ${stopsAt}`
+  const takers = status.members.filter(({ self, report }) => {
+    const { listener, application } = (self ? status : report) ?? {}
+    return (listener?.takenIndex ?? listener?.position ?? application?.appliedIndex ?? 0) >= stopsAt
+  })
+  const look = '`raft-sidecar deliveries` on its machine shows the command and the answer.'
+  if (takers.length > 0) {
+    const passed = `which ${some(takers.map(({ id }) => id))} ${takers.length === 1 ? 'has' : 'have'} already delivered`
+    return { ...problem, what: `${what}, ${passed}.`, next: advice(`Fix the listener or its database. ${look}`) }
+  }
+  const skip = `If that command is the cause, fix the listener, or run \`raft-sidecar skip ${stopsAt} --strict\`.`
+  return { ...problem, what: `${what}.`, next: advice(`${look} ${skip}`) }
 }
 
 function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeStatus): FoundProblem | null {
@@ -39,6 +58,9 @@ function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeSt
   }
   if (unansweredMs !== null && unansweredMs >= maxLagMs)
     return { ...warning('listener-failing', `${whose} does not answer. ${kept}`, null), ageMs: unansweredMs }
+  // In a full pool, each timeout frees a worker for a moment. So no single request waits long enough to hang.
+  if (listener.isStarving)
+    return warning('listener-failing', `${whose} has answered so late that requests timed out.`, null)
   if ((lagMs !== null && lagMs < maxLagMs) || deliveredIndex >= commitIndex || leader === null) return null
   const state = lagMs === null ? 'has not caught up since its node started' : 'is behind'
   const what = `${whose} ${state}. It has every command through index ${deliveredIndex}. ${kept}`

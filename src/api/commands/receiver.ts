@@ -1,0 +1,11 @@
+// `wait=delivered` needs a listener or hooks. Without them, an answer would promise a delivery that never happens.
+
+import type { Node } from '../../node/contract.ts'
+import { Refusal } from '../http/problem.ts'
+
+/** Throws the refusal. */
+export function requireReceiver(node: Node, wait: string | undefined): void {
+  if (wait !== 'delivered' || node.receiver !== 'none') return
+  const remedy = 'Set APP_WEBHOOK_URL on this node, or leave out `wait`.'
+  throw new Refusal('invalid-parameter', `Cannot use \`wait=delivered\`: this node has no listener or hooks. ${remedy}`)
+}

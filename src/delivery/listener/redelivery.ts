@@ -1,0 +1,105 @@
+// An operator's order to send earlier commands again. The listener's loop begins it between two requests, because the
+// answer to a request in progress would undo it. Invariant: an order that is refused has changed nothing.
+
+import { RedeliveryError } from '../../base/errors.ts'
+import type { Clock, ListenerSource, Redelivered } from '../../node/ports.ts'
+import { isCommand } from '../../raft/entry.ts'
+import { oldestStart, type Start } from './log-start.ts'
+import type { Place } from './place.ts'
+
+interface Order {
+  /** `sending`: the earlier place is saved, and the operator waits for the listener's first answer. */
+  stage: 'queued' | 'saving' | 'sending'
+  readonly after: number
+  readonly end: (outcome: Redelivered | RedeliveryError) => void
+}
+
+export class Redelivery {
+  readonly #place: Place
+  readonly #clock: Pick<Clock, 'after'>
+  #order: Order | null = null
+
+  constructor(place: Place, clock: Pick<Clock, 'after'>) {
+    this.#place = place
+    this.#clock = clock
+  }
+
+  get isQueued(): boolean {
+    return this.#order?.stage === 'queued'
+  }
+
+  /** See Listener.redeliver. */
+  order(after: number, timeoutMs: number): Promise<Redelivered> {
+    return new Promise((resolve, reject) => {
+      if (this.#order !== null) throw refusal(after, 'another redelivery is beginning. Try again in a moment')
+      const cancel = this.#clock.after(timeoutMs, () => this.giveUp('The listener has not answered yet'))
+      const end: Order['end'] = (outcome) => {
+        cancel()
+        if (this.#order?.end === end) this.#order = null
+        if (outcome instanceof RedeliveryError) reject(outcome)
+        else resolve(outcome)
+      }
+      this.#order = { stage: 'queued', after, end }
+    })
+  }
+
+  /** Carries out the queued order. Resolves with whether the place has moved. */
+  async begin(source: ListenerSource, commitIndex: number): Promise<boolean> {
+    const order = this.#order
+    if (order === null) return false
+    const start = await this.#startAfter(order.after, source, commitIndex)
+    if (this.#order !== order) return false
+    if (typeof start === 'string') {
+      order.end(refusal(order.after, start))
+      return false
+    }
+    const before = this.#place.now
+    order.stage = 'saving'
+    this.#place.move(start)
+    // If the operator's time has ended meanwhile, the answer has said that the redelivery goes on.
+    if ((await this.#place.flush()) || this.#order !== order) {
+      order.stage = 'sending'
+      return true
+    }
+    this.#place.move(before)
+    order.end(refusal(order.after, 'this node cannot save the new position. Free some space on its disk'))
+    return false
+  }
+
+  /** Gives the outcome to the operator of an order that has begun, if there is one. */
+  report(outcome: Redelivered): void {
+    if (this.#order?.stage === 'sending') this.#order.end(outcome)
+  }
+
+  /** Ends the operator's wait for this reason. Only an order that has begun goes on. */
+  giveUp(reason: string): void {
+    const order = this.#order
+    if (order?.stage === 'saving')
+      order.end({ outcome: 'failing', reason: 'The new position is not saved yet, so a restart may undo it' })
+    else if (order?.stage === 'sending') order.end({ outcome: 'failing', reason })
+    else order?.end(refusal(order.after, `an earlier request is still in progress. ${reason}. Try again`))
+  }
+
+  /** The place after this position, or the reason why there is none. */
+  async #startAfter(after: number, source: ListenerSource, commitIndex: number): Promise<Start | string> {
+    const { position } = this.#place.now
+    const notReady = 'this node has not caught up with the cluster yet. Try again in a moment'
+    if (commitIndex < Math.max(position, source.firstIndex - 1)) return notReady
+    if (after <= position) {
+      const [entry] = after < source.firstIndex ? [] : await source.read(after, after, 0)
+      if (after === source.commandBeforeLog) return { index: source.firstIndex - 1, position: after }
+      // The log may have been compacted during the read.
+      if (entry && isCommand(entry) && after >= source.firstIndex - 1) return { index: after, position: after }
+    }
+    const oldest = (await oldestStart(source, commitIndex))?.position
+    if (oldest === undefined) return notReady
+    if (oldest >= position) return 'the log has no command that the listener has already got'
+    const choices = `The oldest choice is ${oldest}. The others are the commands through ${position}, which \`raft-sidecar commands\` lists`
+    if (after > position) return `the listener is only at ${position}. ${choices}`
+    return `${after < oldest ? 'the log no longer reaches back that far' : 'that entry is not a command'}. ${choices}`
+  }
+}
+
+function refusal(after: number, why: string): RedeliveryError {
+  return new RedeliveryError('cannot-redeliver', `Cannot redeliver the commands after ${after}: ${why}`)
+}
