@@ -20,7 +20,7 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
     bug(
       'deadline of a read named too late',
       'node/reads/reads.ts',
-      'repeatMs, this.#asking.dueMs, this.#followers.dueMs, store.dueMs, application.dueMs',
+      'repeatMs, this.#asking.dueMs, this.#followers.dueMs, readersMs',
       'repeatMs',
     ),
     bug(

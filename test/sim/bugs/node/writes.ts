@@ -182,8 +182,8 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
     ...bug(
       'command skipped that an application has applied',
       'node/writes/skipping.ts',
-      'const problem = isForced ? null : problemOf(index, states)',
-      'const problem = index < 0 ? problemOf(index, states) : null',
+      "const problem = mode === 'forced' ? null",
+      'const problem = index >= 0 ? null',
     ),
     directed:
       'test/node/writes/skipping.test.ts: is not skipped when an application has applied it, and delivery continues',
