@@ -8,11 +8,11 @@ import { promisify } from 'node:util'
 import { newestVersion } from '../../src/base/cluster-version.ts'
 import { project } from '../build/compile.ts'
 
-/** The commit with this subject is the previous release. Name the next one when it is published. */
+/** The commit with this subject is the oldest release from which a cluster can upgrade. */
 const subject = 'release: version 0.4.0'
 
 /** The newest cluster version that each release supports. */
-export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10 } as const
+export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10, '0.7.0': 11 } as const
 
 /** The released commit of each cluster version. */
 const releasedCommits: Readonly<Record<number, string>> = {
@@ -22,6 +22,7 @@ const releasedCommits: Readonly<Record<number, string>> = {
   8: 'bc0b930',
   9: '391637ea',
   10: '297d0811',
+  11: '723bb1f6',
 }
 
 const run = promisify(execFile)

@@ -151,6 +151,10 @@ export const since = {
   messagesAfterRestore: 11,
   /** A follower can say that it waits for no commit, on each link whose ends both support it. */
   patientFollowers: 11,
+
+  // Version 12.
+  /** Release 0.8.0. A member that MEMBERS names does not depart after a day. */
+  keptMembers: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -36,9 +36,9 @@ import {
 } from './storage-kit.ts'
 
 /** Path of a copy of the fixture. */
-async function copyOf(t: TestContext, { name }: Fixture): Promise<string> {
+async function copyOf(t: TestContext, version: string, { name }: Fixture): Promise<string> {
   const directory = await temporaryDirectory(t)
-  await cp(new URL(`./fixtures/version-0.4/${name}`, import.meta.url), directory, { recursive: true })
+  await cp(new URL(`./fixtures/version-${version}/${name}`, import.meta.url), directory, { recursive: true })
   return directory
 }
 
@@ -90,24 +90,25 @@ async function check(directory: string, fixture: Fixture): Promise<void> {
   await storage.close()
 }
 
-for (const fixture of [compacted, installed]) {
-  test(`every file of version 0.4 is read completely (${fixture.name})`, async (t) => {
-    const directory = await copyOf(t, fixture)
-    await check(directory, fixture)
+for (const version of ['0.4', '0.7'])
+  for (const fixture of [compacted, installed]) {
+    test(`every file of version ${version} is read completely (${fixture.name})`, async (t) => {
+      const directory = await copyOf(t, version, fixture)
+      await check(directory, fixture)
 
-    const cursor = await Cursor.open(nodeDisk, directory)
-    assert.equal(cursor.load(), deliveredThrough)
-    await cursor.close()
+      const cursor = await Cursor.open(nodeDisk, directory)
+      assert.equal(cursor.load(), deliveredThrough)
+      await cursor.close()
 
-    const known = await KnownPeersFile.open(nodeDisk, directory)
-    assert.deepEqual(known.load(), knownPeers)
-    await known.close()
+      const known = await KnownPeersFile.open(nodeDisk, directory)
+      assert.deepEqual(known.load(), knownPeers)
+      await known.close()
 
-    const { incarnation } = identity
-    const results = await ResultsFile.open({ disk: nodeDisk, directory, incarnation, warn: assert.fail })
-    assert.deepEqual(results.load(), keptResults)
-  })
-}
+      const { incarnation } = identity
+      const results = await ResultsFile.open({ disk: nodeDisk, directory, incarnation, warn: assert.fail })
+      assert.deepEqual(results.load(), keptResults)
+    })
+  }
 
 test('a directory of version 0.3 is refused, and the message says what to do', async () => {
   const machine = new MemoryDisk()

@@ -8,7 +8,7 @@ import { cp, mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
-import { buildPreviousRelease, previousClusterVersion } from '../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../scripts/harness/previous-release.ts'
 import { createImage, installTools } from './machines/image.ts'
 import { isChosen, runRunbooks } from './machines/scenario.ts'
 
@@ -51,8 +51,9 @@ try {
   await rm(directory, { recursive: true, force: true })
 }
 
+/** The move begins with the runbook of release 0.6, which installs with npm and without tokens. */
 async function packPreviousRelease(file: string): Promise<void> {
-  const { directory: cwd } = await buildPreviousRelease(previousClusterVersion())
+  const { directory: cwd } = await buildPreviousRelease(releaseOf(versionOfRelease['0.6.0']))
   const packed = `${file}.packed`
   try {
     await mkdir(packed)

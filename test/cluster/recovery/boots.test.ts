@@ -35,30 +35,31 @@ test('with one machine dead, the boot of another stops the election until the fi
   await cluster.caughtUp(id)
 })
 
-test('a cluster with nodes of release 0.6 survives boots, and its nodes can return to that release', {
-  skip: releaseOf(versionOfRelease['0.6.0']) === '' && 'needs release 0.6.0 in the history',
-}, async (t) => {
-  const release = await buildPreviousRelease(releaseOf(versionOfRelease['0.6.0']))
-  const cluster = await ClusterProcesses.prepare({ size: 3, env })
-  t.after(() => cluster.close().then(() => rm(release.directory, { recursive: true })))
-  const ids = ['n1', 'n2', 'n3']
-  const workload = new Workload(cluster, 'boots')
-  for (const upgraded of [[], ['n2', 'n3'], ['n1'], [], ids]) {
-    await boot(cluster, ids, (id) => (upgraded.includes(id) ? undefined : release.program))
-    await cluster.serve()
-    if (upgraded.length === 2) workload.start()
-    if (upgraded.length > 0) await workload.acknowledges(30)
-    // After an orderly stop, the metafile names the end of the log.
-    if (upgraded !== ids) await cluster.kill('n3', 'SIGTERM')
-  }
-  await workload.stop()
-  for (const id of ids) {
-    await until('the newest version', async () => (await cluster.status(id))?.clusterVersion === newestVersion)
-    await cluster.caughtUp(id)
-    assert.deepEqual(await missingOn(cluster, id, workload.acknowledged, 'local'), [])
-  }
-  assert.deepEqual(cluster.surprises, [])
-})
+for (const name of ['0.6.0', '0.7.0'] as const)
+  test(`a cluster with nodes of release ${name} survives boots, and its nodes can return to that release`, {
+    skip: releaseOf(versionOfRelease[name]) === '' && `needs release ${name} in the history`,
+  }, async (t) => {
+    const release = await buildPreviousRelease(releaseOf(versionOfRelease[name]))
+    const cluster = await ClusterProcesses.prepare({ size: 3, env })
+    t.after(() => cluster.close().then(() => rm(release.directory, { recursive: true })))
+    const ids = ['n1', 'n2', 'n3']
+    const workload = new Workload(cluster, 'boots')
+    for (const upgraded of [[], ['n2', 'n3'], ['n1'], [], ids]) {
+      await boot(cluster, ids, (id) => (upgraded.includes(id) ? undefined : release.program))
+      await cluster.serve()
+      if (upgraded.length === 2) workload.start()
+      if (upgraded.length > 0) await workload.acknowledges(30)
+      // After an orderly stop, the metafile names the end of the log.
+      if (upgraded !== ids) await cluster.kill('n3', 'SIGTERM')
+    }
+    await workload.stop()
+    for (const id of ids) {
+      await until('the newest version', async () => (await cluster.status(id))?.clusterVersion === newestVersion)
+      await cluster.caughtUp(id)
+      assert.deepEqual(await missingOn(cluster, id, workload.acknowledged, 'local'), [])
+    }
+    assert.deepEqual(cluster.surprises, [])
+  })
 
 test('a cut log is refused by the start and by log verify, and recover names what is missing', async (t) => {
   const cluster = await ClusterProcesses.start({ size: 1 })

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { buildPreviousRelease, previousClusterVersion } from '../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
 import { createClient } from '../../../src/client/client.ts'
@@ -13,12 +13,15 @@ import { command } from '../kit/command.ts'
 
 test('a restore of a backup of this release can begin paused', (t) => restorePaused(t))
 
-const skip = previousClusterVersion() === '' && 'needs the history of the repository'
-test('a restore of a backup of the previous cluster version can begin paused', { skip }, async (t) => {
-  const release = await buildPreviousRelease(previousClusterVersion())
-  t.after(() => rm(release.directory, { recursive: true }))
-  await restorePaused(t, release.program)
-})
+for (const name of ['0.6.0', '0.7.0'] as const) {
+  const commit = releaseOf(versionOfRelease[name])
+  const skip = commit === '' && 'needs the history of the repository'
+  test(`a restore of a backup of release ${name} can begin paused`, { skip }, async (t) => {
+    const release = await buildPreviousRelease(commit)
+    t.after(() => rm(release.directory, { recursive: true }))
+    await restorePaused(t, release.program)
+  })
+}
 
 /** `program` writes the backup. */
 async function restorePaused(t: TestContext, program?: string): Promise<void> {

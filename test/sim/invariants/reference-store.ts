@@ -211,7 +211,7 @@ export class ReferenceStore {
       case 'version':
         if (model.version === since.commandsAndKeys && version > since.commandsAndKeys)
           this.#findings.reached('version raised from 5')
-        if (version > model.version) model.versionIndex = at
+        if (version > model.version) model.rises.push({ version, index: at })
         model.version = Math.max(model.version, version)
         return { ok: true }
       case 'listeners':

@@ -36,8 +36,8 @@ export class Model {
   /** The open sessions. */
   readonly sessions = new Map<string, { readonly member: string; run: number; isSilent: boolean }>()
   version = 0
-  /** The entry that has raised the version last. */
-  versionIndex = 0
+  /** The entries that have raised the version, oldest first. */
+  readonly rises: { readonly version: number; readonly index: number }[] = []
   maxBytes = Number.MAX_SAFE_INTEGER
   isDiskFull = false
   /** Before this cluster time, no attempt uses up its `maxRun`. */
@@ -66,6 +66,11 @@ export class Model {
     this.values = new ModelValues(findings, this.now, this)
     this.locks = new ModelLocks(findings, this.now)
     this.schedules = new ModelSchedules(findings, this.now, this)
+  }
+
+  /** The entry with which the cluster has reached this version, or 0. */
+  indexOfVersion(version: number): number {
+    return this.rises.find((rise) => rise.version >= version)?.index ?? 0
   }
 
   get isFair(): boolean {

@@ -1,6 +1,7 @@
 // A simulated listener. It may be slow or down, and lose answers. It checks that commands come in order, that `after`
 // names the previous one, and that none is left out without `missed` or without a reason.
 
+import { since } from '../../../src/base/cluster-version.ts'
 import type { ListenerOutcome } from '../../../src/delivery/answers.ts'
 import type { ListenerHook, ListenerRequest } from '../../../src/delivery/listener/listener.ts'
 import type { Invariants } from '../invariants/invariants.ts'
@@ -102,7 +103,8 @@ export class SimListener {
         this.#violated('state machine safety', `gets entry ${index} of term ${term}, which is not committed`)
       const wanted = invariants.lastTaken(index - 1)
       // A snapshot does not know the commands from before the cluster version of listeners.
-      const mayBeUnknown = isMissed && previous === after && after < wanted && wanted < invariants.model.versionIndex
+      const mayBeUnknown =
+        isMissed && previous === after && after < wanted && wanted < invariants.model.indexOfVersion(since.listeners)
       if (previous !== wanted && !mayBeUnknown)
         this.#violated('commands are delivered in order', `gets ${index} after ${previous}, not after ${wanted}`)
       previous = index

@@ -41,13 +41,13 @@ const application = `#!/bin/sh
 exec /opt/node /opt/programs/test/cluster/application/main.mjs --name "$(uname -n)" --host 0.0.0.0 --journal "$STATE_DIRECTORY/journal"
 `
 
-/** The runbook Install of the previous release, without tokens. */
+/** The runbook Install of release 0.6, without tokens. */
 const installPrevious = `copy previous.tgz && each "npm install --global ./previous.tgz" &&
   (umask 077 && ssh -n root@n1 raft-sidecar secret > peer.secret) && copy peer.secret &&
   each "raft-sidecar-install $name PEER_SECRET_FILE=peer.secret STATUS_LISTEN=0.0.0.0:4002 APP_URL=http://127.0.0.1:8080/raft MEMBERS=$members" &&
   each "raft-sidecar status --instance $name --wait 5m"`
 
-/** With systemd 247, the previous release starts only with this drop-in. */
+/** With systemd 247, release 0.6 starts only with this drop-in. */
 const helpPrevious = `systemctl --version | grep -q '^systemd 247' || exit 0
   printf '[Service]\\nUMask=0066\\n' | install -D -m 644 /dev/stdin /etc/systemd/system/raft-sidecar@.service.d/mask.conf`
 
@@ -167,7 +167,7 @@ class Scenario {
   }
 
   /**
-   * An open installation of the previous release moves from npm to the deb, and is then closed. Afterwards, its
+   * An open installation of release 0.6 moves from npm to the deb, and is then closed. Afterwards, its
    * machines are gone.
    */
   async #moveAndClose(move: string): Promise<void> {
