@@ -148,3 +148,34 @@ test('the way from hooks to a listener and back loses no state, and gives no wro
     }),
   )
 })
+
+test('a listener becomes an application with hooks on a shortened log, and applies each command once', async (t) => {
+  let position = 0
+  const applied: string[] = []
+  const server = await startServer(({ url }, body, response) => {
+    if (url === '/position') return response.end(JSON.stringify({ position }))
+    if (url === '/snapshot') return response.setHeader('raft-position', position).end(`state: ${applied}`)
+    if (url === '/leadership') return response.end()
+    const { after, commands } = JSON.parse(String(body))
+    if (after !== position) return response.writeHead(409).end(JSON.stringify({ position }))
+    for (const { command } of commands) applied.push(command)
+    position = commands.at(-1).index
+    return response.end()
+  })
+  const env = () => ({ APP_WEBHOOK_URL: server.url, MAX_LOG_ENTRIES: '2' })
+  const cluster = await ClusterProcesses.start({ size: 1, env })
+  t.after(() => Promise.all([cluster.close(), server.stop()]))
+  const node = await cluster.leader()
+  const { index } = await propose(node, 'a')
+  for (const value of 'bcd') await propose(node, value)
+  await command(node, 'snapshot')
+  await until('a shorter log', async () => ((await cluster.status('n1'))?.firstIndex ?? 0) > index)
+  await propose(node, 'e')
+  await until('the last delivery', () => applied.includes('e'))
+  await cluster.kill('n1', 'SIGTERM')
+  node.env = { ...node.env, APP_WEBHOOK_URL: '', APP_URL: server.url }
+  cluster.start('n1')
+  await cluster.serve()
+  await propose(node, 'f')
+  assert.match(await (await fetch(`${node.apiUrl}/v1/snapshot`)).text(), /state: a,b,c,d,e,f/)
+})
