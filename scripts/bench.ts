@@ -37,7 +37,7 @@ import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
 import { floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
 import { loads, measureThroughput } from './bench/throughput.ts'
 import { measureCommands, measureLoading, measureTransfers } from './bench/wallets.ts'
-import { measureDisk, measureListeners, measurePauses } from './bench/webhooks.ts'
+import { measureDelivered, measureDisk, measureListeners, measurePauses } from './bench/webhooks.ts'
 import { measureLongWorkflow, measureWaiting } from './bench/workflows.ts'
 import { project } from './build/compile.ts'
 import { buildPreviousRelease, previousClusterVersion } from './harness/previous-release.ts'
@@ -145,12 +145,14 @@ ${wakeUpsColumn}`,
       }),
   },
   webhooks: {
-    columns: `In the cases listeners and disk, only the first line has listeners. µs: CPU time per command. MiB: the largest node.
+    columns: `In the cases listeners and disk, all but the last system have listeners. In delivered, only the first has.
+µs: CPU time per command. MiB: the largest node.
 at once: the most instances that were taking a snapshot. snapshots: the fewest that one instance took.`,
     measure: (systems) =>
-      measureCases(['every-node', 'listeners', 'disk', 'pauses'], (name) => {
+      measureCases(['every-node', 'listeners', 'delivered', 'disk', 'pauses'], (name) => {
         const earlier = others.map((system) => ({ ...system, cores }))
         if (name === 'listeners') return measureListeners(ours, earlier, slots(), turns)
+        if (name === 'delivered') return measureDelivered(ours, earlier, turns)
         if (name === 'disk') return measureDisk(ours, earlier, size ?? 1_000_000, Math.ceil(rounds / 3))
         if (name === 'pauses') return measurePauses([ours, ...earlier], size ?? 500, slots(), turns)
         return measureApplication(systems, name, clients, turns)

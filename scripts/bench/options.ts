@@ -63,7 +63,8 @@ Cases of --part machine, with an instance on every node:
   loading             1,000,000 wallets, without nodes: the heap that loading their snapshot needs, beside the state
 Cases of --part webhooks, with an instance on every node:
   every-node          as for --load application: commands per second with APP_URL, and memory
-  listeners           commands per second that reach all three listeners, beside applications with APP_URL
+  listeners           commands per second that reach all three listeners, and memory; beside applications with APP_URL
+  delivered           one proposal at a time with wait=delivered, beside APP_URL here and in --against
   disk                1,000,000 commands, in a third as many rounds: disk with listeners, beside no application
   pauses              500 ms for each automatic snapshot: the most instances that pause at once
 Cases of --part store:

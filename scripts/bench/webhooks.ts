@@ -1,5 +1,6 @@
 // What delivery costs: listeners beside applications with APP_URL, and the pauses for automatic snapshots.
 
+import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../harness/ports.ts'
@@ -28,8 +29,35 @@ export function measureListeners(
     const cases = new Map([[`listeners ${callers}`, null]])
     return await measureInTurn(subjects, cases, turns.rounds, async ({ cluster, instances, run }) => {
       const pids = instances.map(({ pid }) => pid)
-      return await measureCalls(cluster, await cluster.leader(), pids, () => run(callers, turns.forMs))
+      const calls = await measureCalls(cluster, await cluster.leader(), pids, () => run(callers, turns.forMs))
+      return { ...calls, 'node MiB': cluster.largestMiB('now') }
     })
+  })
+}
+
+/** One caller waits for its own instance: for a listener with `wait=delivered`, and for hooks as usual. */
+export function measureDelivered(ours: System, others: readonly System[], turns: Turns): Promise<Measurement[]> {
+  return inScope(async (own) => {
+    const subjects = [await start(own, ours, 'listener')]
+    for (const system of [...others, { ...ours, name: 'with APP_URL' }])
+      subjects.push(await start(own, system, 'hooks'))
+    async function measure(subject: Subject, isAtLeader: boolean, forMs = turns.forMs) {
+      const { cluster, instances } = subject
+      const leader = await cluster.leader()
+      const instance = instances[cluster.nodes.findIndex((node) => (node === leader) === isAtLeader)]
+      assert.ok(instance !== undefined)
+      const calls = { call: 'propose', callers: 1, forMs, keys, bytes: commandBytes } as const
+      const pids = instances.map(({ pid }) => pid)
+      return await measureCalls(cluster, leader, pids, () =>
+        instance.call('run', { ...calls, waitsForListener: subject === subjects[0] }),
+      )
+    }
+    const cases = new Map([
+      ['delivered, leader', true],
+      ['delivered, follower', false],
+    ])
+    await measureInTurn(subjects, cases, 1, (subject, isAtLeader) => measure(subject, isAtLeader, turns.warmUpMs))
+    return await measureInTurn(subjects, cases, turns.rounds, measure)
   })
 }
 
@@ -91,12 +119,12 @@ export function mostAtOnce(pauses: readonly Pause[]): number {
   return Math.max(0, ...pauses.map(({ fromMs }) => countAt(fromMs)))
 }
 
-/** The listeners come first and keep the name of this checkout, so that all ratios are theirs. */
+/** Starts listeners for each checkout, and then this checkout with `receiver`. All ratios are those of the first. */
 async function startBesideListeners(own: Own, ours: System, others: readonly System[], receiver: Receiver) {
-  const subjects = [await start(own, ours, 'listener')]
+  const subjects: Subject[] = []
+  for (const system of [ours, ...others]) subjects.push(await start(own, system, 'listener'))
   const twin = { ...ours, name: receiver === 'hooks' ? 'with APP_URL' : 'no application' }
-  for (const system of [...others, twin]) subjects.push(await start(own, system, receiver))
-  return subjects
+  return [...subjects, await start(own, twin, receiver)]
 }
 
 async function start(own: Own, system: System, receiver: Receiver) {

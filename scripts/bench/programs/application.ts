@@ -89,13 +89,16 @@ const functions = {
 
   pauses: async (_: null) => pauses,
 
-  run({ call, callers, forMs, keys, bytes }: Calls) {
+  run({ call, callers, forMs, keys, bytes, waitsForListener }: Calls & { readonly waitsForListener?: boolean }) {
     const value = 'x'.repeat(bytes - JSON.stringify(call === 'propose' ? { key: 'k1000', value: '' } : '').length)
     return repeatCalls(callers, forMs, async (number) => {
       const key = `k${number % keys}`
       if (call === 'set') await raft.kv.set(key, value)
       else if (call === 'get') assert.equal((await raft.kv.get(key))?.key, key)
-      else {
+      else if (waitsForListener) {
+        const { index } = await raft.propose({ key, value }, { wait: 'delivered' })
+        assert.ok(index <= (heardIndex ?? 0), 'The proposal did not wait for the listener')
+      } else {
         const { result } = await raft.propose({ key, value })
         if (state !== null) assert.equal(result, key)
       }
