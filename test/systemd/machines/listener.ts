@@ -15,6 +15,7 @@ const { text } = require('node:stream/consumers')
 const secret = readFileSync(process.env.CREDENTIALS_DIRECTORY + '/APP_SECRET', 'utf8').trim()
 const key = Buffer.from(secret.replace('whsec_', ''), 'base64')
 require('node:http').createServer(async (request, response) => {
+  if (request.url === '/healthz') return response.end()
   const { 'webhook-id': id, 'webhook-timestamp': time, 'webhook-signature': signatures = '' } = request.headers
   const body = await text(request)
   const expected = createHmac('sha256', key).update([id, time, body].join('.')).digest('base64')
