@@ -62,6 +62,7 @@ const long = [
   'test/cluster/routing',
   'test/cluster/machine/faults',
   'test/apps/recipes/timers',
+  'test/apps/recipes/postgresql-faults',
   'test/apps/conformance',
   'test/bullmq/dashboards',
   'test/sim/bugs/smoke',
