@@ -1,5 +1,6 @@
 // Numbers, sizes and times as people read them. Times are in the viewer's zone.
 
+import { timeLeftText } from '../protocol/duration.ts'
 import { type FailureTarget, targetText } from '../protocol/failure-target.ts'
 
 const numbers = new Intl.NumberFormat('en')
@@ -49,13 +50,8 @@ export function relative(time: string): string {
   return aheadMs > 0 ? `in ${age(time)}` : `${age(time)} ago`
 }
 
-/** In one unit, rounded down, so that nothing ends earlier than it says. */
 export function timeLeft(until: string): string {
-  const seconds = Math.max(Math.floor((Date.parse(until) - Date.now()) / 1000), 0)
-  if (seconds < 120) return plural(seconds, 'second')
-  if (seconds < 2 * 3600) return plural(Math.floor(seconds / 60), 'minute')
-  if (seconds < 2 * 86_400) return plural(Math.floor(seconds / 3600), 'hour')
-  return plural(Math.floor(seconds / 86_400), 'day')
+  return timeLeftText(Date.parse(until) - Date.now())
 }
 
 export function dateTime(time: string | number): string {

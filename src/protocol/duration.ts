@@ -18,3 +18,11 @@ export function readDurationMs(text: string): number {
   })
   return rest !== text && rest.trim() === '' ? sumMs : Number.NaN
 }
+
+/** Such as `2 days`. It is rounded down, so that nothing ends earlier than it says. */
+export function timeLeftText(ms: number): string {
+  const units = { day: unitsMs.d, hour: unitsMs.h, minute: unitsMs.m }
+  const [unit, unitMs] = Object.entries(units).find(([, unitMs]) => ms >= 2 * unitMs) ?? ['second', unitsMs.s]
+  const count = Math.max(Math.floor(ms / unitMs), 0)
+  return `${count} ${unit}${count === 1 ? '' : 's'}`
+}

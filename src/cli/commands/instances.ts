@@ -1,16 +1,8 @@
 // Words for the instances of the application. A node of release 0.5 reports nothing about them.
 
-import type { Member, Status } from '../../client/client.ts'
+import type { Status } from '../../client/client.ts'
 
 type OldRules = NonNullable<NonNullable<Status['machine']>['oldRules']>
-
-/** Why the clients of this member get no answers to commands, although its application runs. Null when they do. */
-export function impairmentOf({ id, report }: Member, { machine }: Status): 'set aside' | 'stopped' | 'outdated' | null {
-  if (machine === undefined) return null
-  if (machine.findings.some(({ member, isSetAside }) => member === id && isSetAside)) return 'set aside'
-  if (report?.instance?.pastDifference?.isStopped) return 'stopped'
-  return (report?.instance?.knownVersion ?? machine.version) < machine.version ? 'outdated' : null
-}
 
 /** Whether any instance knows another version than the one in force. */
 export function versionsDiffer({ machine, members }: Status): boolean {

@@ -1,13 +1,12 @@
 // The members of the cluster as one node sees them: one per line, or counted by zone.
 
 import type { Member } from '../../client/client.ts'
+import { isLost, isNoticeable, maxLogLagMs } from '../../status/member-state.ts'
 import { columns, oneLine } from '../terminal.ts'
 
 /** Up to this number, every member gets its own line, in the order in which they were added. */
 export const fewMembers = 7
 const maxZones = 3
-/** Lag from which `status` warns. */
-const maxLagMs = 10_000
 
 /** Of many members, those that are well and do not vote are only counted, unless `showsAll`. */
 export function memberTable(members: readonly Member[], showsAll: boolean): readonly string[] {
@@ -38,7 +37,7 @@ export function memberTable(members: readonly Member[], showsAll: boolean): read
 }
 
 function isNotable({ role, self, reachable, refusal, lagMs, snapshotPercent, report }: Member): boolean {
-  const isWell = reachable && refusal === null && snapshotPercent === null && (lagMs ?? 0) < maxLagMs
+  const isWell = reachable && refusal === null && snapshotPercent === null && (lagMs ?? 0) <= maxLogLagMs
   return self || role !== 'standby' || !isWell || report?.isLeaving === true
 }
 
@@ -48,10 +47,6 @@ function reachabilityOf(member: Member): string {
   if (isLost(member)) return 'LOST'
   if (!member.reachable) return 'NO'
   return member.report?.isLeaving ? 'leaving' : 'yes'
-}
-
-export function isLost({ lostSince, reachable }: Member): boolean {
-  return typeof lostSince === 'string' && !reachable
 }
 
 /** Of many members, the voters come first, and the lost ones last. */
@@ -85,5 +80,5 @@ export function progressOf({ snapshotPercent, lag, lagMs }: Member): string {
 
 /** Age of a state. Empty while it is less than a second. */
 export function age(lagMs: number | null): string {
-  return lagMs === null || lagMs < 1000 ? '' : ` (${Math.round(lagMs / 1000)} s behind)`
+  return isNoticeable(lagMs) ? ` (${Math.round(lagMs / 1000)} s behind)` : ''
 }

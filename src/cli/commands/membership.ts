@@ -2,12 +2,13 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client, Member, MembershipOptions, MembershipResponse } from '../../client/client.ts'
+import { isLost } from '../../status/member-state.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
-import { byZone, fewMembers, isLost, progressOf, zoneOf } from './member-table.ts'
+import { byZone, fewMembers, progressOf, zoneOf } from './member-table.ts'
 
 export interface ChangeOptions extends TimeoutOption {
   readonly dryRun?: boolean

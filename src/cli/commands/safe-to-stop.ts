@@ -2,9 +2,9 @@
 // status alone, so that it also works with the node of an earlier release, before an upgrade.
 
 import type { Client, Member, Status } from '../../client/client.ts'
+import { impairmentOf } from '../../status/member-state.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
-import { impairmentOf } from './instances.ts'
 
 export interface Verdict {
   readonly safeToStop: boolean

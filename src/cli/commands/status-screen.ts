@@ -2,9 +2,10 @@
 // node.
 
 import type { Member, Status } from '../../client/client.ts'
+import { applicationState, isLost, isNoticeable, listenerState } from '../../status/member-state.ts'
 import { columns, printable } from '../terminal.ts'
-import { comparisonOf, impairmentOf, oldRulesOf, versionsDiffer } from './instances.ts'
-import { age, byZone, fewMembers, inOrder, isLost } from './member-table.ts'
+import { comparisonOf, oldRulesOf, versionsDiffer } from './instances.ts'
+import { age, byZone, fewMembers, inOrder } from './member-table.ts'
 
 /** The size of the smallest usual terminal. */
 const screen = { columns: 80, lines: 24 }
@@ -200,10 +201,10 @@ function reportOf(member: Member, status: Status, nowMs: number): readonly strin
     return [isLost(member) ? 'LOST' : 'UNREACHABLE', since === null ? '-' : durationSince(since, nowMs), ...unknown]
   const name = report?.isLeaving ? 'leaving' : leader ? 'leader' : role === 'voter' ? 'follower' : role
   if (report === null) return [name, '-', ...unknown]
-  const missing = lag === null ? '-' : lagMs === null || lagMs < 1000 ? 'nothing' : `${lag} entries`
+  const missing = lag === null ? '-' : isNoticeable(lagMs) ? `${lag} entries` : 'nothing'
   const state = report.listener
-    ? `listener ${listenerState(report.listener, status.commitIndex)}`
-    : (impairmentOf(member, status)?.toUpperCase() ?? applicationState(report.application, status.commitIndex))
+    ? `listener ${stateText(listenerState(member.id, report.listener, status), report.listener.lagMs)}`
+    : stateText(applicationState(member, status), report.application?.lagMs ?? null)
   const version = report.instance?.knownVersion ?? null
   return [
     name,
@@ -222,23 +223,9 @@ function freeDisk({ isFull, isStalled, room }: Status['disk']): string {
   return room === null ? '-' : size(room.freeBytes)
 }
 
-function listenerState(
-  { blocked, lagMs, deliveredIndex }: NonNullable<Status['listener']>,
-  commitIndex: number,
-): string {
-  if (blocked !== null) return 'FAILS'
-  if (lagMs === null) return 'catches up'
-  return lagMs < 1000 || deliveredIndex >= commitIndex ? 'ok' : `${duration(Math.round(lagMs / 1000))} behind`
-}
-
-function applicationState(application: Status['application'], commitIndex: number): string {
-  if (application === null) return 'none'
-  const { appliedIndex, rejected, blocked, unanswered, lagMs } = application
-  if (rejected !== null) return 'REJECTS'
-  if (blocked !== null) return 'BLOCKED'
-  if (unanswered !== null && unanswered.forMs >= 2_000) return 'NO ANSWER'
-  if (lagMs === null) return 'catches up'
-  return lagMs < 1000 || appliedIndex >= commitIndex ? 'ok' : `${duration(Math.round(lagMs / 1000))} behind`
+function stateText(state: ReturnType<typeof applicationState | typeof listenerState>, lagMs: number | null): string {
+  if (state === 'behind') return `${duration(Math.round((lagMs ?? 0) / 1000))} behind`
+  return state === 'ok' || state === 'none' || state === 'catches up' ? state : state.toUpperCase()
 }
 
 export function size(bytes: number): string {
@@ -330,9 +317,10 @@ function counted(count: number, thing: string): string {
   return `${count} ${thing}${count === 1 ? '' : 's'}`
 }
 
-function applicationOf({ application, listener, commitIndex }: Status): string {
+function applicationOf(status: Status): string {
+  const { id, application, listener, commitIndex } = status
   if (listener !== undefined)
-    return `a listener, ${listenerState(listener, commitIndex)}, at index ${listener.deliveredIndex}`
+    return `a listener, ${stateText(listenerState(id, listener, status), listener.lagMs)}, at index ${listener.deliveredIndex}`
   if (application === null) return 'none'
   const { appliedIndex, lagMs } = application
   return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : age(lagMs)}`

@@ -1,15 +1,13 @@
 // The steps, waits and messages of a job in words.
 
 import type { JobResponse } from '../../api/jobs/job-response.ts'
-import { unitsMs } from '../../protocol/duration.ts'
+import { timeLeftText, unitsMs } from '../../protocol/duration.ts'
 import { prefixes } from '../../protocol/workflow.ts'
 import { jsonOf } from '../number-text.ts'
-import { counted } from './queues.ts'
 
 type Wait = NonNullable<JobResponse['waits']>[number]
 type TimelineItem = NonNullable<JobResponse['timeline']>[number]
 
-const units = { day: unitsMs.d, hour: unitsMs.h, minute: unitsMs.m, second: unitsMs.s }
 const verbs = { message: 'waits for', sleep: 'sleeps in', backoff: 'retries', children: 'waits for the children of' }
 const headings = { step: 'Step', sleep: 'Sleep', message: 'Wait', children: 'Children' }
 const maxWaitsShown = 2
@@ -26,9 +24,7 @@ export function waitText({ kind, name, until, messages = [name] }: Wait, nowMs: 
 }
 
 function timeLeft(ms: number): string {
-  if (ms <= 0) return 'due now'
-  const [unit, unitMs] = Object.entries(units).find(([, unitMs]) => ms >= 2 * unitMs) ?? ['second', unitsMs.s]
-  return `${counted(Math.max(Math.round(ms / unitMs), 1), unit)} left`
+  return ms <= 0 ? 'due now' : `${timeLeftText(ms)} left`
 }
 
 /** The error of the job, or of a step that it tries again, with the name of the step. */

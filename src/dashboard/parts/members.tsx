@@ -1,6 +1,7 @@
 // The members of the cluster. Of many, the voters, this node and the first ones with a problem get a row, and all are
 // counted by zone.
 
+import { applicationState, isLost, isNoticeable, listenerState } from '../../status/member-state.ts'
 import { linkTo } from '../address.ts'
 import type { Member, Status } from '../node/answers.ts'
 import { age, count, duration, plural, size } from '../words.ts'
@@ -107,10 +108,6 @@ function Name({ member, hasProblem }: { readonly member: Member; readonly hasPro
   )
 }
 
-function isLost({ lostSince, reachable }: Member): boolean {
-  return Boolean(lostSince) && !reachable
-}
-
 function roleOf(member: Member) {
   const { report, since, role, lostSince } = member
   if (member.refusal !== null) return <Badge tone="critical">refused</Badge>
@@ -129,7 +126,7 @@ function roleOf(member: Member) {
 function logOf({ lag, lagMs, snapshotPercent }: Member) {
   if (snapshotPercent !== null) return <Badge tone="warning">{snapshotPercent} % of a snapshot</Badge>
   if (lag === null) return 'unknown'
-  return lagMs === null || lagMs < 1000 ? 'up to date' : `${count(lag)} entries, ${duration(lagMs)} behind`
+  return isNoticeable(lagMs) ? `${count(lag)} entries, ${duration(lagMs)} behind` : 'up to date'
 }
 
 function diskOf({ disk: { isFull, isStalled, room, syncMs } }: NonNullable<Member['report']>) {
@@ -137,30 +134,34 @@ function diskOf({ disk: { isFull, isStalled, room, syncMs } }: NonNullable<Membe
   return `${room === null ? 'unknown' : `${size(room.freeBytes)} free`}${syncMs === null ? '' : `, ${duration(syncMs)} per write`}`
 }
 
-function listenerOf({ report }: Member, { commitIndex }: Status) {
-  if (!report?.listener) return 'none'
-  const { blocked, missedAgoMs, lagMs, deliveredIndex } = report.listener
-  if (blocked !== null) return <Badge tone="warning">gets no commands</Badge>
-  if (missedAgoMs !== null) return <Badge tone="warning">has missed commands</Badge>
-  if (lagMs === null) return 'catching up'
-  return lagMs < 1000 || deliveredIndex >= commitIndex ? 'up to date' : `${duration(lagMs)} behind`
+function progressWords(lagMs: number | null) {
+  return { ok: 'up to date', 'catches up': 'catching up', behind: `${duration(lagMs ?? 0)} behind` }
 }
 
-export function applicationOf({ id, report }: Member, { machine, commitIndex }: Status) {
-  const { application = null, instance } = report ?? {}
-  if (application === null) return 'none'
-  const { appliedIndex, rejected, blocked, unanswered, lagMs } = application
-  const finding = machine?.findings.find(({ member }) => member === id)
-  if (finding?.isSetAside) return <Badge tone="critical">set aside</Badge>
-  if (instance?.pastDifference?.isStopped) return <Badge tone="critical">stopped by a replay</Badge>
-  if (machine && (instance?.knownVersion ?? machine.version) < machine.version)
-    return <Badge tone="critical">outdated</Badge>
-  if (rejected !== null) return <Badge tone="critical">rejects command {rejected.index}</Badge>
-  if (blocked !== null) return <Badge tone="critical">gets no commands</Badge>
-  if (unanswered !== null && unanswered.forMs >= 2000) return `no answer for ${duration(unanswered.forMs)}`
-  if (finding) return <Badge tone={finding.isDeterministic ? 'critical' : 'warning'}>differs</Badge>
-  if (lagMs === null) return 'catching up'
-  return lagMs < 1000 || appliedIndex >= commitIndex ? 'up to date' : `${duration(lagMs)} behind`
+function listenerOf({ id, report }: Member, status: Status) {
+  if (!report?.listener) return 'none'
+  return {
+    fails: <Badge tone="warning">gets no commands</Badge>,
+    missed: <Badge tone="warning">has missed commands</Badge>,
+    ...progressWords(report.listener.lagMs),
+  }[listenerState(id, report.listener, status)]
+}
+
+export function applicationOf(member: Member, status: Status) {
+  const { rejected, unanswered, lagMs = null } = member.report?.application ?? {}
+  const finding = status.machine?.findings.find((each) => each.member === member.id)
+  return {
+    none: 'none',
+    'set aside': <Badge tone="critical">set aside</Badge>,
+    stopped: <Badge tone="critical">stopped by a replay</Badge>,
+    outdated: <Badge tone="critical">outdated</Badge>,
+    rejects: <Badge tone="critical">rejects command {rejected?.index}</Badge>,
+    blocked: <Badge tone="critical">gets no commands</Badge>,
+    'no answer': <Badge tone="critical">no answer for {duration(unanswered?.forMs ?? 0)}</Badge>,
+    'times out': <Badge tone="warning">proposals time out</Badge>,
+    differs: <Badge tone={finding?.isDeterministic ? 'critical' : 'warning'}>differs</Badge>,
+    ...progressWords(lagMs),
+  }[applicationState(member, status)]
 }
 
 /** ZONE may name a host, so the smallest zones share a row. */

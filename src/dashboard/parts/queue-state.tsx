@@ -40,8 +40,8 @@ function stateOf(queue: QueueStatus): readonly [tone: string, words: string] {
   if (queue.childrenStuckIn) return ['warning', `children are stuck in ${queue.childrenStuckIn}`]
   if (hasBlockedGroup) return ['warning', waitWords['group-failing']]
   if (isFailing) return ['warning', 'a job keeps failing']
+  if (failed > 0) return ['warning', `${paused ? 'paused, ' : ''}has failed jobs`]
   if (paused) return ['quiet', 'paused']
-  if (failed > 0) return ['warning', 'has failed jobs']
   if (wait !== null || running > 0) return ['good', wait ?? 'working']
   return ['quiet', blocked ? 'jobs wait for children or signals' : 'idle']
 }

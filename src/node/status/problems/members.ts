@@ -1,6 +1,7 @@
 // The other members: whether they can be reached, keep up, agree on settings, and what they report about themselves and
 // each other.
 
+import { maxLogLagMs } from '../../../status/member-state.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../contract.ts'
 import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../shared/problem.ts'
 import { applicationProblems } from './application.ts'
@@ -8,8 +9,6 @@ import { countVoters } from './cluster.ts'
 import { listenerProblems } from './listener.ts'
 import { diskProblems } from './own-node.ts'
 
-/** Lag that a healthy member never has, however busy it is. */
-const maxLagMs = 10_000
 /** Difference that a synchronized clock never has. */
 const maxClockErrorMs = 5_000
 
@@ -96,7 +95,7 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
     problems.push(warning('member-unreachable', what, next))
   }
   // A joining member is still catching up, which is not a problem. This node has its own problem for that.
-  if (reachable && !self && role !== 'joining' && lag !== null && lagMs !== null && lagMs > maxLagMs) {
+  if (reachable && !self && role !== 'joining' && lag !== null && lagMs !== null && lagMs > maxLogLagMs) {
     const what = `${id} does not keep up: its log lacks ${plural(lag, 'entry', 'entries')}.`
     const next = 'Check its disk and its network. On its machine, run `raft-sidecar why`.'
     problems.push({ ...warning('member-behind', what, next), ageMs: lagMs })

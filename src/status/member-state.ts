@@ -1,0 +1,58 @@
+// Picks one state for each part of a member, which the command line and the dashboard only put into words. Whether
+// something takes too long is the node's judgement, so that is read from its problems.
+
+import type { Static } from 'typebox'
+import type { ProblemName } from '../node/shared/problem.ts'
+import type { Status as StatusSchema } from './node.ts'
+
+type Status = Static<typeof StatusSchema>
+type Member = Status['members'][number]
+
+/** A member whose log is older does not keep up. A list of members comes without the problems that say so. */
+export const maxLogLagMs = 10_000
+
+/** A report is up to a second old, so a shorter lag is not shown. */
+export function isNoticeable(lagMs: number | null): lagMs is number {
+  return lagMs !== null && lagMs >= 1000
+}
+
+export function isLost({ lostSince, reachable }: Member): boolean {
+  return typeof lostSince === 'string' && !reachable
+}
+
+/** Why the clients of this member get no answers to commands, although its application runs. Null when they do. */
+export function impairmentOf({ id, report }: Member, { machine }: Status): 'set aside' | 'stopped' | 'outdated' | null {
+  if (machine === undefined) return null
+  if (machine.findings.some(({ member, isSetAside }) => member === id && isSetAside)) return 'set aside'
+  if (report?.instance?.pastDifference?.isStopped) return 'stopped'
+  return (report?.instance?.knownVersion ?? machine.version) < machine.version ? 'outdated' : null
+}
+
+export function applicationState(member: Member, status: Status) {
+  const impairment = impairmentOf(member, status)
+  if (impairment !== null) return impairment
+  if (!member.report?.application) return 'none'
+  const { rejected, blocked, isStarving, lagMs, appliedIndex } = member.report.application
+  if (rejected !== null) return 'rejects'
+  if (blocked !== null) return 'blocked'
+  if (hasProblem(member.id, 'application-hung', status)) return isStarving ? 'times out' : 'no answer'
+  if (status.machine?.findings.some((finding) => finding.member === member.id)) return 'differs'
+  return progressOf(lagMs, appliedIndex, status)
+}
+
+export function listenerState(id: string, listener: NonNullable<Status['listener']>, status: Status) {
+  if (listener.blocked !== null || hasProblem(id, 'listener-failing', status)) return 'fails'
+  if (listener.missedAgoMs !== null) return 'missed'
+  return progressOf(listener.lagMs, listener.deliveredIndex, status)
+}
+
+function progressOf(lagMs: number | null, index: number, { commitIndex }: Status) {
+  if (lagMs === null) return 'catches up'
+  return isNoticeable(lagMs) && index < commitIndex ? 'behind' : 'ok'
+}
+
+function hasProblem(id: string, wanted: ProblemName, { id: own, problems }: Status): boolean {
+  return problems.some(
+    ({ name, member, others }) => name === wanted && ((member ?? own) === id || others?.includes(id)),
+  )
+}
