@@ -48,7 +48,9 @@ func (b *batch) send(ctx context.Context, c *caller, deadline time.Time) *Error 
 func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Error {
 	var results []json.RawMessage
 	asked := *b.request
-	asked.node = c.nodes.pick()
+	if asked.node == nil {
+		asked.node = c.nodes.pick()
+	}
 	text, err := c.attempt(ctx, &asked, limit)
 	if err == nil {
 		results, err = parseResults(text)

@@ -19,6 +19,8 @@ type ProposeOptions struct {
 	IdempotencyKey string
 	// OnlyCommit answers without waiting for the application, and so without a result.
 	OnlyCommit bool
+	// WaitDelivered also waits until the node's listener has taken the command. It always asks the first address.
+	WaitDelivered bool
 	// Version makes the call wait until this application version is in force. At its deadline, it returns
 	// ErrUpgradePending.
 	Version int
@@ -71,10 +73,16 @@ func (c Command) Decode(target any) error {
 	return decode("the command", c.JSON, target).orNil()
 }
 
-func (o ProposeOptions) requestOf(path string, maxKeyLength int) *request {
+func (o ProposeOptions) requestOf(client *Client, path string, maxKeyLength int) *request {
 	r := newRequest("POST", path).withKey(o.IdempotencyKey, maxKeyLength).withHeader("Traceparent", o.Traceparent)
-	if o.OnlyCommit {
+	switch {
+	case o.OnlyCommit && o.WaitDelivered:
+		r.err = invalid("Cannot propose with both OnlyCommit and WaitDelivered: set only one of them")
+	case o.OnlyCommit:
 		r.with("wait", "committed")
+	case o.WaitDelivered:
+		// After a delivery to the listener of another node, the caller would not find its write in its own database.
+		r.with("wait", "delivered").node = client.caller.nodes.all[0]
 	}
 	if err := checkVersion(o.Version); err != nil {
 		r.err = err
@@ -97,7 +105,7 @@ func checkVersion(version int) *Error {
 func (c *Client) proposalsWith(options ProposeOptions) *gathering {
 	found, isKnown := c.proposals.Load(options)
 	if !isKnown {
-		route := options.requestOf("/v1/commands/batch", 0)
+		route := options.requestOf(c, "/v1/commands/batch", 0)
 		found, _ = c.proposals.LoadOrStore(options, newGathering(c.caller, true, writeTogether(c.caller, *route)))
 	}
 	return found.(*gathering)
@@ -105,7 +113,7 @@ func (c *Client) proposalsWith(options ProposeOptions) *gathering {
 
 // Propose sends a command to the applications of all nodes. It takes effect exactly once.
 func Propose[Result any](ctx context.Context, client *Client, command any, options ProposeOptions) (Applied[Result], error) {
-	r := options.requestOf("/v1/commands", maxKeyLength)
+	r := options.requestOf(client, "/v1/commands", maxKeyLength)
 	bytes, isBytes := command.(Bytes)
 	var text []byte
 	var err *Error
@@ -145,7 +153,7 @@ func appliedOf[Result any](text []byte, err *Error) (applied Applied[Result], _ 
 // ProposeBatch proposes up to 10,000 JSON commands in their order. It is not a transaction: check Err of each item.
 // Command i, counted from 1, has the idempotency key KEY/i. The call fails only when no command got an answer.
 func ProposeBatch[Result, Item any](ctx context.Context, client *Client, commands []Item, options ProposeOptions) ([]Applied[Result], error) {
-	r := options.requestOf("/v1/commands/batch", maxKeyLength-len("/10000"))
+	r := options.requestOf(client, "/v1/commands/batch", maxKeyLength-len("/10000"))
 	for _, command := range commands {
 		if _, isBytes := any(command).(Bytes); isBytes {
 			return nil, invalid("Cannot send bytes in a batch: only Propose takes them")
@@ -197,7 +205,7 @@ func (c *Client) WatchCommands(ctx context.Context, after int64, take func(Comma
 }
 
 // Barrier waits until the application of the first node has every acknowledged command. A read of its state is then
-// linearizable.
+// linearizable. For a listener, use BarrierDelivered.
 func (c *Client) Barrier(ctx context.Context) (index int64, _ error) {
 	var answer struct{ Index int64 }
 	// The answer of another node would say nothing about this application, which may be set aside.
@@ -205,9 +213,24 @@ func (c *Client) Barrier(ctx context.Context) (index int64, _ error) {
 	return answer.Index, err.orNil()
 }
 
+// BarrierDelivered waits until the listener of the first node has every acknowledged command, and returns the index of
+// its last command. A read is linearizable if it finds at least that position in the listener's database.
+func (c *Client) BarrierDelivered(ctx context.Context) (position int64, _ error) {
+	var answer struct{ Position int64 }
+	r := &request{method: "GET", path: "/v1/barrier", node: c.caller.nodes.all[0]}
+	err := c.caller.call(ctx, r.with("wait", "delivered"), &answer)
+	return answer.Position, err.orNil()
+}
+
 // Skip skips a command that applications reject, on every node. With force, it does so even if one has applied it.
 func (c *Client) Skip(ctx context.Context, index int64, force bool) error {
 	r := newRequest("POST", "/v1/commands/*/skip", strconv.FormatInt(index, 10))
 	// A repeated request cannot skip another command.
 	return c.caller.call(ctx, r.with("force", strconv.FormatBool(force)), &struct{}{}).orNil()
+}
+
+// SkipStrict is like Skip without force. It also refuses if a listener has taken the command, or may have.
+func (c *Client) SkipStrict(ctx context.Context, index int64) error {
+	r := newRequest("POST", "/v1/commands/*/skip", strconv.FormatInt(index, 10))
+	return c.caller.call(ctx, r.with("strict", "true"), &struct{}{}).orNil()
 }

@@ -50,6 +50,9 @@
 //   transaction   conditions changes [idempotencyKey]  → {succeeded}
 //   leader                                       is sent only once
 //   propose       command [key wait version timeout]  → {index result}
+//   proposeBatch  commands [wait]                → [{index}]
+//   barrierDelivered  [timeout]                  → {position}
+//   skipStrict    index
 //
 //   options    [id name delay at group priority unique replace maxDelay meta]
 //              [attempts minBackoff maxBackoff maxRun keep expires onFailure]

@@ -25,6 +25,11 @@ from ._tasks import spawn, within
 _CLOSE_PATIENCE = 5
 
 
+def proposal_request(path: str, wait: str, version: int | None) -> Request:
+    """After a delivery to the listener of another node, the caller would not find its write in its own database."""
+    return Request("POST", path, {"wait": wait, "version": version}, is_for_first=wait == "delivered")
+
+
 class Core:
     def __init__(self, caller: Caller, label: str | None, pings: bool) -> None:
         self.caller = caller
@@ -59,7 +64,7 @@ class Core:
 
         async def together(calls: list[Call], timeout: float) -> list[Call]:
             return await write_together(
-                self.caller, Request("POST", "/v1/commands/batch", {"wait": wait, "version": version}), calls, timeout
+                self.caller, proposal_request("/v1/commands/batch", wait, version), calls, timeout
             )
 
         return self._proposals.setdefault((wait, version), Gathering(together))

@@ -315,6 +315,15 @@ class Calls:
     def propose(self, _, command, **options):
         return raft.propose(command, **options)
 
+    def propose_batch(self, _, commands, **options):
+        return raft.propose_batch(commands, **options)
+
+    def barrier_delivered(self, _, **options):
+        return raft.barrier(wait="delivered", **options)
+
+    def skip_strict(self, _, index):
+        return raft.skip(index, strict=True)
+
 
 def take(request):
     if "scope" in request:

@@ -155,6 +155,9 @@ const calls: Calls = {
   },
   transaction: ({ conditions = [], changes = [], idempotencyKey }) =>
     raft.transaction({ if: conditions, then: changes }, defined({ idempotencyKey })),
+  proposeBatch: ({ commands = [], ...options }) => raft.proposeBatch(commands, defined(options)),
+  barrierDelivered: ({ timeout = 30_000 }) => raft.barrier({ wait: 'delivered', timeoutMs: timeout }),
+  skipStrict: ({ index }) => raft.skip(Number(index), { strict: true }),
   leader: () => raft.leader(),
   propose: ({ command, timeout, ...options }) => raft.propose(command, defined({ ...options, timeoutMs: timeout })),
 }

@@ -14,7 +14,7 @@ from .._calls.batch import Batch
 from .._calls.caller import TIMEOUT
 from .._calls.connection import Request
 from .._calls.event_stream import subscribe
-from .._core import Cores
+from .._core import Cores, proposal_request
 from .._errors import SidecarError, changed
 from .._jobs import signals
 from .._json import Json, ToJson
@@ -230,13 +230,14 @@ class AsyncSidecar:
         command: Any,
         *,
         key: str | None = None,
-        wait: Literal["applied", "committed"] = "applied",
+        wait: Literal["applied", "committed", "delivered"] = "applied",
         version: int | None = None,
         traceparent: str | None = None,
         timeout: Duration = TIMEOUT,
     ) -> Answer:
         """Sends bytes or JSON to the applications of all nodes, exactly once. The answer has `index` and `result`.
 
+        Only `wait="delivered"` waits for a listener. It always asks the first address.
         With `version`, the call waits until that application version is in force, or raises `upgrade-pending`.
         """
         core, version = self._cores(), _version_to_send(version)
@@ -250,12 +251,12 @@ class AsyncSidecar:
         body: str | bytes = bytes(command) if "content-type" in headers else self._cores.json.dumps(command)
 
         def alone(_line: str, left: float) -> Awaitable[Any]:
-            return core.caller.write(
-                Request("POST", "/v1/commands", {"wait": wait, "version": version}, body, headers), left, key
-            )
+            request = proposal_request("/v1/commands", wait, version)
+            request.body, request.headers = body, headers
+            return core.caller.write(request, left, key)
 
         # A request has only one key and one trace context.
-        if not isinstance(body, str) or headers or key is not None or wait not in ("applied", "committed"):
+        if not isinstance(body, str) or headers or key is not None or wait not in ("applied", "committed", "delivered"):
             return Answer(await alone("", seconds(timeout)))
         return Answer(await core.proposals(wait, version).add(body, seconds(timeout), alone))
 
@@ -264,14 +265,14 @@ class AsyncSidecar:
         commands: Sequence[Any],
         *,
         key: str | None = None,
-        wait: Literal["applied", "committed"] = "applied",
+        wait: Literal["applied", "committed", "delivered"] = "applied",
         version: int | None = None,
         timeout: Duration = TIMEOUT,
     ) -> list[Answer | SidecarError]:
         """Proposes up to 10,000 commands in order. Each gets an answer or an error. Raises when none got one."""
         lines = list(map(self._cores.json.dumps, commands))
         answers: dict[int, Any] = {}
-        request = Request("POST", "/v1/commands/batch", {"wait": wait, "version": _version_to_send(version)})
+        request = proposal_request("/v1/commands/batch", wait, _version_to_send(version))
         batch = Batch(self._cores().caller, request, lines, answers.__setitem__)
         if lines and (failure := await batch.send(timeout, key)) is not None:
             raise failure
@@ -294,16 +295,24 @@ class AsyncSidecar:
                     yield Answer({"key": None, "traceparent": None, "skipped": False, **command})
 
     async def barrier(
-        self, *, mode: Literal["read-index", "lease"] | None = None, timeout: Duration = TIMEOUT
+        self,
+        *,
+        mode: Literal["read-index", "lease"] | None = None,
+        wait: Literal["delivered"] | None = None,
+        timeout: Duration = TIMEOUT,
     ) -> Answer:
-        """After this, reads from the application of the first node are linearizable."""
-        return Answer(
-            await self._cores().caller.call(Request("GET", "/v1/barrier", {"mode": mode}, is_for_first=True), timeout)
-        )
+        """After this, reads from the application of the first node are linearizable, if it has hooks.
 
-    async def skip(self, index: int, *, force: bool = False, timeout: Duration = TIMEOUT) -> Answer:
-        """Skips a command that applications reject, on every node."""
-        request = Request("POST", f"/v1/commands/{index:d}/skip", {"force": "true" if force else None})
+        `wait="delivered"` also waits for a listener. The answer's `position` is then the listener's last command.
+        A read is linearizable if it finds at least that position in the listener's database.
+        """
+        request = Request("GET", "/v1/barrier", {"mode": mode, "wait": wait}, is_for_first=True)
+        return Answer(await self._cores().caller.call(request, timeout))
+
+    async def skip(self, index: int, *, force: bool = False, strict: bool = False, timeout: Duration = TIMEOUT) -> Answer:
+        """Skips a command that applications reject, on every node. `strict` refuses if a listener may have taken it."""
+        query = {"force": "true" if force else None, "strict": "true" if strict else None}
+        request = Request("POST", f"/v1/commands/{index:d}/skip", query)
         return Answer(await self._cores().caller.call(request, timeout))
 
     # The cluster

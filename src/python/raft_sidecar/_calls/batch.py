@@ -54,7 +54,7 @@ class Batch:
         return None
 
     async def _attempt(self, limit: float, may_split: bool) -> None:
-        address = self._caller.addresses.current
+        address = self._caller.address_for(self._request)
         try:
             answer = await self._caller.attempt(self._request, limit)
             results = answer.get("results") if isinstance(answer, dict) else None

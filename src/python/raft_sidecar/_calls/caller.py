@@ -122,8 +122,10 @@ class Caller:
         if address is not None:  # The pings of a session must not wait behind other calls.
             return await self._ask(address, request, query, limit)
         async with self._places:
-            address = self.addresses.all[0] if request.is_for_first else self.addresses.current
-            return await self._ask(address, request, query, limit)
+            return await self._ask(self.address_for(request), request, query, limit)
+
+    def address_for(self, request: Request) -> Address:
+        return self.addresses.all[0] if request.is_for_first else self.addresses.current
 
     async def once(self, request: Request, timeout: Duration) -> Any:
         """For the current state: each node gets at most one attempt."""

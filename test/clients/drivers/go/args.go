@@ -28,7 +28,8 @@ type args struct {
 	Token, Label, Queue, ID, Name, Key, Prefix, Message  string
 	Cron, Timezone, IdempotencyKey                       string
 	Data, Value, Command                                 any
-	List                                                 []any
+	Index                                                int64
+	List, Commands                                       []any
 	Names, Messages                                      []string
 	Timeout, Delay, Grace, Every, TTL, Duration, RetryIn duration
 	MinBackoff, MaxBackoff                               duration
@@ -46,6 +47,13 @@ type args struct {
 	Jobs                                                 []raftsidecar.AddJob
 	Conditions                                           []condition
 	Changes                                              []change
+}
+
+func (a args) proposeOptions() raftsidecar.ProposeOptions {
+	wait := string(a.Wait)
+	return raftsidecar.ProposeOptions{
+		IdempotencyKey: a.Key, OnlyCommit: wait == `"committed"`, WaitDelivered: wait == `"delivered"`, Version: a.Version,
+	}
 }
 
 func (a args) value() any {

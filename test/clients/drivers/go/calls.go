@@ -116,8 +116,14 @@ func call(ctx context.Context, r request) (any, error) {
 			If: each(a.Conditions, condition.convert), Then: each(a.Changes, change.convert), IdempotencyKey: a.IdempotencyKey,
 		})
 	case "propose":
-		options := raftsidecar.ProposeOptions{IdempotencyKey: a.Key, OnlyCommit: string(a.Wait) == `"committed"`, Version: a.Version}
-		return raftsidecar.Propose[any](ctx, raft, a.Command, options)
+		return raftsidecar.Propose[any](ctx, raft, a.Command, a.proposeOptions())
+	case "proposeBatch":
+		return raftsidecar.ProposeBatch[any](ctx, raft, a.Commands, a.proposeOptions())
+	case "barrierDelivered":
+		position, err := raft.BarrierDelivered(ctx)
+		return map[string]int64{"position": position}, err
+	case "skipStrict":
+		return nil, raft.SkipStrict(ctx, a.Index)
 	}
 	return nil, errors.New("There is no call " + r.Call)
 }
