@@ -8,6 +8,7 @@ import { addCheckHooksCommand } from './check-hooks-program.ts'
 import { addTokenCommands, showCaller } from './commands/access.ts'
 import { listActions } from './commands/audit.ts'
 import { defaultMaxAge, snapshot } from './commands/backup.ts'
+import { type CommandLogOptions, listCommands } from './commands/command-log.ts'
 import {
   deleteKeys,
   getKey,
@@ -25,9 +26,9 @@ import {
   type TimeoutOption,
   transact,
   transfer,
-  watchCommands,
   watchKeys,
 } from './commands/commands.ts'
+import { listDeliveries, redeliver } from './commands/deliveries.ts'
 import { compare, repair } from './commands/differences.ts'
 import { addMember, changeRole, removeMembers, voters } from './commands/membership.ts'
 import { resume } from './commands/resume.ts'
@@ -261,18 +262,42 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   command(
     'commands',
-    'print new commands of the application as they are committed, one per line, until you interrupt it',
+    'print commands as they are committed, one per line: index, term, time, command and idempotency key',
   )
     .option(
       '--after <index>',
-      'begin after this entry; 0 begins with the first one (default: only new commands)',
+      'begin after this entry; 0 begins with the oldest command in the log (default: only new commands, or 0 with --no-follow)',
       parseAfter,
     )
-    .action(call(watchCommands))
+    .option('--no-follow', 'end after the commands that this node has now')
+    .option('--limit <count>', 'end after this many commands', parseCount)
+    .action(
+      call((client, options: CommandLogOptions) =>
+        listCommands(client, options, (note) => environment.stderr(`${note}\n`)),
+      ),
+    )
+
+  command('deliveries', 'show what this node has recently sent to its listener or hooks, and the answers, newest last')
+    .argument('[index]', 'only deliveries of this command, which is then shown in full', parseIndex)
+    .option('--failed', 'only deliveries that were not taken')
+    .option('--limit <count>', 'how many to show; a node keeps the last 100 until it restarts', parseCount, 10)
+    .addHelpText('after', examples('deliveries', 'deliveries --failed', 'deliveries 41'))
+    .action(call(listDeliveries))
+
+  timed('redeliver', "send commands to this node's listener again, and show its first answer", 30)
+    .requiredOption(
+      '--after <position>',
+      'the index of the last command that the listener keeps, or 0 for none',
+      parseAfter,
+    )
+    .action(call(redeliver))
 
   timed('skip', 'skip a command that applications reject, on every node')
     .argument('<index>', 'the index of the command, as status shows it', parseIndex)
     .option('--force', 'skip the command even if an application has applied it or a member does not answer')
+    .addOption(
+      new Option('--strict', 'also refuse if a listener has taken the command, or may have').conflicts('force'),
+    )
     .action(call(skip))
 
   timed(

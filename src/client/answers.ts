@@ -2,6 +2,7 @@
 
 import type { Events } from '../api/cluster/events.ts'
 import type { TransferResponse } from '../api/cluster/leader.ts'
+import type { DeliveriesResponse } from '../api/commands/deliveries.ts'
 import type { CommandResponse } from '../api/commands/schemas.ts'
 import type { KvEvents } from '../api/keys/kv-stream.ts'
 
@@ -16,6 +17,7 @@ export type { MemberResponse as Member } from '../api/cluster/member-response.ts
 export type { MembershipResponse } from '../api/cluster/members.ts'
 export type { StatusResponse as Status } from '../api/cluster/status.ts'
 export type { BarrierResponse } from '../api/commands/barrier.ts'
+export type { DeliveriesResponse as Deliveries, RedeliveryResponse as Redelivery } from '../api/commands/deliveries.ts'
 export type { CommandResponse } from '../api/commands/schemas.ts'
 export type { SkipResponse } from '../api/commands/skip.ts'
 export type { CommittedResponse, CommittedResponse as Committed, SnapshotResponse } from '../api/http/schemas.ts'
@@ -28,6 +30,8 @@ export type { SessionResponse as SessionInfo } from '../api/sessions/session-res
 export type { Outcome } from '../base/errors.ts'
 
 export type Applied<Result = unknown> = CommandResponse & { readonly result: Result }
+
+export type Delivery = DeliveriesResponse['deliveries'][number]
 
 export type Leader = TransferResponse['leader']
 

@@ -40,7 +40,15 @@ import {
 } from './operations.ts'
 import { createPropose, type ProposeOptions, proposeBatch } from './proposals.ts'
 import { type Transaction, type TransactionOptions, type TransactionResponse, Transactions } from './transactions.ts'
-import { type EventsOptions, type WatchOptions, watchCommands, watchEvents } from './watch.ts'
+import {
+  type CommandPage,
+  type EventsOptions,
+  type ReadCommandsOptions,
+  readCommands,
+  type WatchOptions,
+  watchCommands,
+  watchEvents,
+} from './watch.ts'
 
 export type { UnreadMessage } from '../protocol/workflow.ts'
 export * from './answers.ts'
@@ -101,8 +109,10 @@ export type {
   BackupReport,
   CallOptions,
   ClientOptions,
+  CommandPage,
   EventsOptions,
   ProposeOptions,
+  ReadCommandsOptions,
   RepairOptions,
   Snapshot,
   SnapshotOptions,
@@ -192,6 +202,8 @@ export interface Client extends JobAndLockCalls, Operations {
    * longer holds the next command.
    */
   watch(options?: WatchOptions): AsyncIterable<LoggedCommand>
+  /** Like `watch`, but reads one page and does not wait for new commands. */
+  readCommands(options?: ReadCommandsOptions): Promise<CommandPage>
   /**
    * Events of the cluster, as this node sees them. Starts with the current state, also after an interruption, and
    * continues with every change.
@@ -283,6 +295,7 @@ export function createClient(options: ClientOptions = {}): Client {
     leader: (options) => leader('leader', options),
     isLeader: async (options) => (await leader('isLeader', options, caller.nodes.first))?.self === true,
     watch: (options) => watchCommands(caller, options),
+    readCommands: (options) => readCommands(caller, options),
     events: (options) => watchEvents(caller, 'events', '/v1/events', options, { signal: '' }, clusterEvents),
     status: (options) => caller.callOnce('status', 'GET /v1/status', options),
     caller: (options) => caller.callOnce('caller', 'GET /v1/caller', options),

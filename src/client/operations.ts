@@ -1,11 +1,11 @@
-// The calls around backups and restores, instances that differ, and the audit record.
+// The calls around backups and restores, instances that differ, deliveries, and the audit record.
 
 import type { ActionResponse } from '../api/cluster/audit.ts'
 import type { BackupReportRequest } from '../api/cluster/backups.ts'
-import type { Accepted, CommandResults, Comparison, Repair } from './answers.ts'
+import type { Accepted, CommandResults, Comparison, Deliveries, Redelivery, Repair } from './answers.ts'
 import { type Caller, type CallOptions, defaultTimeoutMs, type OnceOptions } from './calls/caller.ts'
 import { read } from './calls/pages.ts'
-import { call, type Places, requestOf } from './calls/request.ts'
+import { type ApiRequest, call, once, type Places, requestOf } from './calls/request.ts'
 import type { ReadOptions } from './key-value.ts'
 
 export type Action = ActionResponse
@@ -45,6 +45,13 @@ export interface Operations {
   compareInstances(options?: CallOptions): Promise<Comparison>
   /** The command at this index, and what each instance has answered to it, as JSON texts. */
   commandResults(index: number, options?: CallOptions): Promise<CommandResults>
+  /** The last 100 requests with commands that this node has sent to its application since it started, newest first. */
+  deliveries(options?: OnceOptions): Promise<Deliveries>
+  /**
+   * Sends this node's listener all commands after this position again: 0, or the index of a command in the log. Check
+   * `outcome`, which is the listener's first answer. The request is sent only once.
+   */
+  redeliver(after: number, options?: OnceOptions): Promise<Redelivery>
 }
 
 export function createOperations(caller: Caller): Operations {
@@ -58,7 +65,10 @@ export function createOperations(caller: Caller): Operations {
     options: Options | undefined,
     places: Places<Options>,
   ): Promise<Answer> {
-    const request = requestOf(name, `POST ${path}`, options, places)
+    return await sendOnce(requestOf(name, `POST ${path}`, options, places), options)
+  }
+
+  async function sendOnce<Answer>(request: ApiRequest, options: OnceOptions | undefined): Promise<Answer> {
     // The sidecar takes 100ms to 60s.
     const timeoutMs = Math.round(Math.min(Math.max(options?.timeoutMs ?? defaultTimeoutMs, 100), 60_000))
     return (await caller.attempt(request, timeoutMs, options?.signal)) as Answer
@@ -82,5 +92,13 @@ export function createOperations(caller: Caller): Operations {
     compareInstances: (options) => postOnce('compareInstances', '/v1/application/compare', options, call),
     commandResults: (index, options) =>
       caller.call('commandResults', `GET /v1/commands/${index}/results`, options, call),
+    async deliveries(options) {
+      const request = requestOf('deliveries', 'GET /v1/deliveries', options, once)
+      return await caller.askOnce({ ...request, node: caller.nodes.first }, options)
+    },
+    async redeliver(after, options) {
+      const request = requestOf('redeliver', 'POST /v1/deliveries/redeliver', options, once)
+      return await sendOnce({ ...request, query: { after: String(after) }, node: caller.nodes.first }, options)
+    },
   }
 }

@@ -1,10 +1,11 @@
 // Streams that continue after any interruption: committed commands, changes of keys, and events of the cluster.
 
+import type { ReadResponse } from '../api/commands/command-log.ts'
 import type { LoggedCommand as LoggedResponse } from '../api/commands/schemas.ts'
 import type { ClusterEvent, KeyEvent, LoggedCommand } from './answers.ts'
-import type { Caller } from './calls/caller.ts'
+import type { Caller, CallOptions } from './calls/caller.ts'
 import { subscribe } from './calls/event-stream.ts'
-import { type Places, requestOf } from './calls/request.ts'
+import { call, type Places, requestOf } from './calls/request.ts'
 import { malformed } from './error.ts'
 
 export interface WatchOptions {
@@ -12,6 +13,18 @@ export interface WatchOptions {
   readonly after?: number
   /** Ends the watch, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal
+}
+
+export interface ReadCommandsOptions extends CallOptions, Pick<WatchOptions, 'after'> {
+  /** The most commands to return, 1 to 1,000. Default: 100. */
+  readonly limit?: number
+}
+
+export interface CommandPage {
+  /** Empty when this node has no later command. */
+  readonly commands: readonly LoggedCommand[]
+  /** Give it as `after` to read the next page. */
+  readonly through: number
 }
 
 export interface EventsOptions {
@@ -34,14 +47,25 @@ export function watchCommands(
 async function* commandsAfter(last: number, events: ReturnType<typeof subscribe>): AsyncGenerator<LoggedCommand> {
   for await (const { type, data } of events) {
     if (type !== 'command') continue
-    const { key = null, traceparent = null, skipped = false, bytes, ...command } = data as LoggedResponse
+    const command = commandOf(data as LoggedResponse)
     if (command.timestamp === undefined) throw malformed('The sidecar sent an event that is not a command', 200, false)
     // After an interruption, the sidecar may repeat commands that were already yielded.
     if (command.index <= last) continue
     last = command.index
-    const content = bytes === undefined ? command.command : Buffer.from(bytes, 'base64')
-    yield { ...command, key, traceparent, command: content, skipped }
+    yield command
   }
+}
+
+export async function readCommands(caller: Caller, options?: ReadCommandsOptions): Promise<CommandPage> {
+  const places = { ...call, after: '?after', limit: '?limit' } as const
+  const { commands, through }: ReadResponse = await caller.call('readCommands', 'GET /v1/commands', options, places)
+  return { commands: commands.map(commandOf), through }
+}
+
+function commandOf(response: LoggedResponse): LoggedCommand {
+  const { key = null, traceparent = null, skipped = false, bytes, ...command } = response
+  const content = bytes === undefined ? command.command : Buffer.from(bytes, 'base64')
+  return { ...command, key, traceparent, command: content, skipped }
 }
 
 /** Yields events of these types. A later version of the sidecar may send more. */

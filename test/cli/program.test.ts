@@ -180,7 +180,7 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
       ['skip', '41'],
       always(200, skipped),
       { method: 'POST', path: '/v1/commands/41/skip', query: { force: 'false', timeout: '5000ms' } },
-      'Every node skips command 41\nn1  rejected\nn2  applied\n\nRestart the application of n2 with empty state.\n',
+      'Every node skips command 41 from now on, but it has already been applied\nn1  rejected\nn2  applied\n\nRestart the application of n2 with empty state.\n',
     ],
     [
       ['skip', '41', '--force'],
@@ -457,7 +457,7 @@ describe('commands', () => {
 
   it('`commands` prints new commands, resumes after a lost connection, and ends when its position is compacted', async () => {
     const { exitCode, stdout, stderr, requests } = await run(['commands'], answers())
-    assert.equal(stdout, `42  3  ${timestamp}  {"a":[1]}\n44  3  ${timestamp}  (skipped) bytes AP8=\n`)
+    assert.equal(stdout, `42  3  ${timestamp}  {"a":[1]}  key k\n44  3  ${timestamp}  (skipped) bytes AP8=\n`)
     assert.deepEqual(
       [exitCode, stderr],
       [1, 'raft-sidecar: Gone; use --after 99 to begin with the first command that this node still holds\n'],

@@ -95,7 +95,7 @@ test('dev and RAFT_SIDECAR_URL refuse what cannot work, and say what to do', asy
   assert.deepEqual(readdirSync(desk.directory), ['node_modules'])
 })
 
-test('with --webhook, each copy gets signed commands at exactly that path', async (t) => {
+test('with --webhook, each copy gets signed commands at exactly that path, and the greeting works', async (t) => {
   const desk = await openDesk(t)
   const listener = `
     const { Webhook } = require(${JSON.stringify(join(project, 'node_modules/standardwebhooks'))})
@@ -113,6 +113,11 @@ test('with --webhook, each copy gets signed commands at exactly that path', asyn
     const [, heard] = await run.printed(new RegExp(`^app${n} \\| heard (.*)\n`, 'm'))
     assert.equal(heard, `n${n} ${path} hello`)
   }
+  const [, target = '', body = ''] = await run.printed(/curl '(\S+wait=delivered)' -d '(.*)'\n/)
+  const headers = { 'content-type': 'application/x-www-form-urlencoded' }
+  assert.equal((await fetch(`${target}&timeout=60s`, { method: 'POST', headers, body })).status, 200)
+  const [, suggested = ''] = await run.printed(/npx raft-sidecar (deliveries .*)\n/)
+  assert.match((await desk.start(suggested.split(' ')).ended).stdout, /{"hello":"world"}\n {2}answer {2}200 /)
 })
 
 test('dev ends with the exit code of its application, after its last line', async (t) => {

@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { messageOf } from '../../base/errors.ts'
-import type { Client, KeyEvent, Leader, LoggedCommand, Transaction, WriteOptions } from '../../client/client.ts'
+import type { Client, KeyEvent, Leader, Transaction, WriteOptions } from '../../client/client.ts'
 import { hasCode } from '../../client/error.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, serviceAdvice, usageError } from '../failure.ts'
@@ -39,6 +39,7 @@ export interface DeleteOptions extends ConditionOptions {
 
 export interface SkipOptions extends TimeoutOption {
   readonly force?: boolean
+  readonly strict?: boolean
 }
 
 export interface ReadOptions extends TimeoutOption {
@@ -179,17 +180,13 @@ export async function showMembers(client: Client, { all = false }: { readonly al
 }
 
 export async function skip(client: Client, index: number, options: SkipOptions): Promise<Printed> {
-  const { timeout: timeoutMs, force = false } = options
-  const skipped = await client.skip(index, { timeoutMs, force })
+  const { timeout: timeoutMs, force = false, strict = false } = options
+  const skipped = await client.skip(index, { timeoutMs, force, strict })
   const states = Object.entries(skipped.applications).map(([id, state]) => [id, state])
   const repair = skipped.repair === null ? [] : ['', skipped.repair]
-  return { json: skipped, text: [`Every node skips command ${index}`, ...columns(states), ...repair].join('\n') }
-}
-
-/** Yields commands until the user interrupts it. */
-export async function* watchCommands(client: Client, { after }: { readonly after?: number }): AsyncGenerator<Printed> {
-  const from = after ?? (await client.status()).commitIndex
-  for await (const command of client.watch({ after: from })) yield loggedCommand(command)
+  const isTooLate = states.some(([, state]) => state === 'applied')
+  const heading = `Every node skips command ${index}${isTooLate ? ' from now on, but it has already been applied' : ''}`
+  return { json: skipped, text: [heading, ...columns(states), ...repair].join('\n') }
 }
 
 /** Yields changes until the user interrupts it. */
@@ -299,14 +296,6 @@ function place({ index, term }: { readonly index: number; readonly term: number 
 function leaderLine({ id, term, self, appUrl }: Leader): string {
   const application = appUrl === null ? '' : `, its application is at ${appUrl}`
   return `${id}${self ? ' (this node)' : ''} leads in term ${term}${application}`
-}
-
-function loggedCommand({ command, ...about }: LoggedCommand): Printed {
-  const { index, term, timestamp, skipped } = about
-  const isBytes = command instanceof Uint8Array
-  const bytes = isBytes ? Buffer.from(command).toString('base64') : ''
-  const text = `${index}  ${term}  ${timestamp}  ${skipped ? '(skipped) ' : ''}${isBytes ? `bytes ${bytes}` : jsonOf(command)}`
-  return { json: { ...about, ...(isBytes ? { bytes } : { command }) }, text }
 }
 
 function readOptions({ timeout, local = false }: ReadOptions) {

@@ -128,7 +128,7 @@ function createDirectory(path: string): void {
 }
 
 async function announce({ places, command, options, log }: Run, { stdout }: CliEnvironment): Promise<void> {
-  const { json, data } = options
+  const { json, data, webhook } = options
   const urls = places.map(({ url }) => url)
   if (json) return await stdout(`${JSON.stringify({ url: urls[0], urls })}\n`)
   const lines = [
@@ -139,6 +139,12 @@ async function announce({ places, command, options, log }: Run, { stdout }: CliE
             `${application.name} has PORT=${application.variables.PORT}, and ${id} at ${url}`,
         )
       : [`Clients and the command line use it with RAFT_SIDECAR_URL=${urls.join(',')}`]),
+    ...(webhook === undefined
+      ? []
+      : [
+          `Send a command, and wait for your listener: curl '${urls[0]}/v1/commands?wait=delivered' -d '{"hello":"world"}'`,
+          `See what it got and what it answered: npx raft-sidecar deliveries --api ${urls[0]}`,
+        ]),
     data === undefined ? 'Ctrl-C ends everything, and deletes the data. --data keeps it' : `The data stays in ${data}`,
   ]
   for (const line of lines) await log.write('dev', line)
