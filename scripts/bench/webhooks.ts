@@ -53,8 +53,8 @@ export function measureDelivered(ours: System, others: readonly System[], turns:
       )
     }
     const cases = new Map([
-      ['delivered, leader', true],
-      ['delivered, follower', false],
+      ['at the leader', true],
+      ['at a follower', false],
     ])
     await measureInTurn(subjects, cases, 1, (subject, isAtLeader) => measure(subject, isAtLeader, turns.warmUpMs))
     return await measureInTurn(subjects, cases, turns.rounds, measure)
