@@ -12,6 +12,7 @@ Usage: raft-sidecar-install NAME [SETTING=VALUE ...]   install, change or start 
 
 The settings go to /etc/raft-sidecar/NAME.env. NODE_ID is the name of the machine, and CLUSTER is NAME, unless you give them.
 To get commands by webhook, give APP_WEBHOOK_URL for a listener, or APP_URL for a state machine. Quote a URL that has & or $.
+NODE_EXTRA_CA_CERTS names a PEM file with the private authority of an https:// URL. It is copied, unless services can read it at that full path.
 On machines that an autoscaler removes, give JOIN, ZONE and LEAVE_ON_STOP=true.
 PEER_SECRET_FILE, TLS_CERT, TLS_KEY, TLS_CA, API_TOKEN_FILE and APP_SECRET_FILE name files. They are copied to /etc/raft-sidecar, where only root can
 read them. PEER_SECRET_FILE=- reads standard input.
@@ -103,10 +104,11 @@ install_units() {
   systemctl daemon-reload
 }
 
-# systemd takes these characters literally in a file of settings, also $ and %.
+# systemd takes these characters literally in a file of settings, also $ and %. No message repeats a value, because a
+# URL may hold a key or a password.
 check_value() { # NAME VALUE
   case $2 in *[!A-Za-z0-9_./:=,@%+~?\&\$\!\*\(\)\;\[\]-]*)
-    fail "Cannot write $1=$2, because it has a space, a quote or another special character: write it into $env yourself" ;;
+    fail "Cannot write $1, because its value has a space, a quote or another special character: write it into $env yourself" ;;
   esac
 }
 
@@ -124,7 +126,9 @@ check_application_urls() { # [SETTING=VALUE ...]
     case $setting in APP_URL=*) hooks=$value ;; APP_WEBHOOK_URL=*) listener=$value ;; *) continue ;; esac
     check_value "${setting%%=*}" "$value"
     [ -z "$value" ] || printf '%s\n' "$value" | grep -Eiq '^https?://.' ||
-      fail "Cannot use $setting: begin the URL with http:// or https://"
+      fail "Cannot use ${setting%%=*}: begin the URL with http:// or https://"
+    ! printf '%s\n' "${value#*://}" | grep -Eq '^[^/?]*@|^[^[/?:]*:[0-9]*[^0-9/?]' ||
+      fail "Cannot use ${setting%%=*}: give a URL without a password, and with a number as its port"
   done
   [ -n "$listener" ] || return 0
   [ -z "$(saved_value APP_URL)" ] || [ -n "$(saved_value APP_WEBHOOK_URL)" ] ||
@@ -175,6 +179,23 @@ keep_credential() { # SETTING PATH
   put "$(credential "$1")" 600 "$content"
   # A line in the settings would win over the credential.
   ! grep -Eq "^$1(_FILE)?=" "$env" || put "$env" 644 "$(grep -Ev "^$1(_FILE)?=" "$env")"
+}
+
+# Lets the node trust the authorities of its application. systemd passes the setting on before Node.js starts.
+keep_authorities() { # PATH
+  # Every user can read the copy, so it must not include a private key.
+  content=$(sed -n '/-----BEGIN .*CERTIFICATE-----/,/-----END /p' "$1") || fail "Cannot read the file for NODE_EXTRA_CA_CERTS"
+  [ -n "$content" ] || fail "Cannot use $1 for NODE_EXTRA_CA_CERTS: give a PEM file with the certificate of the authority"
+  # A copy of the system's store would miss its updates.
+  case $1 in /dev/* | /proc/*) ;; /*)
+    if as_service test -r "$1" && as_service test -r "$(readlink -f "$1")"; then
+      set_setting NODE_EXTRA_CA_CERTS "$1"
+      return
+    fi
+    ;;
+  esac
+  put "$settings/$name.app-ca" 644 "$content"
+  set_setting NODE_EXTRA_CA_CERTS "$settings/$name.app-ca"
 }
 
 # A credential would change only at a restart. So the service sees the directory of this file, and `private` keeps all
@@ -375,7 +396,7 @@ check_data_directory() { # PATH
 
 use_name() { # NAME
   name=$1
-  case $name in . | .. | *[!A-Za-z0-9_.-]*) fail "Not a name for a service: $name" ;; esac
+  case $name in . | .. | *[!A-Za-z0-9_.-]*) fail "Not a name for a service. Begin with a name of letters, digits and _ . -, such as orders" ;; esac
   env=$settings/$name.env
 }
 
@@ -414,11 +435,12 @@ install_instance() { # NAME [SETTING=VALUE ...]
       PEER_SECRET=* | API_TOKEN=* | API_TOKENS=* | APP_SECRET=*)
         fail "Every user could read ${setting%%=*} in $env: write it into a file, and give ${setting%%=*}_FILE=PATH"
         ;;
+      NODE_EXTRA_CA_CERTS=?*) keep_authorities "$value" ;;
       [A-Z]*=*)
         [ "${setting%%=*}" != DATA_DIR ] || check_data_directory "$value"
         set_setting "${setting%%=*}" "$value"
         ;;
-      *) fail "Not a setting: $setting. Give NAME=VALUE" ;;
+      *) fail "Not a setting: the argument that begins with \"${setting%%[!A-Za-z0-9_.-]*}\". Give NAME=VALUE" ;;
     esac
   done
   write_drop_in "$@"
@@ -446,7 +468,9 @@ is_outdated() {
   set --
   started=$(systemctl show --timestamp=us+utc --property ExecMainStartTimestamp --value "raft-sidecar@$name")
   for setting in $credentials; do set -- "$@" "$(credential "$setting")"; done
-  [ -n "$(find "$env" "$units/raft-sidecar@.service" "$units/raft-sidecar@$name.service.d" "$@" -newermt "$started" 2>/dev/null)" ]
+  authorities=$(saved_value NODE_EXTRA_CA_CERTS)
+  [ -z "$authorities" ] || set -- "$@" "$authorities"
+  [ -n "$(find -H "$env" "$units/raft-sidecar@.service" "$units/raft-sidecar@$name.service.d" "$@" -newermt "$started" 2>/dev/null)" ]
 }
 
 start() { # NAME

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -185,6 +185,8 @@ function install(directory: string, ...given: readonly string[]) {
     'saved_value',
     'check_application_urls',
     'set_setting',
+    'as_service',
+    'keep_authorities',
     'provide_application_url',
     'install_instance',
   ]
@@ -193,6 +195,7 @@ function install(directory: string, ...given: readonly string[]) {
   const run = [
     `eval "$(sed -n '${real.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`,
     ...faked.split(' ').map((name) => `${name}() { echo ${name}; }`),
+    'umask 077; setpriv() { false; }',
     'install_instance shop JOIN=127.0.0.1:4000 "$@"',
   ]
   const env = { PATH: process.env.PATH, settings: directory, package: directory }
@@ -241,3 +244,49 @@ for (const [what, saved, given, message] of refusals) {
     assert.deepEqual([status, stdout, existsSync(file) ? readFileSync(file, 'utf8') : null], [1, '', saved])
   })
 }
+
+it('no refusal of the installer repeats the path, the query or the password of a URL', async (t) => {
+  const directory = await temporaryDirectory(t)
+  const passwords = ['', '/', '#', '?', '@'].map((character) => `http://me:hush${character}hush@127.0.0.1/`)
+  const urls = [...passwords, '127.0.0.1/hush', 'http://127.0.0.1/hush?hush hush']
+  const slips = ['http://127.0.0.1/hush?a=hush', '--webhook=http://127.0.0.1/hush']
+  for (const given of [...urls.map((url) => `APP_WEBHOOK_URL=${url}`), ...slips]) {
+    const { status, stderr } = install(directory, given)
+    assert.deepEqual([status, stderr.includes('hush')], [1, false], given)
+  }
+  const withoutName = withFunctions(['fail', 'use_name'], `use_name ${listener}/hush`)
+  assert.deepEqual([withoutName.status, withoutName.stderr.includes('hush')], [1, false])
+})
+
+const pem = (kind: string) => `-----BEGIN ${kind}-----\nAAAA\n-----END ${kind}-----\n`
+
+it('the service gets a readable copy of an authority without its key, until an empty value removes it', async (t) => {
+  const directory = await temporaryDirectory(t)
+  const [given, copy] = [join(directory, 'ca.pem'), join(directory, 'shop.app-ca')]
+  writeFileSync(given, pem('PRIVATE KEY') + pem('CERTIFICATE'))
+  assert.equal(install(directory, `NODE_EXTRA_CA_CERTS=${given}`).stderr, '')
+  writeFileSync(given, pem('PRIVATE KEY'))
+  assert.match(install(directory, `NODE_EXTRA_CA_CERTS=${given}`).stderr, /give a PEM file with the certificate/)
+  assert.equal(install(directory, 'ZONE=a').status, 0)
+  assert.equal(readInstance('shop', directory).NODE_EXTRA_CA_CERTS, copy)
+  assert.deepEqual([readFileSync(copy, 'utf8'), statSync(copy).mode & 0o777], [pem('CERTIFICATE'), 0o644])
+  install(directory, 'NODE_EXTRA_CA_CERTS=')
+  assert.equal(readInstance('shop', directory).NODE_EXTRA_CA_CERTS, '')
+})
+
+it('an authority that services can read stays in its place, and its change makes the service outdated', async (t) => {
+  const settings = await temporaryDirectory(t)
+  const [given, env] = [join(settings, 'ca.pem'), join(settings, 'shop.env')]
+  writeFileSync(given, pem('CERTIFICATE'))
+  writeFileSync(env, '')
+  const real = ['put', 'check_value', 'set_setting', 'saved_value', 'keep_authorities', 'is_outdated']
+  const faked = 'as_service() { "$@"; }; systemctl() { echo 2001-01-01; }'
+  const variables = { settings, env, given, units: settings, name: 'shop', credentials: '' }
+  const succeeds = (command: string) => withFunctions(real, `${faked}; ${command}`, variables).status === 0
+  assert.ok(succeeds('keep_authorities "$given"'))
+  assert.equal(readInstance('shop', settings).NODE_EXTRA_CA_CERTS, given)
+  for (const file of [given, env]) utimesSync(file, 0, 0)
+  assert.equal(succeeds('is_outdated'), false)
+  writeFileSync(given, pem('CERTIFICATE').repeat(2))
+  assert.equal(succeeds('is_outdated'), true)
+})
