@@ -1,8 +1,10 @@
 // The options and the help of `dev`. The command itself is loaded only when it runs.
 
 import { type Command, Option } from 'commander'
+import { messageOf } from '../base/errors.ts'
 import type { DevOptions } from './dev/plan.ts'
 import type { CliEnvironment } from './environment.ts'
+import { usageError } from './failure.ts'
 import { parseHooksPath, parseKillMs, parseNodes, parsePort, parseWebhookPath } from './input.ts'
 import { examples } from './job-and-lock-program.ts'
 import { printFailure } from './sidecar-call.ts'
@@ -29,11 +31,11 @@ export function addDevCommand(program: Command, environment: CliEnvironment, don
     .option(
       '--hooks [path]',
       'send webhooks to a second port of each copy, below RAFT_APP_URL; a path such as /raft uses PORT instead',
-      parseHooksPath,
+      unquoted('--hooks', parseHooksPath),
     )
     .addOption(
       new Option('--webhook <path>', 'post every command to this path on PORT of each copy, for a listener')
-        .argParser(parseWebhookPath)
+        .argParser(unquoted('--webhook', parseWebhookPath))
         .conflicts('hooks'),
     )
     .option('--verbose', 'show every line of the nodes, not only leaders and problems')
@@ -51,4 +53,15 @@ ${examples('dev', 'dev --data .raft -- npm start', 'dev --nodes 3 --kill -- node
       const { dev } = await import('./dev/dev.ts')
       done(await dev(application, options, environment).catch((error) => printFailure(environment, options, error)))
     })
+}
+
+/** The parser of the command line would quote a refused value, which may hold a key or a password. */
+function unquoted(flag: string, parse: (text: string) => string): (text: string) => string {
+  return (text) => {
+    try {
+      return parse(text)
+    } catch (error) {
+      throw usageError(`Cannot use the value of ${flag}. ${messageOf(error)}`)
+    }
+  }
 }

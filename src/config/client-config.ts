@@ -112,7 +112,9 @@ export function credentialFile(name: SettingName, path: string): Environment {
  */
 export function readInstance(name: string, directory: string): Environment {
   try {
-    return readSettingsFile(join(directory, `${name}.env`), 'systemd').variables
+    const { path, variables } = readSettingsFile(join(directory, `${name}.env`), 'systemd')
+    // The unit sets this too. With it, an error names the line of a setting.
+    return { ...variables, SETTINGS_FILE: path }
   } catch (error) {
     if (error instanceof FatalError) throw error
     const reason = messageOf(error)

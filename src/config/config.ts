@@ -13,6 +13,7 @@ import { Problems } from './problems.ts'
 import { loadedCertificates, readServiceManager, stateDirectory } from './service-manager.ts'
 import { numbersOf, type SettingName, type Settings, settings, sharedSettings, wanted } from './settings.ts'
 import { formatSize, parseSizeBytes } from './size.ts'
+import { parseBaseUrl, parseHttpUrl } from './urls.ts'
 
 export { type Address, formatAddress, type Listen } from './address.ts'
 export {
@@ -203,6 +204,7 @@ function parse(
     serviceManager: readServiceManager(env, process.pid, problems),
     /** Sentences about lines and names that set nothing, for the log. */
     warnings: problems.warnings,
+    places: problems.places,
   }
 }
 
@@ -260,21 +262,6 @@ function peerCredentials(
   return { kind: 'both', secret: shared, certificate: files }
 }
 
-/** A URL to which paths are appended, without a slash at the end. */
-function parseBaseUrl(text: string): string | null {
-  const href = parseHttpUrl(text)
-  return href === null || new URL(href).search !== '' ? null : href.replace(/\/+$/, '')
-}
-
-function parseHttpUrl(text: string): string | null {
-  // `new URL` accepts spaces, such as those before a comment. Those at the end are harmless.
-  if (/\s/.test(text.trim()) || !URL.canParse(text)) return null
-  const url = new URL(text)
-  const plain = url.username === '' && url.password === '' && url.hash === ''
-  if (!plain || (url.protocol !== 'http:' && url.protocol !== 'https:')) return null
-  return url.href.replace(/#$/, '')
-}
-
 /** Whether PEER_INSECURE has an effect. A node on loopback needs no credentials anyway. */
 export function allowsInsecurePeers({ peerInsecure, peerCredentials, peerListen }: Config): boolean {
   return peerInsecure && (peerCredentials !== null || !isLoopback(peerListen.host))
@@ -303,7 +290,8 @@ function checkCombinations(config: Config, problems: Problems): void {
   }
   if (config.appUrl !== null && config.appWebhookUrl !== null) {
     const change = 'To change from hooks to a listener, first run all members with neither, and take a snapshot on each'
-    problems.add('APP_WEBHOOK_URL', undefined, `is set together with APP_URL: keep one of them. ${change}`)
+    const foreign = 'If APP_URL belongs to another program, start the node with an empty APP_URL= in its environment'
+    problems.add('APP_WEBHOOK_URL', undefined, `is set together with APP_URL: keep one of them. ${foreign}. ${change}`)
   }
   if (config.electionTimeoutMaxMs <= config.electionTimeoutMinMs) {
     // Without a spread, nodes start elections together and split the vote again and again (§5.2).

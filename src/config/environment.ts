@@ -21,13 +21,21 @@ const maxFileBytes = 65_536
  * settings exists but cannot be read, or is ambiguous.
  */
 export function readEnvironment(env: Environment, workingDirectory: string, problems: Problems): Environment {
-  const files = [readDotenv(join(workingDirectory, '.env')), ...readServiceFile(env)]
+  const dotenv = readDotenv(join(workingDirectory, '.env'))
+  const files = [dotenv, ...readServiceFile(env)]
   const merged: Environment = Object.assign({}, ...files.map(({ variables }) => variables), env)
   for (const { path, variables, lines, ignoredLines } of files) {
     for (const [name, line] of lines)
-      if (merged[name] === variables[name]) problems.found(name, `line ${line} of ${path}`)
+      if (isOurs(name) && merged[name] && merged[name] === variables[name])
+        problems.found(name, `line ${line} of ${path}`)
+    // This is no refusal, because the line may be meant for the application.
+    if (variables.NODE_EXTRA_CA_CERTS && !env.NODE_EXTRA_CA_CERTS)
+      problems.warn(
+        `NODE_EXTRA_CA_CERTS in line ${lines.get('NODE_EXTRA_CA_CERTS')} of ${path} has no effect, because Node.js reads it only when the process starts: set it in the environment, or give it to raft-sidecar-install`,
+      )
     for (const line of ignoredLines) problems.warn(`Line ${line} of ${path} is ignored, because it is not NAME=VALUE`)
   }
+  warnOfFramework(dotenv, env, problems)
   const given = Object.fromEntries(Object.entries(merged).filter(([, value]) => value !== undefined && value !== ''))
   // Without this, the node would start open although it was meant to be closed.
   if (given.API_TOKENS !== undefined && given.API_TOKENS_FILE === undefined && isTokenLine(given.API_TOKENS))
@@ -37,6 +45,20 @@ export function readEnvironment(env: Environment, workingDirectory: string, prob
     if (meant !== null && given[meant] === undefined) problems.warn(`${name} is not a setting: did you mean ${meant}?`)
   }
   return given
+}
+
+function isOurs(name: string): boolean {
+  return knownNames.includes(name) || name === 'API_TOKENS'
+}
+
+/** Laravel and Symfony have variables with the names of settings. They still count, because they may be meant so. */
+function warnOfFramework({ path, variables }: SettingsFile, env: Environment, problems: Problems): void {
+  if (!['APP_NAME', 'APP_ENV', 'APP_KEY'].some((name) => name in variables)) return
+  const taken = ['APP_URL', 'APP_SECRET', 'LOG_LEVEL'].filter((name) => variables[name] && env[name] === undefined)
+  if (taken.length === 0) return
+  problems.warn(
+    `The node takes ${taken.join(' and ')} from ${path}, which seems to belong to your application. To prevent that, start the node with ${taken.map((name) => `${name}=`).join(' ')} in its environment`,
+  )
 }
 
 /** Another program may have a variable of the same name. */
@@ -145,7 +167,10 @@ function readSecret(
   const file = secretFile(name, given, workingDirectory)
   if (file === null) return undefined
   const content = readSecretFile(file)
-  if (typeof content === 'string') return content
+  if (typeof content === 'string') {
+    problems.found(name, file)
+    return content
+  }
   if (path !== undefined) {
     problems.add(
       fileVariable,

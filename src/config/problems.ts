@@ -3,8 +3,12 @@
 
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { secretNames } from './settings.ts'
+import { shownListenerUrl, shownUrl } from './urls.ts'
 
 const maxShownLength = 120
+
+/** Where files give settings their values, such as `{ ZONE: 'line 3 of .env' }`. */
+export type Places = Readonly<Record<string, string>>
 
 export class Problems {
   readonly #byName = new Map<string, string>()
@@ -18,9 +22,14 @@ export class Problems {
 
   /** `reason` says what is wrong and how to fix it. Only the first problem of a variable is kept. */
   add(name: string, value: unknown, reason: string): void {
-    const place = this.#places.get(name)
-    const where = place === undefined || value === undefined ? '' : ` in ${place}`
-    if (!this.#byName.has(name)) this.#byName.set(name, `${name}${show(name, value)}${where} ${reason}`)
+    if (this.#byName.has(name)) return
+    const { [name]: place, ...others } = this.places
+    const where = place === undefined ? '' : ` in ${place}`
+    this.#byName.set(name, `${name}${show(name, value)}${where} ${withPlaces(reason, others)}`)
+  }
+
+  get places(): Places {
+    return Object.fromEntries(this.#places)
   }
 
   /** A sentence about something that does not prevent the start. It may explain a problem. */
@@ -43,11 +52,25 @@ export class Problems {
   }
 }
 
+/** Adds the file of each setting that the message names. */
+export function withPlaces(message: string, places: Places): string {
+  const words = message.split(/\W+/)
+  const named = Object.entries(places).filter(([name]) => words.includes(name))
+  if (named.length === 0) return message
+  return `${message} (${named.map(([name, place]) => `${name} is set in ${place}`).join(', ')})`
+}
+
 function show(name: string, value: unknown): string {
   if (value === undefined) return ''
   if (secretNames.some((secret) => name === secret)) return ' (value not shown)'
-  // A URL may contain a password, and the query of a webhook a token. JSON escapes line breaks.
-  const shown = name === 'APP_WEBHOOK_URL' ? String(value).replace(/\?.*/s, '?***') : String(value)
-  const text = shown.replace(/\/\/[^/@\s]*@/g, '//***@')
+  const text = withoutSecrets(name, String(value))
+  // JSON escapes line breaks.
   return `=${JSON.stringify(text.length > maxShownLength ? `${text.slice(0, maxShownLength)}…` : text)}`
+}
+
+function withoutSecrets(name: string, value: string): string {
+  if (name === 'APP_WEBHOOK_URL') return shownListenerUrl(value)
+  // After a lost line break, a value includes the next setting.
+  const own = value.replace(/APP_WEBHOOK_URL=.*/s, 'APP_WEBHOOK_URL=***')
+  return name.endsWith('_URL') ? shownUrl(own) : own.replace(/\/\/.*@/s, '//***@')
 }

@@ -93,7 +93,7 @@ export const settings = Type.Object({
   ),
   API_TOKENS_FILE: path('a file with a line NAME ROLE TOKEN for each token'),
   STATUS_LISTEN: text('an address such as 0.0.0.0:4002'),
-  APP_URL: text('a URL such as http://127.0.0.1:8080/raft'),
+  APP_URL: text('a URL such as http://127.0.0.1:8080/raft, without a password or a query'),
   APP_WEBHOOK_URL: text('a URL such as http://127.0.0.1:8080/webhook, without a space, a password or a #'),
   APP_SECRET: Type.Optional(
     Type.String({
@@ -110,7 +110,7 @@ export const settings = Type.Object({
       description: 'a path on the host of APP_URL or APP_WEBHOOK_URL, such as /healthz',
     }),
   ),
-  ADVERTISE_APP_URL: text('a URL such as http://10.0.0.1:8080'),
+  ADVERTISE_APP_URL: text('a URL such as http://10.0.0.1:8080, without a password or a query'),
   ELECTION_TIMEOUT_MIN_MS: milliseconds(20, 600_000, 1000),
   ELECTION_TIMEOUT_MAX_MS: milliseconds(20, 600_000, 2000),
   HEARTBEAT_INTERVAL_MS: milliseconds(5, 300_000, 300),

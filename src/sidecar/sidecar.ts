@@ -11,6 +11,7 @@ import { version } from '../base/package.ts'
 import { allowsInsecurePeers, type Config, formatAddress, loadConfig } from '../config/config.ts'
 import { nodeOptions } from '../config/environment.ts'
 import { withReachableListeners } from '../config/own-name.ts'
+import { withPlaces } from '../config/problems.ts'
 import { readTokens } from '../config/tokens.ts'
 import type { Application } from '../delivery/application.ts'
 import { answerAsMember } from '../founding/member.ts'
@@ -117,7 +118,10 @@ export async function runSidecar(): Promise<void> {
   })
   const starting = `${node} of ${cluster} is starting: it reads ${config.dataDir}`
   const slowStart = setTimeout(() => notifier.status(starting), 1000)
-  const sidecar = await assemble(config, logger, notifier, onFatal)
+  const sidecar = await assemble(config, logger, notifier, onFatal).catch((error: unknown) => {
+    if (error instanceof FatalError) error.message = withPlaces(error.message, config.places)
+    throw error
+  })
   clearTimeout(slowStart)
   setEngineFlags()
   answerClients = () => sidecar.api.close()

@@ -132,7 +132,7 @@ test('the way from hooks to a listener and back loses no state, and gives no wro
   const snapshot = async () => assert.equal((await command(node, 'snapshot')).exitCode, 0)
   await run(hooks, () => propose(node, 'booking').then(snapshot))
   await assertRefused({ ...hooks, ...listener }, /together with APP_URL.* neither/)
-  await assertRefused({ APP_WEBHOOK_URL: 'localhost/hook?token=secret' }, /"localhost\/hook\?\*\*\*" is invalid/)
+  await assertRefused({ APP_WEBHOOK_URL: 'localhost/hook?token=secret' }, /"localhost\/\*\*\*" is invalid/)
   await assertRefused(listener, /APP_URL was set at its last run.* neither/)
   await run({})
   await assertRefused(listener, /its snapshot holds the state/)

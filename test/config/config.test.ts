@@ -140,10 +140,13 @@ describe('an invalid variable gives one line with its name, its value and the fi
     [{ SNAPSHOT_SEND_RATE: '1KiB' }, 'SNAPSHOT_SEND_RATE="1KiB" is invalid: give a size from 64KiB to 64GiB'],
     [{ DISK_RESERVE_BYTES: 'some' }, 'DISK_RESERVE_BYTES="some" is invalid: give a size such as 64MiB, or 0 for none'],
     [{ STATUS_LISTEN: 'all' }, 'STATUS_LISTEN="all" is invalid: give an address such as 0.0.0.0:4002'],
-    [{ APP_URL: 'ftp://h/x' }, 'APP_URL="ftp://h/x" is invalid: give a URL such as http://127.0.0.1:8080/raft'],
+    [
+      { APP_URL: 'ftp://h/x' },
+      'APP_URL="ftp://h/x" is invalid: give a URL such as http://127.0.0.1:8080/raft, without a password or a query',
+    ],
     [
       { APP_URL: 'http://h/x ; y' },
-      'APP_URL="http://h/x ; y" is invalid: give a URL such as http://127.0.0.1:8080/raft',
+      'APP_URL="http://h/x ; y" is invalid: give a URL such as http://127.0.0.1:8080/raft, without a password or a query',
     ],
     [
       { API_LISTEN: 'unix:/run/api.sock # y' },
@@ -151,7 +154,7 @@ describe('an invalid variable gives one line with its name, its value and the fi
     ],
     [
       { APP_URL: 'http://me:secret@h/x' },
-      'APP_URL="http://***@h/x" is invalid: give a URL such as http://127.0.0.1:8080/raft',
+      'APP_URL="http://***@h/x" is invalid: give a URL such as http://127.0.0.1:8080/raft, without a password or a query',
     ],
     ...[
       'plain',
@@ -180,7 +183,7 @@ describe('an invalid variable gives one line with its name, its value and the fi
     ],
     [
       { ADVERTISE_APP_URL: 'h:8080\nx' },
-      'ADVERTISE_APP_URL="h:8080\\nx" is invalid: give a URL such as http://10.0.0.1:8080',
+      'ADVERTISE_APP_URL="h:8080\\nx" is invalid: give a URL such as http://10.0.0.1:8080, without a password or a query',
     ],
     [
       { ELECTION_TIMEOUT_MIN_MS: '1s' },
@@ -390,6 +393,7 @@ describe('the defaults', () => {
       },
       serviceManager: { notifySocket: null, watchdogMs: null, logsToJournal: false },
       warnings: [],
+      places: {},
     })
   })
 
@@ -413,7 +417,7 @@ describe('the defaults', () => {
     const example = await readFile(new URL('../../.env.example', import.meta.url), 'utf8')
     await inDirectory(async (directory) => {
       await writeFile(join(directory, '.env'), example)
-      assert.deepEqual(loadConfig({ ...good, DATA_DIR: '/d' }, directory), load({ DATA_DIR: '/d' }))
+      assert.deepEqual({ ...loadConfig({ ...good, DATA_DIR: '/d' }, directory), places: {} }, load({ DATA_DIR: '/d' }))
     })
   })
 
@@ -589,7 +593,7 @@ describe('a secret', () => {
     await inDirectory(async (directory) => {
       await writeFile(join(directory, 'API_TOKEN'), 'has spaces in its middle')
       const line = refusal(() => load({ CREDENTIALS_DIRECTORY: directory }))
-      assert.match(line, /^API_TOKEN \(value not shown\) is invalid/)
+      assert.match(line, /^API_TOKEN \(value not shown\) in \S+\/API_TOKEN is invalid/)
       assert.ok(!line.includes('spaces in its'))
     })
   })
