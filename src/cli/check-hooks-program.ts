@@ -14,9 +14,10 @@ export function addCheckHooksCommand(
   program
     .command('check-hooks')
     .description(
-      "call an application's hooks as a node does, and say what to change; this overwrites the application's state",
+      "call an application's hooks or listener as a node does, and say what to change; this overwrites the application's state",
     )
     .argument('<url>', 'the APP_URL of a new instance that no node delivers to')
+    .option('--listener', 'the URL is the APP_WEBHOOK_URL of a listener; needs --allow-reset')
     .option(
       '--command <json>',
       'a command that changes the state; {n} becomes a rising number; can be repeated',
@@ -32,7 +33,13 @@ export function addCheckHooksCommand(
     )
     .option('--timeout-ms <ms>', 'how long an answer may take', '5000')
     .option('--json', 'print one JSON document instead of lines')
-    .addHelpText('after', examples(`check-hooks http://127.0.0.1:8080/raft --command '{"add":{n}}'`))
+    .addHelpText(
+      'after',
+      examples(
+        `check-hooks http://127.0.0.1:8080/raft --command '{"add":{n}}'`,
+        `check-hooks --listener http://127.0.0.1:8080/raft/commands --allow-reset --command '{"drop":"user/{n}"}'`,
+      ),
+    )
     .action(async (url: string, flags: CheckFlags) => {
       const { checkHooks } = await import('./check-hooks/check-hooks.ts')
       done(await checkHooks(url, flags, environment).catch((error) => printFailure(environment, flags, error)))

@@ -1037,6 +1037,23 @@ describe('odd JSON', () => {
   }
 })
 
+describe('a text that a database refuses', () => {
+  for (const refused of [/\0/, /\ud83d/u, /\ude00/u, /\u{1f600}/u, /'/, /^.{3000}/]) {
+    it(`is found in a nested field of the user's command: ${refused}`, async (t) => {
+      const app = new (class extends ExampleApp {
+        override apply(batch: DeliveredBatch | null): Answer {
+          const orders = batch?.commands.map(({ command }) => Object(command)).filter(({ op }) => op === 'order')
+          return orders?.some(({ skus }) => refused.test(skus[0])) ? { status: 500 } : super.apply(batch)
+        }
+      })()
+      const { findings } = await examine(t, [app], '--command', '{"op":"order","skus":["a\\":{n}"],"n":{n}}')
+      const { 'any-json': sentence = '', ...others } = sentences(findings, 'failed')
+      assert.match(sentence, /does not accept a text with .*skus.* before it reaches your database/)
+      assert.deepEqual(others, {})
+    })
+  }
+})
+
 describe('a streamed snapshot', () => {
   const cases: Record<string, [Parameters<typeof streamingApp>[0], Finding['status'], RegExp]> = {
     'passes with raft-end behind a proxy': [(end) => [{ 'raft-end': end, via: '1.1 proxy' }, end], 'ok', /cut short$/],

@@ -1,13 +1,16 @@
 // `raft-sidecar check-hooks`. Before the checks, it reads the position of the application, and refuses to overwrite
 // existing data.
 
+import { undescribed } from '../../delivery/machine.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { printable } from '../terminal.ts'
 import { type Finding, type Peer, runChecks } from './check.ts'
+import { listenerChecks } from './checks/listener.ts'
 import { checksFor } from './checks.ts'
 import { Failure } from './finding.ts'
 import { Hooks, type Introduction } from './hooks.ts'
+import { ListenerRoute } from './listener-route.ts'
 import { Log } from './log.ts'
 import { type CheckFlags, type Options, readOptions } from './options.ts'
 import { Subject } from './subject.ts'
@@ -16,29 +19,87 @@ import { Subject } from './subject.ts'
 export async function checkHooks(target: string, flags: CheckFlags, environment: CliEnvironment): Promise<number> {
   const options = await readOptions(target, flags, environment.stdin)
   const say = (line: string) => void environment.stdout(`${printable(line)}\n`)
-  const { url, peerUrl, secret, timeoutMs, isJson } = options
-  const hooks = new Hooks({ url, secret, timeoutMs })
-  const peerHooks = peerUrl === null ? null : new Hooks({ url: peerUrl, secret, timeoutMs })
-  try {
-    const findings: Finding[] = []
-    const found = (finding: Finding) => {
+  const findings: Finding[] = []
+  await (options.isListener ? examineListener : examineHooks)(options, {
+    begin(start, overwritten) {
+      if (!options.isJson) say(heading(options, start))
+      environment.stderr(
+        `Warning: the checks overwrite the state of ${overwritten}. Delete the test data before a node delivers there.\n`,
+      )
+    },
+    found(finding) {
       findings.push(finding)
-      if (!isJson) say(line(finding))
-    }
+      if (!options.isJson) say(line(finding))
+    },
+  })
+  return report(options, findings, say)
+}
+
+interface Progress {
+  /** Called before the first write. */
+  begin(start: number, overwritten: string): void
+  found(finding: Finding): void
+}
+
+async function examineHooks(options: Options, { begin, found }: Progress): Promise<void> {
+  const { peerUrl, secret, samples } = options
+  const hooks = new Hooks(options)
+  const peerHooks = peerUrl === null ? null : new Hooks({ ...options, url: peerUrl })
+  try {
     const subject = await start(hooks, options, found)
-    if (subject === null) return report(options, findings, say)
-    if (!isJson) say(heading(options, subject.log.start))
+    if (subject === null) return
     const peer = peerHooks === null ? null : await startPeer(peerHooks, subject, options)
-    const overwritten = peerUrl === null ? url : `${url} and ${peerUrl}`
-    environment.stderr(
-      `Warning: the checks overwrite the state of ${overwritten}. Delete the test data before a node delivers there.\n`,
-    )
-    await runChecks(checksFor(subject.description), { subject, peer, secret }, found)
-    return report(options, findings, say)
+    begin(subject.log.start, peerHooks === null ? hooks.url : `${hooks.url} and ${peerHooks.url}`)
+    await runChecks(checksFor(subject.description), { subject, peer, secret, samples }, found)
   } finally {
     hooks.close()
     peerHooks?.close()
   }
+}
+
+async function examineListener(options: Options, { begin, found }: Progress): Promise<void> {
+  const { shownUrl, secret, samples } = options
+  // No request is harmless: a listener may apply any command, and need not survive an empty batch.
+  if (!options.allowReset)
+    throw usageError(
+      `Cannot see whether the listener at ${shownUrl} holds data, and the checks send it thousands of commands. Start a new instance with an empty database, and add --allow-reset`,
+    )
+  const log = new Log(0, options.commands)
+  const route = new ListenerRoute(options, log)
+  try {
+    begin(log.start, shownUrl)
+    const subject = await startListener(route, log)
+    found({ check: 'apply', status: 'ok', sentence: 'the application answers a batch with 2xx, without a redirect' })
+    await runChecks(listenerChecks(route, subject), { subject, peer: null, secret, samples }, found)
+  } catch (error) {
+    found(failedStart('apply', error, options))
+  } finally {
+    route.close()
+  }
+}
+
+/** Sends the first commands, and then one after a gap. Only a listener that saves its position refuses that one. */
+async function startListener(route: ListenerRoute, log: Log): Promise<Subject> {
+  const plain = new Subject(route, log, { position: null, ...undescribed })
+  const batch = log.append(3)
+  const outcome = await plain.deliver(batch)
+  // Every run needs --allow-reset, so that option does not show that the user knows of this data.
+  if (outcome.type === 'elsewhere' && outcome.position > 0)
+    throw usageError(
+      `${route.url} is at position ${outcome.position}, so it holds data, and the checks have stopped. Start a new instance with an empty database`,
+    )
+  plain.resultsOf(outcome, batch)
+  const afterGap = await plain.deliver(log.append(2).slice(1))
+  if (afterGap.type === 'applied') return plain
+  if (afterGap.type === 'elsewhere') return new Subject(route, log, { position: log.start, ...undescribed })
+  throw new Failure(`A batch after a gap must get a 2xx, or a 409 with the position. ${afterGap.reason}`)
+}
+
+/** Throws every error that is not a Failure. */
+function failedStart(check: string, error: unknown, { secret }: Options): Finding {
+  if (!(error instanceof Failure)) throw error
+  const hint = /answered 401/.test(error.message) && secret === null ? '; give its secret with --secret' : ''
+  return { check, status: 'failed', sentence: `${error.message}${hint}` }
 }
 
 /**
@@ -50,9 +111,7 @@ async function start(hooks: Hooks, options: Options, found: (finding: Finding) =
   try {
     introduction = await hooks.describe()
   } catch (error) {
-    if (!(error instanceof Failure)) throw error
-    const hint = /answered 401/.test(error.message) && options.secret === null ? '; give its secret with --secret' : ''
-    found({ check: 'position', status: 'failed', sentence: `${error.message}${hint}` })
+    found(failedStart('position', error, options))
     return null
   }
   const { position, machine } = introduction
@@ -76,15 +135,16 @@ function mayBeWritten(url: string, position: number | null, { allowReset }: Opti
   if (position === 0 || allowReset) return
   const why = position === null ? 'does not report its position, so it may hold data' : `is at position ${position}`
   throw usageError(
-    `${url} ${why}. The checks overwrite the state of the application: start a new instance, or allow the loss of its data with --allow-reset`,
+    `${url} ${why}. The checks overwrite the state of the application: start a new instance, or allow the loss of its data with --allow-reset${position === null ? '. If it is a listener, add --listener' : ''}`,
   )
 }
 
-function heading({ url, commands, areOwnCommands }: Options, start: number): string {
-  const kind = areOwnCommands
-    ? `commands like ${commands[0]}`
-    : `neutral commands like ${commands[0]}: the checks see more with commands of the application, which you can give with --command`
-  return `${url}, from index ${start + 1} on, with ${kind}`
+function heading({ shownUrl, commands, samples }: Options, start: number): string {
+  const kind =
+    samples.length > 0
+      ? `commands like ${commands[0]}`
+      : `neutral commands like ${commands[0]}: the checks see more with commands of the application, which you can give with --command`
+  return `${shownUrl}, from index ${start + 1} on, with ${kind}`
 }
 
 const words = { ok: 'ok      ', failed: 'FAILED  ', skipped: 'skipped ' } as const
@@ -93,7 +153,7 @@ function line({ check, status, sentence }: Finding): string {
   return `${words[status]} ${check}: ${sentence}`
 }
 
-function report({ url, isJson }: Options, findings: readonly Finding[], say: (line: string) => void): number {
+function report({ shownUrl: url, isJson }: Options, findings: readonly Finding[], say: (line: string) => void): number {
   const count = (status: Finding['status']) => findings.filter((finding) => finding.status === status).length
   const failed = count('failed')
   if (isJson) {

@@ -10,6 +10,8 @@ export interface Examination {
   readonly peer: Peer | null
   /** APP_SECRET, which signs the requests. Null: requests are not signed. */
   readonly secret: string | null
+  /** The commands that the user has given, as templates. */
+  readonly samples: readonly string[]
 }
 
 export interface Peer {

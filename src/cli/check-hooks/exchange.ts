@@ -9,6 +9,8 @@ import { Failure } from './finding.ts'
 export interface ExchangeOptions {
   readonly method: 'GET' | 'POST' | 'PUT'
   readonly url: URL
+  /** `url` without its secrets. */
+  readonly shownUrl: string
   readonly headers: Readonly<Record<string, string>>
   /** Size of the body. Null: the body is sent in chunks. */
   readonly sizeBytes: number | null
@@ -17,6 +19,9 @@ export interface ExchangeOptions {
   /** Without an agent, the exchange has its own connection. */
   readonly agent?: Agent
 }
+
+const unaskedContinue =
+  'The application sent "100 Continue" unasked, so a node cannot read its answer: send it only to a request with the header Expect'
 
 export class Exchange {
   readonly #options: ExchangeOptions
@@ -38,6 +43,10 @@ export class Exchange {
     this.#request = request
     this.#response = new Promise((resolve, reject) => {
       request.once('response', resolve)
+      request.once('continue', () => {
+        reject(new Failure(unaskedContinue))
+        request.destroy()
+      })
       request.on('error', (error) => reject(this.#noAnswer(error)))
     })
     // A check that interrupts the exchange does not read the answer. Without this handler, the rejection would end the
@@ -80,8 +89,8 @@ export class Exchange {
   }
 
   #noAnswer(error: unknown): Failure {
-    const { method, url, timeoutMs } = this.#options
+    const { method, shownUrl, timeoutMs } = this.#options
     const why = this.#timeout.aborted ? `timed out after ${timeoutMs} ms` : messageOf(error)
-    return new Failure(`${method} ${url} got no complete answer: ${why}`, { cause: error })
+    return new Failure(`${method} ${shownUrl} got no complete answer: ${why}`, { cause: error })
   }
 }

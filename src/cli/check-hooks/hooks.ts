@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { Agent as HttpAgent, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
 import { messageOf } from '../../base/errors.ts'
+import { shownUrl } from '../../config/urls.ts'
 import {
   descriptionIn,
   type HookAnswer,
@@ -52,6 +53,8 @@ export interface OpenedSnapshot {
   read(): Promise<Buffer>
 }
 
+export type Target = Pick<ExchangeOptions, 'url' | 'shownUrl'>
+
 type Headers = Readonly<Record<string, string>>
 type Call = Pick<ExchangeOptions, 'method' | 'headers' | 'sizeBytes' | 'agent'> & {
   readonly hook: string
@@ -62,6 +65,7 @@ const nothing = Buffer.alloc(0)
 const json = { 'content-type': 'application/json' }
 
 export class Hooks {
+  readonly kind: 'hooks' | 'listener' = 'hooks'
   readonly #options: HooksOptions
   readonly #agent: HttpAgent | HttpsAgent
   #asked = 0
@@ -73,8 +77,9 @@ export class Hooks {
     this.#agent = new URL(options.url).protocol === 'https:' ? new HttpsAgent(keptAlive) : new HttpAgent(keptAlive)
   }
 
+  /** Without its secrets. */
   get url(): string {
-    return this.#options.url
+    return this.target('').shownUrl
   }
 
   /** Null: the application does not offer the hook. `apart`: uses a new connection. */
@@ -209,6 +214,11 @@ export class Hooks {
     this.#agent.destroy()
   }
 
+  protected target(hook: string): Target {
+    const url = `${this.#options.url}${hook}`
+    return { url: new URL(url), shownUrl: shownUrl(url) }
+  }
+
   #id(what: string): string {
     return `${sender.cluster}-${sender.node}-${what}`
   }
@@ -219,8 +229,7 @@ export class Hooks {
   }
 
   #begin({ hook, ...call }: Call): Exchange {
-    const { url, timeoutMs } = this.#options
-    return new Exchange({ timeoutMs, ...call, url: new URL(`${url}${hook}`) })
+    return new Exchange({ timeoutMs: this.#options.timeoutMs, ...call, ...this.target(hook) })
   }
 
   async #ask(call: Call, body: Uint8Array): Promise<HookAnswer> {

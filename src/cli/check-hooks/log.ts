@@ -50,11 +50,23 @@ export class Log {
   }
 
   appendOne(fields: LoggedFields): Entry {
+    const entry = this.#entry(this.#nextIndex++, fields)
+    this.#count++
+    this.#entries.push(entry)
+    return entry
+  }
+
+  /** A command that is not in the log, and whose index is far beyond its end. */
+  afterGap(): Entry {
+    return this.#entry(this.#nextIndex + 1_000_000, this.#nextCommand())
+  }
+
+  #entry(index: number, fields: LoggedFields): Entry {
     const entry = encodeEntry({
-      index: this.#nextIndex++,
+      index: index % 2 ** 48,
       term,
       timestampMs: this.#beganMs + this.#count,
-      clusterTimeMs: this.#count++,
+      clusterTimeMs: this.#count,
       origin: 0,
       sequence: 0,
       kind: fields.kind,
@@ -62,8 +74,8 @@ export class Log {
       key: fields.key ?? null,
       traceparent: fields.traceparent ?? null,
     })
-    this.#entries.push(entry)
-    return entry
+    // The contract allows larger indexes than a record holds.
+    return Object.assign(entry, { index })
   }
 
   /** Appends the next command with an idempotency key and a trace context. */
@@ -74,6 +86,10 @@ export class Log {
   /** Leaves indexes out. In a real log, entries that are not commands have them. */
   leaveOut(count: number): void {
     this.#nextIndex += count
+  }
+
+  continueAt(index: number): void {
+    this.#nextIndex = index
   }
 
   /** Removes the last command, as if the cluster had skipped it. */
@@ -93,7 +109,11 @@ export class Log {
   }
 
   #nextCommand(): LoggedFields {
-    const template = this.#templates[this.#count % this.#templates.length] ?? 'null'
+    return this.numbered(this.#templates[this.#count % this.#templates.length] ?? 'null')
+  }
+
+  /** Gives a template the number of the next command. */
+  numbered(template: string): LoggedFields {
     return { kind: 'json', payload: Buffer.from(template.replaceAll('{n}', String(this.#count + 1))) }
   }
 }

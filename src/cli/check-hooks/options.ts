@@ -1,12 +1,14 @@
 // Validates the options of `check-hooks`.
 
-import { withoutPassword } from '../../client/calls/addresses.ts'
 import { findAppSecret } from '../../config/app-secret.ts'
+import { wanted } from '../../config/settings.ts'
+import { parseHttpUrl, shownListenerUrl, shownUrl } from '../../config/urls.ts'
 import { usageError } from '../failure.ts'
 import { parseDocument, readLines } from '../input.ts'
 
 /** The options as the user gave them. */
 export interface CheckFlags {
+  readonly listener?: boolean
   readonly command?: readonly string[]
   readonly commands?: string
   readonly peer?: string
@@ -18,15 +20,18 @@ export interface CheckFlags {
 }
 
 export interface Options {
-  /** URL of the hooks, without a slash at the end. */
+  /** URL of the hooks, without a slash at the end, or the exact URL of a listener. */
   readonly url: string
+  /** `url` without its secrets. */
+  readonly shownUrl: string
+  readonly isListener: boolean
   /** URL of the hooks of a second instance. Null: there is none. */
   readonly peerUrl: string | null
   readonly secret: string | null
   /** JSON texts. `{n}` is replaced by the number of the command. */
   readonly commands: readonly string[]
-  /** False: the user gave none, so `commands` holds a neutral one. */
-  readonly areOwnCommands: boolean
+  /** The commands that the user gave. Without any, `commands` holds a neutral one. */
+  readonly samples: readonly string[]
   /** Whether the checks may overwrite existing state of the application. */
   readonly allowReset: boolean
   readonly timeoutMs: number
@@ -36,6 +41,12 @@ export interface Options {
 const neutralCommand = '{"op":"custom","name":"conformance","payload":{n}}'
 
 export async function readOptions(url: string, flags: CheckFlags, stdin: AsyncIterable<Uint8Array>): Promise<Options> {
+  const isListener = flags.listener === true
+  if (isListener && flags.peer !== undefined)
+    throw usageError(
+      'Cannot compare two listeners, because they return no results: leave out --peer to check a listener, or --listener to check hooks',
+    )
+  const target = isListener ? listenerUrl(url) : hooksUrl(url)
   const lines = flags.commands === undefined ? [] : await readLines(flags.commands, stdin)
   const own = [...(flags.command ?? []), ...lines.filter((line) => line.trim() !== '')]
   for (const text of own) parseDocument(text.replaceAll('{n}', '1'), `The command ${text}`)
@@ -45,23 +56,35 @@ export async function readOptions(url: string, flags: CheckFlags, stdin: AsyncIt
   }
   const secrets = flags.secret ?? findAppSecret(flags.instance)
   return {
-    url: hooksUrl(url),
+    url: target,
+    shownUrl: isListener ? shownListenerUrl(target) : shownUrl(target),
+    isListener,
     peerUrl: flags.peer === undefined ? null : hooksUrl(flags.peer),
     secret: secrets === undefined ? null : firstSecret(secrets),
     commands: own.length === 0 ? [neutralCommand] : own,
-    areOwnCommands: own.length > 0,
+    samples: own,
     allowReset: flags.allowReset === true,
     timeoutMs,
     isJson: flags.json === true,
   }
 }
 
+function listenerUrl(text: string): string {
+  const url = parseHttpUrl(text)
+  if (url === null)
+    throw usageError(`Cannot call a listener at ${shownListenerUrl(text)}: ${wanted('APP_WEBHOOK_URL')}`)
+  return url
+}
+
 function hooksUrl(text: string): string {
-  const shown = withoutPassword(text)
+  // The user may have forgotten --listener.
+  const shown = shownListenerUrl(text)
   if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol))
     throw usageError(`${shown} is not an HTTP URL: begin it with http://, as in http://127.0.0.1:8080/raft`)
   if (/[?#]/.test(text))
-    throw usageError(`Cannot append /apply to ${shown}: give the APP_URL, which has neither a query nor a fragment`)
+    throw usageError(
+      `Cannot append /apply to ${shown}: give the APP_URL, which has neither a query nor a fragment, or add --listener`,
+    )
   return text.trim().replace(/\/+$/, '')
 }
 

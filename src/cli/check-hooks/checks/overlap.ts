@@ -38,7 +38,7 @@ export const overlap: Check = {
 }
 
 /** Holds back the last byte until both connections are open, so that both requests end together. */
-async function deliverTwice(subject: Subject, batch: readonly Entry[]): Promise<readonly ApplyOutcome[]> {
+export async function deliverTwice(subject: Subject, batch: readonly Entry[]): Promise<readonly ApplyOutcome[]> {
   const { hooks } = subject
   const body = subject.bodyOf(batch)
   const exchanges = [hooks.beginApply(body, batch), hooks.beginApply(body, batch)]

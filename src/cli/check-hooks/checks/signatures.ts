@@ -15,7 +15,7 @@ const toleranceSeconds = 300
 export const signatures: readonly Check[] = [
   {
     name: 'signature',
-    claim: 'the application answers 401 to a batch without a valid and recent signature',
+    claim: 'the application refuses a batch without a valid and recent signature',
     async run({ subject, secret }) {
       if (secret === null) throw new Skip(unsignedRun)
       const batch = subject.log.append(2)
@@ -23,9 +23,10 @@ export const signatures: readonly Check[] = [
       const before = await subject.state()
       for (const [what, headers] of forgeries(secret, subject.hooks.applyId(batch), body)) {
         const { status } = await subject.hooks.applyAs(headers, body)
-        expectRefused(status, `A batch that is ${what}`)
+        // A listener may leave the error of its library to its framework, which answers 400 or 500.
+        if (subject.hooks.kind === 'hooks' || status < 400) expectRefused(status, `A batch that is ${what}`)
         const changed = difference(before, await subject.state())
-        if (changed !== null) throw new Failure(`A batch that is ${what} was answered 401, but ${changed}`)
+        if (changed !== null) throw new Failure(`A batch that is ${what} was answered ${status}, but ${changed}`)
       }
       await subject.take(batch)
       return undefined

@@ -5,11 +5,13 @@ import type { Entry } from '../../../raft/entry.ts'
 import { unknownFields } from '../apply-body.ts'
 import type { Check } from '../check.ts'
 import { clipped, Failure, Skip } from '../finding.ts'
+import type { LoggedFields } from '../log.ts'
+import { withOddTexts } from '../odd-texts.ts'
 import { last, type Subject } from '../subject.ts'
 
-/** APPLY_BATCH_BYTES is 1 MiB by default. Base64 and the other fields of each command make the body larger. */
-const largestBodyBytes = 1.5 * 1024 * 1024
 const largestBatch = 1000
+/** Each text of a sample costs several requests, and a file may have thousands of samples. */
+const maxVariedSamples = 50
 
 /**
  * Commands that no application expects. The sidecar delivers every committed command, so a client can cause these by
@@ -56,7 +58,7 @@ export const taking: readonly Check[] = [
           'there is no position hook: the sidecar uses the position that it has saved, so commands can take effect twice after a crash',
         )
       }
-      await subject.expectPosition(subject.log.lastIndex, 'After three commands')
+      await subject.expectPosition(subject.log.lastIndex, 'After the first commands')
       const [command] = subject.log.append(1)
       subject.log.leaveOut(3)
       const batch = [command as Entry, ...subject.log.append(1)]
@@ -93,45 +95,68 @@ export const taking: readonly Check[] = [
     name: 'bytes',
     claim: 'the application accepts commands of opaque bytes',
     run: ({ subject }) =>
-      takeForeign(subject, [{ kind: 'bytes', payload: Buffer.from([0, 255, 10, 13, 34, 92, 128, 7]) }], 'opaque bytes'),
+      takeForeign(subject, [
+        { kind: 'bytes', payload: Buffer.from([0, 255, 10, 13, 34, 92, 128, 7]), what: 'opaque bytes' },
+      ]),
   },
   {
     name: 'any-json',
     claim: 'the application accepts any JSON that a client may propose by mistake',
-    run: ({ subject }) =>
-      takeForeign(
-        subject,
-        oddities.map((text) => ({ kind: 'json', payload: Buffer.from(text) })),
-        'unexpected JSON',
-      ),
+    run: ({ subject, samples }) => takeForeign(subject, oddCommands(subject, samples)),
   },
-  {
+  largeBatch(1.5),
+]
+
+/** APPLY_BATCH_BYTES is 1 MiB by default. Base64 and the other fields of each command make the body larger. */
+export function largeBatch(sizeMiB: number): Check {
+  return {
     name: 'large-batch',
-    claim: 'the application accepts the largest batch that a sidecar sends by default: 1,000 commands, 1.5 MiB',
+    claim: `the application accepts the largest batch that a sidecar sends by default: 1,000 commands, ${sizeMiB} MiB`,
     async run({ subject }) {
       const batch = subject.log.append(largestBatch)
-      const missing = largestBodyBytes - subject.bodyOf(batch).length
+      const missing = sizeMiB * 1024 * 1024 - subject.bodyOf(batch).length - '"padding":"",'.length
       const padding = `"padding":"${'x'.repeat(Math.max(0, missing))}",`
       const body = subject.bodyOf(batch, { extra: { batch: padding, command: '' } })
       subject.resultsOf(subject.hooks.judgeApply(await subject.hooks.applyBody(body, batch), batch), batch)
       return undefined
     },
-  },
-]
+  }
+}
+
+interface Foreign extends LoggedFields {
+  readonly what: string
+  /** Replaces the usual advice. */
+  readonly remedy?: string
+}
+
+const remedies = {
+  hooks:
+    'Return a result that reports the error, or answer 422, so that an operator can skip the command on every node',
+  listener: 'Ignore a command that you cannot use, and answer 2xx',
+  text: 'Check each text before it reaches your database: clean it, or accept the command without a change',
+}
+
+/** Makes each command just before it is sent, so that it has a number of its own. */
+function* oddCommands({ log }: Subject, samples: readonly string[]): Iterable<Foreign> {
+  for (const text of oddities) yield { kind: 'json', payload: Buffer.from(text), what: 'unexpected JSON' }
+  for (const sample of samples.slice(0, maxVariedSamples))
+    for (const { what, template } of withOddTexts(sample))
+      yield { ...log.numbered(template), what, remedy: remedies.text }
+}
 
 /**
  * An application may reject such a command with 422. The check then passes with a remark, because delivery stops at the
  * command.
  */
-async function takeForeign(
-  subject: Subject,
-  commands: readonly { readonly kind: 'json' | 'bytes'; readonly payload: Buffer }[],
-  what: string,
-): Promise<string | undefined> {
+async function takeForeign(subject: Subject, commands: Iterable<Foreign>): Promise<string | undefined> {
   const refused: string[] = []
-  for (const fields of commands) {
+  for (const { what, remedy = remedies[subject.hooks.kind], ...fields } of commands) {
     const batch = [subject.log.appendOne(fields)]
-    const outcome = await subject.deliver(batch)
+    // An application that crashes gives no answer, and its developer must still learn the command.
+    const outcome = await subject.deliver(batch).catch((error: unknown) => {
+      if (!(error instanceof Failure)) throw error
+      return { type: 'failed', reason: error.message } as const
+    })
     if (outcome.type === 'rejected') {
       subject.log.withdrawLast()
       refused.push(fields.kind === 'bytes' ? 'opaque bytes' : clipped(fields.payload.toString()))
@@ -142,7 +167,7 @@ async function takeForeign(
       const met = outcome.type === 'elsewhere' ? `it answered 409 with position ${outcome.position}` : outcome.reason
       throw new Failure(
         `The application does not accept ${what} such as ${clipped(fields.payload.toString())}, so delivery would stop there: ${met}. ` +
-          'Return a result that reports the error, or answer 422, so that an operator can skip the command on every node. If your parser refuses the whole body, see "Decode any JSON" in docs/webhooks/protocol.md',
+          `${remedy}. If your parser refuses the whole body, see "Decode any JSON" in docs/webhooks/protocol.md`,
       )
     }
   }
