@@ -45,7 +45,13 @@ const offline = [
 ]
 
 /** `check-hooks` judges an application's answers by the node's own rules. */
-const hookRules = ['delivery/answers.ts', 'delivery/end-mark.ts', 'delivery/machine.ts', 'json/json.ts']
+const hookRules = [
+  'delivery/answers.ts',
+  'delivery/end-mark.ts',
+  'delivery/listener/url-secrets.ts',
+  'delivery/machine.ts',
+  'json/json.ts',
+]
 
 /** What `node/` declares for the parts around it. */
 const nodeTypes = ['node/shared/application-views.ts', 'node/contract.ts', 'node/peer-messages.ts', 'node/ports.ts']

@@ -1,10 +1,9 @@
 // The checks of a listener. One that saves its position must apply each command once. Any other must only keep
 // answering 2xx, because nothing shows what it does with a command.
 
-import { fieldsOf } from '../../../json/json.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import type { Check } from '../check.ts'
-import { clipped, Failure, Skip } from '../finding.ts'
+import { Failure, Skip } from '../finding.ts'
 import type { ListenerRoute } from '../listener-route.ts'
 import { last, range, type Subject } from '../subject.ts'
 import { deliverTwice, overlap } from './overlap.ts'
@@ -80,18 +79,16 @@ function positionTimestamp(route: ListenerRoute): Check {
     async run({ subject }) {
       const batch = subject.log.append(2)
       await subject.take(batch)
-      const { body } = await route.conflict()
-      const { positionTimestamp: told } = fieldsOf<{ positionTimestamp: unknown }>(JSON.parse(body))
+      const { timestampMs: toldMs } = await route.conflict()
       const remedy = 'save the "timestamp" of the last command as text beside the position, and return it unchanged'
-      if ((told ?? '') === '')
+      if (toldMs === undefined)
         throw new Skip(
           `the 409 has no "positionTimestamp", which shows a node a database of another history: ${remedy}`,
         )
       const { timestampMs } = last(batch)
-      // A database may print the same time in another form.
-      if (typeof told === 'string' && Date.parse(told) === timestampMs) return undefined
-      const expected = new Date(timestampMs).toISOString()
-      throw new Failure(`The 409 has the "positionTimestamp" ${clipped(told)} instead of "${expected}": ${remedy}`)
+      if (toldMs === timestampMs) return undefined
+      const [told, expected] = [toldMs, timestampMs].map((ms) => new Date(ms).toISOString())
+      throw new Failure(`The 409 has the "positionTimestamp" ${told} instead of ${expected}: ${remedy}`)
     },
   }
 }
