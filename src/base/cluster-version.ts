@@ -155,6 +155,8 @@ export const since = {
   // Version 12.
   /** Release 0.8.0. A member that MEMBERS names does not depart after a day. */
   keptMembers: 12,
+  /** The store records how far the listeners are, and a part of the log without commands, which none of them needs. */
+  lulls: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

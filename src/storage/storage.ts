@@ -92,7 +92,6 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
     const storage = new DurableStorage(options, opened, { background, space, log, snapshots })
     failures.report = (error) => storage.fail(error)
     log.start()
-    snapshots.start()
     space.start()
     return storage
   } catch (error) {
@@ -245,11 +244,15 @@ export class DurableStorage implements Storage {
     return this.#snapshots.take(metadata, store, application)
   }
 
-  async openSnapshot(): Promise<StoredSnapshot | null> {
+  async openSnapshot(which: 'held' | 'newest' = 'newest'): Promise<StoredSnapshot | null> {
     this.#checkOpen('open a snapshot')
-    return this.#snapshots.open().catch((error: unknown) => {
-      throw diskFailure('open the newest snapshot', error)
+    return this.#snapshots.open(which).catch((error: unknown) => {
+      throw diskFailure(`open the ${which} snapshot`, error)
     })
+  }
+
+  holdSnapshot(within: { readonly from: number; readonly through: number } | null): number | null {
+    return this.#failure || this.#closing ? null : this.#snapshots.hold(within)
   }
 
   get newestSnapshot(): SnapshotFile | null {

@@ -75,7 +75,8 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
       return encodeStoreCommand({ ...command, list, digest: command.digest ?? digestOf('store', payload) })
     }
     case 'listeners':
-      return encodeStoreCommand({ ...command, lastCommand: moved(command.lastCommand) })
+      // The listeners of the old cluster say nothing about those of the new one.
+      return encodeStoreCommand({ ...command, lastCommand: moved(command.lastCommand), safeIndexes: undefined })
     case 'unlock':
       return command.token === undefined ? payload : encodeStoreCommand({ ...command, token: moved(command.token) })
     case 'hold':

@@ -130,7 +130,7 @@ export function* encodeRows(copy: RowsCopy, version: number): Generator<string, 
   if (room !== undefined) yield `o ${JSON.stringify(room)}\n`
   for (const attempt of refused) yield `w ${JSON.stringify(attempt)}\n`
   if (application !== noApplication) yield `v ${JSON.stringify(application)}\n`
-  if (listeners.lastCommand > 0 || listeners.members.length > 0) yield `t ${JSON.stringify(listeners)}\n`
+  if (listeners.lastCommand > 0 || listeners.members.length > 0 || listeners.lull !== undefined) yield `t ${JSON.stringify(listeners)}\n`
 }
 
 /** Neighbours usually share their time and their runs, which take most of the time to print. */
@@ -203,6 +203,8 @@ export class RowReader {
       case 't ':
         if (this.#tables.version < since.listeners || !ListenerRecord(head)) return false
         Object.assign(this.#tables.listeners, { members: head.members, lastCommand: head.lastCommand })
+        if (this.#tables.version >= since.lulls && head.lull !== undefined)
+          Object.assign(this.#tables.listeners, { safeIndexes: head.safeIndexes, lull: head.lull })
         return head.lastCommand <= this.#tables.now.index
       case 'v ':
         if (this.#tables.version < since.instances || !ApplicationRecord(head)) return false

@@ -19,7 +19,7 @@ import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './id
 import type { Queues } from './jobs/queues.ts'
 import { withTrace } from './jobs/traces.ts'
 import type { KeyValue } from './key-values.ts'
-import type { ListenerRecord } from './listeners.ts'
+import { changeListeners, type ListenerRecord, noteCommand } from './listeners.ts'
 import type { Locks } from './locks.ts'
 import { dueOf, type Schedules } from './schedules.ts'
 import type { Sessions } from './sessions.ts'
@@ -280,7 +280,7 @@ export class Store implements StoreView {
     const command = isReadable ? parseStoreCommand(entry.payload) : null
     const result = kind === 'store' ? this.#executeAndRecord(command, entry) : null
     if ((kind === 'json' || kind === 'bytes') && this.version >= since.listeners)
-      this.#tables.listeners.lastCommand = index
+      noteCommand(this.#tables.listeners, index)
     const due = kind === 'json' ? dueOf(entry) : null
     if (due !== null) this.schedules.advance(due)
     else if (kind !== 'noop' && kind !== 'configuration') this.#remember(entry, command, result)
@@ -365,8 +365,7 @@ export class Store implements StoreView {
         return done
       case 'listeners':
         if (tables.version < since.listeners || command.lastCommand >= entry.index) return invalid
-        tables.listeners.members = command.members
-        tables.listeners.lastCommand = Math.max(tables.listeners.lastCommand, command.lastCommand)
+        changeListeners(tables.listeners, command, { index: entry.index, version: tables.version })
         return done
       case 'application-version':
       case 'instances':

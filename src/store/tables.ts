@@ -16,6 +16,7 @@ import { Queues } from './jobs/queues.ts'
 import { drop, nextSpare } from './jobs/retention.ts'
 import { roomLevels } from './jobs/room.ts'
 import { type KeyValue, KeyValues, type Lifetime } from './key-values.ts'
+import type { ListenerTable } from './listeners.ts'
 import { Locks } from './locks.ts'
 import { NumberedKeys } from './numbered-keys.ts'
 import { Schedules } from './schedules.ts'
@@ -52,7 +53,7 @@ export class Tables {
   backups = noBackups
   application = noApplication
   /** See listeners.ts. */
-  readonly listeners: { members: readonly string[]; lastCommand: number } = { members: [], lastCommand: 0 }
+  readonly listeners: ListenerTable = { members: [], lastCommand: 0 }
 
   /** Empty tables after the entry at this index. */
   constructor(index: number) {

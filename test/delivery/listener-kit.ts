@@ -13,7 +13,7 @@ export type Answer = readonly [status: number, body?: string, retryAfter?: strin
 
 /** The log has the commands 1 to 6, but entry 3 is not a command. */
 export function setUp(position = 0) {
-  const log = Object.assign(new FakeLog(), { commandBeforeLog: 0 as number | null })
+  const log = Object.assign(new FakeLog(), { commandBeforeLog: 0 as number | null, hasAllCommandsAfter: () => false })
   log.append(...commands(1, 2), entry({ term: 3, index: 3, kind: 'noop' }), ...commands(4, 6))
   const clock = new FakeClock()
   const route = {

@@ -167,6 +167,10 @@ export class FakeStorage implements Storage {
     return this.shelf.takeSnapshot(metadata, store, application)
   }
 
+  holdSnapshot(): null {
+    return null
+  }
+
   openSnapshot(): Promise<StoredSnapshot | null> {
     return this.shelf.openSnapshot()
   }

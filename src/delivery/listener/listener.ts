@@ -199,6 +199,10 @@ export class ListenerDelivery implements Listener {
   async #passGap(source: ListenerSource): Promise<void> {
     const { clock, logger } = this.#options
     const { beginning } = source
+    if (source.hasAllCommandsAfter(this.#place.now.index)) {
+      this.#batches.advance(source.firstIndex - 1)
+      return this.#place.move({ index: source.firstIndex - 1 })
+    }
     const start = await oldestStart(source, this.#commitIndex)
     if (start === null) return await this.#sleeper.sleep(pollMs)
     this.#batches.advance(start.index)

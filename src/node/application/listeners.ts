@@ -1,8 +1,12 @@
-// The listeners of all members, as this node sees them. Invariant: the log keeps every entry that one of them may lack,
-// unless the disk is nearly full.
+// The listeners of all members, as this node sees them. Invariant: this node can bring each of them every command that
+// it may lack, unless the disk is nearly full.
 //
-// The store lists the members that have a listener, and their reports say how far each is. A listed member that has not
-// reported since this node started may lack anything. A listener gets its first command when its member is listed.
+// The store lists the members that have a listener, and their reports say how far each is. For a member that has not
+// reported since this node started, the store has an older value. A listener gets its first command when it is listed.
+//
+// A lull is a part of the log without commands, which no listener needs. Say that a member stops at entry 100, and the
+// next command is 950. Snapshots are taken at 500, 900 and 1300. The log may then begin after 900, but the snapshot at
+// 1300 would take the member past its command. So this node holds the snapshot at 900, and sends that one.
 
 import { since } from '../../base/cluster-version.ts'
 import { type Member, nodeName } from '../../raft/configuration.ts'
@@ -24,6 +28,8 @@ type Uses = Pick<
 const warnOfGapMs = 24 * 60 * 60 * 1000
 /** Longer than the pause between two relayed reports in the largest cluster. */
 const maxReportAgeMs = 60_000
+/** The leader records a lull of this length although no member is absent, because all nodes may stop together. */
+const longLullEntries = 1000
 
 interface Neighbours {
   readonly reports: MemberReports
@@ -36,6 +42,8 @@ export class Listeners {
   readonly #neighbours: Neighbours
   /** The snapshot from which the store was loaded last. */
   #loaded = { index: 0, lastCommand: 0 }
+  /** Index of the snapshot that is held for the listeners in the lull. */
+  #heldIndex: number | null = null
 
   constructor(core: Uses, neighbours: Neighbours) {
     this.#core = core
@@ -46,6 +54,7 @@ export class Listeners {
   storeLoaded(): void {
     const { appliedIndex: index, listeners } = this.#core.store
     this.#loaded = { index, lastCommand: listeners.lastCommand }
+    this.#holdSnapshot()
   }
 
   deliverThrough(index: number): void {
@@ -62,25 +71,41 @@ export class Listeners {
     return known.find(({ index, lastCommand }) => lastCommand <= base && base <= index)?.lastCommand ?? null
   }
 
-  /** First entry that must stay in the log. */
-  get neededFrom(): number {
+  /** See ListenerSource. */
+  hasAllCommandsAfter(index: number): boolean {
+    const lull = this.#lull
+    const base = this.#core.firstIndex - 1
+    if (lull === null || index < lull.after || base > this.#core.store.appliedIndex) return false
+    return base <= lull.through || index >= this.#commandsEnd
+  }
+
+  /** Holds the snapshot that a listener may need, and returns the first entry that must stay in the log. */
+  retain(): number {
+    this.#holdSnapshot()
     let index = Number.POSITIVE_INFINITY
-    if (this.#keepsLog) for (const { id } of this.#core.members) index = Math.min(index, this.#safeIndexOf(id))
+    if (this.#keepsLog) for (const { id } of this.#core.members) index = Math.min(index, this.#spareThrough(id))
     return index + 1
+  }
+
+  /**
+   * The snapshot that this member should get. Also one without a listener gets the held one, because it may lead later.
+   * A new machine gets the newest, because it may have to replace a voter soon.
+   */
+  snapshotFor(id: NodeId): 'held' | 'newest' {
+    this.#holdSnapshot()
+    const { role = 'joining' } = this.#core.members.find((member) => member.id === id) ?? {}
+    const safeIndex = this.#safeIndexOf(id)
+    const isNew = role === 'joining' && (safeIndex === 0 || safeIndex === Number.POSITIVE_INFINITY)
+    return this.#heldIndex === null || isNew ? 'newest' : 'held'
   }
 
   /** Names the absent members that hold the log back, as sentences. Null when there are none. */
   holders(nowMs: number): string | null {
     if (!this.#keepsLog) return null
-    const { members, firstIndex, startedMs, options } = this.#core
+    const { members, firstIndex, options } = this.#core
     const wantedIndex = (options.storage.newestSnapshot?.lastIncluded.index ?? 0) - options.raft.maxLogEntries
-    const isAbsent = ({ id, lostAtMs }: Member) =>
-      lostAtMs !== undefined ||
-      this.#core.peer(id)?.connected === false ||
-      this.#neighbours.reports.of(id)?.leader === null ||
-      nowMs - Math.max(this.#neighbours.reports.reportedMs(id), startedMs) > maxReportAgeMs
     const names = members
-      .filter((member) => member.id !== options.id && this.#safeIndexOf(member.id) < wantedIndex && isAbsent(member))
+      .filter((member) => this.#spareThrough(member.id) < wantedIndex && this.#isAbsent(member, nowMs))
       .map(({ id }) => nodeName(id))
     if (names.length === 0 || firstIndex > wantedIndex) return null
     const remedy = `Bring ${names.length === 1 ? 'it' : 'them'} back. If ${names[0]} is gone permanently, run \`raft-sidecar remove ${names[0]}\``
@@ -101,7 +126,10 @@ export class Listeners {
       if (position <= store.appliedIndex) lastCommand = Math.max(lastCommand, position)
     }
     const isSame = wanted.length === listed.members.length && wanted.every((id, at) => id === listed.members[at])
-    return isSame && lastCommand === listed.lastCommand ? null : { op: 'listeners', members: wanted, lastCommand }
+    const hasLulls = store.version >= since.lulls
+    if (isSame && lastCommand === listed.lastCommand && !(hasLulls && this.#isRecordDue(wanted))) return null
+    const safeIndexes = wanted.map((id) => Math.min(this.#safeIndexOf(id), store.appliedIndex))
+    return { op: 'listeners', members: wanted, lastCommand, ...(hasLulls && { safeIndexes }) }
   }
 
   /** The listener of this node. Null when it has none. */
@@ -132,11 +160,68 @@ export class Listeners {
   }
 
   #safeIndexOf(id: NodeId): number {
-    const { store, raft, options } = this.#core
+    const { raft, options } = this.#core
     // A member that loses the end of its log in a crash would get a snapshot, which may pass its listener.
     if (id === options.id)
       return options.listener ? Math.min(options.listener.progress.safeIndex, raft.log.durableIndex) : Infinity
     const reported = this.#neighbours.reports.of(id)?.listener?.safeIndex
-    return reported ?? (store.listeners.members.includes(id) ? 0 : Number.POSITIVE_INFINITY)
+    return reported ?? this.#recordedIndexOf(id)
+  }
+
+  #recordedIndexOf(id: NodeId): number {
+    const { members, safeIndexes } = this.#core.store.listeners
+    return members.includes(id) ? (safeIndexes?.[members.indexOf(id)] ?? 0) : Number.POSITIVE_INFINITY
+  }
+
+  /** Last entry that may leave the log, as far as this member is concerned. */
+  #spareThrough(id: NodeId): number {
+    const safeIndex = this.#safeIndexOf(id)
+    const lull = this.#lull
+    if (lull === null || safeIndex < lull.after) return safeIndex
+    return Math.max(safeIndex, lull.isOver ? (this.#heldIndex ?? 0) : lull.through)
+  }
+
+  get #lull(): { readonly after: number; readonly through: number; readonly isOver: boolean } | null {
+    const { store, beginning } = this.#core
+    if (store.listeners.lull === undefined) return null
+    const { after, nextCommand } = store.listeners.lull
+    const isOver = nextCommand !== null
+    // An index from before a restore may be from another history.
+    return { after: Math.max(after, beginning.index), through: isOver ? nextCommand - 1 : store.appliedIndex, isOver }
+  }
+
+  /** No command is known after this index. Infinity while the store may have left one uncounted. */
+  get #commandsEnd(): number {
+    return Math.max(this.#lull?.after ?? Number.POSITIVE_INFINITY, this.#core.store.listeners.lastCommand)
+  }
+
+  #holdSnapshot(): void {
+    const { members, firstIndex, options } = this.#core
+    const through = this.#lull?.through ?? 0
+    const isNeeded = this.#keepsLog && members.some(({ id }) => this.#safeIndexOf(id) < through)
+    this.#heldIndex = options.storage.holdSnapshot(isNeeded ? { from: firstIndex - 1, through } : null)
+  }
+
+  /** Whether the store should learn how far these listeners are. Ordinary commands must not cause an entry each. */
+  #isRecordDue(ids: readonly NodeId[]): boolean {
+    const { store, members, options } = this.#core
+    if (ids.length === 0) return false
+    if (this.#lull === null || ids.some((id) => this.#safeIndexOf(id) < this.#recordedIndexOf(id))) return true
+    const end = this.#commandsEnd
+    if (ids.some((id) => this.#safeIndexOf(id) < end) || ids.every((id) => this.#recordedIndexOf(id) >= end)) return false
+    const nowMs = options.clock.monotonicMs()
+    const hasAbsent = members.some((member) => ids.includes(member.id) && this.#isAbsent(member, nowMs))
+    return hasAbsent || store.appliedIndex - end >= longLullEntries
+  }
+
+  #isAbsent({ id, lostAtMs }: Member, nowMs: number): boolean {
+    const { reports } = this.#neighbours
+    if (id === this.#core.options.id) return false
+    return (
+      lostAtMs !== undefined ||
+      this.#core.peer(id)?.connected === false ||
+      reports.of(id)?.leader === null ||
+      nowMs - Math.max(reports.reportedMs(id), this.#core.startedMs) > maxReportAgeMs
+    )
   }
 }

@@ -33,6 +33,8 @@ interface Transfer {
   receivedBytes: number
   /** Number of accepted bytes that are not written yet. */
   unwrittenBytes: number
+  /** When the transfer began, or accepted its last chunk. */
+  advancedMs: number
 }
 
 /**
@@ -138,8 +140,9 @@ export class Installation {
         if (current.incoming !== null && current.unwrittenBytes === 0) this.#acknowledge(offer, current.receivedBytes)
         return
       }
-      // A leader never returns to an older snapshot, so this offer has arrived late.
-      if (file.lastIncluded.index < current.file.lastIncluded.index) return
+      // The offer of an older snapshot has arrived late, unless the sender has turned to the one that it holds.
+      const isActive = options.clock.monotonicMs() - current.advancedMs < options.raft.electionTimeoutMaxMs
+      if (file.lastIncluded.index < current.file.lastIncluded.index && isActive) return
     }
     const transfer: Transfer = {
       from,
@@ -150,6 +153,7 @@ export class Installation {
       incoming: null,
       receivedBytes: 0,
       unwrittenBytes: 0,
+      advancedMs: options.clock.monotonicMs(),
     }
     this.#transfer = transfer
     this.#do(transfer, async () => {
@@ -172,6 +176,7 @@ export class Installation {
     const { length } = bytes
     if (length === 0 || offset !== transfer.receivedBytes || offset + length > file.sizeBytes) return
     if (transfer.unwrittenBytes + length > maxUnwrittenBytes) return
+    transfer.advancedMs = this.#core.options.clock.monotonicMs()
     transfer.receivedBytes += length
     transfer.unwrittenBytes += length
     this.#do(transfer, async () => {

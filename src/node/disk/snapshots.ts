@@ -30,10 +30,13 @@ type Uses = Pick<
   | 'whySetAside'
 >
 
+type SnapshotChoice = (to: NodeId) => 'held' | 'newest'
+
 const maxReadBytes = 1024 * 1024
 
 export class Snapshots {
   readonly #core: Uses
+  readonly #snapshotFor: SnapshotChoice
   readonly #withholding: Withholding
   readonly #senders = new Map<NodeId, SnapshotSender>()
   /**
@@ -48,8 +51,9 @@ export class Snapshots {
   /** Members that this node repairs, each with the index that its snapshot must include. */
   #repaired: ReadonlyMap<NodeId, number> = new Map()
 
-  constructor(core: Uses) {
+  constructor(core: Uses, snapshotFor: SnapshotChoice) {
     this.#core = core
+    this.#snapshotFor = snapshotFor
     this.#withholding = new Withholding(core)
   }
 
@@ -60,7 +64,7 @@ export class Snapshots {
     this.#open(wanted).catch((error: unknown) => this.#core.fail(error))
   }
 
-  /** Sends the newest snapshot to a member that fetches the log, unless it is receiving one that still helps. */
+  /** Sends a snapshot to a member that fetches the log, unless it is receiving one that still helps. */
   relay(to: NodeId): void {
     const { base } = this.#core.raft.log
     this.#relayed.add(to)
@@ -87,16 +91,20 @@ export class Snapshots {
   }
 
   async #open({ to, lastIncluded }: SnapshotToSend): Promise<void> {
-    const { options } = this.#core
-    const snapshot = await options.storage.openSnapshot()
+    const { raft, options } = this.#core
+    const which = this.#repaired.has(to) ? 'newest' : this.#snapshotFor(to)
+    const snapshot = await options.storage.openSnapshot(which)
+    const leastIndex = which === 'held' ? raft.log.base.index : lastIncluded.index
     this.#opening.delete(to)
     if (this.#core.state === 'stopped' || !this.#isWanted(to)) {
       await snapshot?.close()
-    } else if (snapshot === null || snapshot.file.lastIncluded.index < lastIncluded.index || this.isWithheld(to)) {
+    } else if (snapshot === null || snapshot.file.lastIncluded.index < leastIndex || this.isWithheld(to)) {
       // The requested snapshot is withheld, or not durable yet. An older one would end before the log begins.
       this.#core.enqueue({ type: 'snapshotFailed', to })
       await snapshot?.close()
     } else {
+      const { index } = snapshot.file.lastIncluded
+      if (index < lastIncluded.index) this.#core.enqueue({ type: 'olderSnapshotChosen', to, index })
       this.#begin(to, snapshot)
     }
   }

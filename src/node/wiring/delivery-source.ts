@@ -17,6 +17,7 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
     get commandBeforeLog() {
       return listeners.commandBeforeLog
     },
+    hasAllCommandsAfter: (index) => listeners.hasAllCommandsAfter(index),
     openSnapshot: async () => {
       await storeApplier.loaded()
       return core.state === 'stopped' ? null : await core.options.storage.openSnapshot()

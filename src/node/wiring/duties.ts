@@ -45,6 +45,6 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
 }
 
 function tickRaft({ raft, options }: Core, { snapshotTaker, relay, listeners }: Parts, nowMs: number): void {
-  const neededFrom = Math.min(snapshotTaker.neededFrom, relay.neededFrom(nowMs), listeners.neededFrom)
+  const neededFrom = Math.min(snapshotTaker.neededFrom, relay.neededFrom(nowMs), listeners.retain())
   raft.step(nowMs, { type: 'tick', isFull: options.storage.isFull, neededFrom, fetchedFrom: relay.fetchedFrom })
 }

@@ -59,7 +59,7 @@ export function createParts(core: Core) {
   const symptomKeeper = new SymptomKeeper(core.options, symptoms)
   const proposals = new Proposals(core)
   const reports = new MemberReports(core)
-  const snapshots = new Snapshots(core)
+  const snapshots = new Snapshots(core, (to) => listeners.snapshotFor(to))
   const reads = new Reads(core, core.randomId())
   const events = new Events(core, reads)
   const forks = new Forks(core)

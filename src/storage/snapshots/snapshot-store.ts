@@ -1,6 +1,6 @@
-// The snapshots of a data directory. This class takes and receives snapshots, opens the newest one, and keeps the one
-// before. A file gets the name of a snapshot only when it is verified and durable. After that, its content never
-// changes.
+// The snapshots of a data directory. This class takes, receives and opens snapshots. Besides the newest one, it keeps
+// the one that the node holds, or otherwise the one before. A file gets the name of a snapshot only when it is verified
+// and durable. After that, its content never changes.
 
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
@@ -8,13 +8,14 @@ import { StorageFullError } from '../../base/errors.ts'
 import type { IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import { DamageError } from '../damage.ts'
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import { createTemporary, isDiskFull, temporaryEnding } from '../disk/disk.ts'
 import { SteadyWriter } from '../disk/steady-writer.ts'
 import { IncomingFile, type IncomingOptions } from './incoming-snapshot.ts'
-import type { RecoveredSnapshots } from './recover-snapshots.ts'
+import { type RecoveredSnapshots, verifyNamed } from './recover-snapshots.ts'
 import type { VerifiedSnapshot } from './snapshot-file.ts'
-import { hasApplicationState, SnapshotEncoder, snapshotName } from './snapshot-file.ts'
+import { hasApplicationState, SnapshotEncoder, SnapshotFileError, snapshotName } from './snapshot-file.ts'
 import { OpenSnapshot } from './stored-snapshot.ts'
 
 const kept = 2
@@ -30,6 +31,11 @@ export interface SnapshotStoreOptions extends IncomingOptions {
   readonly directory: string
 }
 
+interface Held {
+  readonly id: EntryId
+  verified: VerifiedSnapshot | null
+}
+
 /** Whether this is the file of a snapshot that was being received. Such a file was never used. */
 export function isIncomingName(name: string): boolean {
   return incomingPattern.test(name)
@@ -37,9 +43,10 @@ export function isIncomingName(name: string): boolean {
 
 export class SnapshotStore {
   readonly #options: SnapshotStoreOptions
-  /** The newest snapshot and the one before, in ascending order. */
+  /** The snapshots that are kept, in ascending order. */
   #stored: EntryId[]
   #newest: VerifiedSnapshot | null
+  #held: Held | null = null
   #incoming: IncomingFile | null = null
   #received = 0
   /** How much of the last snapshot was written before the disk had no more room for it. 0 when it fitted. */
@@ -60,9 +67,12 @@ export class SnapshotStore {
     this.#newest = recovered.newest
   }
 
-  /** Starts to remove the files that are not kept. */
-  start(): void {
+  /** See Storage.holdSnapshot. The first call also removes what a crash has left, of which any file may be held. */
+  hold(within: { readonly from: number; readonly through: number } | null): number | null {
+    const id = within && this.#stored.findLast(({ index }) => within.from <= index && index <= within.through)
+    if (id !== this.#held?.id) this.#held = id ? { id, verified: null } : null
     this.#prune()
+    return id?.index ?? null
   }
 
   get newest(): SnapshotFile | null {
@@ -91,17 +101,31 @@ export class SnapshotStore {
     return taking
   }
 
-  async open(): Promise<StoredSnapshot | null> {
+  async open(which: 'held' | 'newest'): Promise<StoredSnapshot | null> {
     while (this.#newest !== null) {
-      const newest = this.#newest
+      const held = which === 'held' && this.#held?.id !== this.#stored.at(-1) ? this.#held : null
+      const id = held?.id ?? this.#newest.file.lastIncluded
       try {
-        return await OpenSnapshot.open(this.#options.reading, this.#path(newest.file.lastIncluded), newest)
+        const verified = held === null ? this.#newest : await this.#verify(held)
+        return await OpenSnapshot.open(this.#options.reading, this.#path(id), verified)
       } catch (error) {
-        // The file may be gone only if two newer snapshots were stored meanwhile.
-        if (this.#newest === newest) throw error
+        // The file may be gone only if a newer snapshot has replaced it meanwhile.
+        if (this.#stored.some(({ index }) => index === id.index)) throw error
       }
     }
     return null
+  }
+
+  /** A start verifies only the newest snapshot, because a held one is rarely needed. */
+  async #verify(held: Held): Promise<VerifiedSnapshot> {
+    const { reading, directory, cluster } = this.#options
+    held.verified ??= await verifyNamed(reading, directory, cluster, held.id).catch((error: unknown) => {
+      if (!(error instanceof SnapshotFileError)) throw error
+      const remedy =
+        'Only members that were absent need it. Let them catch up from the other nodes, move this file away, and start again.'
+      throw new DamageError(this.#path(held.id), error.offset, error.problem, remedy)
+    })
+    return held.verified
   }
 
   /** See Storage.receiveSnapshot. */
@@ -254,9 +278,11 @@ export class SnapshotStore {
   }
 
   #pruneTo(count: number): void {
-    for (const old of this.#stored.splice(0, Math.max(this.#stored.length - count, 0))) {
-      this.#options.space.remove(snapshotName(old))
-    }
+    if (this.#stored.length <= count) return
+    const spare = this.#stored.slice(0, -1).filter((id) => id !== this.#held?.id)
+    const removed = spare.slice(0, this.#stored.length - count)
+    this.#stored = this.#stored.filter((id) => !removed.includes(id))
+    for (const old of removed) this.#options.space.remove(snapshotName(old))
   }
 
   #path(lastIncluded: EntryId): string {

@@ -46,8 +46,8 @@ export const deliveryBugs: readonly PlantedBug[] = [
     ...bug(
       'absent listener forgotten in a restart',
       'node/application/listeners.ts',
-      'members.includes(id) ? 0 :',
-      'members.includes(id) ? Infinity :',
+      'reported ?? this.#recordedIndexOf(id)',
+      'reported ?? Infinity',
     ),
     directed: 'test/sim/listeners.test.ts: the log stays for an absent member across restarts',
   },
