@@ -238,6 +238,7 @@ async function assemble(
       runtime: process.versions.node,
       allowsInsecurePeers: allowsInsecurePeers(config),
       settings: config.shared,
+      isPermanent: config.members !== null && !config.leaveOnStop,
       zone: config.zone,
       appUrl: config.advertiseAppUrl,
       onFatal,

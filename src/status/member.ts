@@ -115,6 +115,9 @@ export const MemberReport = Type.Object({
       description: 'It accepts peers without TLS (PEER_INSECURE); missing before release 0.7',
     }),
   ),
+  isPermanent: Type.Optional(
+    Type.Literal(true, { description: 'It has MEMBERS and lacks LEAVE_ON_STOP; missing before release 0.8' }),
+  ),
   isLeaving: Type.Optional(Type.Literal(true, { description: 'It stops, and leaves the cluster (LEAVE_ON_STOP)' })),
 })
 export type MemberReport = View<typeof MemberReport>
@@ -141,7 +144,7 @@ export const Member = Type.Object({
   lostSince: Type.Optional(
     orNull(
       Type.String({ format: 'date-time' }),
-      'When the leader declared it lost, after a minute without contact. It leaves the list a day later. Null for a voter, and for a member that is present',
+      'When the leader declared it lost, after a minute without contact. It leaves the list a day later, unless it is permanent. Null for a voter, and for a member that is present',
     ),
   ),
   reachable: Type.Boolean({

@@ -117,8 +117,16 @@ export interface NodeStatus extends Omit<View<typeof Status>, AddedByApi | 'memb
   readonly forks?: readonly ForkedPeer[]
   /** Running voters that this node has not met since its recent start. Absent when there are none. */
   readonly unmetVoters?: readonly string[]
+  readonly departures?: Departures
 }
 export type OtherCluster = NonNullable<NodeStatus['otherCluster']>
+
+export interface Departures {
+  /** Lost members that do not depart. */
+  readonly kept: readonly string[]
+  /** Lost members with a listener that have departed within the last day. */
+  readonly listeners: readonly string[]
+}
 
 /** A node whose log has forked from this node's, so that they refuse each other. */
 export interface ForkedPeer {

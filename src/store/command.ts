@@ -7,6 +7,7 @@ import type { MetaPatch } from './commands/job-changes.ts'
 import { TableCommand } from './commands/table-command.ts'
 import { isInAttempt, type TransactionChange } from './commands/transaction.ts'
 import { ListenersCommand } from './listeners.ts'
+import { RosterCommand } from './roster.ts'
 import { hasLines, parseLines, type ReadJson } from './transaction-lines.ts'
 
 export const maxKeyBytes = 1024
@@ -33,6 +34,7 @@ export type StoreCommand =
   | TableCommand
   | ApplicationCommand
   | ListenersCommand
+  | RosterCommand
   | ({
       readonly op: 'set'
       readonly key: string
@@ -103,7 +105,8 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   if (op === 'limit') return isIndex(maxKeys) && maxKeys > 0 ? { op, maxKeys } : null
   if (op === 'compare') return { op }
   if (op === 'version') return isIndex(version) ? { op, version } : null
-  if (TableCommand(fields) || ApplicationCommand(fields) || ListenersCommand(fields)) return fields
+  if (TableCommand(fields) || ApplicationCommand(fields) || ListenersCommand(fields) || RosterCommand(fields))
+    return fields
   if (!isIndex(index)) return null
   if (op === 'hold' || op === 'release') return { op, index }
   if (op === 'skip' && isIndex(heldAt) && typeof reason === 'string') return { op, index, heldAt, reason }

@@ -46,7 +46,8 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     case 'note':
     case 'application-version':
     case 'compare-instances':
-    // These three are about members of the old cluster, whose records the new leader drops.
+    // These are about members of the old cluster, whose records the new leader drops.
+    case 'roster':
     case 'instances':
     case 'repair':
     case 'copy-instance':

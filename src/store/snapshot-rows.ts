@@ -30,6 +30,10 @@
 // Version 11 has added:
 //
 //   t {ListenerRecord}
+//
+// Version 12 has added:
+//
+//   y {RosterRecord}
 
 import { since } from '../base/cluster-version.ts'
 import { isIndex, stringJson } from '../json/json.ts'
@@ -59,6 +63,7 @@ import { RoomHead } from './jobs/room.ts'
 import { StoppingAttempt } from './jobs/stopping.ts'
 import { ListenerRecord } from './listeners.ts'
 import { Claim } from './locks.ts'
+import { noRoster, RosterRecord } from './roster.ts'
 import { type Schedule, ScheduleHead } from './schedules.ts'
 import { Session } from './sessions.ts'
 import { flag, oneOf, orNull, tuple, type ValueOf } from './shape.ts'
@@ -77,6 +82,7 @@ export interface RowsCopy {
   readonly refused: Iterable<RefusedAttempt>
   readonly application: ApplicationRecord
   readonly listeners: ListenerRecord
+  readonly roster: RosterRecord
 }
 
 const NumberedRecord = tuple(name, isIndex, isIndex)
@@ -93,6 +99,7 @@ export function copyRows({
   audit,
   application,
   listeners,
+  roster,
 }: Tables): RowsCopy {
   return {
     sessions: sessions.all(),
@@ -105,12 +112,13 @@ export function copyRows({
     ...queues.room.copy(),
     application,
     listeners: { ...listeners },
+    roster,
   }
 }
 
 export function* encodeRows(copy: RowsCopy, version: number): Generator<string, void, undefined> {
   const { sessions, claims, schedules, families, links, queues, backups, audit, room, refused } = copy
-  const { application, listeners } = copy
+  const { application, listeners, roster } = copy
   for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
   for (const claim of claims) yield `l ${JSON.stringify(claim)}\n`
   for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
@@ -130,7 +138,9 @@ export function* encodeRows(copy: RowsCopy, version: number): Generator<string, 
   if (room !== undefined) yield `o ${JSON.stringify(room)}\n`
   for (const attempt of refused) yield `w ${JSON.stringify(attempt)}\n`
   if (application !== noApplication) yield `v ${JSON.stringify(application)}\n`
-  if (listeners.lastCommand > 0 || listeners.members.length > 0 || listeners.lull !== undefined) yield `t ${JSON.stringify(listeners)}\n`
+  if (listeners.lastCommand > 0 || listeners.members.length > 0 || listeners.lull !== undefined)
+    yield `t ${JSON.stringify(listeners)}\n`
+  if (roster !== noRoster) yield `y ${JSON.stringify(roster)}\n`
 }
 
 /** Neighbours usually share their time and their runs, which take most of the time to print. */
@@ -206,6 +216,10 @@ export class RowReader {
         if (this.#tables.version >= since.lulls && head.lull !== undefined)
           Object.assign(this.#tables.listeners, { safeIndexes: head.safeIndexes, lull: head.lull })
         return head.lastCommand <= this.#tables.now.index
+      case 'y ':
+        if (this.#tables.version < since.keptMembers || !RosterRecord(head)) return false
+        this.#tables.roster = head
+        return true
       case 'v ':
         if (this.#tables.version < since.instances || !ApplicationRecord(head)) return false
         this.#tables.application = head

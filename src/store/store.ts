@@ -21,6 +21,7 @@ import { withTrace } from './jobs/traces.ts'
 import type { KeyValue } from './key-values.ts'
 import { changeListeners, type ListenerRecord, noteCommand } from './listeners.ts'
 import type { Locks } from './locks.ts'
+import type { RosterRecord } from './roster.ts'
 import { dueOf, type Schedules } from './schedules.ts'
 import type { Sessions } from './sessions.ts'
 import type { Skips } from './skips.ts'
@@ -174,6 +175,10 @@ export class Store implements StoreView {
 
   get listeners(): ListenerRecord {
     return this.#tables.listeners
+  }
+
+  get roster(): RosterRecord {
+    return this.#tables.roster
   }
 
   get countsTime(): boolean {
@@ -366,6 +371,10 @@ export class Store implements StoreView {
       case 'listeners':
         if (tables.version < since.listeners || command.lastCommand >= entry.index) return invalid
         changeListeners(tables.listeners, command, { index: entry.index, version: tables.version })
+        return done
+      case 'roster':
+        if (tables.version < since.keptMembers) return invalid
+        tables.roster = { permanent: command.permanent, lostListeners: command.lostListeners }
         return done
       case 'application-version':
       case 'instances':

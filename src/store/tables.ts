@@ -19,6 +19,7 @@ import { type KeyValue, KeyValues, type Lifetime } from './key-values.ts'
 import type { ListenerTable } from './listeners.ts'
 import { Locks } from './locks.ts'
 import { NumberedKeys } from './numbered-keys.ts'
+import { noRoster } from './roster.ts'
 import { Schedules } from './schedules.ts'
 import { Sessions } from './sessions.ts'
 import { Skips } from './skips.ts'
@@ -54,6 +55,7 @@ export class Tables {
   application = noApplication
   /** See listeners.ts. */
   readonly listeners: ListenerTable = { members: [], lastCommand: 0 }
+  roster = noRoster
 
   /** Empty tables after the entry at this index. */
   constructor(index: number) {

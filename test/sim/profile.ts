@@ -82,6 +82,8 @@ export interface Profile extends NodeSettings {
   readonly hasSessions: boolean
   /** Null: the machines stay the same, unless an operator changes the members. */
   readonly fleet: FleetProfile | null
+  /** Whether MEMBERS names every machine, so that no lost one departs. Default: no. */
+  readonly arePermanent?: boolean
   /** The settings that every report of a node holds. Default: none. */
   readonly shared?: NodeOptions['settings']
   /** See World.pace. */

@@ -51,7 +51,16 @@ export function describe(
   status: NodeStatus,
   problems: readonly KnownProblem[],
 ): Omit<StatusResponse, 'cluster' | 'version'> {
-  const { members, configuration, store, upgradeWaitsFor, mayReturn: _, unmetVoters: _unmet, ...rest } = status
+  const {
+    members,
+    configuration,
+    store,
+    upgradeWaitsFor,
+    mayReturn: _,
+    unmetVoters: _unmet,
+    departures: _departures,
+    ...rest
+  } = status
   return {
     ...rest,
     upgradeWaitsFor: [...upgradeWaitsFor],

@@ -208,7 +208,8 @@ export class Listeners {
     if (ids.length === 0) return false
     if (this.#lull === null || ids.some((id) => this.#safeIndexOf(id) < this.#recordedIndexOf(id))) return true
     const end = this.#commandsEnd
-    if (ids.some((id) => this.#safeIndexOf(id) < end) || ids.every((id) => this.#recordedIndexOf(id) >= end)) return false
+    if (ids.some((id) => this.#safeIndexOf(id) < end) || ids.every((id) => this.#recordedIndexOf(id) >= end))
+      return false
     const nowMs = options.clock.monotonicMs()
     const hasAbsent = members.some((member) => ids.includes(member.id) && this.#isAbsent(member, nowMs))
     return hasAbsent || store.appliedIndex - end >= longLullEntries

@@ -4,11 +4,13 @@ import { since } from '../../base/cluster-version.ts'
 import { type Member, nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Leader } from '../../raft/role.ts'
+import type { RosterCommand } from '../../store/roster.ts'
 import type { MemberReportMessage } from '../peer-messages.ts'
 import type { Core } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { Lags } from '../shared/lag.ts'
 import type { Contacts } from './contacts.ts'
+import { changeOfRoster } from './departures.ts'
 import type { MemberReports } from './member-reports.ts'
 import { type Observed, planChanges } from './voter-plan.ts'
 
@@ -79,6 +81,10 @@ export class Roster implements Duty {
       this.#core.enqueue({ type: 'replicateTo', id })
   }
 
+  nextChange(): RosterCommand | null {
+    return changeOfRoster(this.#core, this.#reports)
+  }
+
   tick(nowMs: number): void {
     const { raft, store, members, options } = this.#core
     const { role } = raft
@@ -132,6 +138,7 @@ export class Roster implements Duty {
       leads,
       isLeaving: leads ? this.#core.isLeaving : report?.isLeaving === true && this.#reports.heard(id, nowMs),
       isSteady: connectedMs !== null && connectedMs >= steadyShare * options.raft.replaceAfterMs,
+      isPermanent: this.#core.store.roster.permanent.includes(id),
       isChosen: this.#chosen.includes(id),
       // Last, because V8 gives each object a layout of its own when properties follow a spread that comes first.
       ...member,

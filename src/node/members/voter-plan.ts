@@ -24,6 +24,8 @@ export interface Observed extends Member {
   readonly isLeaving: boolean
   /** It has been connected for so long that it is worth a change of the voters. */
   readonly isSteady: boolean
+  /** It stays listed while it is lost. */
+  readonly isPermanent: boolean
   /** An operator has promoted it, so another voter should make room. */
   readonly isChosen: boolean
 }
@@ -107,11 +109,13 @@ function changeOfOther(member: Observed, { unixMs, forgetAfterMs }: PlanTime): M
     return role === 'joining' && state === 'ready' ? { kind: 'stand-by', id } : null
   }
   if (lostAtMs === undefined) return { kind: 'lose', id, atMs: unixMs }
-  return unixMs - lostAtMs >= forgetAfterMs ? { kind: 'depart', id } : null
+  return unixMs - lostAtMs >= forgetAfterMs && !member.isPermanent ? { kind: 'depart', id } : null
 }
 
 function surplusOfLost(members: readonly Observed[]): readonly MemberChange[] {
-  const lost = members.filter(({ state, lostAtMs }) => state === 'lost' && lostAtMs !== undefined)
+  const lost = members.filter(
+    ({ state, lostAtMs, isPermanent }) => state === 'lost' && lostAtMs !== undefined && !isPermanent,
+  )
   const oldest = lost.length > maxLost ? sortedBy(lost, ({ lostAtMs = 0 }) => [lostAtMs]).slice(0, 1) : []
   return oldest.map(({ id }) => ({ kind: 'depart', id }))
 }

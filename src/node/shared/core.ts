@@ -89,6 +89,8 @@ export interface NodeOptions {
   readonly allowsInsecurePeers?: boolean
   /** See MemberReport. */
   readonly settings: Readonly<Record<string, string>>
+  /** See MemberReport. */
+  readonly isPermanent?: boolean
   /** ZONE. Default: none. */
   readonly zone?: string | null
   /** URL of this node's application, for `leader()`. */

@@ -45,6 +45,7 @@ export const problemNames = [
   'comparison-failed',
   'listener-failing',
   'listener-missed',
+  'listener-departed',
   'listener-behind',
   'application-behind',
   'machine-rehearsing',

@@ -24,6 +24,7 @@ import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Snapshots } from '../disk/snapshots.ts'
 import { viewOf } from '../disk/snapshots.ts'
 import type { Contacts } from '../members/contacts.ts'
+import { describeDepartures } from '../members/departures.ts'
 import type { Forks } from '../members/forks.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type { Rivals } from '../members/rivals.ts'
@@ -117,6 +118,7 @@ export class Status implements Duty {
     const peers = new Map(options.transport.peers().map((peer) => [peer.id, peer]))
     const forks = this.#neighbours.forks.status
     const unmet = this.#unmetVoters(nowMs)
+    const departures = describeDepartures(this.#core)
     const isLearner = members.some((member) => member.id === raft.id && member.role !== 'voter')
     return {
       id: nodeName(raft.id),
@@ -149,6 +151,7 @@ export class Status implements Duty {
       otherCluster: rivals.status,
       ...(forks.length > 0 && { forks }),
       ...(unmet.length > 0 && { unmetVoters: unmet }),
+      ...(departures !== null && { departures }),
       uptimeMs: nowMs - this.#core.startedMs,
     }
   }
@@ -252,6 +255,7 @@ export class Status implements Duty {
       unreached: unreached.map(({ id, refusal }) => ({ id: nodeName(id), refusal })),
       otherCluster: rivals.found(nowMs),
       ...(options.runtime !== undefined && { runtime: options.runtime }),
+      ...(options.isPermanent && { isPermanent: true }),
       ...(options.allowsInsecurePeers && { allowsInsecurePeers: true }),
       ...(typeof options.zone === 'string' && { zone: options.zone }),
       ...(source !== undefined && { source: source && nodeName(source) }),

@@ -103,7 +103,7 @@ export function createParts(core: Core) {
   const storeApplier = new StoreApplier(core, { readers, services, digests: storeDigests, ownResults })
   const skipping = new Skipping(core, routing, snapshotTaker, contacts)
   const application = new ApplicationChanges(core, instances)
-  const leaderChanges = new LeaderChanges(core, { routing, digests: storeDigests, application, listeners })
+  const leaderChanges = new LeaderChanges(core, { routing, digests: storeDigests, application, listeners, roster })
   const usefulLeader = new UsefulLeader(core, reports, new ApplicationWatch(core, lags, symptoms))
   const knownPeers = new KnownPeers({
     id,

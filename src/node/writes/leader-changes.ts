@@ -4,6 +4,7 @@ import { since } from '../../base/cluster-version.ts'
 import type { ApplicationCommand } from '../../store/application.ts'
 import { encodeStoreCommand, type StoreCommand } from '../../store/command.ts'
 import type { ListenersCommand } from '../../store/listeners.ts'
+import type { RosterCommand } from '../../store/roster.ts'
 import type { Core } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import { ownChange, type Routing } from './routing.ts'
@@ -13,6 +14,7 @@ type Uses = Pick<Core, 'clusterTimeMs' | 'commonVersion' | 'options' | 'raft' | 
 type Change =
   | ApplicationCommand
   | ListenersCommand
+  | RosterCommand
   | Extract<StoreCommand, { readonly op: 'limit' | 'limit-bytes' | 'disk-full' | 'release' | 'version' | 'compare' }>
 
 /** A hold is released after this time, because the node that should have decided about the command has failed. */
@@ -24,6 +26,7 @@ interface Neighbours {
   readonly digests: { isDue(clusterTimeMs: number): boolean }
   readonly application: { next(clusterTimeMs: number): ApplicationCommand | null }
   readonly listeners: { nextChange(): ListenersCommand | null }
+  readonly roster: { nextChange(): RosterCommand | null }
 }
 
 export class LeaderChanges implements Duty {
@@ -33,16 +36,18 @@ export class LeaderChanges implements Duty {
   readonly #digests: Neighbours['digests']
   readonly #application: Neighbours['application']
   readonly #listeners: Neighbours['listeners']
+  readonly #roster: Neighbours['roster']
   #isProposing = false
   /** The last entry with which this node has raised a version. */
   #raised = { term: 0, index: 0 }
 
-  constructor(core: Uses, { routing, digests, application, listeners }: Neighbours) {
+  constructor(core: Uses, { routing, digests, application, listeners, roster }: Neighbours) {
     this.#core = core
     this.#routing = routing
     this.#digests = digests
     this.#application = application
     this.#listeners = listeners
+    this.#roster = roster
   }
 
   /** One change often leads to the next. */
@@ -89,7 +94,7 @@ export class LeaderChanges implements Duty {
     if (this.#digests.isDue(clusterTimeMs)) return { op: 'compare' }
     const abandoned = store.skips.held.find((hold) => clusterTimeMs - hold.clusterTimeMs >= maxHoldMs)
     if (abandoned !== undefined) return { op: 'release', index: abandoned.index }
-    return this.#listeners.nextChange() ?? this.#application.next(clusterTimeMs)
+    return this.#listeners.nextChange() ?? this.#roster.nextChange() ?? this.#application.next(clusterTimeMs)
   }
 
   /**

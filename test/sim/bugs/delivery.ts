@@ -44,6 +44,41 @@ export const deliveryBugs: readonly PlantedBug[] = [
   // Listeners and web servers
   {
     ...bug(
+      'keys are kept for an absent listener',
+      'node/application/listeners.ts',
+      'return hasAbsent || store',
+      'return store',
+    ),
+    directed: 'test/sim/absent-listeners.test.ts: the log is kept from the first command',
+  },
+  {
+    ...bug(
+      'snapshot takes a listener past its command',
+      'node/application/listeners.ts',
+      "isNew ? 'newest' : 'held'",
+      "isNew ? 'newest' : 'newest'",
+    ),
+    directed: 'test/sim/absent-listeners.test.ts: the log is kept from the first command',
+  },
+  {
+    ...bug(
+      'lull is taken for a gap',
+      'node/application/listeners.ts',
+      'return base <= lull.through || index >= this.#commandsEnd',
+      'return false',
+    ),
+    directed: 'test/sim/absent-listeners.test.ts: a listener that returns before the first command',
+  },
+  {
+    ...bug('permanent member departs', 'node/members/voter-plan.ts', ' && !member.isPermanent', ''),
+    directed: 'test/sim/absent-listeners.test.ts: a permanent member stays listed',
+  },
+  {
+    ...bug('listener departs in silence', 'node/members/departures.ts', '[...departed, ...lost]', 'lost'),
+    directed: 'test/sim/absent-listeners.test.ts: every node warns of a departed listener',
+  },
+  {
+    ...bug(
       'absent listener forgotten in a restart',
       'node/application/listeners.ts',
       'reported ?? this.#recordedIndexOf(id)',

@@ -214,8 +214,12 @@ export class ReferenceStore {
         if (version > model.version) model.rises.push({ version, index: at })
         model.version = Math.max(model.version, version)
         return { ok: true }
+      case 'roster':
+        if (model.version < since.keptMembers) this.#findings.violated('new entries wait for their version', head)
+        return { ok: true }
       case 'listeners':
-        if (model.version < since.listeners) this.#findings.violated('new entries wait for their version', head)
+        if (model.version < (head.includes('"safeIndexes"') ? since.lulls : since.listeners))
+          this.#findings.violated('new entries wait for their version', head)
         return { ok: true }
       case 'application-version':
       case 'instances':

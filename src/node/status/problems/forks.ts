@@ -8,7 +8,13 @@ const next =
   'Keep every data directory, and choose the side that continues: see "When histories fork" in docs/operate/backups.md.'
 
 /** The usual advice for these problems gives up a member or its directory. */
-const overruled: readonly ProblemName[] = ['not-a-member', 'other-cluster', 'stores-differ', 'member-lost']
+const overruled: readonly ProblemName[] = [
+  'not-a-member',
+  'other-cluster',
+  'stores-differ',
+  'member-lost',
+  'listener-departed',
+]
 
 /** Adds the fork to the other problems, and takes back what they say against it. */
 export function withFork({ id, forks = [] }: NodeStatus, problems: readonly FoundProblem[]): readonly FoundProblem[] {

@@ -29,9 +29,10 @@ export function memberProblems(status: NodeStatus): readonly FoundProblem[] {
     ...oneOfEachKind(found.filter(isShared)),
     ...silent(absent.filter(({ lostAtMs }) => lostAtMs === null)),
     ...lost(
-      members,
+      status,
       absent.filter(({ lostAtMs }) => lostAtMs !== null),
     ),
+    ...departedListeners(status.departures?.listeners ?? []),
     ...differences(members),
     ...unprotected(members),
   ]
@@ -58,12 +59,22 @@ function silent(absent: readonly MemberStatus[]): readonly FoundProblem[] {
 }
 
 /** This is normal beside an autoscaler, so the problem has its own name, which raises no alert. */
-function lost(members: readonly MemberStatus[], absent: readonly MemberStatus[]): readonly FoundProblem[] {
+function lost({ members, departures }: NodeStatus, absent: readonly MemberStatus[]): readonly FoundProblem[] {
   const ids = absent.toSorted((a, b) => (a.lostAtMs ?? 0) - (b.lostAtMs ?? 0)).map(({ id }) => id)
   const isOne = ids.length === 1
   const what = `${some(ids)} ${isOne ? 'is lost, and has' : 'are lost, and have'} no vote. ${toleranceOf(members)}`
-  const next = `A lost member returns when it runs again, or leaves the list after a day. If ${isOne ? 'it is' : 'all are'} gone permanently, run \`raft-sidecar remove ${isOne ? ids[0] : '--lost'}\`.`
+  const kept = ids.filter((id) => departures?.kept.includes(id))
+  const leaving = kept.length < ids.length ? ', or leaves the list after a day' : ''
+  const staying = kept.length === 0 ? '' : ` The list keeps ${some(kept)}, which MEMBERS names.`
+  const next = `A lost member returns when it runs again${leaving}.${staying} If ${isOne ? 'it is' : 'all are'} gone permanently, run \`raft-sidecar remove ${isOne ? ids[0] : '--lost'}\`.`
   return ofAll(ids, warning('member-lost', what, next))
+}
+
+function departedListeners(ids: readonly string[]): readonly FoundProblem[] {
+  const isOne = ids.length === 1
+  const what = `${some(ids)} ${isOne ? 'was lost, and has' : 'were lost, and have'} left the list of members. The log no longer keeps the commands for ${isOne ? 'its listener' : 'their listeners'}.`
+  const next = `If ${ids[0]} is still needed, start it. Otherwise run \`raft-sidecar remove ${ids[0]}\`, or wait: this warning ends after a day.`
+  return ids.length === 0 ? [] : [warning('listener-departed', what, next)]
 }
 
 /** One such member exposes the whole cluster, so every node reports it. */
