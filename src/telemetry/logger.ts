@@ -1,6 +1,7 @@
 // Logs events to standard output, one JSON object per line. Secrets are removed by the names of their fields.
 
 import { type DestinationStream, type Level, type Logger, pino, stdSerializers, stdTimeFunctions } from 'pino'
+import { withoutIds } from '../raft/configuration.ts'
 import { LogOutput } from './log-output.ts'
 
 export type { Logger }
@@ -41,6 +42,8 @@ export function createLogger(options: LoggerOptions): Logger {
       // Without this serializer, an Error is logged as {}.
       serializers: { error: stdSerializers.err },
       redact: secretPaths,
+      // Users know a member only by its name. A line of the audit quotes their keys, which must stay exact.
+      hooks: { streamWrite: (line) => (line.includes('"event":"audit"') ? line : withoutIds(line)) },
     },
     journal ? withPriorities(stream) : stream,
   )

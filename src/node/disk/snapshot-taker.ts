@@ -3,6 +3,7 @@
 // that the disk has time for other work. It also decides which entries the log must keep.
 
 import { FatalError, messageOf, SnapshotError, StorageFullError } from '../../base/errors.ts'
+import { nodeName } from '../../raft/configuration.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { encodeStore } from '../../store/snapshot.ts'
@@ -232,7 +233,7 @@ export class SnapshotTaker implements Duty {
     const other = transport.peers().find(({ hasApplication }) => hasApplication === (delivery === null))
     if (other === undefined) return null
     const [having, lacking] = delivery === null ? [other.id, id] : [id, other.id]
-    return `${having} has an application and ${lacking} has none: set APP_URL on every member, or on none`
+    return `${nodeName(having)} has an application and ${nodeName(lacking)} has none: set APP_URL on every member, or on none`
   }
 
   get #newestIndex(): number {

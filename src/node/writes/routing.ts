@@ -3,7 +3,7 @@
 // batch.
 
 import { ProposalError } from '../../base/errors.ts'
-import { isMember } from '../../raft/configuration.ts'
+import { isMember, nodeName } from '../../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../../raft/entry.ts'
 import type { ProposalRefusal } from '../../raft/work.ts'
 import { addsData, encodeStoreCommand, storeCommandProblem } from '../../store/command.ts'
@@ -126,7 +126,10 @@ export class Routing implements Duty {
       return this.#proposals.refusal('shutting-down', `Cannot propose: this node is ${doing}`)
     }
     if (!isMember(raft.log.configuration.configuration, options.id)) {
-      return this.#proposals.refusal('not-a-member', `Cannot propose: ${options.id} is not a member of the cluster`)
+      return this.#proposals.refusal(
+        'not-a-member',
+        `Cannot propose: ${nodeName(options.id)} is not a member of the cluster`,
+      )
     }
     if (command.kind !== 'store' && this.#core.isSetAside)
       return this.#proposals.refusal('set-aside', `Cannot propose: ${this.#core.whySetAside}`)

@@ -3,6 +3,7 @@
 
 import { parseAddress } from '../../config/address.ts'
 import type { KnownConfigurations, Run, Standing } from '../../node/ports.ts'
+import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Fork } from '../../raft/fork.ts'
 import type { Testified } from '../../raft/messages.ts'
@@ -235,7 +236,10 @@ export function judgeCaller(
       sentence: `it calls itself ${id}, which is the id of the node it called: give each node its own NODE_ID, and check the members' addresses`,
     }
   if (to !== own.id)
-    return { code: 'wrong-node', sentence: `it looks for ${to}, this node is ${own.id}: check the members' addresses` }
+    return {
+      code: 'wrong-node',
+      sentence: `it looks for ${distinctName(to, own.id)}, this node is ${own.id}: check the members' addresses`,
+    }
   const otherFounding = judgeFounding(own, hello)
   if (otherFounding !== null || isMember(id)) return otherFounding
   if (hello.ownIndex > committedIndex) return null
@@ -250,6 +254,11 @@ export function judgeCaller(
   }
 }
 
+/** A machine that has replaced another has the same name. */
+function distinctName(id: NodeId, other: NodeId): string {
+  return id !== other && nodeName(id) === nodeName(other) ? `another node named ${nodeName(id)}` : nodeName(id)
+}
+
 /** Why a node that answered must be refused, or null. Throws a ProtocolError when it answered for another channel. */
 export function judgeAnswer(own: Identity, hello: Hello, dialled: NodeId, channel: Channel): Refusal | null {
   const refusal = judgeCluster(own, hello)
@@ -257,7 +266,7 @@ export function judgeAnswer(own: Identity, hello: Hello, dialled: NodeId, channe
   if (hello.id !== dialled || hello.to !== own.id)
     return {
       code: 'wrong-node',
-      sentence: `${dialled} was called by ${own.id}, but ${hello.id} answered ${hello.to}: check the members' addresses`,
+      sentence: `${dialled} was called by ${own.id}, but ${distinctName(hello.id, dialled)} answered ${distinctName(hello.to, own.id)}: check the members' addresses`,
     }
   if (hello.channel !== channel)
     throw new ProtocolError(`a call for ${channel} was answered with one for ${hello.channel}`)
