@@ -33,8 +33,8 @@ interface Transfer {
   receivedBytes: number
   /** Number of accepted bytes that are not written yet. */
   unwrittenBytes: number
-  /** When the transfer began, or accepted its last chunk. */
-  advancedMs: number
+  /** Number of offers of an older snapshot since the last chunk. */
+  olderOffers: number
 }
 
 /**
@@ -42,6 +42,7 @@ interface Transfer {
  * memory.
  */
 const maxUnwrittenBytes = 2 * windowBytes
+const maxLateOffers = 3
 
 export class Installation {
   readonly #core: Uses
@@ -141,8 +142,7 @@ export class Installation {
         return
       }
       // The offer of an older snapshot has arrived late, unless the sender has turned to the one that it holds.
-      const isActive = options.clock.monotonicMs() - current.advancedMs < options.raft.electionTimeoutMaxMs
-      if (file.lastIncluded.index < current.file.lastIncluded.index && isActive) return
+      if (file.lastIncluded.index < current.file.lastIncluded.index && ++current.olderOffers <= maxLateOffers) return
     }
     const transfer: Transfer = {
       from,
@@ -153,7 +153,7 @@ export class Installation {
       incoming: null,
       receivedBytes: 0,
       unwrittenBytes: 0,
-      advancedMs: options.clock.monotonicMs(),
+      olderOffers: 0,
     }
     this.#transfer = transfer
     this.#do(transfer, async () => {
@@ -176,7 +176,7 @@ export class Installation {
     const { length } = bytes
     if (length === 0 || offset !== transfer.receivedBytes || offset + length > file.sizeBytes) return
     if (transfer.unwrittenBytes + length > maxUnwrittenBytes) return
-    transfer.advancedMs = this.#core.options.clock.monotonicMs()
+    transfer.olderOffers = 0
     transfer.receivedBytes += length
     transfer.unwrittenBytes += length
     this.#do(transfer, async () => {

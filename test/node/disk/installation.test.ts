@@ -217,6 +217,14 @@ test('a newer offer replaces an older one', async () => {
   )
 })
 
+test('an older offer that the sender keeps repeating replaces the newer one', async () => {
+  const b = await offered(new Outgoing({ index: 20, seed: 2 }))
+  const older = new Outgoing()
+  for (let count = 0; count < 4; count++) b.offered(older.offer, 0)
+  await settle()
+  assert.deepEqual(b.acks.at(-1)?.lastIncluded, older.file.lastIncluded)
+})
+
 test('a late, older offer of the same leader does not replace the newer one', async () => {
   const newer = new Outgoing({ index: 20, seed: 2 })
   const b = await offered(newer)

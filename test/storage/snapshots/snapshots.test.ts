@@ -89,6 +89,24 @@ for (const [name, makeDisk] of [
   })
 }
 
+test('a held snapshot is kept in place of the one before the newest, until it is released', async () => {
+  const { storage, take, snapshots } = await started()
+  await take(10)
+  await take(15)
+  assert.equal(storage.holdSnapshot({ from: 11, through: 14 }), null)
+  assert.equal(storage.holdSnapshot({ from: 10, through: 14 }), 10)
+  await take(20)
+  await runTurnsUntil(() => snapshots().length === 2)
+  const held = await storage.openSnapshot('held')
+  assert.equal(held?.file.lastIncluded.index, 10)
+  await held.close()
+  storage.holdSnapshot(null)
+  await take(25)
+  await runTurnsUntil(() => snapshots().length === 2)
+  assert.deepEqual(snapshots(), [path(20), path(25)])
+  await storage.close()
+})
+
 test('the two newest snapshots are kept, and an open snapshot stays readable after its removal', async () => {
   const { disk, storage, take, snapshots } = await started()
   await take(10)
