@@ -95,9 +95,15 @@ test('the newest snapshot is used, the one before it is kept, and older ones are
   assert.deepEqual(newest, { id: '2/30', application: 'state at 30' })
   assert.deepEqual(recovered.base, { index: 0, term: 0 })
   assert.equal((await readAll(storage)).length, 40)
+  storage.holdSnapshot(null)
   await storage.close()
   const left = [...files().keys()].filter((path) => path.endsWith('.snapshot'))
   assert.deepEqual(left, [snapshot(20), snapshot(30)])
+})
+
+test('a start removes no snapshot before the node has said which one it holds', async () => {
+  const { storage } = await load(put(await whole(), 10, 1))
+  assert.equal(storage.holdSnapshot({ from: 0, through: 12 }), 10)
 })
 
 test('both parts of the newest snapshot are readable, and the state of an application is detected', async () => {
