@@ -77,7 +77,7 @@ const folders: Readonly<Record<string, Folder>> = {
   },
   storage: { values: ['base/errors.ts', 'json', 'base/sleeper.ts'], types: ['raft', 'node/ports.ts'] },
   peers: {
-    values: ['base/errors.ts', 'json', 'base/schema.ts', 'config/address.ts', 'status'],
+    values: ['base/errors.ts', 'base/without-ids.ts', 'json', 'base/schema.ts', 'config/address.ts', 'status'],
     types: ['raft', ...nodeTypes],
   },
   founding: {
@@ -106,7 +106,7 @@ const folders: Readonly<Record<string, Folder>> = {
     values: ['protocol/machine-report.ts', 'base/errors.ts', 'json', 'base/sleeper.ts'],
     types: ['raft', 'store', 'node/ports.ts', 'node/shared/application-views.ts'],
   },
-  telemetry: { values: ['base/errors.ts'], types: ['raft', 'node', 'store/audit/audit.ts'] },
+  telemetry: { values: ['base/errors.ts', 'base/without-ids.ts'], types: ['raft', 'node', 'store/audit/audit.ts'] },
   config: { values: ['base/errors.ts'], types: ['raft'] },
   api: {
     values: [

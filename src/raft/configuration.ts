@@ -66,11 +66,6 @@ export function memberId(name: string, incarnation: string): NodeId {
   return `${name}~${incarnation.slice(0, 8)}`
 }
 
-/** Replaces the ids in a text with names. The text may be from another node, also one of an earlier release. */
-export function withoutIds(text: string): string {
-  return text.replace(/(?<=[\w.-])~[0-9a-f]{8}\b/g, '')
-}
-
 /** The members with names instead of ids, for users. Names are unique in a configuration. */
 export function withNames({ members }: Configuration): Configuration {
   return { members: members.map(({ id, peerAddress, role }) => ({ id: nodeName(id), peerAddress, role })) }

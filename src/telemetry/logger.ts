@@ -1,7 +1,7 @@
 // Logs events to standard output, one JSON object per line. Secrets are removed by the names of their fields.
 
 import { type DestinationStream, type Level, type Logger, pino, stdSerializers, stdTimeFunctions } from 'pino'
-import { withoutIds } from '../raft/configuration.ts'
+import { withoutIds } from '../base/without-ids.ts'
 import { LogOutput } from './log-output.ts'
 
 export type { Logger }

@@ -1,5 +1,5 @@
-// Which lost members never depart, and which listeners have departed. The leader keeps both in the store, because a lost
-// member cannot report to the next leader.
+// Which lost members never depart, and which listeners have departed. The leader keeps both in the store, because a
+// lost member cannot report to the next leader.
 
 import { isDeepStrictEqual } from 'node:util'
 import { since } from '../../base/cluster-version.ts'
