@@ -25,6 +25,19 @@ export const disk: DiskStatus = {
   room: { freeBytes: 12 * GiB, totalBytes: 40 * GiB },
 }
 
+export const listener: NonNullable<NodeStatus['listener']> = {
+  deliveredIndex: 41,
+  safeIndex: 41,
+  position: 40,
+  lagMs: 0,
+  isHealthy: true,
+  blocked: null,
+  unansweredMs: null,
+  stopsAt: null,
+  missedAgoMs: null,
+  lastAnswer: { status: 204, agoMs: 3000 },
+}
+
 export const application: ApplicationStatus = {
   appliedIndex: 41,
   lagMs: 0,

@@ -42,15 +42,15 @@ export class Activity {
   }
 
   /** Call this every `sampleEveryMs`. */
-  sample({ commitIndex, application }: Pick<NodeStatus, 'commitIndex' | 'application'>): void {
+  sample({ commitIndex, application, listener }: Pick<NodeStatus, 'commitIndex' | 'application' | 'listener'>): void {
     const { sum, count } = this.#latencyMs
     const commits = commitIndex - (this.#lastCommitIndex ?? commitIndex)
+    const index = application?.appliedIndex ?? listener?.deliveredIndex
     const sample = {
       commitsPerSecond: (commits * 1000) / sampleEveryMs,
       commitLatencyMs: count === 0 ? null : sum / count,
       // Without a leader, the state of an application that has applied everything also grows old.
-      applicationLagMs:
-        application !== null && application.appliedIndex >= commitIndex ? 0 : (application?.lagMs ?? null),
+      applicationLagMs: index !== undefined && index >= commitIndex ? 0 : ((application ?? listener)?.lagMs ?? null),
     }
     this.#samples = [...this.#samples, sample].slice(-maxSamples)
     this.#lastCommitIndex = commitIndex

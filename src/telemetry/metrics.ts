@@ -55,13 +55,13 @@ const gauges: readonly (readonly [name: string, help: string, read: Reading])[] 
   ['store_index', 'Index of the last entry that the store has applied.', (status) => status.storeIndex],
   [
     'application_index',
-    'Index of the last command that the application has applied. NaN without an application.',
-    ({ application }) => application?.appliedIndex ?? Number.NaN,
+    'Index of the last command that the application has applied, or through which the listener has every command. NaN without either.',
+    ({ application, listener }) => application?.appliedIndex ?? listener?.deliveredIndex ?? Number.NaN,
   ],
   [
     'application_lag_seconds',
-    'How far the application lags behind the log. NaN until it first catches up, or if there is none.',
-    ({ application }) => (application?.lagMs ?? Number.NaN) / 1000,
+    'How far the application or listener lags behind the log. NaN until it first catches up, or if there is none.',
+    ({ application, listener }) => ((application ?? listener)?.lagMs ?? Number.NaN) / 1000,
   ],
   ['first_index', 'Index of the first entry that the log holds.', (status) => status.firstIndex],
   ['last_index', 'Index of the last entry of the log.', (status) => status.lastIndex],
@@ -209,7 +209,10 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
   })
   // A counter that begins with its first event hides that event from `increase`.
   for (const reason of leaderChangeReasons) leaderChanges.inc({ reason }, 0)
-  const applied = counter('commands_applied_total', 'Commands that the application has applied.')
+  const applied = counter(
+    'commands_applied_total',
+    'Commands that the application has applied, or that the listener has acknowledged.',
+  )
   const syncSeconds = histogram('sync_duration_seconds', 'Time to make a write durable (write and fdatasync).')
   const commitSeconds = histogram(
     'commit_duration_seconds',
@@ -222,7 +225,7 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
   )
   const applicationSeconds = histogramByOutcome(
     'application_request_duration_seconds',
-    'Time that the application takes to answer a request with commands.',
+    'Time that the application or listener takes to answer a request with commands.',
     deliveryOutcomes,
   )
   const snapshotsSent = counter('snapshots_sent_total', 'Snapshots that this node has sent to other members.')

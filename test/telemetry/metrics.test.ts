@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { LostLeader } from '../../src/raft/work.ts'
+import { Activity } from '../../src/telemetry/activity.ts'
 import { createMetrics, type Metrics } from '../../src/telemetry/metrics.ts'
-import { nodeStatus, setAside, troubledFleet, withInstances } from '../statuses.ts'
+import { listener, nodeStatus, setAside, troubledFleet, withInstances } from '../statuses.ts'
 import { lint, parseExposition } from './exposition.ts'
 import { counters, status } from './fake-node.ts'
 
@@ -20,6 +21,20 @@ async function values(metrics: Metrics): Promise<ReadonlyMap<string, number>> {
   const samples = parseExposition((await metrics.render()).body).flatMap((family) => family.samples)
   return new Map(samples.map(({ name, labels, value }) => [[name, ...Object.values(labels)].join(' '), value]))
 }
+
+it('the metrics and the samples show how far a listener is', async () => {
+  const behind = nodeStatus({ application: null, listener: { ...listener, deliveredIndex: 30, lagMs: 2500 } })
+  const found = await values(metricsOf(() => behind))
+  assert.equal(found.get('raft_sidecar_application_index'), 30)
+  assert.equal(found.get('raft_sidecar_application_lag_seconds'), 2.5)
+  const activity = new Activity()
+  activity.sample(behind)
+  activity.sample({ ...behind, commitIndex: 30 })
+  assert.deepEqual(
+    activity.view().samples.map(({ applicationLagMs }) => applicationLagMs),
+    [2500, 0],
+  )
+})
 
 describe('metrics', () => {
   const expected: readonly (readonly [string, number])[] = [
