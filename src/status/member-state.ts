@@ -43,7 +43,32 @@ export function applicationState(member: Member, status: Status) {
 export function listenerState(id: string, listener: NonNullable<Status['listener']>, status: Status) {
   if (listener.blocked !== null || hasProblem(id, 'listener-failing', status)) return 'fails'
   if (listener.missedAgoMs !== null) return 'missed'
+  if (listener.lastAnswer === null) return 'not called yet'
   return progressOf(listener.lagMs, listener.deliveredIndex, status)
+}
+
+/** Without a member, these problems are about the node that reports them, and not about the whole cluster. */
+const ownProblems: readonly ProblemName[] = [
+  'disk-full',
+  'disk-stalled',
+  'disk-nearly-full',
+  'disk-slow',
+  'command-rejected',
+  'application-blocked',
+  'application-hung',
+  'application-behind',
+  'listener-failing',
+  'listener-missed',
+  'listener-behind',
+]
+
+export function membersWithProblem({ id, problems }: Status): ReadonlySet<string> {
+  return new Set(
+    problems.flatMap(({ name, member, others = [] }) => {
+      if (member !== null) return [member, ...others]
+      return ownProblems.includes(name) ? [id, ...others] : others
+    }),
+  )
 }
 
 function progressOf(lagMs: number | null, index: number, { commitIndex }: Status) {

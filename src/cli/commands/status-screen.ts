@@ -2,7 +2,8 @@
 // node.
 
 import type { Member, Status } from '../../client/client.ts'
-import { applicationState, isLost, isNoticeable, listenerState } from '../../status/member-state.ts'
+import { joinEqualProblems } from '../../status/equal-problems.ts'
+import { applicationState, isLost, isNoticeable, listenerState, membersWithProblem } from '../../status/member-state.ts'
 import { columns, printable } from '../terminal.ts'
 import { comparisonOf, oldRulesOf, versionsDiffer } from './instances.ts'
 import { age, byZone, fewMembers, inOrder } from './member-table.ts'
@@ -34,7 +35,8 @@ export function statusScreen(status: Status, nowMs: number): string {
   const below = ['', ...memberReports(status, maxMembers.status, nowMs), '', ...columns(facts)]
   // Two lines above the problems, one that counts the rest, and the prompt of the shell.
   let room = screen.lines - below.length - 4
-  const [worst] = status.problems
+  const problems = joinEqualProblems(status)
+  const [worst] = problems
   const roomForQueues = room - (worst === undefined ? 0 : problemLines(worst, nowMs).length)
   // The table has an empty line, a heading, and a line that counts the rest.
   const rows = queues.length <= roomForQueues - 2 ? queues.length : Math.max(roomForQueues - 3, 0)
@@ -42,7 +44,7 @@ export function statusScreen(status: Status, nowMs: number): string {
   room -= table.length
   const shown: string[] = []
   let hidden = 0
-  for (const [at, problem] of status.problems.entries()) {
+  for (const [at, problem] of problems.entries()) {
     const lines = problemLines(problem, nowMs)
     room -= lines.length
     if (room >= 0 || at === 0) shown.push(...lines)
@@ -164,8 +166,8 @@ function queueState(queue: Queue): string {
 
 /** The members side by side, with what each says about itself. Of many, the healthy and the lost ones are counted. */
 function memberReports(status: Status, maxRows: number, nowMs: number): readonly string[] {
-  const { members, problems } = status
-  const named = new Set(problems.flatMap(({ member, others = [] }) => [member, ...others]))
+  const { members } = status
+  const named = membersWithProblem(status)
   const isFixed = ({ role, self }: Member) => role === 'voter' || self || members.length <= fewMembers
   const fixed = inOrder(members).filter(isFixed)
   const rest = members.filter((member) => !isFixed(member))
@@ -203,7 +205,7 @@ function reportOf(member: Member, status: Status, nowMs: number): readonly strin
   if (report === null) return [name, '-', ...unknown]
   const missing = lag === null ? '-' : isNoticeable(lagMs) ? `${lag} entries` : 'nothing'
   const state = report.listener
-    ? `listener ${stateText(listenerState(member.id, report.listener, status), report.listener.lagMs)}`
+    ? listenerCell(listenerState(member.id, report.listener, status), report.listener.lagMs)
     : stateText(applicationState(member, status), report.application?.lagMs ?? null)
   const version = report.instance?.knownVersion ?? null
   return [
@@ -217,6 +219,11 @@ function reportOf(member: Member, status: Status, nowMs: number): readonly strin
   ]
 }
 
+function listenerCell(state: ReturnType<typeof listenerState>, lagMs: number | null): string {
+  // With the word "listener", that row would be wider than the screen.
+  return state === 'not called yet' ? state : `listener ${stateText(state, lagMs)}`
+}
+
 function freeDisk({ isFull, isStalled, room }: Status['disk']): string {
   if (isFull) return 'FULL'
   if (isStalled) return 'NO ANSWER'
@@ -225,7 +232,9 @@ function freeDisk({ isFull, isStalled, room }: Status['disk']): string {
 
 function stateText(state: ReturnType<typeof applicationState | typeof listenerState>, lagMs: number | null): string {
   if (state === 'behind') return `${duration(Math.round((lagMs ?? 0) / 1000))} behind`
-  return state === 'ok' || state === 'none' || state === 'catches up' ? state : state.toUpperCase()
+  return state === 'ok' || state === 'none' || state === 'catches up' || state === 'not called yet'
+    ? state
+    : state.toUpperCase()
 }
 
 export function size(bytes: number): string {

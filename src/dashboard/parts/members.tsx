@@ -1,7 +1,7 @@
 // The members of the cluster. Of many, the voters, this node and the first ones with a problem get a row, and all are
 // counted by zone.
 
-import { applicationState, isLost, isNoticeable, listenerState } from '../../status/member-state.ts'
+import { applicationState, isLost, isNoticeable, listenerState, membersWithProblem } from '../../status/member-state.ts'
 import { linkTo } from '../address.ts'
 import type { Member, Status } from '../node/answers.ts'
 import { age, count, duration, plural, size } from '../words.ts'
@@ -16,8 +16,8 @@ type Kind = 'voter' | 'well' | 'joining' | 'ill' | 'lost'
 type Zone = readonly [name: string, members: readonly Member[]]
 
 export function Members({ status, showsAll }: { readonly status: Status; readonly showsAll: boolean }) {
-  const { members, problems, maxVoters } = status
-  const named = new Set(problems.flatMap(({ member, others = [] }) => [member, ...others]))
+  const { members, maxVoters } = status
+  const named = membersWithProblem(status)
   const kindOf = (member: Member): Kind => {
     if (member.role === 'voter') return 'voter'
     if (isLost(member)) return 'lost'
@@ -138,10 +138,11 @@ function progressWords(lagMs: number | null) {
   return { ok: 'up to date', 'catches up': 'catching up', behind: `${duration(lagMs ?? 0)} behind` }
 }
 
-function listenerOf({ id, report }: Member, status: Status) {
+export function listenerOf({ id, report }: Member, status: Status) {
   if (!report?.listener) return 'none'
   return {
     fails: <Badge tone="warning">gets no commands</Badge>,
+    'not called yet': 'not called yet',
     missed: <Badge tone="warning">has missed commands</Badge>,
     ...progressWords(report.listener.lagMs),
   }[listenerState(id, report.listener, status)]

@@ -7,6 +7,7 @@ import {
   application,
   disk,
   fleet,
+  listener,
   machine,
   member,
   queue,
@@ -56,6 +57,36 @@ Application  none
 Snapshot     through entry 30, 1234 bytes
 Data         4.0 KiB of 1.0 GiB, 12 keys, 0 schedules
 `,
+    )
+  })
+
+  it('a listener is "not called yet" until it has answered, unless its release does not report that', () => {
+    const { lastAnswer: _, ...old } = listener
+    const fresh = { ...listener, lastAnswer: null }
+    const members = [fresh, listener, old].map((each, at) =>
+      member(`n${at + 1}`, { report: report({ listener: each }) }),
+    )
+    const screen = statusScreen(statusOf({ members, listener: fresh }), nowMs)
+    assert.match(screen, /^n1 .* not called yet .*\nn2 .* listener ok .*\nn3 .* listener ok /m)
+    assert.match(screen, /a listener, not called yet,/)
+  })
+
+  it('equal problems of several members are shown once, and another cause is shown apart', () => {
+    const failing = (n: number) => ({ ...listener, blocked: `http://app:808${n} answered ${n === 3 ? 404 : 500}` })
+    const members = [1, 2, 3, 4].map((n) => member(`n${n}`, { report: report({ listener: failing(n) }) }))
+    const status = statusOf({ members, listener: failing(1) })
+    assert.deepEqual(
+      statusScreen(status, nowMs)
+        .replace(/\s+/g, ' ')
+        .match(/(?<=WARNING ).*?(?= \(For)/g),
+      [
+        'The listener gets no commands: http://app:8081 answered 500. n2 and n4 have the same problem.',
+        'The listener of n3 gets no commands: http://app:8083 answered 404.',
+      ],
+    )
+    assert.deepEqual(
+      status.problems.map(({ member }) => member),
+      [null, 'n2', 'n3', 'n4'],
     )
   })
 
