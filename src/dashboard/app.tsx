@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
+import { membersWithProblem } from '../status/member-state.ts'
 import { type Address, go, linkTo, useAddress } from './address.ts'
 import { AccessContext } from './node/access.ts'
 import type { Caller, Status } from './node/answers.ts'
@@ -69,6 +70,7 @@ export function App() {
     name === 'application'
       ? status.value !== undefined && hasApplication(status.value)
       : seesJobs || name === '' || name === 'cluster'
+  const hasProblem = status.value !== undefined && membersWithProblem(status.value).has(status.value.id)
   const isReady = status.value !== undefined && (seesJobs || caller.error !== null)
   return (
     <AccessContext.Provider value={access}>
@@ -95,7 +97,10 @@ export function App() {
           />
         )}
         <div class="who">
-          <span class={isLost ? 'dot critical' : 'dot good'} title="The node that serves this page">
+          <span
+            class={`dot ${isLost ? 'critical' : hasProblem ? 'warning' : 'good'}`}
+            title={`The node that serves this page${hasProblem ? ' has a problem' : ''}`}
+          >
             {status.value?.id}
           </span>
           {token.get() !== null && caller.value && (
@@ -135,7 +140,7 @@ function viewOf({ path, query }: Address, status: Status, seesJobs: boolean): Co
     return hasApplication(status) ? (
       <Application status={status} query={query} />
     ) : (
-      <Nothing>No member reports an application. APP_URL gives a node one.</Nothing>
+      <Nothing>No member reports an application. APP_WEBHOOK_URL or APP_URL gives a node one.</Nothing>
     )
   if (!seesJobs) return <Nothing>This address shows only the status. For jobs, open the address of API_LISTEN.</Nothing>
   if (section === 'search') return <Search query={query} />

@@ -11,24 +11,13 @@ import { startSeats } from '../cli/seats.ts'
 import { notebook } from '../cluster/machine/notebook.ts'
 import { patiently, Stage } from '../cluster/machine/stage.ts'
 import { skip } from './browser.ts'
-import { flawsOf, rowsOf, sees, usePages } from './pages.ts'
+import { assertFlawless, rowsOf, sees, usePages } from './pages.ts'
 
 const openPage = usePages()
 const markup = '<img src=x onerror=alert(1)>'
 
 function button(page: Page, name: string) {
   return page.getByRole('button', { name, exact: true })
-}
-
-async function assertFlawless(page: Page): Promise<void> {
-  for (const [colorScheme, width] of [
-    ['dark', 360],
-    ['light', 1280],
-  ] as const) {
-    await page.emulateMedia({ colorScheme })
-    await page.setViewportSize({ width, height: 800 })
-    assert.deepEqual(await flawsOf(page), [], colorScheme)
-  }
 }
 
 test('an operator follows a problem to the answers that differ, and repairs the instance', { skip }, async (t) => {
@@ -131,7 +120,7 @@ test('only an operator can skip a rejected command, and STATUS_LISTEN shows no c
   const withoutToken = await openPage(t, `http://${statusListen}/#/application`)
   for (const text of [title, 'To see the command, open the address of API_LISTEN.', 'outvoted'])
     await sees(withoutToken, text)
-  assert.doesNotMatch(await withoutToken.locator('main').innerHTML(), /D1|bob|Skip…|Recent commands/)
+  assert.doesNotMatch(await withoutToken.locator('main').innerHTML(), /D1|bob|Skip…|Recent commands|Deliveries/)
 
   for (const role of roles) {
     const page = await openPage(t, `${n2.apiUrl}/#/application`)
@@ -139,6 +128,8 @@ test('only an operator can skip a rejected command, and STATUS_LISTEN shows no c
     await page.keyboard.press('Enter')
     for (const text of [title, `{"user":"${markup}"}`, `${markup} names no seat`, '"sold to bob"'])
       await sees(page, text)
+    await page.locator('summary', { hasText: '422 rejected' }).first().click()
+    await page.locator('.exchange pre').getByText('names no seat').waitFor()
     const buttons = await page.locator('main button').allTextContents()
     assert.deepEqual(buttons, role === 'operator' ? ['Skip…', 'Repair n3…', 'Accept…'] : [], role)
     if (role !== 'operator') continue

@@ -49,3 +49,14 @@ export async function flawsOf(page: Page): Promise<readonly string[]> {
     violations.map(({ id, nodes }) => id + ' ' + nodes[0].html + nodes[0].failureSummary))`)
   return (await page.evaluate('document.documentElement.scrollWidth > innerWidth')) ? [...found, 'too wide'] : found
 }
+
+export async function assertFlawless(page: Page): Promise<void> {
+  for (const [colorScheme, width] of [
+    ['dark', 360],
+    ['light', 1280],
+  ] as const) {
+    await page.emulateMedia({ colorScheme })
+    await page.setViewportSize({ width, height: 800 })
+    assert.deepEqual(await flawsOf(page), [], colorScheme)
+  }
+}

@@ -7,19 +7,17 @@ import { waitText } from '../../src/cli/commands/workflow-words.ts'
 import { timeLeft } from '../../src/dashboard/words.ts'
 import type { MemberReport } from '../../src/node/contract.ts'
 import { applicationState } from '../../src/status/member-state.ts'
-import { application, fleet, member, report, setAside, sinceMs, statusOf, withInstances } from '../statuses.ts'
-
-const listener = {
-  deliveredIndex: 41,
-  safeIndex: 41,
-  position: 41,
-  lagMs: 0,
-  isHealthy: true,
-  blocked: null,
-  unansweredMs: null,
-  stopsAt: null,
-  missedAgoMs: null,
-}
+import {
+  application,
+  fleet,
+  listener,
+  member,
+  report,
+  setAside,
+  sinceMs,
+  statusOf,
+  withInstances,
+} from '../statuses.ts'
 
 function silentFor(forMs: number) {
   return { application: { ...application, unanswered: { index: 42, forMs } } }

@@ -22,7 +22,7 @@ interface ProblemsProps {
 }
 
 export function isAboutApplication({ name }: Pick<Problem, 'name'>): boolean {
-  return /^(application|command|instances?|machine|outbox|repair|replay|results)-/.test(name)
+  return /^(application|command|instances?|listener|machine|outbox|repair|replay|results)-/.test(name)
 }
 
 /** The node puts the worst one first. */

@@ -1,5 +1,6 @@
-// The first view: what is wrong, the queues, and the members.
+// The first view: what is wrong, the queues, and the members. Without jobs, the commands come before the queues.
 
+import { joinEqualProblems } from '../../status/equal-problems.ts'
 import { go, jobsLink, linkTo, type Query, queueLink } from '../address.ts'
 import { useAccess } from '../node/access.ts'
 import type { HistoryResponse, JobState, QueueStatus, Status } from '../node/answers.ts'
@@ -14,6 +15,8 @@ import { QueueState } from '../parts/queue-state.tsx'
 import { SearchBox } from '../parts/search-box.tsx'
 import { type Column, Count, Table } from '../parts/table.tsx'
 import { capital, clock, count, duration, plural, size, sum } from '../words.ts'
+import { hasDeliveries } from './application/application.tsx'
+import { RecentCommands } from './application/commands.tsx'
 
 const maxQueues = 50
 
@@ -24,6 +27,8 @@ export function statusQueryOf({ queues }: Query): Query {
 export function Overview({ status, query }: { readonly status: Status; readonly query: Query }) {
   const { problems, store } = status
   const selected = store?.selected
+  const { seesJobs } = useAccess()
+  const isWithoutJobs = selected?.queues === 0 && !query.queues
   return (
     <>
       <h1 class="unseen">Overview</h1>
@@ -37,8 +42,16 @@ export function Overview({ status, query }: { readonly status: Status; readonly 
           <Icon name="good" /> {status.diagnosis}
         </p>
       )}
-      <Problems problems={problems} />
-      {selected && (
+      <Problems problems={joinEqualProblems(status)} />
+      {isWithoutJobs && seesJobs && (
+        <RecentCommands
+          status={status}
+          query={{}}
+          isBrief
+          aside={hasDeliveries(status) && <a href={linkTo(['application'])}>See deliveries</a>}
+        />
+      )}
+      {selected && !isWithoutJobs && (
         <Facts
           kind="figures"
           facts={(['waiting', 'delayed', 'running', 'failed'] as const).map((state) => [

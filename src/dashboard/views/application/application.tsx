@@ -1,5 +1,6 @@
-// The application: its instances, what they reject or disagree on, and the recent commands.
+// The application: its instances or listeners, what they reject or disagree on, the deliveries, and the commands.
 
+import { joinEqualProblems } from '../../../status/equal-problems.ts'
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
 import type { Member, Status } from '../../node/answers.ts'
@@ -10,24 +11,39 @@ import { Table } from '../../parts/table.tsx'
 import { capital, count, duration, shortCount } from '../../words.ts'
 import { useCommandRate } from './command-rate.ts'
 import { RecentCommands, RejectedCommands } from './commands.tsx'
+import { Deliveries } from './deliveries.tsx'
 import { Differences } from './differences.tsx'
+import { Listeners } from './listeners.tsx'
 
-export function hasApplication({ application, members }: Status): boolean {
+export function hasApplication(status: Status): boolean {
+  return hasHooks(status) || hasListeners(status)
+}
+
+export function hasDeliveries({ application, listener }: Status): boolean {
+  return application !== null || listener !== undefined
+}
+
+function hasListeners({ listener, members }: Status): boolean {
+  return listener !== undefined || members.some(({ report }) => report?.listener)
+}
+
+function hasHooks({ application, members }: Status): boolean {
   return application !== null || members.some(({ report }) => report?.application)
 }
 
 export function Application({ status, query }: { readonly status: Status; readonly query: Query }) {
   const { seesJobs } = useAccess()
-  const rate = useCommandRate(status.application !== null)
-  const { machine, problems } = status
+  const delivers = hasDeliveries(status)
+  const rate = useCommandRate(delivers)
+  const { machine } = status
   const isHeldBack = machine !== undefined && machine.newestVersion > machine.version
   return (
     <>
       <Title name="Application" />
-      <Problems problems={problems.filter(isAboutApplication)} isInApplication />
+      <Problems problems={joinEqualProblems(status).filter(isAboutApplication)} isInApplication />
       <RejectedCommands status={status} />
       <Differences status={status} />
-      {status.application !== null && (
+      {delivers && (
         <Facts
           kind="figures"
           facts={[
@@ -37,24 +53,30 @@ export function Application({ status, query }: { readonly status: Status; readon
           ]}
         />
       )}
-      <Instances status={status} />
+      {hasListeners(status) && <Listeners status={status} members={ranked(status)} />}
+      {hasHooks(status) && <Instances status={status} />}
       <Repairs repairs={machine?.repairs ?? []} />
+      {seesJobs && delivers && <Deliveries status={status} query={query} />}
       {seesJobs && <RecentCommands status={status} query={query} />}
     </>
   )
 }
 
-function Instances({ status }: { readonly status: Status }) {
-  const unknown = <span class="zero">–</span>
+function ranked(status: Status): readonly Member[] {
   const named = new Set(
     status.problems.filter(isAboutApplication).flatMap(({ member, others = [] }) => [member, ...others]),
   )
   const rank = ({ id, self, role }: Member) => (role === 'voter' ? 0 : self || named.has(id) ? 1 : 2)
+  return status.members.toSorted((a, b) => rank(a) - rank(b))
+}
+
+function Instances({ status }: { readonly status: Status }) {
+  const unknown = <span class="zero">–</span>
   return (
     <Card title="Instances">
       <Table
         label="Instances"
-        rows={status.members.toSorted((a, b) => rank(a) - rank(b))}
+        rows={ranked(status)}
         keyOf={({ id }) => id}
         columns={[
           {

@@ -1,5 +1,6 @@
 // Commands of the application: the recent ones, and one that an instance rejects.
 
+import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { linkTo, type Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
@@ -14,11 +15,25 @@ import { names } from '../../words.ts'
 
 /** The log can be read only forwards, and jobs and keys have entries in it, too. */
 const entriesPerPage = 100
-const maxRows = 15
 
-export function RecentCommands({ status, query }: { readonly status: Status; readonly query: Query }) {
-  const { storeIndex, firstIndex } = status
+interface RecentProps {
+  readonly status: Status
+  readonly query: Query
+  /** Only the newest few, without links to earlier ones. */
+  readonly isBrief?: boolean
+  readonly aside?: ComponentChildren
+}
+
+export function RecentCommands({ status, query, isBrief = false, aside }: RecentProps) {
+  const { storeIndex, firstIndex, listener } = status
+  const maxRows = isBrief ? 5 : 15
   const errors = new Map(status.machine?.failedCommands?.map(({ index, message }) => [index, message]))
+  const stateOf = ({ skipped, index }: CommandPage['commands'][number]) => {
+    if (skipped || errors.has(index)) return <Badge tone="warning">{skipped ? 'skipped' : 'failed'}</Badge>
+    return (
+      listener !== undefined && index > listener.deliveredIndex && <Badge tone="waiting">waits for the listener</Badge>
+    )
+  }
   const through = Math.min(Math.trunc(Number(query.through)) || storeIndex, storeIndex)
   const [span, setSpan] = useState(entriesPerPage)
   const after = Math.max(through - span, firstIndex - 1)
@@ -30,7 +45,7 @@ export function RecentCommands({ status, query }: { readonly status: Status; rea
     if (isCut) setSpan(Math.ceil(span / 2))
   }, [isCut, path])
   return (
-    <Card title={query.through === undefined ? 'Recent commands' : `Commands through entry ${through}`}>
+    <Card title={query.through === undefined ? 'Recent commands' : `Commands through entry ${through}`} aside={aside}>
       <Loaded live={live}>
         {(page) => {
           const commands = page.commands.filter(({ index }) => index <= through)
@@ -40,9 +55,11 @@ export function RecentCommands({ status, query }: { readonly status: Status; rea
             <>
               {rows.length === 0 ? (
                 <Empty>
-                  {through < firstIndex
-                    ? 'The log of this node no longer holds these entries.'
-                    : `The entries ${after + 1} to ${through} hold no command.`}
+                  {isBrief
+                    ? 'The newest entries of the log hold no command.'
+                    : through < firstIndex
+                      ? 'The log of this node no longer holds these entries.'
+                      : `The entries ${after + 1} to ${through} hold no command.`}
                 </Empty>
               ) : (
                 <Table
@@ -60,19 +77,13 @@ export function RecentCommands({ status, query }: { readonly status: Status; rea
                         </>
                       ),
                     },
-                    rows.some(({ skipped, index }) => skipped || errors.has(index)) && {
-                      name: 'State',
-                      cell: ({ skipped, index }) =>
-                        (skipped || errors.has(index)) && (
-                          <Badge tone="warning">{skipped ? 'skipped' : 'failed'}</Badge>
-                        ),
-                    },
+                    rows.some(stateOf) && { name: 'State', cell: stateOf },
                     { name: 'Index', kind: 'number', cell: ({ index }) => index },
                     { name: 'When', kind: 'number', cell: ({ timestamp }) => <Time at={timestamp} /> },
                   ]}
                 />
               )}
-              {(query.through !== undefined || earlier >= firstIndex) && (
+              {!isBrief && (query.through !== undefined || earlier >= firstIndex) && (
                 <p class="foot">
                   {query.through !== undefined && <a href={linkTo(['application'])}>Newest commands</a>}
                   {earlier >= firstIndex && (

@@ -1,5 +1,6 @@
 // The cluster: its members, this node, its store, and what has happened.
 
+import { joinEqualProblems } from '../../../status/equal-problems.ts'
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
 import type { Status, Store } from '../../node/answers.ts'
@@ -25,7 +26,7 @@ export function Cluster({ status, query }: { readonly status: Status; readonly q
         <a href={`${base}readyz?verbose`}>readyz</a>
         {seesJobs && <a href={`${base}openapi.json`}>openapi.json</a>}
       </Title>
-      <Problems problems={status.problems.filter(({ remedies }) => remedies === undefined)} />
+      <Problems problems={joinEqualProblems(status).filter(({ remedies }) => remedies === undefined)} />
       <Members status={status} showsAll={query.members === 'all'} />
       <div class="halves">
         <Card title="This node">

@@ -1,0 +1,50 @@
+// The listener of each member: how far it is, and what it has last answered.
+
+import type { Member, Status } from '../../node/answers.ts'
+import { Badge, Card } from '../../parts/card.tsx'
+import { listenerOf } from '../../parts/members.tsx'
+import { Table } from '../../parts/table.tsx'
+import { duration } from '../../words.ts'
+
+export function Listeners({ status, members }: { readonly status: Status; readonly members: readonly Member[] }) {
+  const unknown = <span class="zero">–</span>
+  return (
+    <Card title="Listeners">
+      <Table
+        label="Listeners"
+        rows={members}
+        keyOf={({ id }) => id}
+        columns={[
+          {
+            name: 'Member',
+            kind: 'main',
+            cell: ({ id, self }) => (
+              <div class="named">
+                <strong>{id}</strong>
+                {self && <small>this node</small>}
+              </div>
+            ),
+          },
+          {
+            name: 'State',
+            cell: (member) =>
+              member.reachable && member.report ? (
+                listenerOf(member, status)
+              ) : (
+                <Badge tone="warning">does not report</Badge>
+              ),
+          },
+          { name: 'Position', kind: 'number', cell: ({ report }) => report?.listener?.position ?? unknown },
+          { name: 'Last answer', kind: 'number', cell: (member) => lastAnswerOf(member) ?? unknown },
+        ]}
+      />
+    </Card>
+  )
+}
+
+/** The age in the report of an unreachable member is out of date. */
+function lastAnswerOf({ reachable, report }: Member): string | null {
+  const answer = report?.listener?.lastAnswer
+  if (!answer || !reachable) return null
+  return `HTTP ${answer.status}, ${answer.agoMs < 1000 ? 'now' : `${duration(answer.agoMs)} ago`}`
+}
