@@ -241,7 +241,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   program.commandsGroup('Commands of the application:')
 
-  timed('propose', 'propose one command, and wait until this node has applied it')
+  timed('propose', 'propose one command, and wait until this node has applied it; for a listener, add --wait delivered')
     .argument('[json]', 'the command, any JSON value, or - for standard input')
     .option('--bytes-file <path>', 'propose the content of this file as opaque bytes; - is standard input')
     .option(

@@ -147,9 +147,10 @@ async function whyNotDelivered(client: Client, leftMs: number): Promise<string |
     await client.barrier({ wait: 'delivered', timeoutMs })
     return null
   } catch (error) {
-    // Waiting does not help with a node of an earlier release.
-    if (hasCode(error, 'invalid-parameter')) throw error
-    return messageOf(error)
+    if (!hasCode(error, 'invalid-parameter')) return messageOf(error)
+    const message =
+      'Cannot wait for the listener: this node is older than release 0.8. Upgrade it, or leave out --delivered'
+    throw new CliFailure(cliExitCodes.refused, 'invalid-parameter', message)
   }
 }
 

@@ -17,6 +17,9 @@ interface DeliveriesOptions {
 const shownCommands = 3
 const shownLength = 100
 
+/** An error that says no more than the line with the answer. */
+const onlyTheAnswer = /^The application answered \d+( "([^"\\]|\\.)*")?$/
+
 const outcomes: Readonly<Record<Delivery['outcome'], string>> = {
   taken: 'taken',
   elsewhere: 'at another position',
@@ -82,7 +85,7 @@ function describe(delivery: Delivery, sent: readonly string[]): string {
     `${at}  ${what} (after ${after}${missed ? ', with `missed`' : ''}): ${outcomes[delivery.outcome]}${repeats}`,
     ...sent.map((line) => `  sent    ${line}`),
     `  answer  ${took}${answer ? `: ${oneLine(answer)}` : ''}`,
-    ...(error === null ? [] : [`  error   ${oneLine(error)}`]),
+    ...(error === null || onlyTheAnswer.test(error) ? [] : [`  error   ${oneLine(error)}`]),
   ].join('\n')
 }
 

@@ -46,7 +46,7 @@ test('a failing listener halts `status --wait --delivered`, and `deliveries` sho
 
   const { stdout } = await run('deliveries')
   assert.match(stdout, /: taken\n {2}sent .*x…x.*\n {2}answer {2}200 .*\n.*attempts since/)
-  assert.match(stdout, /{"price":1.10}\n {2}answer {2}500 after \d+ ms: No such table\n/)
+  assert.match(stdout, /{"price":1.10}\n {2}answer {2}500 after \d+ ms: No such table\n$/)
   assert.ok((await run(`deliveries ${first}`)).stdout.includes(long))
   for (const filter of ['--failed', '--limit 1', index]) {
     const { status, sent } = JSON.parse((await run(`deliveries --json ${filter}`)).stdout)

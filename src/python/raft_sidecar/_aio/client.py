@@ -309,7 +309,9 @@ class AsyncSidecar:
         request = Request("GET", "/v1/barrier", {"mode": mode, "wait": wait}, is_for_first=True)
         return Answer(await self._cores().caller.call(request, timeout))
 
-    async def skip(self, index: int, *, force: bool = False, strict: bool = False, timeout: Duration = TIMEOUT) -> Answer:
+    async def skip(
+        self, index: int, *, force: bool = False, strict: bool = False, timeout: Duration = TIMEOUT
+    ) -> Answer:
         """Skips a command that applications reject, on every node. `strict` refuses if a listener may have taken it."""
         query = {"force": "true" if force else None, "strict": "true" if strict else None}
         request = Request("POST", f"/v1/commands/{index:d}/skip", query)
