@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { Webhook } from 'standardwebhooks'
 import { until } from '../../../scripts/harness/until.ts'
+import { command } from '../../cluster/kit/command.ts'
 import { page, recipe, startService } from './comments-service.ts'
 import { whyNoPostgresql } from './postgresql-server.ts'
 import { printedBlocks, secret } from './recipe-cluster.ts'
@@ -93,6 +94,20 @@ test('the recipe for PostgreSQL works', { skip: whyNoPostgresql }, async (t) => 
     const conflict = `409 ${JSON.stringify({ position: index, positionTimestamp: timestamp })}`
     assert.deepEqual(answers.map(({ status, body }) => `${status} ${body}`).sort(), ['204 ', conflict, conflict])
     assert.deepEqual(await database.query('SELECT id FROM comments'), [{ id: String(index) }])
+  })
+
+  await t.test('the listener passes check-hooks', async () => {
+    await emptyDatabase()
+    const options = ['--allow-reset', '--timeout-ms', '60000', '--command', '{"page":"home","text":"number {n}"}']
+    const { exitCode, out, error } = await command(
+      node,
+      'check-hooks',
+      '--listener',
+      `${url}/raft/commands`,
+      ...options,
+    )
+    assert.equal(exitCode, 0, out + error)
+    assert.match(out, / 0 failed, 0 skipped/)
   })
 
   assert.deepEqual([...application.surprises, ...cluster.surprises], [])
