@@ -118,7 +118,7 @@ test('a member that was lost for a day no longer holds the log, and its listener
     scene.grow(1)
     const absent = scene.members[3] as Host
     untilDelivered(scene, propose(scene, leader).index)
-    absent.listener.hasMissed = false
+    absent.listener.inbox.hasMissed = false
     absent.losePower()
     proposeMany(scene, leader)
     scene.until(

@@ -104,8 +104,11 @@ export interface Profile extends NodeSettings {
   readonly calmReplaceAfterMs: number
   /** Application of every member. Null: the members have none. */
   readonly app: AppProfile | null
-  /** Listener of every member. A strict one answers a repeat with its position. Null: the members have none. */
-  readonly listener: 'plain' | 'strict' | null
+  /**
+   * Listener of every member, or null. A plain one takes every request. A strict one saves its position, and accepts a
+   * gap of which it is told. A stamped one follows the manual: it accepts no gap, and also names its last timestamp.
+   */
+  readonly listener: 'plain' | 'strict' | 'stamped' | null
   readonly network: NetworkOptions
   /**
    * Mean duration of a sync. In a slow cluster it comes close to the election timeout, and stays there when the faults
@@ -271,6 +274,10 @@ function withSessions(long: Profile, without: readonly string[]): Profile {
   }
 }
 
+function drawListener(random: Random): Profile['listener'] {
+  return random.chance(0.5) ? null : random.pick(['plain', 'strict', 'stamped'] as const)
+}
+
 function drawShortProfile(seed: number, without: readonly string[]): Profile {
   const random = new Random(seed, 'profile')
   const share = random.pick([0.1, 0.2, 0.4])
@@ -296,7 +303,7 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
     safetyMs: (app?.deviation ? 1200 : 700) * tickMs,
     calmReplaceAfterMs: 500 * tickMs,
     app,
-    listener: app === null ? new Random(seed, 'listener').pick([null, null, 'plain', 'strict'] as const) : null,
+    listener: app === null ? drawListener(new Random(seed, 'listener')) : null,
     network: {
       latencyMs: random.pick([0.1, 0.5, 2]),
       jitterMs: random.pick([0.1, 1, 4]),

@@ -12,6 +12,7 @@ import { Inspector } from './instances/inspector.ts'
 import { Releases } from './instances/releases.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { SnapshotCounts } from './invariants/snapshots.ts'
+import { followAdvice } from './listeners/advice.ts'
 import type { Member } from './member.ts'
 import type { SituationCounts } from './model/findings.ts'
 import { Nemesis } from './nemesis.ts'
@@ -143,7 +144,7 @@ class Simulation {
         })
     }
     const isWell = () => {
-      for (const { listener, node } of core) listener?.followAdvice(node?.status().listener?.blocked)
+      for (const member of core) followAdvice(member, core)
       return unproved === 0 && this.#clients.isIdle && core.every((member) => member.isAt(this.#invariants.commitIndex))
     }
     this.#runUntil(isWell, 'progress without faults', core)
@@ -196,11 +197,12 @@ class Simulation {
   #describe(core: readonly Member[]): string {
     const states = core.map((member) => {
       if (member.node === null) return `${member.id} ${member.isRunning ? 'is starting' : 'is down'}`
-      const { role, term, commitIndex, storeIndex, application, firstIndex, lastIndex } = member.node.status()
+      const { role, term, commitIndex, storeIndex, application, listener, firstIndex, lastIndex } = member.node.status()
       const compacted = member.hasCompacted() ? '' : ', which is too long'
       const delivery =
         application === null ? '' : `, application at ${application.appliedIndex} ${application.blocked ?? ''}`
-      return `${member.id} is ${role} in term ${term}, log ${firstIndex} to ${lastIndex}${compacted}, committed ${commitIndex}, store at ${storeIndex}${delivery}`
+      const heard = listener ? `, listener at ${listener.deliveredIndex} ${listener.blocked ?? ''}` : ''
+      return `${member.id} is ${role} in term ${term}, log ${firstIndex} to ${lastIndex}${compacted}, committed ${commitIndex}, store at ${storeIndex}${delivery}${heard}`
     })
     return `${states.join('; ')}; committed anywhere: ${this.#invariants.commitIndex}`
   }

@@ -8,6 +8,7 @@ import { Isolation } from './instances/isolation.ts'
 import { Repairs } from './instances/repairs.ts'
 import { Invariants } from './invariants/invariants.ts'
 import type { Change } from './invariants/truth.ts'
+import { Gaps } from './listeners/gaps.ts'
 import { Member } from './member.ts'
 import { Operator } from './operator.ts'
 import type { Profile } from './profile.ts'
@@ -86,6 +87,8 @@ export class Site {
       !faults.has('membership'),
       profile.hasSessions || profile.fleet !== null,
     )
+    const gaps = new Gaps(this)
+    if (profile.listener !== null) watchers.push(gaps)
     const around = {
       world,
       profile,
@@ -93,6 +96,7 @@ export class Site {
       invariants,
       disks,
       aftermath,
+      gaps,
       founding,
       rollout,
       isHealed: () => this.isHealed,

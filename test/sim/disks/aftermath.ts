@@ -1,5 +1,5 @@
 // Most invariants compare the nodes with one committed log. Beyond the first promise, a loss can end that single
-// history. From then on, the run continues with the invariants of the second promise.
+// history. From then on, the run continues with the invariants of the second promise, and those of listeners.
 
 import type { World } from '../world/world.ts'
 import type { DiskPromises } from './promises.ts'
@@ -17,6 +17,8 @@ const lasting: ReadonlySet<string> = new Set([
   'a known commit is kept',
   'histories never mix',
   'a fork is reported',
+  'a listener gets its commands in order',
+  'a listener is told of each gap',
   'nodes exit only for a reason',
   'the script continues',
   'nothing throws',

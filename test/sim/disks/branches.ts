@@ -12,6 +12,7 @@ interface Branch {
   readonly term: number
   /** The entry before its first one. Null: the cluster began with these entries. */
   readonly after: Place | null
+  readonly entries: Map<number, Entry>
 }
 
 interface Place {
@@ -48,9 +49,15 @@ export class Branches {
     return !holds(one, other) && !holds(other, one)
   }
 
+  /** An entry in the history of this node, even if it has left the log. Equal entries are the same object. */
+  entryAt(id: string, index: number): Entry | undefined {
+    const end = this.#logs.get(id)?.end
+    return end && index <= end.index ? at(end, index).branch.entries.get(index) : undefined
+  }
+
   started(id: string, { base, termRuns, lastIndex, snapshot }: Recovered, commitIndex: number): void {
     const { term } = termRuns.at(-1) ?? base
-    if (this.#all.length === 0) this.#all.push({ term, after: null })
+    if (this.#all.length === 0) this.#all.push({ term, after: null, entries: new Map() })
     const held = this.#logs.get(id)?.held ?? new Map<number, Branch>()
     const branch = snapshot?.lastIncluded.term === term ? this.#endOf(snapshot).branch : (held.get(term) ?? this.#root)
     const end = { branch, index: lastIndex }
@@ -85,10 +92,14 @@ export class Branches {
     for (const branch of this.#all) this.#checkLeader(branch, log.known, currentTerm)
   }
 
-  #branchOf({ kind, term, index, record }: Entry, previous: Place): Branch {
+  #branchOf(entry: Entry, previous: Place): Branch {
+    const { kind, term, index, record } = entry
     const key = `${term} ${index} ${crc32(record)}`
     const isFirst = kind === 'noop' && term > previous.branch.term
-    const branch = this.#origins.get(key) ?? (isFirst ? this.#elected({ term, after: previous }) : previous.branch)
+    const branch =
+      this.#origins.get(key) ??
+      (isFirst ? this.#elected({ term, after: previous, entries: new Map() }) : previous.branch)
+    if (!this.#origins.has(key)) branch.entries.set(index, entry)
     this.#origins.set(key, branch)
     return branch
   }

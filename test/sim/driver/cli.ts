@@ -7,7 +7,7 @@ import { fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import { type AnyFaultKind, anyFaultKinds, runSeed, statusSeedStep } from '../seed.ts'
 import { shrink } from '../shrink.ts'
 import { type Report, reportOf } from '../worker.ts'
-import { instanceSeedsFrom, type PoolOptions, runSeeds, seedsFrom } from './pool.ts'
+import { instanceSeedsFrom, listenerSeedsFrom, type PoolOptions, runSeeds, seedsFrom } from './pool.ts'
 import { printTraffic } from './traffic.ts'
 
 const usage = `Usage: npm run sim -- [options]
@@ -18,6 +18,7 @@ const usage = `Usage: npm run sim -- [options]
   --workflows      only those of them that also have waits, messages, expires and onFailure
   --fleets         only the seeds with about 20 machines that come and go
   --instances      only the seeds whose applications are upgraded, or deviate
+  --listeners      only the seeds whose members have listeners
   --status         only the seeds that also check the status under lasting faults
   --traffic        run no histories, but print what the leader sends per command
   --keep-going     do not stop at the first failure
@@ -39,6 +40,7 @@ export async function main(args: readonly string[]): Promise<number> {
       workflows: { type: 'boolean', default: false },
       fleets: { type: 'boolean', default: false },
       instances: { type: 'boolean', default: false },
+      listeners: { type: 'boolean', default: false },
       status: { type: 'boolean', default: false },
       traffic: { type: 'boolean', default: false },
       seed: { type: 'string' },
@@ -63,7 +65,8 @@ export async function main(args: readonly string[]): Promise<number> {
     const from = values.from === undefined ? Math.floor(Math.random() * 1_000_000_000) : whole(values.from)
     const ofSessions = values.workflows ? workflowSeedStep : values.sessions ? sessionSeedStep : 1
     const step = ofSessions * (values.fleets ? fleetSeedStep : 1) * (values.status ? statusSeedStep : 1)
-    const seeds = (values.instances ? instanceSeedsFrom : seedsFrom)(from, whole(values.seeds), step)
+    const choose = values.instances ? instanceSeedsFrom : values.listeners ? listenerSeedsFrom : seedsFrom
+    const seeds = choose(from, whole(values.seeds), step)
     return runMany({ seeds, without, jobs: whole(values.jobs), keepGoing: values['keep-going'] })
   }
   const seed = whole(values.seed)

@@ -167,11 +167,14 @@ export const instanceSituations = [
   'disputed state copied',
 ] as const
 
+export const listenerSituations = ['listener accepted a gap', 'listener named another history'] as const
+
 export const situations = [
   ...sessionSituations,
   ...backlogSituations,
   ...fleetSituations,
   ...instanceSituations,
+  ...listenerSituations,
   'majority lost its data',
   'disk went back',
   'node that went back accepted',

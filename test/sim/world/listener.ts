@@ -1,56 +1,58 @@
-// A simulated listener. It may be slow or down, and lose answers. It checks that commands come in order, that `after`
-// names the previous one, and that none is left out without `missed` or without a reason.
+// A simulated listener with its database. It may be slow, down or broken, lose answers, and lose its newest commands.
+// listeners/inbox.ts checks the requests that it gets.
 
-import { since } from '../../../src/base/cluster-version.ts'
 import type { ListenerOutcome } from '../../../src/delivery/answers.ts'
 import type { ListenerHook, ListenerRequest } from '../../../src/delivery/listener/listener.ts'
-import type { Invariants } from '../invariants/invariants.ts'
-import type { Profile } from '../profile.ts'
+import type { Entry } from '../../../src/raft/entry.ts'
+import { Database } from '../listeners/database.ts'
+import { Inbox, isMarked } from '../listeners/inbox.ts'
+import type { Member, Surroundings } from '../member.ts'
 import type { Random } from './random.ts'
-import type { Owner, World } from './world.ts'
+import type { Owner } from './world.ts'
 
-const unavailable: ListenerOutcome = { type: 'failed', kind: 'unavailable', reason: 'it is down', retryAfterMs: null }
-
-interface Surroundings {
-  readonly world: World
-  readonly invariants: Invariants
-  readonly profile: Profile
-}
+const unavailable = { type: 'failed', kind: 'unavailable', reason: 'it is down', retryAfterMs: null } as const
 
 export class SimListener {
-  /** The newest command that it has taken. */
-  position = 0
-  /** Whether a request has left out commands. */
-  hasMissed = false
-  /** Its node's disk went back, so that node may need a snapshot that is ahead of this listener. */
-  hasLostLog = false
+  readonly inbox: Inbox
+  database = new Database()
+  /** Whether its database has ever gone back. */
+  hasGoneBack = false
+  /** The commands whose acknowledgement the running node has received, since the database was last replaced. */
+  acknowledged = new Set<number>()
+  /** The requests that the running node has had an answer to. */
+  answers: { readonly after: number; readonly outcome: ListenerOutcome }[] = []
   isDown = false
+  /** It fails at marked commands. */
+  isBroken = false
   delayMs = 0.2
   failureChance = 0
   readonly #around: Surroundings
   readonly #random: Random
-  readonly #name: string
+  readonly #member: Member
+  /** How often it has named a position beyond the leader's log, while no fault could hide that from its node. */
+  #timesAhead = 0
 
-  constructor(around: Surroundings, name: string) {
+  constructor(around: Surroundings, member: Member) {
     this.#around = around
-    this.#name = name
-    this.#random = around.world.random(`listener ${name}`)
+    this.#member = member
+    this.#random = around.world.random(`listener ${member.id}`)
+    this.inbox = new Inbox(around, member)
   }
 
-  /**
-   * It must get every command, unless a disk is full, its node's disk went back, or the members change. A day's
-   * absence is such a change.
-   */
-  get mayMiss(): boolean {
-    const {
-      profile: { faults, fleet },
-      invariants,
-    } = this.#around
-    if (this.hasLostLog || invariants.hasEverDeparted(this.#name)) return true
-    return fleet !== null || faults.has('full-disk') || faults.has('membership')
+  /** The newest command that it has taken. */
+  get position(): number {
+    return this.database.position
   }
 
-  /** Its position is durable. */
+  get hasMissed(): boolean {
+    return this.inbox.hasMissed
+  }
+
+  get savesPosition(): boolean {
+    return this.#around.profile.listener !== 'plain'
+  }
+
+  /** Its database is durable. */
   restart(): void {}
 
   heal(): void {
@@ -59,59 +61,101 @@ export class SimListener {
     this.failureChance = 0
   }
 
-  /** What an operator does when the status says this. Where no gap is allowed, the listener stays blocked. */
-  followAdvice(blocked: string | null | undefined): void {
-    if (this.mayMiss && blocked?.includes('set its position to 0 to accept the gap')) this.position = 0
+  /** Its database returns to a backup with this number of commands. */
+  goBack(count: number): void {
+    this.hasGoneBack = true
+    this.restore(new Database(this.database.commands.slice(0, count)))
+  }
+
+  /** It gets a copy of this database. */
+  restore({ commands, position }: Database): void {
+    this.database = new Database(commands, position)
+    this.inbox.hear(commands)
+    this.acknowledged.clear()
+    this.#timesAhead = 0
+    this.#around.world.tell(this.#member.id, `app   gets a database at ${position}`)
+  }
+
+  /** It gets what it has missed from somewhere else, so that reads can still be checked. */
+  rebuild(position: number): void {
+    this.restore(new Database(this.inbox.commandsBetween(0, position), position))
   }
 
   hookFor(owner: Owner): ListenerHook {
     const { world } = this.#around
     const latencyMs = () => this.delayMs * (0.5 + this.#random.exponential(0.5))
+    this.acknowledged = new Set()
+    this.answers = []
     return {
       post: (request) =>
         new Promise((resolve) => {
+          const { after, isMissed } = request
+          this.#member.tellCommitIndex()
+          if (after === this.position && this.#isUndetectable) this.rebuild(after)
+          this.inbox.check(request)
+          // The node may have another history by the time that the request arrives.
+          const commands = request.commands.map((command) => this.inbox.entryAt(command.index) ?? command)
+          const earlier = isMissed ? this.inbox.commandsBetween(0, (commands[0]?.index ?? 0) - 1) : []
           world.after(world.nature, latencyMs(), () => {
-            const outcome = this.#take(request)
-            world.after(owner, latencyMs(), () => resolve(outcome))
+            const outcome = this.#take({ after, isMissed, commands }, earlier)
+            const { database } = this
+            if (world.trace.isTold) {
+              const what = `${commands.map(({ index }) => index)} after ${after}${isMissed ? ', missed' : ''}`
+              world.tell(this.#member.id, `app   gets ${what}: ${outcome.type}, at ${this.position}`)
+            }
+            world.after(owner, latencyMs(), () => {
+              this.answers.push({ after, outcome })
+              if (outcome.type === 'acknowledged' && database === this.database)
+                for (const { index } of commands) this.acknowledged.add(index)
+              resolve(outcome)
+            })
           })
         }),
       close: async () => {},
     }
   }
 
-  #take(request: ListenerRequest): ListenerOutcome {
-    const { after, isMissed, commands } = request
-    this.#checkOrder(request)
+  /** `earlier` are the commands before a request that says `missed`. */
+  #take({ after, isMissed, commands }: ListenerRequest, earlier: readonly Entry[]): ListenerOutcome {
     if (this.isDown || this.#random.chance(this.failureChance)) return unavailable
-    if (after > this.position) {
-      this.hasMissed = true
-      const gap = `is at ${this.position}, and gets the commands after ${after}`
-      if (!isMissed) this.#violated('a listener is told of each gap', gap)
-      if (this.position > 0 && !this.mayMiss) this.#violated('the log is kept for listeners', gap)
-    } else if (after < this.position && this.#around.profile.listener === 'strict') {
-      return { type: 'elsewhere', position: this.position }
+    const acceptsGap = isMissed && after > this.position && this.#around.profile.listener !== 'stamped'
+    if (this.savesPosition && after !== this.position && !acceptsGap) return this.#namePosition()
+    if (this.isBroken && commands.some(isMarked)) return { ...unavailable, reason: 'it is broken' }
+    if ((earlier.at(-1)?.index ?? 0) > this.position) {
+      this.restore(new Database(earlier))
+      this.#around.world.reached('listener accepted a gap')
     }
-    this.position = Math.max(this.position, commands.at(-1)?.index ?? 0)
+    this.inbox.hear([...earlier, ...commands])
+    for (const command of commands) if (command.index > this.position) this.database.apply(command)
     return this.#random.chance(this.failureChance) ? unavailable : { type: 'acknowledged' }
   }
 
-  #checkOrder({ after, isMissed, commands }: ListenerRequest): void {
-    const { invariants } = this.#around
-    let previous = after
-    for (const { index, term } of commands) {
-      if (invariants.committed(index)?.entry.term !== term)
-        this.#violated('state machine safety', `gets entry ${index} of term ${term}, which is not committed`)
-      const wanted = invariants.lastTaken(index - 1)
-      // A snapshot does not know the commands from before the cluster version of listeners.
-      const mayBeUnknown =
-        isMissed && previous === after && after < wanted && wanted < invariants.model.indexOfVersion(since.listeners)
-      if (previous !== wanted && !mayBeUnknown)
-        this.#violated('commands are delivered in order', `gets ${index} after ${previous}, not after ${wanted}`)
-      previous = index
+  #namePosition(): ListenerOutcome {
+    const { profile, disks, isHealed, world } = this.#around
+    const { position, last } = this.database
+    const leader = this.#member.node?.leader()?.id
+    const isCalm = isHealed() || profile.faults.size === 0
+    if (this.#around.aftermath.hasBegun && this.#isForeign) world.reached('listener named another history')
+    if (isCalm && leader && position > 0 && !disks.branches.entryAt(leader, position)) this.#timesAhead++
+    return {
+      type: 'elsewhere',
+      position,
+      ...(profile.listener === 'stamped' && last && { timestampMs: last.timestampMs }),
     }
   }
 
-  #violated(invariant: string, message: string): void {
-    this.#around.world.violated(invariant, `The listener of ${this.#name} ${message}`)
+  get #isForeign(): boolean {
+    const { last } = this.database
+    return this.savesPosition && last !== null && last !== this.inbox.entryAt(last.index)
+  }
+
+  /** Its position belongs to another history, but the node's log has passed it, and no timestamp shows that. */
+  get #isUndetectable(): boolean {
+    // The node checks the first of these answers before it asks again.
+    if (!this.#isForeign || this.#timesAhead > 1) return false
+    const { position, last } = this.database
+    const isInLog = position >= (this.#member.node?.status().firstIndex ?? 0)
+    const differs = last?.timestampMs !== this.inbox.entryAt(position)?.timestampMs
+    return !(this.#around.profile.listener === 'stamped' && isInLog && differs)
   }
 }

@@ -1,0 +1,91 @@
+// Which commands the listener of each member may miss. A gap needs a cause that has happened to that member, or to the
+// source of its snapshot. The cause excuses only the entries that it has taken away.
+
+import type { PeerMessage } from '../../../src/node/peer-messages.ts'
+import type { Entry, NodeId } from '../../../src/raft/entry.ts'
+import type { ListenersCommand } from '../../../src/store/listeners.ts'
+import type { Site, Watcher } from '../site.ts'
+
+interface Log {
+  /** The node has no entries through this index. */
+  base: number
+  excusedThrough: number
+  /** The cluster has listed the listener, and its node has been a member since. */
+  isKept: boolean
+  /** The node that has sent the last part of a snapshot. */
+  source: Log | null
+}
+
+export class Gaps implements Watcher {
+  readonly #site: Site
+  readonly #logs = new Map<NodeId, Log>()
+  #listed: readonly NodeId[] = []
+
+  constructor(site: Site) {
+    this.#site = site
+  }
+
+  mayMiss(id: NodeId, index: number): boolean {
+    return index <= this.#log(id).excusedThrough
+  }
+
+  committed(): void {
+    const { invariants, members } = this.#site
+    this.#listed = listIn(invariants.committed(invariants.commitIndex)?.entry) ?? this.#listed
+    for (const { id, isMember } of members) {
+      const log = this.#log(id)
+      if (!log.isKept) log.excusedThrough = invariants.commitIndex
+      log.isKept = isMember && (log.isKept || this.#listed.includes(id))
+    }
+  }
+
+  received({ type, from, to }: PeerMessage): void {
+    if (type === 'SnapshotChunk') this.#log(to).source = this.#log(from)
+  }
+
+  /** The others may have dropped the entries that the node had before. */
+  wentBack(id: NodeId): void {
+    this.#excuse(id, this.#site.invariants.commitIndex, 'its disk went back')
+  }
+
+  compacted(id: NodeId, index: number, isNearlyFull: boolean): void {
+    this.#log(id).base = index
+    if (isNearlyFull) this.#excuse(id, index, 'its disk is nearly full')
+  }
+
+  /** Call it before the invariants learn of the snapshot. */
+  installs(id: NodeId, index: number): void {
+    const { invariants } = this.#site
+    const log = this.#log(id)
+    const { source } = log
+    const held = invariants.record(id).issued.findLastIndex((term, at) => term === invariants.committed(at)?.entry.term)
+    log.base = index
+    if (
+      source !== null &&
+      Math.max(held, 0) < Math.min(source.base, Math.max(source.excusedThrough, log.excusedThrough))
+    )
+      this.#excuse(id, index, 'its source had reason to drop the next entry')
+  }
+
+  #excuse(id: NodeId, index: number, cause: string): void {
+    if (this.#site.profile.listener === null || this.mayMiss(id, index)) return
+    this.#log(id).excusedThrough = index
+    this.#site.world.tell(id, `app   may miss commands through ${index}, because ${cause}`)
+  }
+
+  #log(id: NodeId): Log {
+    const log = this.#logs.get(id) ?? {
+      base: 0,
+      excusedThrough: this.#site.invariants.commitIndex,
+      isKept: false,
+      source: null,
+    }
+    this.#logs.set(id, log)
+    return log
+  }
+}
+
+function listIn(entry: Entry | undefined): readonly NodeId[] | null {
+  const text = entry?.kind === 'store' ? Buffer.from(entry.payload).toString() : ''
+  return text.startsWith('{"op":"listeners"') ? (JSON.parse(text) as ListenersCommand).members : null
+}

@@ -1,0 +1,98 @@
+// Checks the requests to one listener: commands come in order, `after` names the previous one, and none is left out
+// without `missed` or without a cause. The reference is the history of the sending node, which exists after a fork too.
+
+import type { ListenerRequest } from '../../../src/delivery/listener/listener.ts'
+import { type Entry, isCommand } from '../../../src/raft/entry.ts'
+import type { Member, Surroundings } from '../member.ts'
+import { rejectedMark } from '../world/application.ts'
+
+/** Broken listeners reject these commands, and operators skip no others. */
+export function isMarked({ payload }: Entry): boolean {
+  return Buffer.from(payload).includes(rejectedMark)
+}
+
+export class Inbox {
+  /** Whether a request has left out commands. */
+  hasMissed = false
+  readonly #around: Surroundings
+  readonly #member: Member
+  /** The commands that the listener has ever had, or whose loss it has accepted. */
+  readonly #heard = new Set<Entry>()
+
+  constructor(around: Surroundings, member: Member) {
+    this.#around = around
+    this.#member = member
+  }
+
+  entryAt(index: number): Entry | undefined {
+    return this.#around.disks.branches.entryAt(this.#member.id, index)
+  }
+
+  hear(commands: readonly Entry[]): void {
+    for (const command of commands) this.#heard.add(command)
+  }
+
+  hasHeard(index: number): boolean {
+    return this.#heard.has(this.entryAt(index) as Entry)
+  }
+
+  /** The commands in this range that are not skipped. */
+  commandsBetween(after: number, through: number): Entry[] {
+    const { invariants, aftermath } = this.#around
+    const isSkipped = (entry: Entry) =>
+      aftermath.hasBegun ? isMarked(entry) : (invariants.committed(entry.index)?.skippedAt ?? null) !== null
+    const entries = Array.from({ length: through - after }, (_, at) => this.entryAt(after + 1 + at) ?? [])
+    return entries.flat().filter((entry) => isCommand(entry) && !isSkipped(entry))
+  }
+
+  /** The commands through this index that follow the last one which the listener has heard. */
+  lacking(through: number): Entry[] {
+    let after = through
+    while (after > 0 && !this.hasHeard(after)) after--
+    return this.commandsBetween(after, through)
+  }
+
+  check(request: ListenerRequest): void {
+    this.#checkOrder(request)
+    const first = request.commands[0]?.index ?? 0
+    const lacking = this.lacking(first - 1)
+    const last = lacking.at(-1)
+    if (last === undefined) return
+    this.hasMissed = true
+    const gap = `gets ${first}, and lacks ${lacking[0]?.index} through ${last.index}`
+    if (!request.isMissed) this.#violated('a listener is told of each gap', gap)
+    if (!this.mayMissThrough(last.index)) this.#violated('the log is kept for listeners', gap)
+  }
+
+  /** A gap may include the first command that is left in the log, because a request must name the one before it. */
+  mayMissThrough(command: number): boolean {
+    const { gaps, invariants } = this.#around
+    return gaps.mayMiss(this.#member.id, (invariants.committed(command)?.previousCommand ?? 0) + 1)
+  }
+
+  #checkOrder({ after, isMissed, commands }: ListenerRequest): void {
+    const { invariants } = this.#around
+    const invariant = 'a listener gets its commands in order'
+    if (commands.length === 0) this.#violated(invariant, 'gets an empty batch')
+    const named = this.entryAt(after)
+    if (after > 0 && !(named && isCommand(named))) this.#violated(invariant, `is told that ${after} is a command`)
+    let previous = after
+    for (const { index, term } of commands) {
+      const committed = invariants.committed(index)
+      if (committed?.entry.term !== term)
+        this.#violated('state machine safety', `gets entry ${index} of term ${term}, which is not committed`)
+      if ((committed?.skippedAt ?? Infinity) <= (this.#member.node?.store.appliedIndex ?? 0))
+        this.#violated('a skipped command stays skipped', `gets ${index}`)
+      const wanted = this.commandsBetween(previous, index - 1).at(-1)?.index ?? previous
+      // A snapshot does not know the commands from before the cluster version of listeners.
+      const mayBeUnknown = isMissed && previous === after && wanted < invariants.model.versionIndex
+      if (index <= previous || this.entryAt(index)?.term !== term || (previous !== wanted && !mayBeUnknown))
+        this.#violated(invariant, `gets ${index}/t${term} after ${previous}, not after ${wanted}`)
+      previous = index
+    }
+  }
+
+  #violated(invariant: string, message: string): void {
+    this.#around.world.violated(invariant, `The listener of ${this.#member.id} ${message}`)
+  }
+}
