@@ -1,6 +1,7 @@
 // Clients of the cluster. Each one does one operation at a time, at any running node. It repeats a keyed proposal until
 // it is answered, and sometimes after that. Every answer is compared with the committed log.
 
+import { since } from '../../src/base/cluster-version.ts'
 import { ProposalError, ReadError } from '../../src/base/errors.ts'
 import type { CommittedCommand, Reader } from '../../src/node/contract.ts'
 import type { RaftNode } from '../../src/node/node.ts'
@@ -40,6 +41,8 @@ interface Verdict {
 }
 
 const open: Verdict = { type: 'open', index: 0 }
+
+const proposers = { committed: 'proposeCommitted', applied: 'propose', delivered: 'proposeDelivered' } as const
 
 /** A write at one node. */
 interface Attempt {
@@ -112,6 +115,14 @@ export class Clients {
       await this.#pause(20)
     }
     while (!(await this.#read(member, 1000 * this.#world.pace))) await this.#pause(20)
+    // Only a command shows a gap, or a database that went back. So each attempt has a new one.
+    while (member.listener !== null && this.#invariants.model.version >= since.listeners) {
+      const { node } = member
+      if (node !== null)
+        await this.#attempt(node, member, this.#writes.set('application', 'k0'), false, 1000 * this.#world.pace)
+      if (await this.#readListener(member, 1000 * this.#world.pace)) return
+      await this.#pause(100)
+    }
   }
 
   /** Repeats some keyed proposals at this member, and checks the answers. `others` are the other healthy members. */
@@ -159,7 +170,8 @@ export class Clients {
     if (member === null) return
     this.#busy++
     const timeoutMs = this.#random.pick([50, 200, 500, 1500]) * this.#world.pace
-    if (this.#random.chance(this.#profile.readShare)) await this.#read(member, timeoutMs)
+    if (this.#random.chance(this.#profile.readShare))
+      await (this.#usesListener(member, []) ? this.#readListener(member, timeoutMs) : this.#read(member, timeoutMs))
     else if (this.#random.chance(0.1))
       await (this.#random.chance(0.5) ? this.#batch(member, timeoutMs) : this.#import(member, timeoutMs))
     else {
@@ -167,6 +179,12 @@ export class Clients {
       await Promise.all(Array.from({ length: burst }, () => this.#insist(member, this.#writes.draw(), timeoutMs)))
     }
     this.#busy--
+  }
+
+  /** Draws whether a request with these writes has `wait=delivered`. */
+  #usesListener({ node }: Member, writes: readonly Write[]): boolean {
+    const isPossible = node?.receiver === 'listener' && writes.every(({ command }) => command.kind !== 'store')
+    return isPossible && !this.#isOver && this.#random.chance(0.6)
   }
 
   #runningMember(): (Member & { readonly node: RaftNode }) | null {
@@ -226,22 +244,21 @@ export class Clients {
   async #attemptBatch(member: Member, writes: readonly Write[], timeoutMs: number): Promise<readonly Verdict[]> {
     const { node } = member
     if (node === null) return [open]
-    const wait = this.#random.chance(0.8) ? 'applied' : 'committed'
+    const wait = this.#usesListener(member, writes) ? 'delivered' : this.#random.chance(0.8) ? 'applied' : 'committed'
     const attempts = writes.map((write) => this.#begin(member, write))
     const commands = writes.map(({ command }) => command)
     const batch = node.proposeBatch(commands, wait, timeoutMs).catch((error: unknown) => writes.map(() => error))
     const answers = (await this.#orLost(member, batch)) ?? writes.map(() => null)
-    return attempts.map((attempt, i) => this.#settle(attempt, this.#heard(member, answers[i]), wait === 'applied'))
+    return attempts.map((attempt, i) => this.#settle(attempt, this.#heard(member, answers[i]), wait))
   }
 
   async #attempt(node: RaftNode, member: Member, write: Write, waits: boolean, timeoutMs: number): Promise<Verdict> {
     const attempt = this.#begin(member, write)
     const { command } = write
-    const proposal: Promise<CommittedCommand> = waits
-      ? node.propose(command, timeoutMs)
-      : node.proposeCommitted(command, timeoutMs)
+    const wait = waits ? (this.#usesListener(member, [write]) ? 'delivered' : 'applied') : 'committed'
+    const proposal: Promise<CommittedCommand> = node[proposers[wait]](command, timeoutMs)
     const answer: unknown = await this.#orLost(member, proposal).catch((error: unknown) => error)
-    return this.#settle(attempt, this.#heard(member, answer), waits)
+    return this.#settle(attempt, this.#heard(member, answer), wait)
   }
 
   #heard(member: Member, answer: unknown): Answer {
@@ -258,7 +275,8 @@ export class Clients {
     return { write, member, firstBefore: command.key ? this.#invariants.find(command.key) : null }
   }
 
-  #settle({ write, member, firstBefore }: Attempt, answer: Answer, waits: boolean): Verdict {
+  #settle({ write, member, firstBefore }: Attempt, answer: Answer, wait: keyof typeof proposers): Verdict {
+    const waits = wait !== 'committed'
     const { command, historyId } = write
     if (answer === null) {
       this.counts.unknown++
@@ -268,6 +286,7 @@ export class Clients {
     if (answer instanceof ProposalError) return this.#failed(member, write, answer, firstBefore)
     this.#invariants.acknowledged(member.id, command, answer, waits ? answer.result : undefined)
     if (waits) member.givesResult(answer)
+    if (wait === 'delivered') member.listener?.inbox.checkDelivered(answer.index)
     if (historyId !== null) this.#wrote(historyId, answer.index)
     this.counts.acknowledged++
     if (answer.duplicate) this.counts.duplicates++
@@ -347,11 +366,36 @@ export class Clients {
       if (mode === 'lease' && this.#world.nowMs === calledMs) this.counts.leasedReads++
       return true
     } catch (error) {
-      if (!(error instanceof ReadError))
-        this.#world.violated('reads fail with ReadError', `${member.id}: ${String(error)}`)
-      this.counts.failedReads++
-      return false
+      return this.#readFailed(member, error)
     }
+  }
+
+  /** Reads the listener's database as the manual says. Resolves with whether that has worked. */
+  async #readListener(member: Member, timeoutMs: number): Promise<boolean> {
+    const { node, listener } = member
+    if (node === null || listener === null) return false
+    const key = `k${this.#random.below(this.#profile.keys)}`
+    const id = this.history.called('read', `application ${key}`, null)
+    const committedBefore = this.#invariants.commitIndex
+    const mode = this.#profile.raft.leaseReads && this.#random.chance(0.6) ? 'lease' : 'read-index'
+    const asked = this.#orLost(member, node.deliveredBarrier(timeoutMs, mode))
+    const barrier = await asked.catch((error: unknown) => this.#readFailed(member, error))
+    if (!barrier) return false
+    member.tellCommitIndex()
+    this.#invariants.barrier(member.id, barrier.index, committedBefore)
+    listener.inbox.checkBarrier(barrier)
+    if (!listener.savesPosition) return true
+    await this.#pause(this.#random.exponential(2))
+    const isCurrent = listener.position >= barrier.position
+    if (isCurrent) this.history.saw(id, listener.database.valueOf(key))
+    this.#world.reached(isCurrent ? 'database of a listener read' : 'reader found an old database')
+    return isCurrent
+  }
+
+  #readFailed({ id }: Member, error: unknown): false {
+    if (!(error instanceof ReadError)) this.#world.violated('reads fail with ReadError', `${id}: ${String(error)}`)
+    this.counts.failedReads++
+    return false
   }
 
   /** Returns null when the application lost its state after it had reported the position that the read needs. */

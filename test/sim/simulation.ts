@@ -13,6 +13,7 @@ import { Releases } from './instances/releases.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { SnapshotCounts } from './invariants/snapshots.ts'
 import { followAdvice } from './listeners/advice.ts'
+import { ListenerOperator } from './listeners/operator.ts'
 import type { Member } from './member.ts'
 import type { SituationCounts } from './model/findings.ts'
 import { Nemesis } from './nemesis.ts'
@@ -104,6 +105,7 @@ class Simulation {
     this.#releases?.start()
     this.#deviation?.start()
     if (this.#profile.app !== null) void new Inspector(this.#site).run()
+    if (this.#profile.listener !== null) void new ListenerOperator(this.#site).run()
     this.#world.run(safetyMs, () => false)
     const { aftermath } = this.#site
     if (this.#world.violation === null && !aftermath.hasBegun) this.#live()
@@ -114,8 +116,10 @@ class Simulation {
 
   #awaitAlarms(): void {
     const world = this.#world
-    this.#clients.stop()
     this.#nemesis.healAll()
+    // The new history must grow past the positions that listeners have from the old one.
+    if (this.#profile.listener !== null) world.run(world.nowMs + this.#profile.safetyMs, () => false)
+    this.#clients.stop()
     world.run(world.nowMs + meetingMs, () => false)
     this.#site.await('a fork is reported', livenessBoundMs * world.pace, () => this.#site.disks.missingAlarm())
   }

@@ -49,7 +49,9 @@ export class Writes {
   /** New writes that no other client repeats. As in the API, all of them have a key, or none has. */
   lines(count: number): readonly Write[] {
     const isKeyed = this.#random.chance(this.#profile.idempotency.keyedShare)
-    return Array.from({ length: count }, () => written(this.#draft(isKeyed), isKeyed ? this.#newKey() : null))
+    // Only a batch of commands can wait for a listener.
+    const reader = this.#profile.listener !== null && this.#random.chance(0.7) ? 'application' : undefined
+    return Array.from({ length: count }, () => written(this.#draft(isKeyed, reader), isKeyed ? this.#newKey() : null))
   }
 
   /** Returns an earlier keyed write, or sometimes another command with the same key. */
@@ -79,14 +81,15 @@ export class Writes {
     return `key-${++this.#count}`
   }
 
-  #draft(isKeyed: boolean): Draft {
-    const { keys, app, idempotency } = this.#profile
+  #draft(isKeyed: boolean, only?: Reader): Draft {
+    const { keys, app, listener, idempotency } = this.#profile
     // A write may be applied twice when its idempotency key has expired, so these writes have their own data keys.
     const prefix = isKeyed && idempotency.keysExpire ? 'e' : ''
     const key = `${prefix}k${this.#random.below(keys)}`
     // Without an application, its commands are still committed, but have no effect.
-    const reader = this.#random.chance((app ?? this.#profile.listener) === null ? 0.05 : 0.5) ? 'application' : 'store'
-    if (reader === 'application' && this.#random.chance(app?.rejectedShare ?? 0)) return this.#rejected()
+    const reader = only ?? (this.#random.chance((app ?? listener) === null ? 0.05 : 0.5) ? 'application' : 'store')
+    const rejectedShare = listener === null ? (app?.rejectedShare ?? 0) : 0.1
+    if (reader === 'application' && this.#random.chance(rejectedShare)) return this.#rejected()
     const dice = this.#random.next()
     if (dice < 0.7) return this.#set(reader, key, undefined)
     if (dice < 0.8) return this.#delete(reader, key)
@@ -132,7 +135,8 @@ export class Writes {
 
   /** Returns null for a command when there is no application, because nothing can read its effect. */
   #recorded(reader: Reader, key: string, value: string | null): Write['recorded'] {
-    return reader === 'application' && this.#profile.app === null ? null : { key: `${reader} ${key}`, value }
+    const { app, listener } = this.#profile
+    return reader === 'application' && (app ?? listener) === null ? null : { key: `${reader} ${key}`, value }
   }
 
   #custom(): Draft {

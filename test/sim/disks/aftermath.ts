@@ -19,6 +19,7 @@ const lasting: ReadonlySet<string> = new Set([
   'a fork is reported',
   'a listener gets its commands in order',
   'a listener is told of each gap',
+  'a delivered command has arrived',
   'nodes exit only for a reason',
   'the script continues',
   'nothing throws',

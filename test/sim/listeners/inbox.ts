@@ -2,6 +2,7 @@
 // without `missed` or without a cause. The reference is the history of the sending node, which exists after a fork too.
 
 import type { ListenerRequest } from '../../../src/delivery/listener/listener.ts'
+import type { DeliveredBarrier } from '../../../src/node/contract.ts'
 import { type Entry, isCommand } from '../../../src/raft/entry.ts'
 import type { Member, Surroundings } from '../member.ts'
 import { rejectedMark } from '../world/application.ts'
@@ -32,8 +33,8 @@ export class Inbox {
     for (const command of commands) this.#heard.add(command)
   }
 
-  hasHeard(index: number): boolean {
-    return this.#heard.has(this.entryAt(index) as Entry)
+  has(command: Entry | undefined): boolean {
+    return command !== undefined && this.#heard.has(command)
   }
 
   /** The commands in this range that are not skipped. */
@@ -46,22 +47,38 @@ export class Inbox {
   }
 
   /** The commands through this index that follow the last one which the listener has heard. */
-  lacking(through: number): Entry[] {
+  #lacking(through: number): Entry[] {
     let after = through
-    while (after > 0 && !this.hasHeard(after)) after--
+    while (after > 0 && !this.has(this.entryAt(after))) after--
     return this.commandsBetween(after, through)
   }
 
   check(request: ListenerRequest): void {
+    this.#member.listener?.excuseForeignPosition()
     this.#checkOrder(request)
     const first = request.commands[0]?.index ?? 0
-    const lacking = this.lacking(first - 1)
+    const lacking = this.#lacking(first - 1)
     const last = lacking.at(-1)
     if (last === undefined) return
     this.hasMissed = true
     const gap = `gets ${first}, and lacks ${lacking[0]?.index} through ${last.index}`
     if (!request.isMissed) this.#violated('a listener is told of each gap', gap)
     if (!this.mayMissThrough(last.index)) this.#violated('the log is kept for listeners', gap)
+  }
+
+  /** The node has answered a proposal with `wait=delivered`. */
+  checkDelivered(index: number): void {
+    this.#member.listener?.excuseForeignPosition()
+    if (!this.has(this.entryAt(index))) this.#violated('a delivered command has arrived', `lacks ${index}`)
+    this.#around.world.reached('proposal delivered')
+  }
+
+  checkBarrier({ index, position }: DeliveredBarrier): void {
+    this.#member.listener?.excuseForeignPosition()
+    const [lacking] = [...this.#lacking(index), ...this.commandsBetween(position, index)]
+    if (lacking === undefined) return
+    const barrier = `the barrier at ${index} has passed with position ${position}`
+    this.#violated('a delivered command has arrived', `is not at ${lacking.index}, but ${barrier}`)
   }
 
   /** A gap may include the first command that is left in the log, because a request must name the one before it. */

@@ -167,7 +167,20 @@ export const instanceSituations = [
   'disputed state copied',
 ] as const
 
-export const listenerSituations = ['listener accepted a gap', 'listener named another history'] as const
+export const listenerSituations = [
+  'listener accepted a gap',
+  'listener named another history',
+  'proposal delivered',
+  'database of a listener read',
+  'reader found an old database',
+  'redelivery: taken',
+  'redelivery: overruled',
+  'redelivery: nothing-to-deliver',
+  'skip: listener applied',
+  'skip: listener waiting',
+  'skip: listener unknown',
+  'strict skip',
+] as const
 
 export const situations = [
   ...sessionSituations,

@@ -11,16 +11,17 @@ import type { Random } from './random.ts'
 import type { Owner } from './world.ts'
 
 const unavailable = { type: 'failed', kind: 'unavailable', reason: 'it is down', retryAfterMs: null } as const
+const lost = { ...unavailable, reason: 'its answer is lost', http: null }
 
 export class SimListener {
   readonly inbox: Inbox
   database = new Database()
   /** Whether its database has ever gone back. */
   hasGoneBack = false
-  /** The commands whose acknowledgement the running node has received, since the database was last replaced. */
-  acknowledged = new Set<number>()
+  /** The commands that it has taken from the running node, since its database was last replaced. */
+  taken = new Set<number>()
   /** The requests that the running node has had an answer to. */
-  answers: { readonly after: number; readonly outcome: ListenerOutcome }[] = []
+  answers: (ListenerRequest & { readonly outcome: ListenerOutcome })[] = []
   isDown = false
   /** It fails at marked commands. */
   isBroken = false
@@ -71,7 +72,7 @@ export class SimListener {
   restore({ commands, position }: Database): void {
     this.database = new Database(commands, position)
     this.inbox.hear(commands)
-    this.acknowledged.clear()
+    this.taken.clear()
     this.#timesAhead = 0
     this.#around.world.tell(this.#member.id, `app   gets a database at ${position}`)
   }
@@ -81,32 +82,36 @@ export class SimListener {
     this.restore(new Database(this.inbox.commandsBetween(0, position), position))
   }
 
+  /** If the node has accepted a position of another history, and could not know better, the checks begin again there. */
+  excuseForeignPosition(): void {
+    if (this.#isUndetectable && this.#member.node?.status().listener?.position === this.position)
+      this.rebuild(this.position)
+  }
+
   hookFor(owner: Owner): ListenerHook {
     const { world } = this.#around
     const latencyMs = () => this.delayMs * (0.5 + this.#random.exponential(0.5))
-    this.acknowledged = new Set()
+    this.taken = new Set()
     this.answers = []
     return {
       post: (request) =>
         new Promise((resolve) => {
           const { after, isMissed } = request
           this.#member.tellCommitIndex()
-          if (after === this.position && this.#isUndetectable) this.rebuild(after)
           this.inbox.check(request)
           // The node may have another history by the time that the request arrives.
           const commands = request.commands.map((command) => this.inbox.entryAt(command.index) ?? command)
           const earlier = isMissed ? this.inbox.commandsBetween(0, (commands[0]?.index ?? 0) - 1) : []
           world.after(world.nature, latencyMs(), () => {
             const outcome = this.#take({ after, isMissed, commands }, earlier)
-            const { database } = this
+            if (owner.isAlive && (outcome.type === 'acknowledged' || outcome === lost))
+              for (const { index } of commands) this.taken.add(index)
             if (world.trace.isTold) {
               const what = `${commands.map(({ index }) => index)} after ${after}${isMissed ? ', missed' : ''}`
               world.tell(this.#member.id, `app   gets ${what}: ${outcome.type}, at ${this.position}`)
             }
             world.after(owner, latencyMs(), () => {
-              this.answers.push({ after, outcome })
-              if (outcome.type === 'acknowledged' && database === this.database)
-                for (const { index } of commands) this.acknowledged.add(index)
+              this.answers.push({ ...request, outcome })
               resolve(outcome)
             })
           })
@@ -127,7 +132,7 @@ export class SimListener {
     }
     this.inbox.hear([...earlier, ...commands])
     for (const command of commands) if (command.index > this.position) this.database.apply(command)
-    return this.#random.chance(this.failureChance) ? unavailable : { type: 'acknowledged' }
+    return this.#random.chance(this.failureChance) ? lost : { type: 'acknowledged' }
   }
 
   #namePosition(): ListenerOutcome {
