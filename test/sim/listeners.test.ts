@@ -1,20 +1,21 @@
-// Which part of the log a cluster keeps for its listeners.
+// Which part of the log a cluster keeps for its listeners, what `wait=delivered` answers, and that no fork or skip
+// takes commands from a listener in silence.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../src/node/status/diagnosis.ts'
-import { propose } from './instances/kit.ts'
+import type { ProposalError } from '../../src/base/errors.ts'
+import { command, propose, restart } from './instances/kit.ts'
+import type { Host } from './listeners/operator.ts'
 import type { Member } from './member.ts'
+import { problemsOf as allProblemsOf } from './problems.ts'
+import type { Profile } from './profile.ts'
 import { calmProfile, Scene } from './scene.ts'
-import type { SimListener } from './world/listener.ts'
-
-type Host = Member & { readonly listener: SimListener }
 
 /** The script gets the leader first. Each listener has a first command. */
-function play(script: (scene: Scene, ...hosts: Host[]) => void): Promise<void> {
-  const calm = calmProfile(3)
+function play(script: (scene: Scene, ...hosts: Host[]) => void, change: Partial<Profile> = {}): Promise<void> {
+  const calm = calmProfile(change.members ?? 3)
   const short = { raft: { ...calm.raft, maxLogEntries: 2 }, snapshots: { ...calm.snapshots, threshold: 10 } }
-  return Scene.play({ ...calm, ...short, listener: 'plain' }, (scene) => {
+  return Scene.play({ ...calm, ...short, listener: 'plain', ...change }, (scene) => {
     const leader = scene.untilManaged()
     untilDelivered(scene, propose(scene, leader).index)
     script(scene, ...([leader, ...scene.members.filter((member) => member !== leader)] as Host[]))
@@ -34,8 +35,7 @@ function untilDelivered(scene: Scene, index: number): void {
 }
 
 function problemsOf({ node }: Member): string[] {
-  const settings = { appUrl: null, heapLimitBytes: 2 ** 40, tokenFile: null }
-  return findProblems(node?.status() ?? assert.fail(), settings).map(({ name, what }) => `${name}: ${what}`)
+  return allProblemsOf(node ?? assert.fail()).map(({ name, what }) => `${name}: ${what}`)
 }
 
 function isShort({ node }: Member): boolean {
@@ -193,4 +193,156 @@ test('a new machine learns the previous command from its snapshot, and causes no
     assert.equal(scene.members[3]?.listener?.hasMissed, true)
     scene.run(5000)
     assert.deepEqual(scene.members.flatMap(problemsOf), [])
+  }))
+
+/** The log keeps every entry. */
+function playWith(listener: Profile['listener'], members: number, script: Parameters<typeof play>[0]): Promise<void> {
+  const { raft, snapshots } = calmProfile(members)
+  return play(script, { listener, members, raft, snapshots })
+}
+
+function deliver(scene: Scene, { node }: Host, key: string | null = null) {
+  return scene.result(node?.proposeDelivered(command(key), 5000))
+}
+
+function barrier(scene: Scene, { node }: Host) {
+  return scene.result(node?.deliveredBarrier(5000))
+}
+
+function lastCommand({ invariants }: Scene): number {
+  return invariants.lastTaken(invariants.commitIndex)
+}
+
+test('a proposal that is not delivered in time is committed, and its repeat waits for the first index', () =>
+  play((scene, leader, follower) => {
+    follower.listener.isDown = true
+    const fail = () =>
+      scene.result(
+        follower.node?.proposeDelivered(command('key'), 3000).then(
+          () => assert.fail(),
+          (error: ProposalError) => error,
+        ),
+      )
+    const errors = [fail(), fail()]
+    const { index, duplicate } = deliver(scene, leader, 'key')
+    assert.equal(duplicate, true)
+    for (const { code, outcome, committed } of errors)
+      assert.deepEqual([code, outcome, committed?.index], ['apply-pending', 'committed', index])
+    assert.throws(() => barrier(scene, follower), { code: 'read-timeout' })
+    follower.listener.heal()
+    assert.deepEqual([deliver(scene, follower, 'key').index, follower.listener.position], [index, index])
+    assert.equal(barrier(scene, follower).position, index)
+  }))
+
+test('a batch waits for its last command, and tells of a skipped one, as does a repeat', () =>
+  play((scene, leader, follower) => {
+    for (const { listener } of scene.members as Host[]) listener.isDown = true
+    const batch = follower.node?.proposeBatch([command('a'), command('b')], 'delivered', 20_000)
+    const answered = batch?.then((lines) => [
+      ...lines.map((line) => ('code' in line ? line.code : line.index)),
+      follower.listener.position,
+    ])
+    scene.run(1000)
+    const last = lastCommand(scene)
+    const { applications } = scene.result(leader.node?.skip(last - 1, 'strict', 5000))
+    assert.deepEqual(Object.values(applications), ['waiting', 'waiting', 'waiting'])
+    follower.listener.heal()
+    assert.deepEqual(scene.result(answered), ['command-skipped', last, last])
+    assert.throws(() => deliver(scene, follower, 'a'), { code: 'command-skipped' })
+  }))
+
+test('a command in a gap counts as delivered only when the listener has acknowledged that gap', () =>
+  play((scene, leader, follower) => {
+    follower.listener.isDown = true
+    propose(scene, leader)
+    scene.run(1000)
+    const { index } = propose(scene, leader, 'key')
+    for (let count = 0; count < 40; count++) scene.result(scene.write(leader))
+    follower.disk.isNearlyFull = true
+    scene.until('the command has left the log', () => (follower.node?.status().firstIndex ?? 0) > index)
+    follower.listener.heal()
+    assert.throws(() => deliver(scene, follower, 'key'), { code: 'apply-pending' })
+    assert.throws(() => barrier(scene, follower), { code: 'read-timeout' })
+    const next = deliver(scene, follower).index
+    assert.deepEqual([deliver(scene, follower, 'key').index, barrier(scene, follower).position], [index, next])
+  }))
+
+test('a proposal waits through a 409 that goes back, and is answered by one that goes ahead', () =>
+  playWith('stamped', 3, (scene, leader, { node, listener }) => {
+    listener.goBack(0)
+    const positionAtAnswer = () => node?.proposeDelivered(command(), 10_000).then(() => listener.position)
+    assert.deepEqual([scene.result(positionAtAnswer()), listener.database.commands.length], [lastCommand(scene), 2])
+    listener.isDown = true
+    const waiting = positionAtAnswer()
+    scene.run(1000)
+    listener.restore(leader.listener.database)
+    listener.heal()
+    assert.deepEqual([scene.result(waiting), listener.answers.at(-1)?.outcome.type], [lastCommand(scene), 'elsewhere'])
+  }))
+
+test('a command that other listeners have taken is not offered for a skip, also after a redelivery', () =>
+  playWith('plain', 3, (scene, leader, follower, failing) => {
+    failing.listener.isDown = true
+    const { index } = deliver(scene, leader)
+    scene.run(1000)
+    for (const { listener, node } of [leader, follower]) {
+      listener.isDown = true
+      assert.equal(scene.result(node?.redeliver(0, 5000)).outcome, 'failing')
+    }
+    restart(scene, follower, 'crash')
+    scene.run(20_000)
+    const said = JSON.stringify(allProblemsOf(failing.node ?? assert.fail()))
+    assert.match(said, new RegExp(`stops at command ${index}`))
+    assert.doesNotMatch(said, /raft-sidecar skip/)
+    assert.throws(() => scene.result(failing.node?.skip(index, 'strict', 5000)), { code: 'already-applied' })
+    const { applications } = scene.result(failing.node?.skip(index, 'plain', 5000))
+    assert.deepEqual(applications, { [leader.id]: 'applied', [follower.id]: 'applied', [failing.id]: 'waiting' })
+  }))
+
+test('a strict skip is refused while a member is down', () =>
+  play((scene, leader, follower, absent) => {
+    for (const { listener } of [leader, follower]) listener.isDown = true
+    const { index } = deliver(scene, absent)
+    absent.crash()
+    assert.throws(() => scene.result(leader.node?.skip(index, 'strict', 5000)), { code: 'member-unreachable' })
+  }))
+
+/** The disk of a sole voter loses ten commands, which its listener keeps. */
+function loseCommands(scene: Scene, host: Host): void {
+  const copy = host.disk.image()
+  for (let count = 0; count < 10; count++) deliver(scene, host)
+  host.losePower()
+  host.forget(copy)
+  host.start()
+  scene.untilManaged()
+}
+
+function assertRefused(scene: Scene, host: Host): void {
+  assert.throws(() => deliver(scene, host), { code: 'apply-pending' })
+  assert.throws(() => barrier(scene, host), { code: 'read-timeout' })
+  assert.match(problemsOf(host).join(), /listener-failing: .* a disk went back/)
+  host.listener.goBack(1)
+  const { index } = propose(scene, host)
+  scene.until('the restored database has caught up', () => host.listener.position === index, 60_000)
+}
+
+test('a listener that is ahead of the log stays refused after a restart, when the log has passed it', () =>
+  playWith('strict', 1, (scene, host) => {
+    loseCommands(scene, host)
+    propose(scene, host)
+    scene.run(5000)
+    host.listener.isDown = true
+    restart(scene, host, 'crash')
+    proposeMany(scene, host)
+    host.listener.heal()
+    assertRefused(scene, host)
+  }))
+
+test('a timestamp shows a position of another history that the log has passed unnoticed', () =>
+  playWith('stamped', 1, (scene, host) => {
+    loseCommands(scene, host)
+    host.listener.isDown = true
+    proposeMany(scene, host)
+    host.listener.heal()
+    assertRefused(scene, host)
   }))

@@ -111,10 +111,11 @@ export class ListenerOperator {
         unknown: mode === 'plain',
         // A node that was killed may have forgotten a delivery.
         waiting: !(owners[at]?.isAlive && listener.taken.has(index)),
+        rejected: false,
         'no-application': false,
       }[state]
       if (!isTrue) violated(`says ${state} of ${id}`)
-      if (state !== 'no-application') world.reached(`skip: listener ${state}`)
+      if (state !== 'no-application' && state !== 'rejected') world.reached(`skip: listener ${state}`)
     }
     if (mode === 'strict') world.reached('strict skip')
   }
