@@ -10,6 +10,8 @@ interface Log {
   /** The node has no entries through this index. */
   base: number
   excusedThrough: number
+  /** The last `base` that had an excuse, or -1. */
+  excusedBase: number
   /** The cluster has listed the listener, and its node has been a member since. */
   isKept: boolean
   /** The node that has sent the last part of a snapshot. */
@@ -25,8 +27,10 @@ export class Gaps implements Watcher {
     this.#site = site
   }
 
-  mayMiss(id: NodeId, index: number): boolean {
-    return index <= this.#log(id).excusedThrough
+  /** A gap may include the first command that is left in the log, because a request must name the one before it. */
+  mayMiss(id: NodeId, command: number): boolean {
+    const { excusedThrough, excusedBase } = this.#log(id)
+    return command <= excusedThrough || (this.#site.invariants.committed(command)?.previousCommand ?? 0) <= excusedBase
   }
 
   committed(): void {
@@ -49,8 +53,8 @@ export class Gaps implements Watcher {
   }
 
   compacted(id: NodeId, index: number, isNearlyFull: boolean): void {
-    this.#log(id).base = index
     if (isNearlyFull) this.#excuse(id, index, 'its disk is nearly full')
+    this.#dropped(id, index)
   }
 
   /** Call it before the invariants learn of the snapshot. */
@@ -59,16 +63,22 @@ export class Gaps implements Watcher {
     const log = this.#log(id)
     const { source } = log
     const held = invariants.record(id).issued.findLastIndex((term, at) => term === invariants.committed(at)?.entry.term)
-    log.base = index
     if (
       source !== null &&
       Math.max(held, 0) < Math.min(source.base, Math.max(source.excusedThrough, log.excusedThrough))
     )
       this.#excuse(id, index, 'its source had reason to drop the next entry')
+    this.#dropped(id, index)
+  }
+
+  #dropped(id: NodeId, index: number): void {
+    const log = this.#log(id)
+    log.base = index
+    if (index <= log.excusedThrough) log.excusedBase = index
   }
 
   #excuse(id: NodeId, index: number, cause: string): void {
-    if (this.#site.profile.listener === null || this.mayMiss(id, index)) return
+    if (this.#site.profile.listener === null || index <= this.#log(id).excusedThrough) return
     this.#log(id).excusedThrough = index
     this.#site.world.tell(id, `app   may miss commands through ${index}, because ${cause}`)
   }
@@ -77,6 +87,7 @@ export class Gaps implements Watcher {
     const log = this.#logs.get(id) ?? {
       base: 0,
       excusedThrough: this.#site.invariants.commitIndex,
+      excusedBase: -1,
       isKept: false,
       source: null,
     }

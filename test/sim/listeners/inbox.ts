@@ -1,6 +1,7 @@
 // Checks the requests to one listener: commands come in order, `after` names the previous one, and none is left out
 // without `missed` or without a cause. The reference is the history of the sending node, which exists after a fork too.
 
+import { since } from '../../../src/base/cluster-version.ts'
 import type { ListenerRequest } from '../../../src/delivery/listener/listener.ts'
 import type { DeliveredBarrier } from '../../../src/node/contract.ts'
 import { type Entry, isCommand } from '../../../src/raft/entry.ts'
@@ -63,7 +64,7 @@ export class Inbox {
     this.hasMissed = true
     const gap = `gets ${first}, and lacks ${lacking[0]?.index} through ${last.index}`
     if (!request.isMissed) this.#violated('a listener is told of each gap', gap)
-    if (!this.mayMissThrough(last.index)) this.#violated('the log is kept for listeners', gap)
+    if (!this.#around.gaps.mayMiss(this.#member.id, last.index)) this.#violated('the log is kept for listeners', gap)
   }
 
   /** The node has answered a proposal with `wait=delivered`. */
@@ -81,12 +82,6 @@ export class Inbox {
     this.#violated('a delivered command has arrived', `is not at ${lacking.index}, but ${barrier}`)
   }
 
-  /** A gap may include the first command that is left in the log, because a request must name the one before it. */
-  mayMissThrough(command: number): boolean {
-    const { gaps, invariants } = this.#around
-    return gaps.mayMiss(this.#member.id, (invariants.committed(command)?.previousCommand ?? 0) + 1)
-  }
-
   #checkOrder({ after, isMissed, commands }: ListenerRequest): void {
     const { invariants } = this.#around
     const invariant = 'a listener gets its commands in order'
@@ -102,7 +97,7 @@ export class Inbox {
         this.#violated('a skipped command stays skipped', `gets ${index}`)
       const wanted = this.commandsBetween(previous, index - 1).at(-1)?.index ?? previous
       // A snapshot does not know the commands from before the cluster version of listeners.
-      const mayBeUnknown = isMissed && previous === after && wanted < invariants.model.versionIndex
+      const mayBeUnknown = isMissed && previous === after && wanted < invariants.model.indexOfVersion(since.listeners)
       if (index <= previous || this.entryAt(index)?.term !== term || (previous !== wanted && !mayBeUnknown))
         this.#violated(invariant, `gets ${index}/t${term} after ${previous}, not after ${wanted}`)
       previous = index
