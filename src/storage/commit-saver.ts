@@ -16,6 +16,7 @@ export class CommitSaver {
   readonly #metafile: Metafile
   readonly #options: CommitSaverOptions
   #wanted: CommitState
+  #savedIndex: number
   #cancelTimer: (() => void) | null = null
   #isSaving = false
   #isStopped = false
@@ -24,6 +25,11 @@ export class CommitSaver {
     this.#metafile = metafile
     this.#options = options
     this.#wanted = metafile.content
+    this.#savedIndex = metafile.content.commitIndex
+  }
+
+  get savedIndex(): number {
+    return this.#savedIndex
   }
 
   /** After a start, the node's own commit index begins below the saved one. */
@@ -39,9 +45,13 @@ export class CommitSaver {
     if (this.#cancelTimer === null) return
     this.#stopTimer()
     this.#isSaving = true
-    await this.#metafile.saveCommit(this.#wanted).catch((error: unknown) => {
+    const state = this.#wanted
+    try {
+      await this.#metafile.saveCommit(state)
+      this.#savedIndex = state.commitIndex
+    } catch (error) {
       if (!isDiskFull(error)) this.#options.onFailure(error)
-    })
+    }
     this.#isSaving = false
     this.#schedule()
   }

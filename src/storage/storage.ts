@@ -212,6 +212,10 @@ export class DurableStorage implements Storage {
     return durable
   }
 
+  get savedCommitIndex(): number {
+    return Math.max(this.#commits.savedIndex, this.newestSnapshot?.lastIncluded.index ?? 0)
+  }
+
   note(state: CommitState, isSoleVoter: boolean): void {
     this.#isSoleVoter = isSoleVoter
     this.#commits.note(state)

@@ -13,7 +13,11 @@ export type Answer = readonly [status: number, body?: string, retryAfter?: strin
 
 /** The log has the commands 1 to 6, but entry 3 is not a command. */
 export function setUp(position = 0) {
-  const log = Object.assign(new FakeLog(), { commandBeforeLog: 0 as number | null, hasAllCommandsAfter: () => false })
+  const log = Object.assign(new FakeLog(), {
+    commandBeforeLog: 0 as number | null,
+    hasAllCommandsAfter: () => false,
+    savedCommitIndex: Infinity,
+  })
   log.append(...commands(1, 2), entry({ term: 3, index: 3, kind: 'noop' }), ...commands(4, 6))
   const clock = new FakeClock()
   const route = {
@@ -36,7 +40,7 @@ export function setUp(position = 0) {
     const listener = new ListenerDelivery({
       hook: { post, isConnecting: route.isConnecting, close: async () => {} },
       place: {
-        load: () => disk.saved,
+        load: () => ({ ...disk.saved, renumberedAfter: 0, renumberedThrough: 0 }),
         async save(place) {
           if (disk.isFull) throw new Error('no space')
           disk.saved = place

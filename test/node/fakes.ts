@@ -113,6 +113,7 @@ export interface HeldRead extends Held<readonly Entry[]> {
 }
 
 export class FakeStorage implements Storage {
+  readonly savedCommitIndex = Number.POSITIVE_INFINITY
   readonly found = { commitIndex: 0, commitTerm: 0, isUnconfirmed: false }
   readonly note = () => {}
   readonly recovered: Recovered

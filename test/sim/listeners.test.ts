@@ -346,3 +346,23 @@ test('a timestamp shows a position of another history that the log has passed un
     host.listener.heal()
     assertRefused(scene, host)
   }))
+
+// Seed 309: the node had saved the place of its listener, but not yet its commit index.
+for (const kind of ['plain', 'stamped'] as const)
+  test(`a fork that replaces the last delivery before a crash does not pass a ${kind} listener in silence`, () =>
+    playWith(kind, 3, (scene, copied, witness, lagging) => {
+      scene.run(5000)
+      const copy = copied.disk.image()
+      lagging.crash()
+      scene.result(witness.node?.proposeBatch([command(), command(), command()], 'delivered', 5000))
+      scene.run(100)
+      for (const member of [copied, witness]) member.crash()
+      copied.forget(copy)
+      copied.listener.goBack(1)
+      for (const member of [copied, lagging]) member.start()
+      proposeMany(scene, scene.untilManaged())
+      witness.start()
+      scene.run(20_000)
+      if (kind === 'plain') deliver(scene, witness)
+      else assertRefused(scene, witness)
+    }))

@@ -14,6 +14,10 @@ export class StorageState {
     return this.#storage.isFull
   }
 
+  get savedCommitIndex(): Storage['savedCommitIndex'] {
+    return this.#storage.savedCommitIndex
+  }
+
   get newestSnapshot(): Storage['newestSnapshot'] {
     return this.#storage.newestSnapshot
   }

@@ -23,7 +23,7 @@ import { type FailedAttempt, failed, Obstacle, pollMs } from '../obstacle.ts'
 import { type BatchLimits, readEntries } from '../read-entries.ts'
 import { attemptOf, Requests } from '../requests.ts'
 import { Suspects } from '../suspects.ts'
-import { oldestStart } from './log-start.ts'
+import { oldestStart, startAt } from './log-start.ts'
 import { judgePosition } from './named-position.ts'
 import { Place, type PlaceStore } from './place.ts'
 import { Redelivery } from './redelivery.ts'
@@ -67,6 +67,7 @@ export class ListenerDelivery implements Listener {
   readonly #sleeper: Sleeper
   readonly #redelivery: Redelivery
   #state: 'delivering' | 'paused' | 'closed' = 'delivering'
+  #source: ListenerSource | null = null
   #commitIndex = 0
   /** Number of batches in a row that the listener answered with another position. */
   #moves = 0
@@ -75,7 +76,7 @@ export class ListenerDelivery implements Listener {
   #posting: { readonly lastIndex: number; readonly ended: Promise<void> } | null = null
   /** The listener may have the commands through this index, although it has not acknowledged them. */
   #doubtedThrough = 0
-  /** Whether the listener has named a position from which delivery cannot continue. */
+  /** Whether the place is in doubt, as after a position from which delivery cannot continue. */
   #isAstray = false
   #lastAnswer: ListenerProgress['lastAnswer'] = null
 
@@ -93,7 +94,7 @@ export class ListenerDelivery implements Listener {
     const { index, position, missedAtMs } = this.#place.now
     return {
       deliveredIndex: index,
-      safeIndex: this.#place.safeIndex,
+      safeIndex: Math.min(this.#place.safeIndex, this.#source?.savedCommitIndex ?? 0),
       position,
       takenIndex: this.#place.takenIndex,
       isHealthy: this.#whyUnhealthy === null,
@@ -140,6 +141,7 @@ export class ListenerDelivery implements Listener {
   }
 
   start(source: ListenerSource, events: ListenerEvents): void {
+    this.#source = source
     // A listener that is healthy again has been restarted, so its `Retry-After` no longer counts.
     this.#options.gate?.watch(() => this.#resume())
     this.#running = this.#run(source, events).catch((error: unknown) => {
@@ -166,6 +168,7 @@ export class ListenerDelivery implements Listener {
   }
 
   async #run(source: ListenerSource, events: ListenerEvents): Promise<void> {
+    await this.#returnToSavedCommit(source)
     while (this.#state !== 'closed') {
       const { index } = this.#place.now
       const reason = this.#whyUnhealthy
@@ -180,6 +183,22 @@ export class ListenerDelivery implements Listener {
       else await this.#deliver(source, events)
       events.listenerMoved()
     }
+  }
+
+  /**
+   * After a crash, the place may be ahead of the commits that this node remembers. A fork can replace those entries
+   * unnoticed, and the listener would never get the new ones. So they are delivered again.
+   */
+  async #returnToSavedCommit(source: ListenerSource): Promise<void> {
+    const { index, position, renumberedAfter, renumberedThrough } = this.#place.now
+    const recovered = source.beginning.index + renumberedThrough - renumberedAfter
+    // Index 0 would stand for a first delivery, whose gap causes no warning. Entry 1 is never a command.
+    const known = Math.max(source.savedCommitIndex, recovered, 1)
+    if (index <= known) return
+    this.#isAstray = true
+    const start = position <= known ? { index: known } : await startAt(source, known)
+    this.#place.move(start ?? { index: 1, position: 0 })
+    this.#isAstray = false
   }
 
   /** No request follows soon, so a redelivery ends with this outcome. */

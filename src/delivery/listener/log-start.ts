@@ -7,6 +7,7 @@ import type { SavedPlace } from './place.ts'
 export type Start = Pick<SavedPlace, 'index' | 'position'>
 
 const maxReadBytes = 1024 * 1024
+const entriesPerStep = 1000
 
 /**
  * The earliest place in the log whose previous command is known. That is the start of the log, or otherwise its first
@@ -23,6 +24,21 @@ export async function oldestStart(source: ListenerSource, commitIndex: number): 
     from += entries.length
   }
   return null
+}
+
+/** The place after this entry. Null when its previous command is unknown. */
+export async function startAt(source: ListenerSource, index: number): Promise<Start | null> {
+  for (let through = index; through >= source.firstIndex; through -= entriesPerStep) {
+    let position = 0
+    for (let from = Math.max(through - entriesPerStep + 1, source.firstIndex); from <= through; ) {
+      const entries = await source.read(from, through, maxReadBytes)
+      position = entries.findLast(isCommand)?.index ?? position
+      from += Math.max(entries.length, 1)
+    }
+    if (position > 0) return { index, position }
+  }
+  const position = index >= source.firstIndex - 1 ? source.commandBeforeLog : null
+  return position === null ? null : { index, position }
 }
 
 /** The place after the position that a listener has named, or the reason why there is none. */

@@ -18,6 +18,9 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
       return listeners.commandBeforeLog
     },
     hasAllCommandsAfter: (index) => listeners.hasAllCommandsAfter(index),
+    get savedCommitIndex() {
+      return core.options.storage.savedCommitIndex
+    },
     openSnapshot: async () => {
       await storeApplier.loaded()
       return core.state === 'stopped' ? null : await core.options.storage.openSnapshot()
