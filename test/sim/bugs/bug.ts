@@ -14,6 +14,8 @@ export interface PlantedBug {
   readonly needsFleet?: boolean
   /** Only histories whose applications are upgraded, or deviate, reach the bug. */
   readonly needsInstances?: boolean
+  /** Only histories with listeners reach the bug. */
+  readonly needsListeners?: boolean
 }
 
 export function bug(name: string, file: string, find: string, replace: string): PlantedBug {

@@ -10,6 +10,7 @@ import { diskBugs } from './disks.ts'
 import { foundingBugs } from './founding.ts'
 import { instanceBugs } from './instances.ts'
 import { jobBugs } from './jobs.ts'
+import { listenerBugs } from './listeners.ts'
 import { nodeApplyingBugs } from './node/applying.ts'
 import { nodeDiskBugs } from './node/disk.ts'
 import { nodeLoopBugs } from './node/loop.ts'
@@ -28,6 +29,7 @@ import { workflowBugs } from './workflows.ts'
 
 export const plantedBugs: readonly PlantedBug[] = [
   ...deliveryBugs,
+  ...listenerBugs,
   ...foundingBugs,
   ...nodeApplyingBugs,
   ...nodeDiskBugs,

@@ -22,6 +22,7 @@ const smoke = [
   'lock freed before its holder can know',
   'job finished with an old token',
   'deadline of the store named too late',
+  'barrier does not wait for the listener',
   'relay passes on uncommitted entries',
 ]
 

@@ -12,13 +12,14 @@ import { fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import type { AnyFaultKind } from '../seed.ts'
 import type { Report } from '../worker.ts'
 import { runDirected } from './directed-test.ts'
-import { instanceSeedsFrom, runSeeds, seedsFrom } from './pool.ts'
+import { instanceSeedsFrom, listenerSeedsFrom, runSeeds, seedsFrom } from './pool.ts'
 
 const usage = `Usage: npm run sim:bugs -- [options]
   --only TEXT    only the bugs whose name contains this text
   --sessions     only the bugs of sessions, locks, keys, queues and schedules
   --fleets       only the bugs that need a fleet
   --instances    only the bugs of versions, differences and repairs of the application
+  --listeners    only the bugs of wait=delivered, redeliver and the positions of listeners
   --seeds N      maximum number of histories per bug (default 3000)
   --fresh        ignore the known seeds: shows how many histories each bug takes
   --from N       with --fresh: the first seed (default: random)
@@ -50,10 +51,10 @@ function writeSeeds(known: Readonly<Record<string, number>>): void {
   writeFileSync(seedsPath, `${JSON.stringify(Object.fromEntries(kept), null, 2)}\n`)
 }
 
-type Prey = Pick<PlantedBug, 'patches' | 'needsSessions' | 'needsWorkflows' | 'needsFleet' | 'needsInstances'>
+type Prey = Omit<PlantedBug, 'name' | 'directed'>
 
-function leftOutFor({ needsFleet, needsSessions, needsInstances }: Prey): readonly AnyFaultKind[] {
-  if (needsInstances) return ['sessions', 'fleets', 'clusters']
+function leftOutFor({ needsFleet, needsSessions, needsInstances, needsListeners }: Prey): readonly AnyFaultKind[] {
+  if (needsInstances || needsListeners) return ['sessions', 'fleets', 'clusters']
   return needsFleet ? ['sessions'] : needsSessions ? ['fleets'] : ['sessions', 'fleets']
 }
 
@@ -66,8 +67,9 @@ function seedStepFor({ needsFleet, needsSessions, needsWorkflows }: Prey): numbe
 export async function hunt(bug: Prey, from: number, seeds: number): Promise<Catch> {
   let histories = 0
   let caught: Report | null = null
+  const choose = bug.needsInstances ? instanceSeedsFrom : bug.needsListeners ? listenerSeedsFrom : seedsFrom
   await runSeeds({
-    seeds: (bug.needsInstances ? instanceSeedsFrom : seedsFrom)(from, seeds, seedStepFor(bug)),
+    seeds: choose(from, seeds, seedStepFor(bug)),
     without: [...leftOutFor(bug), 'status'],
     jobs: 1,
     patches: bug.patches,
@@ -92,6 +94,7 @@ export async function main(args: readonly string[]): Promise<number> {
       sessions: { type: 'boolean', default: false },
       fleets: { type: 'boolean', default: false },
       instances: { type: 'boolean', default: false },
+      listeners: { type: 'boolean', default: false },
       only: { type: 'string', default: '' },
       help: { type: 'boolean', default: false },
     },
@@ -103,10 +106,11 @@ export async function main(args: readonly string[]): Promise<number> {
   const seeds = Number(values.seeds)
   const known = knownSeeds()
   const chosen = plantedBugs.filter(
-    ({ name, needsSessions, needsFleet, needsInstances }) =>
+    ({ name, needsSessions, needsFleet, needsInstances, needsListeners }) =>
       name.includes(values.only) &&
       (needsSessions || !values.sessions) &&
       (needsFleet || !values.fleets) &&
+      (needsListeners || !values.listeners) &&
       (needsInstances || !values.instances),
   )
   const waiting = [...chosen]

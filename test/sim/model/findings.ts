@@ -167,7 +167,7 @@ export const instanceSituations = [
   'disputed state copied',
 ] as const
 
-export const listenerSituations = [
+const listenerSituations = [
   'listener accepted a gap',
   'listener named another history',
   'proposal delivered',

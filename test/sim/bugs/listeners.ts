@@ -1,0 +1,70 @@
+// The planted bugs of `wait=delivered`, `redeliver`, `skip` and the positions of listeners. See planted-bugs.ts.
+
+import { bug, type PlantedBug } from './bug.ts'
+
+const listener = 'delivery/listener/listener.ts'
+const named = 'delivery/listener/named-position.ts'
+
+function inScene(title: string, planted: PlantedBug): PlantedBug {
+  return { ...planted, directed: `test/sim/listeners.test.ts: ${title}` }
+}
+
+export const listenerBugs: readonly PlantedBug[] = [
+  bug(
+    'barrier does not wait for the listener',
+    'node/reads/reads.ts',
+    'while (this.#deliveredIndex < index)',
+    'while (false)',
+  ),
+  bug(
+    'barrier hides the position of the listener',
+    'node/reads/reads.ts',
+    'position: listener.progress.position',
+    'position: 0',
+  ),
+  bug('proposal does not wait for the listener', 'node/writes/proposals.ts', 'if (isUndelivered && ', 'if (false && '),
+  bug(
+    'overruled redelivery reported as taken',
+    listener,
+    "{ outcome: 'overruled', position: outcome.position }",
+    "{ outcome: 'taken' }",
+  ),
+  bug(
+    'skip overlooks what a listener has taken',
+    listener,
+    "takenIndex) return 'applied'",
+    "takenIndex) return 'waiting'",
+  ),
+  bug(
+    'strict skip ignores the listeners',
+    'node/writes/skipping.ts',
+    "ofListeners = mode === 'strict'",
+    'ofListeners = false',
+  ),
+  bug(
+    'log is not kept for listeners',
+    'node/application/listeners.ts',
+    'return !options.storage.isFull &&',
+    'return false &&',
+  ),
+  inScene(
+    'a command in a gap counts as delivered only',
+    bug('open gap counts as delivered', listener, 'return missed === 1 || ', 'return '),
+  ),
+  inScene(
+    'a command that other listeners have taken',
+    bug('redelivery forgets what was taken', 'delivery/listener/place.ts', 'taken: this.takenIndex, ', ''),
+  ),
+  inScene(
+    'a listener that is ahead of the log',
+    bug('position of another history forgotten', named, 'await place.refuse(position)', ''),
+  ),
+  inScene(
+    'a timestamp shows a position',
+    bug('timestamp of a position ignored', named, 'entry.timestampMs !== timestampMs', 'false'),
+  ),
+  inScene(
+    'a fork that replaces the last delivery',
+    bug('place trusted beyond the saved commit', listener, 'if (index <= known) return', 'if (true) return'),
+  ),
+].map((each) => ({ ...each, needsListeners: true }))
