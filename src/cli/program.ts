@@ -91,7 +91,12 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
   const program = new Command('raft-sidecar')
     .description('A Raft node in a small process beside each instance of an application.')
     .version(environment.version)
-    .configureOutput({ writeOut: (text) => environment.stdout(text), writeErr: (text) => environment.stderr(text) })
+    .configureOutput({
+      writeOut: (text) => environment.stdout(text),
+      writeErr: (text) => environment.stderr(text),
+      // An error repeats the refused value, which may be a URL with a password.
+      outputError: (text, write) => write(text.replace(/:\/\/.*@/, '://***@')),
+    })
     // With their arguments, the names leave no room for the descriptions on a terminal of 80 columns.
     .configureHelp({ subcommandTerm: (command) => command.name() })
     .addHelpText('after', exitCodeHelp)

@@ -31,5 +31,5 @@ export function withScheme(address: string): string {
 
 /** For messages. */
 export function withoutPassword(address: string): string {
-  return address.replace(/\/\/[^/]*@/, '//')
+  return address.replace(/\/\/.*@/s, '//')
 }
