@@ -16,6 +16,8 @@ export type Health =
 /** Delivery continues only while `health` is healthy. */
 export interface HealthGate {
   readonly health: Health
+  /** Monotonic time of the request that has given `health`. */
+  readonly askedMs?: number
   /** Starts the health checks. `changed` is called after every change of `health`. */
   watch(changed: () => void): void
   /** Call it after delivery failed. The last answer then no longer counts. */
@@ -27,7 +29,7 @@ export interface HealthOptions {
   readonly origin: string
   /** Path, with a query or without. */
   readonly path: string
-  readonly clock: Pick<Clock, 'after'>
+  readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
   readonly timeoutMs: number
   readonly signer: WebhookSigner | null
   /** See HookClientOptions. */
@@ -43,6 +45,8 @@ const maxResponseBytes = 64 * 1024
 const healthy: Health = { type: 'healthy' }
 
 export class HealthCheck implements HealthGate {
+  askedMs = 0
+  readonly #clock: HealthOptions['clock']
   readonly #client: HookClient
   readonly #sleeper: Sleeper
   readonly #path: string
@@ -55,6 +59,7 @@ export class HealthCheck implements HealthGate {
   #isClosed = false
 
   constructor({ origin, path, clock, timeoutMs, signer, shownAs }: HealthOptions) {
+    this.#clock = clock
     this.#path = path
     this.#url = shownAs ?? `${origin}${path.split('?')[0]}`
     const sentence = `GET ${this.#url} has not answered yet, so delivery waits`
@@ -89,9 +94,11 @@ export class HealthCheck implements HealthGate {
   async #run(): Promise<void> {
     while (!this.#isClosed) {
       const doubts = this.#doubts
+      const askedMs = this.#clock.monotonicMs()
       const health = await this.#ask()
       // An answer does not count when delivery failed after the request was sent.
       if (this.#isClosed || doubts < this.#doubts) continue
+      this.askedMs = askedMs
       this.#become(health)
       await this.#sleeper.sleep(intervalMs)
     }

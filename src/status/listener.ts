@@ -13,6 +13,7 @@ export const ListenerStatus = Type.Object(
       'Time since the listener last had every committed command; null after a restart, until it has caught up',
     ),
     isHealthy: Type.Boolean({ description: 'False while APP_HEALTH does not answer with 2xx' }),
+    healthAgeMs: Type.Optional(Type.Number({ description: 'Age of that verdict; missing without APP_HEALTH' })),
     blocked: orNull(Type.String(), 'Why no commands are delivered'),
     unansweredMs: orNull(Type.Number(), 'Age of the request in progress'),
     stopsAt: orNull(Type.Integer(), 'The command that has failed or hung alone, until it passes'),

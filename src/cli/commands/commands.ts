@@ -73,10 +73,11 @@ export async function* showStatus(
 ): AsyncGenerator<Printed> {
   const timeoutMs = wait === true ? defaultWaitMs : wait
   const unreachable = instance === undefined ? '' : `; ${serviceAdvice(instance)}`
+  const startMs = performance.now()
   const check = async (leftMs: number) =>
     (await whyNotReady(client, unreachable)) ??
     (await whyApplicationIsNotReady(client, unreachable)) ??
-    (delivered ? await whyNotDelivered(client, leftMs) : null)
+    (delivered ? await whyNotDelivered(client, leftMs, startMs) : null)
   const reason = timeoutMs === undefined ? null : await waitUntilReady(check, timeoutMs, waiting)
   for (;;) {
     const status = await client.status()
@@ -140,12 +141,15 @@ async function whyApplicationIsNotReady(client: Client, advice: string): Promise
 }
 
 /** Null for a node without a listener, so that one script serves all machines. */
-async function whyNotDelivered(client: Client, leftMs: number): Promise<string | null> {
-  if (!(await client.status()).listener) return null
+async function whyNotDelivered(client: Client, leftMs: number, startMs: number): Promise<string | null> {
+  const waitedMs = performance.now() - startMs
+  const { listener } = await client.status()
+  if (!listener) return null
   const timeoutMs = Math.min(Math.max(leftMs, statusEveryMs), barrierMs)
   try {
     await client.barrier({ wait: 'delivered', timeoutMs })
-    return null
+    // An earlier answer may have come from the release that was just replaced.
+    return (listener.healthAgeMs ?? 0) > waitedMs ? 'APP_HEALTH has not answered since this command began' : null
   } catch (error) {
     if (!hasCode(error, 'invalid-parameter')) return messageOf(error)
     const message =

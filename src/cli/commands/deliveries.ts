@@ -116,7 +116,7 @@ export async function redeliver(client: Client, options: TimeoutOption & { reado
       return {
         json,
         exitCode,
-        text: `The listener has overruled the redelivery: it answered 409 with its own position, ${position}\nSet the position that it has saved to ${after}, and run this command again`,
+        text: `The listener has overruled the redelivery: it answered 409 with its own position, ${position}\nTo rebuild its data, keep a copy of its database, and give it one that is at ${after}. Then run this command again. If you lower only its position, it applies those commands twice`,
       }
     default:
       return outcome satisfies never

@@ -98,6 +98,7 @@ export class ListenerDelivery implements Listener {
       position,
       takenIndex: this.#place.takenIndex,
       isHealthy: this.#whyUnhealthy === null,
+      healthAskedMs: this.#options.gate?.askedMs ?? null,
       blocked: this.blocked,
       stopsAt: this.stopsAt,
       lastAnswer: this.#lastAnswer,

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../../scripts/harness/until.ts'
 import { command } from '../../cluster/kit/command.ts'
 import { readRunbooks } from '../../systemd/machines/runbooks.ts'
@@ -14,7 +13,7 @@ const deadRelease = recipe.replace("from 'pg'", "from 'a-missing-package'")
 const failingRelease = recipe.replace('INSERT INTO comments', 'INSERT INTO missing_table')
 
 /**
- * Follows the runbook "Deploy", with its pause and its options for `status`. `afterRestart` runs before that check.
+ * Follows the runbook "Deploy", with its options for `status`. `afterRestart` runs before that check.
  * Returns where the deployment halted and what it printed, or null.
  */
 async function deploy(instances: readonly Instance[], release: string, afterRestart = async () => {}) {
@@ -22,11 +21,10 @@ async function deploy(instances: readonly Instance[], release: string, afterRest
   const options = /raft-sidecar status --instance \$name (.*)"/.exec(runbook)?.[1] ?? assert.fail(runbook)
   // A broken release would use up the whole default of a minute.
   const args = options.replace('--wait', release === recipe ? '--wait 3m' : '--wait 5s').split(' ')
-  const pauseMs = 1000 * Number(/systemctl restart .* sleep (\d+)/.exec(runbook)?.[1] ?? 0)
   for (const { node, restart } of instances) {
     await command(node, 'transfer')
     await restart(release)
-    await Promise.all([pause(pauseMs), afterRestart()])
+    await afterRestart()
     const { exitCode, out, error } = await command(node, 'status', ...args)
     if (exitCode !== 0) return `${node.id} exited with ${exitCode}: ${out}${error}`.replace(/\s+/g, ' ')
   }

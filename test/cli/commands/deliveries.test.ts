@@ -13,9 +13,10 @@ import { useNode } from '../real-node.ts'
 const bare = useNode()
 
 async function startNode(t: TestContext, env: Readonly<Record<string, string>> = {}) {
-  const listener = { status: 200, body: '', heard: [] as unknown[] }
+  const listener = { isHung: false, status: 200, body: '', heard: [] as unknown[] }
   const server = await startServer((_request, body, response) => {
-    if (listener.status === 200)
+    if (listener.isHung) return
+    if (listener.status === 200 && body.length > 0)
       for (const { command } of JSON.parse(String(body)).commands) listener.heard.push(command)
     response.writeHead(listener.status).end(listener.body)
   })
@@ -56,6 +57,23 @@ test('a failing listener halts `status --wait --delivered`, and `deliveries` sho
   await run(`skip ${index} --strict --force`, 2)
   assert.match((await run(`skip ${index} --strict --timeout 60s`)).stdout, /^n1 {2}waiting$/m)
   await run('status --wait --delivered')
+})
+
+test('`status --wait --delivered` does not trust a health check from before it began', async (t) => {
+  const { listener, run } = await startNode(t, { APP_HEALTH: '/healthz' })
+  await run('status --wait --delivered')
+  listener.isHung = true
+  assert.match((await run('status --wait 1s --delivered', 1)).stderr, /APP_HEALTH/)
+})
+
+test('a refused address is repeated without its password', async () => {
+  const { stderr } = await runAt('http://user:top/secret@127.0.0.1:1', [
+    'status',
+    '--api',
+    'http://user:top/secret@127.0.0.1:1',
+  ])
+  assert.match(stderr, /\*\*\*@127.0.0.1:1/)
+  assert.doesNotMatch(stderr, /top|secret/)
 })
 
 test('`redeliver` reports the first answer of the listener', async (t) => {
