@@ -82,7 +82,7 @@ export class SimListener {
     this.restore(new Database(this.inbox.commandsBetween(0, position), position))
   }
 
-  /** If the node has accepted a position of another history, and could not know better, the checks begin again there. */
+  /** The checks begin again at a position of another history, if the node could not have recognised it. */
   excuseForeignPosition(): void {
     if (this.#isUndetectable && this.#member.node?.status().listener?.position === this.position)
       this.rebuild(this.position)
