@@ -98,7 +98,7 @@ const repairs = {
   application:
     'Restart it with empty state, and its sidecar refills it without the command. Keep the old state until then. If a snapshot already holds the command, run `raft-sidecar repair NODE --from OTHER` instead, where OTHER has skipped it.',
   listener:
-    'The other listeners never get it, so their data may differ now, and `status` does not show that. To make the databases equal, keep a copy of each, and then copy one of them to all machines.',
+    'No node delivers it again, even to a new or emptied database. So the databases may differ now, and `status` does not show that. To make the databases equal, keep a copy of each, and then copy one of them to all machines.',
 }
 
 /** Null: the applications agree. */

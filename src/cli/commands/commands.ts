@@ -151,7 +151,7 @@ async function whyNotDelivered(client: Client, leftMs: number, startMs: number):
     // An earlier answer may have come from the release that was just replaced.
     return (listener.healthAgeMs ?? 0) > waitedMs ? 'APP_HEALTH has not answered since this command began' : null
   } catch (error) {
-    if (!hasCode(error, 'invalid-parameter')) return messageOf(error)
+    if (!hasCode(error, 'invalid-parameter')) return messageOf(error).replace('Cannot read: ', '')
     const message =
       'Cannot wait for the listener: this node is older than release 0.8. Upgrade it, or leave out --delivered'
     throw new CliFailure(cliExitCodes.refused, 'invalid-parameter', message)

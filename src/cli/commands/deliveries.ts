@@ -2,7 +2,7 @@
 
 import { type Client, CompactedError, type Delivery, type LoggedCommand, SidecarError } from '../../client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
-import { CliFailure } from '../failure.ts'
+import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import { commandJson, commandsBetween, commandText } from './command-log.ts'
@@ -34,6 +34,7 @@ export async function* listDeliveries(
   { failed = false, limit }: DeliveriesOptions,
 ): AsyncGenerator<Printed> {
   const { receiver, deliveries } = await client.deliveries()
+  if (!Array.isArray(deliveries)) throw usageError('The answer is not from a node. Give its API_LISTEN as --api')
   const matching = deliveries
     .filter(({ outcome }) => !failed || outcome !== 'taken')
     .filter(({ firstIndex, lastIndex }) => index === undefined || (firstIndex <= index && index <= lastIndex))

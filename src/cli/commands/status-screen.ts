@@ -329,7 +329,7 @@ function counted(count: number, thing: string): string {
 function applicationOf(status: Status): string {
   const { id, application, listener, commitIndex } = status
   if (listener !== undefined)
-    return `a listener, ${stateText(listenerState(id, listener, status), listener.lagMs)}, at index ${listener.deliveredIndex}`
+    return `a listener, ${stateText(listenerState(id, listener, status), listener.lagMs)}, at position ${listener.position}`
   if (application === null) return 'none'
   const { appliedIndex, lagMs } = application
   return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : age(lagMs)}`

@@ -39,7 +39,7 @@ export function connectListener(options: ConnectOptions): Listener {
     maxResponseBytes,
     signer,
     needsNoBody: true,
-    shownAs: origin,
+    shownAs: href === `${origin}/` ? href : `${origin}/***`,
   })
   const censor = censorOf(new URL(url))
   const poster = new BatchPoster({

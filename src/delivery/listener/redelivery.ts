@@ -94,7 +94,7 @@ export class Redelivery {
     const oldest = (await oldestStart(source, commitIndex))?.position
     if (oldest === undefined) return notReady
     if (oldest >= position) return 'the log has no command that the listener has already got'
-    const choices = `The oldest choice is ${oldest}. The others are the commands through ${position}, which \`raft-sidecar commands\` lists`
+    const choices = `The oldest choice is ${oldest}. The others are the commands through ${position}, which \`raft-sidecar commands --no-follow\` lists`
     if (after > position) return `the listener is only at ${position}. ${choices}`
     return `${after < oldest ? 'the log no longer reaches back that far' : 'that entry is not a command'}. ${choices}`
   }

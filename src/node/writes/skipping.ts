@@ -40,6 +40,7 @@ export class Skipping {
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(deadlineMs - clock.monotonicMs(), 1)
     await this.#mustBeSkippable(index)
+    if (mode === 'strict') this.#mustBeNext(index)
     const hold = await this.#propose({ op: 'hold', index }, leftMs())
     if (!isDone(hold)) throw notSkippable(index, 'it is skipped already')
     // Leave half of the time for the decision.
@@ -90,12 +91,17 @@ export class Skipping {
     if (index > store.appliedIndex) throw notSkippable(index, 'no such command is committed')
     const [entry] = await this.#core.readLog(index, index, Number.POSITIVE_INFINITY)
     if (entry === undefined) {
-      throw new SkipError(
-        'already-applied',
-        `Cannot skip command ${index}: a snapshot of the application's state holds it`,
-      )
+      throw new SkipError('already-applied', `Cannot skip command ${index}: the log begins after that index`)
     }
     if (!isCommand(entry)) throw notSkippable(index, 'the entry at this index is not a command of the application')
+  }
+
+  /** An index that is mistyped by one would otherwise drop a good command that waits after the failing one. */
+  #mustBeNext(index: number): void {
+    const { receiver, store } = this.#core
+    const stopsAt = receiver?.stopsAt ?? index
+    if (stopsAt < index && store.skips.skipOf(stopsAt) === null)
+      throw notSkippable(index, `delivery stops at the earlier command ${stopsAt}. Fix or skip that one first`)
   }
 
   /**

@@ -295,3 +295,11 @@ test('a listener on a node of release 0.7 counts as unknown, which stops only a 
   await bench.advance(200)
   assert.deepEqual([problemOf(strict), plain.value?.applications.n3], ['member-unreachable', 'unknown'])
 })
+
+test('a strict skip refuses a command that only waits after the failing one', async () => {
+  const bench = new Bench()
+  bench.member('n1').delivery.stopsAt = 1
+  const skipping = bench.skip(2, 'strict')
+  await bench.advance(200)
+  assert.match(String(skipping.error), /stops at the earlier command 1/)
+})

@@ -7,6 +7,7 @@ import { type FoundProblem, sentence, some, warning } from '../../shared/problem
 
 /** A healthy listener is never this slow, however busy it is. */
 const maxLagMs = 10_000
+const slowAnswerMs = 500
 
 const kept = 'The log keeps its commands until the disk is nearly full.'
 
@@ -24,7 +25,10 @@ export function listenerProblems(whose: string, listener: ListenerStatus, status
 }
 
 /** A skipped command is lost, so `skip` is offered only while no listener is known to have the command. */
-function withCause(problem: FoundProblem, { stopsAt, isStarving }: ListenerStatus, status: NodeStatus): FoundProblem {
+function withCause(problem: FoundProblem, listener: ListenerStatus, status: NodeStatus): FoundProblem {
+  const { stopsAt, blocked, unansweredMs } = listener
+  // A listener that now fails quickly has another fault.
+  const isStarving = listener.isStarving && (blocked === null || (unansweredMs ?? 0) >= slowAnswerMs)
   const advice = (more: string | null) =>
     [problem.next, isStarving && fullListenerPool, more].filter(Boolean).join(' ') || null
   if (stopsAt === null) return { ...problem, next: advice(null) }
