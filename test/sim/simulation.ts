@@ -46,7 +46,7 @@ export interface HistoryResult {
 const livenessBoundMs = 12_000
 /**
  * The same bound with rejected commands, which are delivered again after half a minute, in case the application was
- * fixed.
+ * fixed. The hold of an interrupted skip lasts as long.
  */
 const fixedBoundMs = 45_000
 
@@ -195,7 +195,8 @@ class Simulation {
   }
 
   get #boundMs(): number {
-    return (this.#profile.app?.rejectedShare ?? 0) > 0 ? fixedBoundMs : livenessBoundMs
+    const isHeld = this.#members.some(({ listener, node }) => listener !== null && node?.store.skips.held.length)
+    return isHeld || (this.#profile.app?.rejectedShare ?? 0) > 0 ? fixedBoundMs : livenessBoundMs
   }
 
   #describe(core: readonly Member[]): string {

@@ -6,6 +6,8 @@ import type { CommittedLog } from './committed-log.ts'
 import { differenceOf, digestOfText, ReferenceStore } from './reference-store.ts'
 import type { Truth } from './truth.ts'
 
+const invariant = 'every node has the same store'
+
 export class Stores {
   readonly #truth: Truth
   readonly #log: CommittedLog
@@ -19,12 +21,14 @@ export class Stores {
   check(id: NodeId, does: string, index: number, text: string): void {
     const committed = this.#log.at(index)
     if (index === 0 || committed?.storeDigest === digestOfText(text)) return
+    // After a fork, every check would replay the whole log for a message that is dropped.
+    if (!this.#truth.world.applies(invariant)) return
     const reference = new ReferenceStore({ violated: () => {}, reached: () => {} })
     for (let at = 1; at <= index; at++) {
       const entry = this.#log.at(at)?.entry
       if (entry !== undefined) reference.apply(entry)
     }
     const why = committed === null ? 'which is not committed' : differenceOf(text, reference)
-    this.#truth.world.violated('every node has the same store', `${id} ${does} the store at ${index}: ${why}`)
+    this.#truth.world.violated(invariant, `${id} ${does} the store at ${index}: ${why}`)
   }
 }

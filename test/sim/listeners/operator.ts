@@ -34,8 +34,12 @@ export class ListenerOperator {
     // An interrupted skip would hold its command for half a minute.
     for (;;) {
       await this.#requests.pause(300)
-      const held = site.leader?.node?.store.skips.held[0]
-      if (held !== undefined) await this.#skip(site.leader as Host, held.index, 'plain')
+      for (const host of this.#hosts) {
+        const held = host.node?.store.skips.held.find(
+          ({ index }) => index > (host.node?.status().listener?.deliveredIndex ?? 0),
+        )
+        if (held !== undefined) await this.#skip(host, held.index, 'plain')
+      }
     }
   }
 
