@@ -66,3 +66,14 @@ test('a redelivery that cannot be saved changes nothing', async () => {
   await clock.advance(5000)
   assert.deepEqual([route.calls, listener.acknowledgedIndex], [[], 6])
 })
+
+test('a listener that returns to 0 on a shortened log is told that it may have missed commands', async () => {
+  for (const isRedelivered of [true, false]) {
+    const { route, start, compact } = setUp(isRedelivered ? 6 : 5)
+    compact(3, 0)
+    route.answer = ({ after }) => (after === 0 ? [204] : [409, '{"position":0}'])
+    const listener = await start()
+    if (isRedelivered) await listener.redeliver(0, 5000)
+    assert.equal(route.calls.at(-1), 'missed 0: 4 5 6')
+  }
+})

@@ -23,7 +23,7 @@ import { type FailedAttempt, failed, Obstacle, pollMs } from '../obstacle.ts'
 import { type BatchLimits, readEntries } from '../read-entries.ts'
 import { attemptOf, Requests } from '../requests.ts'
 import { Suspects } from '../suspects.ts'
-import { oldestStart, startAt } from './log-start.ts'
+import { mayHideGap, oldestStart, startAt } from './log-start.ts'
 import { judgePosition } from './named-position.ts'
 import { Place, type PlaceStore } from './place.ts'
 import { Redelivery } from './redelivery.ts'
@@ -324,7 +324,8 @@ export class ListenerDelivery implements Listener {
     if (verdict.type === 'before-log') this.#catchUp(position)
     else {
       // The log continues right after the listener's last command, so this listener has no gap.
-      this.#place.move({ ...verdict.start, taken: position, foreign: 0, ...(position > 0 && { missed: 0 }) })
+      const gap = position > 0 ? { missed: 0 } : mayHideGap(verdict.start, source) && { missed: 1 }
+      this.#place.move({ ...verdict.start, taken: position, foreign: 0, ...gap })
       this.#batches.clear()
       this.#batches.advance(verdict.start.index)
     }

@@ -26,6 +26,11 @@ export async function oldestStart(source: ListenerSource, commitIndex: number): 
   return null
 }
 
+/** Position 0 on a shortened log proves nothing, because the store does not know the commands from before 0.7. */
+export function mayHideGap({ index, position }: Start, { beginning }: ListenerSource): boolean {
+  return position === 0 && index > beginning.index
+}
+
 /** The place after this entry. Null when its previous command is unknown. */
 export async function startAt(source: ListenerSource, index: number): Promise<Start | null> {
   for (let through = index; through >= source.firstIndex; through -= entriesPerStep) {

@@ -4,7 +4,7 @@
 import { RedeliveryError } from '../../base/errors.ts'
 import type { Clock, ListenerSource, Redelivered } from '../../node/ports.ts'
 import { isCommand } from '../../raft/entry.ts'
-import { oldestStart, type Start } from './log-start.ts'
+import { mayHideGap, oldestStart, type Start } from './log-start.ts'
 import type { Place } from './place.ts'
 
 interface Order {
@@ -55,7 +55,7 @@ export class Redelivery {
     }
     const before = this.#place.now
     order.stage = 'saving'
-    this.#place.move(start)
+    this.#place.move(before.position > 0 && mayHideGap(start, source) ? { ...start, missed: 1 } : start)
     // If the operator's time has ended meanwhile, the answer has said that the redelivery goes on.
     if ((await this.#place.flush()) || this.#order !== order) {
       order.stage = 'sending'
