@@ -45,6 +45,21 @@ export function recoveryOf(survivor: Survivor, after: EntryId, nextTurn: NextTur
   }
 }
 
+/** The commands that the listener lacks, and that the new log will not hold. Null when there are none. */
+export async function undeliveredOf(survivor: Survivor, nextTurn: NextTurn) {
+  const { listenerPosition, recovered } = survivor
+  const stateIndex = stateOf(survivor, nextTurn).metadata.lastIncluded.index
+  if (listenerPosition === 0 || listenerPosition >= stateIndex) return null
+  const found = { from: 0, through: 0 }
+  for await (const entry of survivor.entriesAfter(Math.max(listenerPosition, recovered.base.index))) {
+    if (entry.index > stateIndex) break
+    if (entry.kind !== 'json' && entry.kind !== 'bytes') continue
+    found.from ||= entry.index
+    found.through = entry.index
+  }
+  return found.from === 0 ? null : found
+}
+
 /**
  * The state that the new log begins with. Without the application's state in a snapshot, the log is the only copy of
  * it. If the log is whole, the new cluster then begins before its first entry.

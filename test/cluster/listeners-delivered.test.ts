@@ -11,6 +11,7 @@ import { until } from '../../scripts/harness/until.ts'
 import { assertDescribed } from '../api/described.ts'
 import { startServer } from '../delivery/test-server.ts'
 import { certificateOfA } from '../peers/certificates.ts'
+import { command } from './kit/command.ts'
 
 const delivered = 'wait=delivered&timeout=60s'
 
@@ -172,4 +173,27 @@ test('an unknown authority names NODE_EXTRA_CA_CERTS, and blames no command', as
   const { call, problem } = await start(t, 1, () => ({ APP_WEBHOOK_URL: `https://127.0.0.1:${server.address().port}` }))
   await call('POST /v1/commands?timeout=60s', '1')
   assert.doesNotMatch(await problem(/NODE_EXTRA_CA_CERTS/), /skip|stops at/)
+})
+
+test('a recovery names the commands that it cannot deliver, and the status explains why barriers then wait', async (t) => {
+  const { cluster, call, problem } = await start(t, 1, () => ({ MAX_LOG_ENTRIES: '1' }))
+  const node = cluster.get('n1')
+  // While the first segment exists, a recovery keeps the whole log.
+  for (let count = 0; count < 25; count++) await call('PUT /v1/kv/a?timeout=60s', `"${'x'.repeat(200_000)}"`)
+  const first = await call(`POST /v1/commands?${delivered}`, '"a"')
+  const { index } = await call('POST /v1/commands?timeout=60s', '"bad"')
+  await call('POST /v1/snapshot')
+  await until('a shorter log', async () => (await call('GET /v1/status')).firstIndex >= first.index)
+  await cluster.kill('n1', 'SIGTERM')
+  const { out } = await command(node, 'recover', node.dataDir, `${node.dataDir}.new`, '--accept-loss')
+  assert.match(out, new RegExp(`has not acknowledged the commands ${index} to ${index}`))
+  node.env = { ...node.env, DATA_DIR: `${node.dataDir}.new` }
+  cluster.start('n1')
+  await cluster.serve()
+  await until('the advice', async () =>
+    /Propose a command/.test((await call('GET /v1/barrier?wait=delivered&timeout=200ms')).detail),
+  )
+  await problem(/Propose a command/)
+  await call(`POST /v1/commands?${delivered}`, '"b"')
+  assert.equal((await call('GET /v1/status')).listener.blocked, null)
 })

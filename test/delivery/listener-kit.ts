@@ -25,7 +25,10 @@ export function setUp(position = 0) {
     isConnecting: false,
     answer: (_request: ListenerRequest): Answer | Error | Promise<Answer | Error> => [200],
   }
-  const disk = { isFull: false, saved: { index: position, position, missed: 0, missedAtMs: 0, taken: 0, foreign: 0 } }
+  const disk = {
+    isFull: false,
+    saved: { index: position, position, missed: 0, missedAtMs: 0, taken: 0, foreign: 0, doubted: 0 },
+  }
   const attempts: DeliveryAttempt[] = []
   async function post(request: ListenerRequest) {
     const { after, isMissed, commands } = request

@@ -294,3 +294,36 @@ test('the state of a command follows the answer to the request in progress, and 
     assert.equal(await state, wanted)
   }
 })
+
+test('a command without an answer is still unknown after a restart', async () => {
+  const { route, start } = setUp(4)
+  route.answer = () => new Error('reset')
+  await (await start()).close()
+  route.answer = () => [500]
+  await assert.rejects((await start()).stateOfCommand(5), /may have taken/)
+})
+
+test('the advice to accept a gap keeps every command that is still in the log', async () => {
+  const { clock, route, start, compact } = setUp(5)
+  compact(3, null)
+  route.answer = strictAt(2)
+  assert.match(
+    (await start()).blocked ?? '',
+    /may no longer have all .* set its position to 4 to accept.* apply command 4 yourself/,
+  )
+  route.answer = strictAt(4)
+  await clock.advance(2000)
+  assert.equal(route.calls.at(-1), '4: 5 6')
+})
+
+test('neither a missing timestamp nor a redelivery ends the refusal of a position, and the status says what does', async () => {
+  const { clock, route, start } = setUp(5)
+  route.answer = strictAt(2, '2001-01-01T00:00:00.000Z')
+  const listener = await start()
+  route.answer = strictAt(2)
+  await clock.advance(2000)
+  await assert.rejects(listener.redeliver(2, 5000), /was refused at that position/)
+  route.answer = strictAt(2, /set its positionTimestamp to (.*)/.exec(listener.blocked ?? '')?.[1])
+  await clock.advance(2000)
+  assert.equal(route.calls.at(-1), '2: 4 5 6')
+})

@@ -6,7 +6,7 @@ import { exitCodes, FatalError } from '../../base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../config/config.ts'
 import { beginningAfter, spread } from '../../founding/beginning.ts'
 import { considerOthers } from '../../founding/others.ts'
-import { recoveryOf } from '../../founding/recovery.ts'
+import { recoveryOf, undeliveredOf } from '../../founding/recovery.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import { commandDigest } from '../../storage/command-digest.ts'
 import { holderOf } from '../../storage/directory/directory-lock.ts'
@@ -60,7 +60,12 @@ export async function recover(from: string, to: string, options: RecoverOptions)
       return refusedFor(others.objections, { ...found, recovered: false })
     const loss =
       missing && `The end of this log is damaged: the entries ${missing.from} to ${missing.through} are missing.`
-    const warning = [loss, await outvotedWarning(survivor)].filter((each) => each !== null).join('\n') || null
+    const undelivered = await undeliveredOf(survivor, nextTurn)
+    const ofListener =
+      undelivered &&
+      `The listener has not acknowledged the commands ${undelivered.from} to ${undelivered.through}, and the new cluster cannot deliver them. Use the database of a machine that has them, or propose them again. \`raft-sidecar log dump DIRECTORY --from ${undelivered.from}\` prints them from the old data.`
+    const warning =
+      [loss, ofListener, await outvotedWarning(survivor)].filter((each) => each !== null).join('\n') || null
     const warned = (json: object, text: string) =>
       warning === null ? { json, text } : { json: { ...json, warning }, text: `${text}\n${warning}` }
     if (!options.acceptLoss) {

@@ -74,8 +74,6 @@ export class ListenerDelivery implements Listener {
   #running = Promise.resolve()
   /** The request in progress, until its answer has moved the place. */
   #posting: { readonly lastIndex: number; readonly ended: Promise<void> } | null = null
-  /** The listener may have the commands through this index, although it has not acknowledged them. */
-  #doubtedThrough = 0
   /** Whether the place is in doubt, as after a position from which delivery cannot continue. */
   #isAstray = false
   #lastAnswer: ListenerProgress['lastAnswer'] = null
@@ -131,7 +129,7 @@ export class ListenerDelivery implements Listener {
   async stateOfCommand(index: number): Promise<'applied' | 'waiting'> {
     if (index > this.#place.takenIndex && index <= (this.#posting?.lastIndex ?? 0)) await this.#posting?.ended
     if (index <= this.#place.takenIndex) return 'applied'
-    if (index <= this.#doubtedThrough) throw new Error('the listener may have taken the command without an answer')
+    if (index <= this.#place.now.doubted) throw new Error('the listener may have taken the command without an answer')
     return 'waiting'
   }
 
@@ -164,6 +162,7 @@ export class ListenerDelivery implements Listener {
     this.#resume()
     await atMost(stopTimeoutMs, this.#running, clock)
     this.#redelivery.giveUp('This node is stopping')
+    this.#place.doubt(this.#posting?.lastIndex ?? 0)
     await Promise.all([gate?.close(), hook.close()])
     await atMost(stopTimeoutMs, this.#place.close(), clock)
   }
@@ -292,7 +291,9 @@ export class ListenerDelivery implements Listener {
 
   #advance({ commands, lastIndex: index }: Batch): void {
     const last = commands.at(-1)
-    this.#place.move(last === undefined ? { index } : { index, position: last.index, missed: 0, foreign: 0 })
+    // The database that was refused is gone, and so is the doubt about what it holds.
+    const doubted = this.#place.now.foreign > 0 ? 0 : this.#place.now.doubted
+    this.#place.move(last === undefined ? { index } : { index, position: last.index, missed: 0, foreign: 0, doubted })
     this.#batches.advance(index)
     if (last !== undefined) {
       this.#moves = 0
@@ -303,7 +304,7 @@ export class ListenerDelivery implements Listener {
 
   #fail(batch: Batch, failure: Failure & Exchange): void {
     const isAnswerLost = failure.cause === 'timeout' || (failure.http === null && failure.cause !== 'refused')
-    if (isAnswerLost) this.#doubtedThrough = Math.max(this.#doubtedThrough, rangeOf(batch).last)
+    if (isAnswerLost) this.#place.doubt(rangeOf(batch).last)
     this.#batches.fail(batch, failure)
     this.#pause(failure)
   }
@@ -311,12 +312,12 @@ export class ListenerDelivery implements Listener {
   /** Follows a 409. Resolves with the reason if delivery must pause. */
   async #continueAfter(source: ListenerSource, named: NamedPosition): Promise<FailedAttempt | null> {
     const { position } = named
-    this.#doubtedThrough = position
     this.#isAstray = true
     const verdict = await judgePosition(named, { source, place: this.#place, commitIndex: () => this.#commitIndex })
     if (verdict.type === 'failed') {
       // The position is the cause, so the status must not blame a command.
       this.#batches.suspects.passed(Number.POSITIVE_INFINITY)
+      this.#place.doubt(position)
       return verdict
     }
     this.#isAstray = false
@@ -325,7 +326,7 @@ export class ListenerDelivery implements Listener {
     else {
       // The log continues right after the listener's last command, so this listener has no gap.
       const gap = position > 0 ? { missed: 0 } : mayHideGap(verdict.start, source) && { missed: 1 }
-      this.#place.move({ ...verdict.start, taken: position, foreign: 0, ...gap })
+      this.#place.move({ ...verdict.start, taken: position, foreign: 0, doubted: 0, ...gap })
       this.#batches.clear()
       this.#batches.advance(verdict.start.index)
     }
@@ -339,7 +340,7 @@ export class ListenerDelivery implements Listener {
     const { index } = this.#place.now
     const isInBatch = this.#batches.unacknowledged(position, () => false).at(-1)?.index === position
     if (position > index && !isInBatch) this.#batches.clear()
-    this.#place.move({ index: Math.max(index, position), position, taken: position, foreign: 0, missed: 0 })
+    this.#place.move({ index: Math.max(index, position), position, taken: position, foreign: 0, doubted: 0, missed: 0 })
     this.#batches.advance(position)
   }
 

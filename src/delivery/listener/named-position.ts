@@ -2,9 +2,10 @@
 // it has been recognised. Otherwise the log would grow past it, and the listener would miss the commands before it.
 
 import type { ListenerSource } from '../../node/ports.ts'
+import { isCommand } from '../../raft/entry.ts'
 import type { NamedPosition } from '../answers.ts'
 import { type FailedAttempt, failed } from '../obstacle.ts'
-import { type Start, startAfter } from './log-start.ts'
+import { oldestStart, type Start, startAfter } from './log-start.ts'
 import type { Place, SavedPlace } from './place.ts'
 
 export type Verdict =
@@ -30,23 +31,38 @@ export async function judgePosition(
     if (committed === null) return unconfirmed(position)
     if (position > committed) return await refuse()
   }
-  const isComparable = timestampMs !== undefined && position >= source.firstIndex && position <= commitIndex()
-  const [entry] = isComparable ? await source.read(position, position, 0) : []
-  if (isComparable && entry !== undefined && entry.timestampMs !== timestampMs) {
+  const isInLog = position >= source.firstIndex && position <= commitIndex()
+  const [entry] = isInLog ? await source.read(position, position, 0) : []
+  if (timestampMs !== undefined && entry !== undefined && entry.timestampMs !== timestampMs) {
     const [named, logged] = [timestampMs, entry.timestampMs].map((ms) => new Date(ms).toISOString())
     const check = 'First check that it saves the timestamp with its zone and its milliseconds'
     return await refuse(`. Its positionTimestamp is ${named}, but that entry has ${logged}. ${check}`)
   }
-  // The right timestamp shows that the listener has got another database, which happens to be at the same index.
-  if (wasRefused && entry === undefined) return await refuse()
+  if (wasRefused && (entry === undefined || !isCommand(entry))) return await refuse()
+  // Only the right timestamp shows that the listener has got another database, which is at the same index.
+  if (wasRefused && entry !== undefined && timestampMs === undefined) {
+    const logged = new Date(entry.timestampMs).toISOString()
+    return await refuse(`. If you have set that position by hand, also set its positionTimestamp to ${logged}`)
+  }
   const start = await startAfter(source, position, commitIndex())
   if (start === 'foreign') return await refuse()
   if (start === 'ahead') return unconfirmed(position)
   if (start !== 'gone') return { type: 'in-log', start }
   if (hasTaken(position, place.now, source)) return { type: 'before-log' }
-  const giveUp = `If no instance works, set its position to ${place.now.position} to accept the gap`
-  const gone = `The listener is at ${position}, and the log no longer has the commands after that`
-  return failed('unreadable', `${gone}. ${copy}. ${giveUp}`)
+  const oldest = (await oldestStart(source, commitIndex()))?.position ?? 0
+  const next = oldest > position ? Math.min(oldest, place.now.position) : place.now.position
+  return failed('unreadable', whyGone(position, next, source))
+}
+
+/** `next` is the oldest position from which delivery can continue. The advice gives up nothing that is in the log. */
+function whyGone(position: number, next: number, source: ListenerSource): string {
+  const { commandBeforeLog, firstIndex } = source
+  const isCertain = commandBeforeLog !== null && !source.isSkipped(commandBeforeLog)
+  const gone = `the log ${isCertain ? 'no longer has the' : 'may no longer have all'} commands after that`
+  const giveUp = `If no instance works, set its position to ${next} to accept the gap`
+  const byHand = `. Before that, apply command ${next} yourself, which \`raft-sidecar commands --no-follow\` prints`
+  const isLeftOut = next >= firstIndex && !source.isSkipped(next)
+  return `The listener is at ${position}, and ${gone}. ${copy}. ${giveUp}${isLeftOut ? byHand : ''}`
 }
 
 function unconfirmed(position: number): FailedAttempt {

@@ -22,6 +22,8 @@ export interface SavedPlace {
   readonly taken: number
   /** A position of another history that the listener has named. 0 once it is back in this history. */
   readonly foreign: number
+  /** The listener may have the commands through this index, although it has not acknowledged them. */
+  readonly doubted: number
 }
 
 export interface PlaceStore {
@@ -82,6 +84,14 @@ export class Place {
     if (foreign === this.#now.foreign && this.#isRefusalSaved) return
     this.#now = { ...this.#now, foreign }
     this.#isRefusalSaved = await this.flush()
+  }
+
+  /** The listener may have the commands through this index. */
+  doubt(index: number): void {
+    const doubted = Math.min(index, maxIndex)
+    if (doubted <= Math.max(this.#now.doubted, this.takenIndex)) return
+    this.#now = { ...this.#now, doubted }
+    void this.flush()
   }
 
   /** Saves the place now. Resolves with false on a full disk. */

@@ -82,7 +82,10 @@ export class Redelivery {
 
   /** The place after this position, or the reason why there is none. */
   async #startAfter(after: number, source: ListenerSource, commitIndex: number): Promise<Start | string> {
-    const { position } = this.#place.now
+    const { position, foreign } = this.#place.now
+    // The listener would find its own position in the request, and continue on the data of another history.
+    if (after > 0 && after === foreign)
+      return "the listener's database was refused at that position. Run `raft-sidecar why`"
     const notReady = 'this node has not caught up with the cluster yet. Try again in a moment'
     if (commitIndex < Math.max(position, source.firstIndex - 1)) return notReady
     if (after <= position) {
@@ -93,7 +96,7 @@ export class Redelivery {
     }
     const oldest = (await oldestStart(source, commitIndex))?.position
     if (oldest === undefined) return notReady
-    if (oldest >= position) return 'the log has no command that the listener has already got'
+    if (oldest >= position) return `the oldest choice is ${oldest}, and the listener has got nothing after that`
     const choices = `The oldest choice is ${oldest}. The others are the commands through ${position}, which \`raft-sidecar commands --no-follow\` lists`
     if (after > position) return `the listener is only at ${position}. ${choices}`
     return `${after < oldest ? 'the log no longer reaches back that far' : 'that entry is not a command'}. ${choices}`

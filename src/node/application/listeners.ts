@@ -143,6 +143,7 @@ export class Listeners {
     const missedAgoMs = missedAtMs === null ? warnOfGapMs : Math.abs(clock.unixMs() - missedAtMs)
     return {
       ...progress,
+      blocked: progress.blocked ?? this.#core.listenerDelays.whyStuck(listener),
       safeIndex: this.#safeIndexOf(id),
       // After a restart, the commands that wait may be hours old, and the first attempt may still fail.
       lagMs: deliveredIndex === 0 ? lags.ofMember(0, nowMs) : lags.ofApplication(deliveredIndex, nowMs),

@@ -11,8 +11,17 @@ export const fullListenerPool =
   "If requests with `wait=delivered` occupy all workers of the application, none is left for the listener's route. " +
   'Then give that route a pool of its own. Never use `wait=delivered` inside that route.'
 
+const openGap =
+  'The listener may lack earlier commands, so `wait=delivered` fails until it acknowledges a new one. Propose a command'
+
 export class ListenerDelays {
   #starvedMs = Number.NEGATIVE_INFINITY
+  #hasWaitedInGap = false
+
+  /** An open gap in a quiet cluster is a problem only for the users of `wait=delivered`. */
+  whyStuck({ acknowledgedIndex }: Listener): string | null {
+    return this.#hasWaitedInGap && acknowledgedIndex === 0 ? openGap : null
+  }
 
   isStarving(nowMs: number): boolean {
     return nowMs - this.#starvedMs < starvingForMs
@@ -26,6 +35,7 @@ export class ListenerDelays {
     if (blocked !== null && !isStarved) return blocked
     if (unanswered !== null) return `The listener has not answered for ${Math.round(silentMs)} ms. ${fullListenerPool}`
     if (progress.deliveredIndex < index) return '`raft-sidecar status` says why'
-    return 'The listener may lack earlier commands, and this node calls it only with a new one. Propose a command'
+    this.#hasWaitedInGap = true
+    return openGap
   }
 }

@@ -14,6 +14,7 @@ const names = [
   'renumberedThrough',
   'taken',
   'foreign',
+  'doubted',
 ] as const
 const format = { file: listenerName, title: 'the position of the listener', names }
 
