@@ -31,10 +31,11 @@ export class ListenerOperator {
     for (await this.#requests.pause(everyMs); !site.isHealed; await this.#requests.pause(everyMs))
       this.#act(this.#random.pick(this.#hosts))
     for (const { listener } of this.#hosts) listener.isBroken = false
-    // An interrupted skip would hold its command for half a minute.
     for (;;) {
       await this.#requests.pause(300)
       for (const host of this.#hosts) {
+        followAdvice(host, this.#hosts)
+        // An interrupted skip would hold its command for half a minute.
         const held = host.node?.store.skips.held.find(
           ({ index }) => index > (host.node?.status().listener?.deliveredIndex ?? 0),
         )
