@@ -4,6 +4,7 @@
 import { isMember } from '../../../src/raft/configuration.ts'
 import type { Clients } from '../clients.ts'
 import { watchGaining } from '../gaining.ts'
+import { followAdvice } from '../listeners/advice.ts'
 import type { Member } from '../member.ts'
 import type { FleetProfile } from '../profile.ts'
 import type { Site } from '../site.ts'
@@ -136,6 +137,9 @@ export class Fleet {
   #serve(): void {
     const waiting = new Set(this.#waves.present)
     for (const member of waiting) void this.#clients.probe(member).then(() => waiting.delete(member))
-    this.#site.await('every member serves', 2 * boundMs, () => [...waiting].map(({ id }) => id).join() || null)
+    this.#site.await('every member serves', 2 * boundMs, () => {
+      for (const member of waiting) followAdvice(member, this.#waves.present)
+      return [...waiting].map(({ id }) => id).join() || null
+    })
   }
 }
