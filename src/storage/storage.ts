@@ -8,6 +8,7 @@ import type {
   CommitState,
   DiskRoom,
   IncomingSnapshot,
+  PastRule,
   Run,
   SnapshotFile,
   Storage,
@@ -25,6 +26,8 @@ import { serialDisk } from './disk/serial-disk.ts'
 import { Space } from './disk/space.ts'
 import { Group } from './group.ts'
 import { Log, maxBatchBytes } from './log/log.ts'
+import { PastKeeper } from './log/past-keeper.ts'
+import { isPastName } from './log/past-segments.ts'
 import { type TornTail, tornTailOf } from './log/recover-log.ts'
 import { type Identity, type Metafile, metafileFormat } from './small-files/metafile.ts'
 import { SnapshotStore } from './snapshots/snapshot-store.ts'
@@ -32,6 +35,8 @@ import { SnapshotStore } from './snapshots/snapshot-store.ts'
 export interface StorageOptions extends DirectoryOptions {
   /** Size of the reserve, a file that is deleted when the disk is full. Default: no reserve. */
   readonly reserveBytes?: number
+  /** Most bytes of past segments. Default: none are kept. */
+  readonly pastBytes?: number
   /** Runs once after a delay; the returned function cancels it. */
   readonly after: (delayMs: number, run: () => void) => () => void
   /** The start cut off the remains of a write that was interrupted or damaged. */
@@ -60,24 +65,32 @@ const writesBeforeSecondCopy = 10
 export async function openStorage(options: StorageOptions): Promise<DurableStorage> {
   const { disk, directory, segmentBytes } = options
   try {
-    const opened = await openDirectory(options)
+    const opened = await openDirectory(options).catch((error: unknown) => openWithoutPast(options, error))
     const tornTail = tornTailOf(directory, opened.scanned.torn)
     if (tornTail) options.onTornTail?.(tornTail)
     const failures = { report: (error: unknown): FatalError => diskFailure(`open ${directory}`, error) }
     const failed = (error: unknown) => failures.report(error)
-    const background = serialDisk(disk)
+    let giveWay = () => {}
+    const background = serialDisk(disk, (error) => isDiskFull(error) && giveWay())
     const reading = serialDisk(disk)
+    const past = new PastKeeper(
+      { disk: background, directory, identity: opened.logIdentity, maxBytes: options.pastBytes ?? 0 },
+      opened.names,
+      opened.scanned.contents.restart,
+    )
     const space = await Space.open({
       disk: background,
       directory,
       reserveBytes: options.reserveBytes ?? 0,
       besideBytes: segmentBytes,
+      past,
       after: options.after,
       onSpace: (isFull) => options.onSpace?.(isFull),
       onFailure: failed,
     })
+    giveWay = () => space.giveWay()
     const log = await Log.open(
-      { disk, reading, directory, identity: opened.logIdentity, segmentBytes, space, onFailure: failed },
+      { disk, reading, directory, identity: opened.logIdentity, segmentBytes, space, past, onFailure: failed },
       opened.scanned,
     )
     const { cluster } = opened.metafile.content.identity
@@ -89,7 +102,7 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
       log.forgetAll(opened.recovered.base.index)
       await log.beginAfter(opened.recovered.base)
     }
-    const storage = new DurableStorage(options, opened, { background, space, log, snapshots })
+    const storage = new DurableStorage(options, opened, { background, space, past, log, snapshots })
     failures.report = (error) => storage.fail(error)
     log.start()
     space.start()
@@ -97,6 +110,16 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
   } catch (error) {
     throw diskFailure(`open the data directory ${directory}`, error)
   }
+}
+
+/** On a copy-on-write file system, even a start needs space. */
+async function openWithoutPast(options: StorageOptions, error: unknown): Promise<OpenedDirectory> {
+  const { disk, directory } = options
+  const past = isDiskFull(error) ? (await disk.list(directory).catch(() => [])).filter(isPastName) : []
+  if (past.length === 0) throw error
+  for (const name of past) await disk.remove(`${directory}/${name}`)
+  await disk.syncDirectory(directory)
+  return await openDirectory(options)
 }
 
 export class DurableStorage implements Storage {
@@ -118,6 +141,7 @@ export class DurableStorage implements Storage {
   readonly #commits: CommitSaver
   readonly #log: Log
   readonly #space: Space
+  readonly #past: PastKeeper
   readonly #snapshots: SnapshotStore
   /** Groups that wait for the write in progress, oldest first. */
   #pending: Group[] = []
@@ -146,7 +170,13 @@ export class DurableStorage implements Storage {
   constructor(
     options: StorageOptions,
     opened: OpenedDirectory,
-    { background, space, log, snapshots }: { background: Disk; space: Space; log: Log; snapshots: SnapshotStore },
+    {
+      background,
+      space,
+      past,
+      log,
+      snapshots,
+    }: { background: Disk; space: Space; past: PastKeeper; log: Log; snapshots: SnapshotStore },
   ) {
     const { metafile, recovered, run, promisedMs, isNew } = opened
     this.#options = options
@@ -158,6 +188,7 @@ export class DurableStorage implements Storage {
       })
     this.background = { ...background, syncDirectory }
     this.#space = space
+    this.#past = past
     this.#log = log
     this.#snapshots = snapshots
     this.recovered = recovered
@@ -183,6 +214,15 @@ export class DurableStorage implements Storage {
 
   room(): Promise<DiskRoom> {
     return this.background.room(this.#options.directory)
+  }
+
+  keepPast(rule: PastRule): void {
+    if (this.#failure || this.#closing) return
+    this.#past.follow(rule).catch((error: unknown) => isDiskFull(error) || this.fail(error))
+  }
+
+  get pastBaseIndex(): number {
+    return Math.min(this.#past.baseIndex ?? Number.POSITIVE_INFINITY, this.#log.baseIndex)
   }
 
   save(save: Save): Promise<void> {
@@ -433,6 +473,7 @@ export class DurableStorage implements Storage {
     try {
       await this.#snapshots.close()
       await this.#space.removed()
+      await this.#past.settled()
       await this.#log.close()
       await this.#metafile.close()
     } catch (error) {

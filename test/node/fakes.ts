@@ -192,6 +192,10 @@ export class FakeStorage implements Storage {
     return this.shelf.receiveSnapshot(file)
   }
 
+  readonly pastBaseIndex = 0
+
+  keepPast(): void {}
+
   async room(): Promise<DiskRoom> {
     return this.free
   }

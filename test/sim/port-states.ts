@@ -18,6 +18,10 @@ export class StorageState {
     return this.#storage.savedCommitIndex
   }
 
+  get pastBaseIndex(): Storage['pastBaseIndex'] {
+    return this.#storage.pastBaseIndex
+  }
+
   get newestSnapshot(): Storage['newestSnapshot'] {
     return this.#storage.newestSnapshot
   }

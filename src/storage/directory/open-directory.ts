@@ -72,6 +72,8 @@ export interface OpenedDirectory extends JudgedDirectory {
   readonly run: Run
   readonly promisedMs: number | null
   readonly isNew: boolean
+  /** The files that the directory held before it was opened. */
+  readonly names: readonly string[]
 }
 
 export async function openDirectory(options: DirectoryOptions): Promise<OpenedDirectory> {
@@ -96,7 +98,7 @@ export async function openDirectory(options: DirectoryOptions): Promise<OpenedDi
   const start = { bootId: options.bootId ?? null, isTorn: judged.scanned.torn !== null }
   const run = await metafile.beginRun(options.newRunId, options.leaseMs ?? 0, start)
   await settleLog(disk, directory, judged.scanned)
-  return { ...judged, metafile, recovered, run, promisedMs, isNew }
+  return { ...judged, metafile, recovered, run, promisedMs, isNew, names }
 }
 
 /** Whether the directory belongs to a node. Such a node knows the cluster's members. */

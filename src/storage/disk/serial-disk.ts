@@ -3,19 +3,22 @@
 
 import type { Disk, DiskFile, OpenMode } from './disk.ts'
 
-/** A view of the disk that runs its asynchronous operations, and those of its files, one after the other. */
-export function serialDisk(disk: Disk): Disk {
+/**
+ * A view of the disk that runs its asynchronous operations, and those of its files, one after the other. `onError` sees
+ * each error before the caller does.
+ */
+export function serialDisk(disk: Disk, onError: (error: unknown) => void = () => {}): Disk {
   let last: Promise<unknown> = Promise.resolve()
   const inTurn: Turn = (operation) => {
     const result = last.then(operation)
-    last = result.catch(() => {})
+    last = result.catch(onError)
     return result
   }
   return {
     makeDirectory: (path) => inTurn(() => disk.makeDirectory(path)),
     list: (directory) => inTurn(() => disk.list(directory)),
     room: (directory) => inTurn(() => disk.room(directory)),
-    open: (path, mode: OpenMode) => inTurn(async () => new SerialFile(await disk.open(path, mode), inTurn)),
+    open: (path, mode: OpenMode) => inTurn(async () => new SerialFile(await disk.open(path, mode), inTurn, onError)),
     rename: (from, to) => inTurn(() => disk.rename(from, to)),
     remove: (path) => inTurn(() => disk.remove(path)),
     syncDirectory: (path) => inTurn(() => disk.syncDirectory(path)),
@@ -27,10 +30,12 @@ type Turn = <T>(operation: () => Promise<T>) => Promise<T>
 class SerialFile implements DiskFile {
   readonly #file: DiskFile
   readonly #inTurn: Turn
+  readonly #onError: (error: unknown) => void
 
-  constructor(file: DiskFile, inTurn: Turn) {
+  constructor(file: DiskFile, inTurn: Turn, onError: (error: unknown) => void) {
     this.#file = file
     this.#inTurn = inTurn
+    this.#onError = onError
   }
 
   size(): Promise<number> {
@@ -42,7 +47,12 @@ class SerialFile implements DiskFile {
   }
 
   write(bytes: Uint8Array, position: number): void {
-    this.#file.write(bytes, position)
+    try {
+      this.#file.write(bytes, position)
+    } catch (error) {
+      this.#onError(error)
+      throw error
+    }
   }
 
   zeroFill(from: number, to: number): Promise<void> {

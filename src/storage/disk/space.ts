@@ -5,6 +5,8 @@
 //
 // A snapshot that does not fit does not make the disk full: the log may still have room for many writes, and deletes
 // make the next snapshot smaller.
+//
+// Past segments never make the disk full. They all go as soon as any write lacks room.
 
 import { StorageFullError } from '../../base/errors.ts'
 import { Sleeper } from '../../base/sleeper.ts'
@@ -41,6 +43,8 @@ export interface SpaceOptions {
    * immediately.
    */
   readonly besideBytes: number
+  /** The past segments of the log. A new directory has none. */
+  readonly past?: { readonly isEmpty: boolean; drop(): Promise<void> }
   readonly after: (delayMs: number, run: () => void) => () => void
   /** Called at each change of `isFull`, but not for its first value. */
   readonly onSpace: (isFull: boolean) => void
@@ -52,7 +56,7 @@ export class Space {
   readonly #options: SpaceOptions
   /** Size of the reserve if it does not exist, otherwise 0. */
   #missingBytes: number
-  #isFull: boolean
+  #isFull = false
   #besideBytes: number
   /** A snapshot is using the space of the reserve. */
   #isLent = false
@@ -67,14 +71,16 @@ export class Space {
   #restoreMs = retryMs
   #cancelTimer: (() => void) | null = null
   #closed = false
+  /** Past segments went for a write that may still report its failure. That write gets another attempt. */
+  #hasGivenWay = false
+  #isDropping = false
   #removals: Promise<void> = Promise.resolve()
   /** Pause between two chunks of the reserve. */
   readonly #sleeper: Sleeper
 
-  private constructor(options: SpaceOptions, missingBytes: number, isFull: boolean) {
+  private constructor(options: SpaceOptions, missingBytes: number) {
     this.#options = options
     this.#missingBytes = missingBytes
-    this.#isFull = isFull
     this.#besideBytes = options.besideBytes
     this.#sleeper = new Sleeper(options)
   }
@@ -92,8 +98,9 @@ export class Space {
     const isWhole = exists && reserveBytes > 0 && (await fileSize(disk, `${directory}/${reserveName}`)) === reserveBytes
     if (exists && !isWhole) await removeReserve(options)
     const missingBytes = isWhole ? 0 : reserveBytes
-    const isFull = missingBytes > 0 && (await disk.room(directory)).freeBytes < missingBytes + besideBytes
-    return new Space(options, missingBytes, isFull)
+    const space = new Space(options, missingBytes)
+    space.#isFull = missingBytes > 0 && (await space.#freeFor(missingBytes + besideBytes)) < missingBytes + besideBytes
+    return space
   }
 
   get isFull(): boolean {
@@ -108,8 +115,12 @@ export class Space {
   /**
    * Reports that a write of `bytes` or more found no space. Always resolves, after the reserve has been deleted. The
    * reserve is created again when there is space for both, or when `freed` reports that the write has succeeded.
+   * If past segments can go instead, the disk does not count as full yet.
    */
   async noRoomFor(bytes: number): Promise<void> {
+    const hasMadeRoom = this.#hasPast ? await this.#dropPast() : this.#hasGivenWay
+    this.#hasGivenWay = false
+    if (hasMadeRoom) return
     this.#shortages++
     this.#besideBytes = Math.max(this.#besideBytes, bytes)
     this.#set(true)
@@ -127,14 +138,21 @@ export class Space {
     }
   }
 
+  /** Reports that a write found no space, which may be one that the node can do without. */
+  giveWay(): void {
+    if (!this.#hasPast || this.#isDropping) return
+    this.#hasGivenWay = true
+    void this.#dropPast()
+  }
+
   /**
    * Lends the space of the reserve to a snapshot of this size, if that gives it enough room. Call `returned` after the
    * snapshot.
    */
   async lend(bytes: number): Promise<void> {
-    const { disk, directory, reserveBytes } = this.#options
+    const { reserveBytes } = this.#options
     if (this.#isFull || this.#missingBytes > 0) return
-    const spareBytes = (await disk.room(directory)).freeBytes - this.#besideBytes
+    const spareBytes = (await this.#freeFor(bytes + this.#besideBytes)) - this.#besideBytes
     if (spareBytes >= bytes || spareBytes + reserveBytes < bytes || this.#isFull) return
     this.#isLent = true
     this.#missingBytes = reserveBytes
@@ -150,8 +168,7 @@ export class Space {
 
   /** Whether a snapshot may write more. While the disk is not full, it leaves room for the next segment of the log. */
   async hasRoomForSnapshot(): Promise<boolean> {
-    const { disk, directory } = this.#options
-    return this.#isFull || (await disk.room(directory)).freeBytes >= this.#besideBytes
+    return this.#isFull || (await this.#freeFor(this.#besideBytes)) >= this.#besideBytes
   }
 
   /** Reports that something was removed, or that a write succeeded after it had found no space. */
@@ -180,7 +197,8 @@ export class Space {
         }
         if (this.#closed)
           throw new StorageFullError('Cannot write: the disk is full, and the storage was closed', { cause: error })
-        await this.#moment()
+        // If only past segments went, the reserve goes next.
+        if (this.#isFull) await this.#moment()
       }
     } finally {
       this.#needs--
@@ -193,11 +211,21 @@ export class Space {
    * that were passed last. After a failure, no other file is removed.
    */
   remove(name: string): void {
-    const { disk, directory, onFailure } = this.#options
-    const remove = async () => {
+    const { disk, directory } = this.#options
+    this.removeBy(async () => {
       await disk.remove(`${directory}/${name}`).catch(unlessMissing)
       await disk.syncDirectory(directory)
-    }
+    })
+  }
+
+  /** Removes all past segments in the background, after the files that were passed earlier. See `removed`. */
+  dropPast(): void {
+    this.removeBy(async () => await this.#options.past?.drop())
+  }
+
+  /** Like `remove`, with a function that does the work. */
+  removeBy(remove: () => Promise<void>): void {
+    const { onFailure } = this.#options
     // Some file systems need free space even for a removal.
     this.#removals = this.#removals.then(() => remove().catch((error: unknown) => this.retry(error, 0, remove)))
     this.#removals.then(
@@ -225,6 +253,33 @@ export class Space {
   /** Whether there is nothing left to check. */
   get #isSettled(): boolean {
     return this.#closed || (this.#missingBytes === 0 && !this.#isFull)
+  }
+
+  get #hasPast(): boolean {
+    return this.#options.past?.isEmpty === false && !this.#closed
+  }
+
+  /** Never rejects. False when it failed: a copy-on-write file system may need the reserve even for a removal. */
+  async #dropPast(): Promise<boolean> {
+    this.#isDropping = true
+    try {
+      await this.#options.past?.drop()
+      return true
+    } catch (error) {
+      if (!isDiskFull(error)) this.#options.onFailure(error)
+      return false
+    } finally {
+      this.#isDropping = false
+    }
+  }
+
+  /** The free space. If it is less than `bytes`, the past segments go first. */
+  async #freeFor(bytes: number): Promise<number> {
+    const { disk, directory } = this.#options
+    while (true) {
+      const { freeBytes } = await disk.room(directory)
+      if (freeBytes >= bytes || !this.#hasPast || !(await this.#dropPast())) return freeBytes
+    }
   }
 
   #set(isFull: boolean): void {
@@ -278,21 +333,23 @@ export class Space {
    * has priority.
    */
   async #restore(): Promise<void> {
-    const { disk, directory, besideBytes } = this.#options
+    const { besideBytes } = this.#options
     const shortages = this.#shortages
     const isCancelled = () => this.#closed || this.#shortages !== shortages
-    const { freeBytes } = await disk.room(directory)
+    const freeBytes = await this.#freeFor(this.#missingBytes + this.#besideBytes)
     if (isCancelled()) return
     if (freeBytes < this.#missingBytes + this.#besideBytes) {
       if (this.#patience > 0) this.#patience--
       else this.#set(true)
       return
     }
+    const hadPast = this.#hasPast
     try {
       if (this.#missingBytes > 0) await this.#createReserve(isCancelled)
     } catch (error) {
       if (error === cancellation) return
       if (!isDiskFull(error)) throw error
+      if (this.#hasPast ? await this.#dropPast() : hadPast) return
       this.#restoreMs = Math.min(2 * this.#restoreMs, maxRetryMs)
       this.#set(true)
       return

@@ -7,6 +7,7 @@ import { decodeConfiguration } from '../../raft/configuration.ts'
 import type { EntryId, EntryTimes } from '../../raft/entry.ts'
 import type { TermRun } from '../../raft/term-runs.ts'
 import { EntryIndex } from './entry-index.ts'
+import type { LogRestart } from './past-keeper.ts'
 import {
   decodeRecordAt,
   isConfigurationRecordAt,
@@ -51,6 +52,11 @@ export class LogContents {
   /** The segment that names the base. Earlier segments are not needed. */
   get baseSegment(): number {
     return this.#baseSegment
+  }
+
+  /** Null when the log continues what the removed segments held. */
+  get restart(): LogRestart | null {
+    return this.#isBaseStated && this.#base ? { segment: this.#baseSegment, index: this.#base.index } : null
   }
 
   get lastIndex(): number {

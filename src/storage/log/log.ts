@@ -7,6 +7,7 @@ import type { Entry, EntryId } from '../../raft/entry.ts'
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import type { EntryIndex } from './entry-index.ts'
 import { LogReader } from './log-reader.ts'
+import type { PastKeeper } from './past-keeper.ts'
 import type { ScannedLog } from './recover-log.ts'
 import type { Position } from './segment.ts'
 import {
@@ -29,6 +30,8 @@ const blockBytes = 4096
 export interface LogOptions extends AllocatorOptions {
   /** The same disk as `disk`, for reading old entries. */
   readonly reading: Disk
+  /** Takes the segments that the log no longer needs. Without it, they are removed. */
+  readonly past?: PastKeeper
 }
 
 export class Log {
@@ -142,6 +145,7 @@ export class Log {
     const bytes = this.#space(batchHeaderBytes + beginningBytes)
     encodeBeginning(bytes.subarray(batchHeaderBytes), base.term)
     const { segment } = await this.#write(bytes, 0, base.index + 1)
+    this.#options.past?.restarted({ segment, index: base.index })
     this.#wantedFrom = segment
     this.#removeUnwanted()
   }
@@ -240,8 +244,11 @@ export class Log {
 
   #removeUnwanted(): void {
     if (!this.#isStarted) return
+    const { space, past } = this.#options
     for (; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {
-      this.#options.space.remove(segmentName(this.#firstSegment))
+      const number = this.#firstSegment
+      if (past) space.removeBy(() => past.retire(number, () => !space.isFull))
+      else space.remove(segmentName(number))
     }
   }
 

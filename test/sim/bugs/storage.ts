@@ -164,8 +164,8 @@ export const storageBugs: readonly PlantedBug[] = [
       ],
       [
         'storage/log/log.ts',
-        'segmentName(this.#firstSegment)',
-        'segmentName(first + this.#wantedFrom - 1 - this.#firstSegment)',
+        'number = this.#firstSegment',
+        'number = first + this.#wantedFrom - 1 - this.#firstSegment',
       ],
     ]),
     directed:

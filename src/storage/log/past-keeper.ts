@@ -1,0 +1,193 @@
+// Decides which past segments stay (past-segments.ts). The oldest go first, and each change is durable before the next
+// one begins. So a crash leaves no gap.
+
+import type { PastRule } from '../../node/ports.ts'
+import { type Disk, unlessMissing, withFile } from '../disk/disk.ts'
+import { findPast, isPastName, pastSegmentName } from './past-segments.ts'
+import { recordTimesAt } from './record.ts'
+import { batchHeaderAt, batchHeaderBytes, type LogIdentity, segmentHeaderBytes, segmentName } from './segment.ts'
+
+/** Past segments take no space while less than this share of the disk is free. */
+const minFreeShare = 0.2
+/** The first entry of a segment is looked for in this many bytes. Only empty batches can precede it. */
+const headBytes = 4096
+
+export interface PastOptions {
+  /** A disk for slow work. */
+  readonly disk: Disk
+  readonly directory: string
+  readonly identity: LogIdentity
+  readonly maxBytes: number
+}
+
+/** Where the log began again after a snapshot. No entry from before leads up to the later ones. */
+export interface LogRestart {
+  readonly segment: number
+  readonly index: number
+}
+
+/** How a segment begins. A field is null when the segment does not say it. */
+interface Head {
+  readonly sizeBytes: number
+  /** A log that begins with this segment has all entries after this one. */
+  readonly baseIndex: number | null
+  readonly timestampMs: number | null
+}
+
+export class PastKeeper {
+  readonly #options: PastOptions
+  readonly #heads = new Map<number, Head>()
+  #isEmpty: boolean
+  #isWanted: boolean
+  #oldestMs = 0
+  #restart: LogRestart
+  #baseIndex: number | null = null
+  #work: Promise<void> = Promise.resolve()
+
+  /** `names` are the files of the directory. */
+  constructor(options: PastOptions, names: readonly string[], restart: LogRestart | null) {
+    this.#options = options
+    this.#isEmpty = !names.some(isPastName)
+    // The decision of the last run holds until the node knows better.
+    this.#isWanted = !this.#isEmpty
+    this.#restart = restart ?? { segment: 0, index: 0 }
+  }
+
+  get isEmpty(): boolean {
+    return this.#isEmpty
+  }
+
+  /** The segments, past or not, hold all entries after this one. Null when that is unknown. */
+  get baseIndex(): number | null {
+    return this.#baseIndex === null ? null : Math.max(this.#baseIndex, this.#restart.index)
+  }
+
+  restarted(restart: LogRestart): void {
+    this.#restart = restart
+  }
+
+  /** Removes what the rule, the limit or the free space no longer allows. */
+  async follow({ isWanted, oldestMs }: PastRule): Promise<void> {
+    this.#isWanted = isWanted ?? this.#isWanted
+    this.#oldestMs = oldestMs
+    if (this.#isWanted || !this.#isEmpty) await this.#inTurn(() => (this.#isWanted ? this.#trim() : this.#drop()))
+  }
+
+  /** Makes the first segment of the log a past one, or removes it. The call may be repeated after a failure. */
+  retire(number: number, hasRoom: () => boolean): Promise<void> {
+    const { disk, directory, maxBytes } = this.#options
+    const name = segmentName(number)
+    return this.#inTurn(async () => {
+      if (this.#isWanted && maxBytes > 0 && (await this.#leadsToLog(number)) && hasRoom()) {
+        this.#isEmpty = false
+        await disk.rename(`${directory}/${name}`, `${directory}/${pastSegmentName(number)}`).catch(unlessMissing)
+        await disk.syncDirectory(directory)
+        await this.#trim()
+      } else {
+        await this.#drop()
+        await this.#remove(name)
+      }
+    })
+  }
+
+  /** Removes all past segments. */
+  drop(): Promise<void> {
+    return this.#inTurn(() => this.#drop())
+  }
+
+  /** Resolves when no work is in progress. */
+  settled(): Promise<void> {
+    return this.#work
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#work.then(work)
+    this.#work = done.catch(() => {})
+    return done
+  }
+
+  /** A segment with a restart in its middle does not count, because its head would hide the gap from the next run. */
+  async #leadsToLog(number: number): Promise<boolean> {
+    const { segment, index } = this.#restart
+    if (number !== segment) return number > segment
+    return ((await this.#head(number, segmentName(number))).baseIndex ?? 0) >= index
+  }
+
+  async #drop(): Promise<void> {
+    const { disk, directory } = this.#options
+    this.#baseIndex = null
+    this.#heads.clear()
+    if (this.#isEmpty) return
+    for (const name of (await disk.list(directory)).filter(isPastName)) await this.#remove(name)
+    this.#isEmpty = true
+  }
+
+  /** Lists the directory each time, because an operator may delete past segments. */
+  async #trim(): Promise<void> {
+    const { disk, directory, maxBytes } = this.#options
+    const names = await disk.list(directory)
+    const { past: found, firstOfLog } = findPast(names)
+    const past = found.filter((number) => number >= this.#restart.segment)
+    const heads: Head[] = []
+    for (const number of past) heads.push(await this.#head(number, pastSegmentName(number)))
+    let bytes = heads.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    heads.push(await this.#head(firstOfLog, segmentName(firstOfLog)))
+    this.#baseIndex = heads[0]?.baseIndex ?? null
+    const useful = new Set(past.map(pastSegmentName))
+    for (const name of names) if (isPastName(name) && !useful.has(name)) await this.#remove(name)
+    for (const [at, number] of past.entries()) {
+      const [head, next] = heads.slice(at, at + 2) as [Head, Head]
+      // A segment ends when the next one begins.
+      const isRecent = (next.timestampMs ?? head.timestampMs ?? 0) >= this.#oldestMs
+      if (isRecent && head.baseIndex !== null && bytes <= maxBytes && (await this.#hasSpareRoom())) return
+      this.#baseIndex = next.baseIndex
+      this.#heads.delete(number)
+      await this.#remove(pastSegmentName(number))
+      bytes -= head.sizeBytes
+    }
+    this.#isEmpty = true
+  }
+
+  async #hasSpareRoom(): Promise<boolean> {
+    const { freeBytes, totalBytes } = await this.#options.disk.room(this.#options.directory)
+    return freeBytes >= totalBytes * minFreeShare
+  }
+
+  async #head(number: number, name: string): Promise<Head> {
+    const head = this.#heads.get(number) ?? (await readHead(this.#options, number, name))
+    // A segment of the log may still grow.
+    if (isPastName(name)) this.#heads.set(number, head)
+    return head
+  }
+
+  async #remove(name: string): Promise<void> {
+    const { disk, directory } = this.#options
+    await disk.remove(`${directory}/${name}`).catch(unlessMissing)
+    await disk.syncDirectory(directory)
+  }
+}
+
+function readHead({ disk, directory, identity }: PastOptions, segment: number, name: string): Promise<Head> {
+  return withFile(disk.open(`${directory}/${name}`, 'read'), async (file) => {
+    // The second half is for the record of a batch that begins at the end of the first half.
+    const bytes = Buffer.alloc(2 * headBytes)
+    await file.read(bytes, 0)
+    const sizeBytes = await file.size()
+    let baseIndex: number | null = null
+    for (let offset = segmentHeaderBytes; offset < headBytes; ) {
+      const batch = batchHeaderAt(bytes, identity, { segment, offset })
+      if (batch === null) break
+      offset += batchHeaderBytes
+      if (batch.records > 0) {
+        const { timestampMs } = recordTimesAt(bytes, offset)
+        return { sizeBytes, baseIndex: baseIndex ?? batch.firstIndex, timestampMs }
+      }
+      if (batch.firstIndex > 0) baseIndex = batch.firstIndex - 1
+      offset += batch.contentBytes
+    }
+    return { sizeBytes, baseIndex, timestampMs: null }
+  }).catch((error: unknown) => {
+    unlessMissing(error)
+    return { sizeBytes: 0, baseIndex: null, timestampMs: null }
+  })
+}
