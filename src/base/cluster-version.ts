@@ -157,6 +157,8 @@ export const since = {
   keptMembers: 12,
   /** The store records how far the listeners are, and a part of the log without commands, which none of them needs. */
   lulls: 12,
+  /** An entry makes every member remove deleted data from its files. */
+  erasures: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

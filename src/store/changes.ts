@@ -34,6 +34,13 @@ export class Changes {
     if (this.#changes.length > 2 * maxChanges || this.#chars > 2 * maxChars) this.#forget()
   }
 
+  /** A stream that has all changes so far can continue. */
+  clear(): void {
+    this.#since = this.#changes.at(-1)?.index ?? this.#since
+    this.#changes = []
+    this.#chars = 0
+  }
+
   /** Changes after this index, in order. Null when some of them are forgotten. */
   after(index: number): readonly Change[] | null {
     if (index < this.#since) return null

@@ -58,6 +58,8 @@ export type StoreCommand =
   | { readonly op: 'limit'; readonly maxKeys: number }
   /** Changes nothing. Every node computes the digest of its store at this entry. */
   | { readonly op: 'compare' }
+  /** See erasure.ts. */
+  | { readonly op: 'erase' }
   /** Raises the cluster version: from now on, entries, messages and files may use what this version introduced. */
   | { readonly op: 'version'; readonly version: number }
 
@@ -103,7 +105,7 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   }
   if (op === 'delete-prefix') return keyProblem(prefix) === null ? { op, prefix: prefix as string } : null
   if (op === 'limit') return isIndex(maxKeys) && maxKeys > 0 ? { op, maxKeys } : null
-  if (op === 'compare') return { op }
+  if (op === 'compare' || op === 'erase') return { op }
   if (op === 'version') return isIndex(version) ? { op, version } : null
   if (TableCommand(fields) || ApplicationCommand(fields) || ListenersCommand(fields) || RosterCommand(fields))
     return fields

@@ -19,6 +19,7 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     case 'limit':
     case 'version':
     case 'compare':
+    case 'erase':
     case 'sweep':
     case 'limit-bytes':
     case 'open-session':

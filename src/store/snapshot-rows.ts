@@ -34,6 +34,7 @@
 // Version 12 has added:
 //
 //   y {RosterRecord}
+//   z index                                   the newest erasure
 
 import { since } from '../base/cluster-version.ts'
 import { isIndex, stringJson } from '../json/json.ts'
@@ -83,6 +84,7 @@ export interface RowsCopy {
   readonly application: ApplicationRecord
   readonly listeners: ListenerRecord
   readonly roster: RosterRecord
+  readonly erasureIndex: number
 }
 
 const NumberedRecord = tuple(name, isIndex, isIndex)
@@ -100,6 +102,7 @@ export function copyRows({
   application,
   listeners,
   roster,
+  erasureIndex,
 }: Tables): RowsCopy {
   return {
     sessions: sessions.all(),
@@ -113,6 +116,7 @@ export function copyRows({
     application,
     listeners: { ...listeners },
     roster,
+    erasureIndex,
   }
 }
 
@@ -141,6 +145,7 @@ export function* encodeRows(copy: RowsCopy, version: number): Generator<string, 
   if (listeners.lastCommand > 0 || listeners.members.length > 0 || listeners.lull !== undefined)
     yield `t ${JSON.stringify(listeners)}\n`
   if (roster !== noRoster) yield `y ${JSON.stringify(roster)}\n`
+  if (copy.erasureIndex > 0) yield `z ${copy.erasureIndex}\n`
 }
 
 /** Neighbours usually share their time and their runs, which take most of the time to print. */
@@ -220,6 +225,10 @@ export class RowReader {
         if (this.#tables.version < since.keptMembers || !RosterRecord(head)) return false
         this.#tables.roster = head
         return true
+      case 'z ':
+        if (this.#tables.version < since.erasures || !isIndex(head)) return false
+        this.#tables.erasureIndex = head
+        return head <= this.#tables.now.index
       case 'v ':
         if (this.#tables.version < since.instances || !ApplicationRecord(head)) return false
         this.#tables.application = head

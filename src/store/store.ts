@@ -15,6 +15,7 @@ import { maxDeletedKeys, parseStoreCommand, type StoreCommand } from './command.
 import { limits } from './commands/limits.ts'
 import { needsJobTransactions, needsMessages, type TableCommand, versionOf } from './commands/table-command.ts'
 import type { Now } from './entry-context.ts'
+import { erase } from './erasure.ts'
 import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
 import type { Queues } from './jobs/queues.ts'
 import { withTrace } from './jobs/traces.ts'
@@ -43,6 +44,8 @@ export type StoreResult =
   | { readonly ok: true; readonly skippedIndex: number }
   /** compare */
   | { readonly ok: true; readonly comparedIndex: number }
+  /** erase: an earlier deletion is not complete. */
+  | { readonly ok: false; readonly code: 'still-deleting' }
   /** `modifiedIndex` is that of the key, or 0 when the key does not exist. */
   | { readonly ok: false; readonly code: 'condition-failed'; readonly modifiedIndex: number }
   /** delete-prefix: more keys than `maxDeletedKeys` begin with the prefix. */
@@ -179,6 +182,10 @@ export class Store implements StoreView {
 
   get roster(): RosterRecord {
     return this.#tables.roster
+  }
+
+  get erasureIndex(): number {
+    return this.#tables.erasureIndex
   }
 
   get countsTime(): boolean {
@@ -365,6 +372,9 @@ export class Store implements StoreView {
         return done
       case 'compare':
         return tables.version < since.storeComparison ? invalid : { ok: true, comparedIndex: entry.index }
+      case 'erase':
+        if (tables.version < since.erasures) return invalid
+        return erase(tables) ? done : { ok: false, code: 'still-deleting' }
       case 'version':
         tables.raiseVersion(command.version)
         return done

@@ -56,6 +56,8 @@ export class Tables {
   /** See listeners.ts. */
   readonly listeners: ListenerTable = { members: [], lastCommand: 0 }
   roster = noRoster
+  /** The newest erasure, or 0. After a restore, it may be an entry of the earlier cluster. */
+  erasureIndex = 0
 
   /** Empty tables after the entry at this index. */
   constructor(index: number) {

@@ -43,6 +43,8 @@ function watch({ version, queues, schedules }: Watched, command: StoreCommand): 
   switch (command.op) {
     case 'note':
       return () => (command.isAction ? uncounted : null)
+    case 'erase':
+      return () => uncounted
     case 'configure': {
       const before = queues.get(command.queue)?.settings ?? defaultSettings
       const given = knownSettings(command.settings, version)

@@ -1,0 +1,25 @@
+// What the store forgets at an `erase` entry: everything that may repeat or quote a deleted value.
+// node/disk/eraser.ts does the same for the files.
+
+import { limits } from './commands/limits.ts'
+import type { Tables } from './tables.ts'
+
+const erasedReason = 'The reason was erased'
+
+/** Returns false, and erases nothing, while sweeps are still removing data that readers no longer see. */
+export function erase(tables: Tables): boolean {
+  const { now, values, sessions, queues, skips, application } = tables
+  tables.expireKeys({ left: limits.itemsPerEntry })
+  if (values.firstExpired(now.clusterTimeMs) !== undefined || sessions.firstEnded !== undefined) return false
+  if (queues.all().some(({ isBeingDeleted }) => isBeingDeleted)) return false
+  tables.erasureIndex = now.index
+  tables.changes.clear()
+  for (const { index } of skips.skipped) skips.skip({ index, reason: erasedReason })
+  if (application.instances.some(({ repair }) => repair?.state === 'failed')) {
+    const instances = application.instances.map((each) =>
+      each.repair?.state === 'failed' ? { ...each, repair: { ...each.repair, detail: erasedReason } } : each,
+    )
+    tables.application = { ...application, revision: application.revision + 1, instances }
+  }
+  return true
+}
