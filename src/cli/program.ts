@@ -66,6 +66,8 @@ type ProposalOptions = ProposeOptions & { readonly bytesFile?: string }
 interface ClusterOptions {
   readonly acceptLoss?: boolean
   readonly paused?: boolean
+  readonly until?: string
+  readonly log?: string
   readonly force?: boolean
   readonly instance?: string | null
 }
@@ -425,7 +427,9 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .description(
       'create the data directory of the first node of a new cluster from a backup, with the settings that run uses. Run it on one machine only: the other nodes join with empty data directories',
     )
-    .argument('<file>', 'a backup that `snapshot FILE` has downloaded')
+    .argument('<file>', 'a backup that `snapshot FILE` has downloaded. With --until, also a directory of backups')
+    .option('--until <time|index>', "keep everything through this entry or time, such as '2030-01-01 13:59 +01:00'")
+    .option('--log <old-data-dir>', 'for --until: the data directory of a stopped member; it is not changed')
     .option('--paused', 'begin with all queues and schedules paused, until `resume`')
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
     .option('--json', jsonHelp)
@@ -433,10 +437,12 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .action(
       here(async () => {
         const { restore } = await import('./offline/restore.ts')
-        return (file: string, { instance = null, force = false, paused = false }: ClusterOptions) =>
+        return (file: string, { instance = null, force = false, paused = false, until, log }: ClusterOptions) =>
           restore(environment.directoryConfig(instance), file, {
             force,
             paused,
+            until,
+            log,
             askNodes: environment.askNodes,
             warn: (sentence) => environment.stderr(`${sentence}\n`),
           })

@@ -4,7 +4,7 @@
 import { FatalError, messageOf } from '../base/errors.ts'
 import type { DeliverySource, StoredSnapshot } from '../node/ports.ts'
 import type { Machine } from '../node/shared/application-views.ts'
-import { decodePart } from './application-part.ts'
+import { decodePart, type LaterCommands } from './application-part.ts'
 import type { ApplicationHooks } from './hooks.ts'
 import { outdated } from './machine.ts'
 import { type FailedAttempt, firstBackoffMs, slowRetryMs } from './obstacle.ts'
@@ -17,7 +17,7 @@ export interface RestorationOptions {
   readonly hooks: ApplicationHooks
   readonly source: DeliverySource
   /** Position of the application (see position.ts). */
-  readonly at: Pick<ApplicationPosition, 'appliedIndex' | 'position' | 'noteReport'>
+  readonly at: Pick<ApplicationPosition, 'appliedIndex' | 'position' | 'noteReport' | 'usesCursor'>
   /** How the application describes itself, or null. */
   readonly machine: Machine | null
   /** The snapshot replaces the state even if the application has the same position. */
@@ -26,6 +26,8 @@ export interface RestorationOptions {
   readonly begun: (snapshotIndex: number) => void
   /** Called before a disputed state replaces that of the application, with the entry that says so. Never rejects. */
   readonly saveReplaced: (index: number) => Promise<void>
+  /** See Replay.send. */
+  readonly replay: (later: LaterCommands, position: number) => Promise<FailedAttempt | null>
   /** Whether this process is closing. Then the rest of the snapshot is not read. */
   readonly isClosing: () => boolean
 }
@@ -87,11 +89,16 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
       'If this node has run without APP_URL, a file replaced-state-INDEX in DATA_DIR has the state from before'
     return withoutSnapshot(options, `the snapshot at ${appliedIndex} has no state of an application. ${kept}`)
   }
-  const { position } = part.state
+  const { state, later } = part
+  const position = later?.through ?? state.position
   if (at.position === position && !isRepair) return { type: 'not-behind', appliedIndex }
   // There is no command between `position` and the end of the snapshot. An application that is there has the state of
   // another cluster, or of this one before it was restored. It must not continue with that state.
   if (position === 0 && !isRepair) return foreign(at.position, false)
+  const isOnTheWay = later !== undefined && !isRepair && !at.usesCursor && (await leadsThrough(stored, at.position))
+  // No instance has made the state with which a cluster is founded, so no instance can load it.
+  const isBlank = later !== undefined && state.position === 0 && part.takenBy === undefined
+  if (isBlank && !isOnTheWay && at.position > 0) return foreign(at.position, false)
   // A snapshot of the leader may have raised the version while this one was being opened.
   const version = source.rules.versionAt(appliedIndex)
   if (version > (machine?.version ?? 1)) return outdated(machine, version)
@@ -103,15 +110,20 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
     return { type: 'failed', kind: 'restoring', reason, retryAfterMs: firstBackoffMs }
   }
   begun(appliedIndex)
+  const finish = async (commands: LaterCommands, after: number) =>
+    (await options.replay(commands, after)) ?? (await verify(options, appliedIndex, position))
+  if (isOnTheWay || isBlank) return await finish(later, at.position)
   if (disputedAt !== null && at.position > 0) await options.saveReplaced(disputedAt)
   const outcome = await hooks.restore({
-    position,
-    ...(machine !== null && { version }),
+    position: state.position,
+    ...(machine !== null && { version: later?.version ?? version }),
     body: untilClosing(part.state.body, isClosing),
   })
   switch (outcome.type) {
-    case 'restored':
-      return await verify(options, appliedIndex, position)
+    case 'restored': {
+      const verified = await verify(options, appliedIndex, state.position)
+      return later === undefined || verified.type === 'failed' ? verified : await finish(later, state.position)
+    }
     case 'not-offered':
       // Each attempt opens a connection and begins to send the state, so it is not repeated every second.
       return withoutSnapshot(options, 'the application has no PUT /snapshot hook', slowRetryMs)
@@ -120,6 +132,15 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
     default:
       return outcome satisfies never
   }
+}
+
+/** Whether the later commands of the snapshot continue an application at this position. */
+async function leadsThrough(stored: StoredSnapshot, position: number): Promise<boolean> {
+  const part = await decodePart(stored.application())
+  if (part?.later === undefined || position > part.later.through) return false
+  if (position <= part.state.position) return position === part.state.position
+  for await (const { index } of part.later.commands) if (index >= position) return index === position
+  return false
 }
 
 /**

@@ -5,14 +5,18 @@ import type { DeliveredInstance } from '../node/shared/application-views.ts'
 import type { FailedAttempt } from './obstacle.ts'
 import type { Parts } from './parts.ts'
 import { Repair, saveState } from './repair.ts'
+import { Replay } from './replay.ts'
 import { restoreNewest } from './restoration.ts'
 
 /** Servers allow a request at least this long. */
 const longUploadMs = 10_000
+/** Each report of progress is also a line in the journal. */
+const progressEveryMs = 5000
 
 export class Restorer {
   readonly #parts: Parts
   readonly #repair = new Repair()
+  readonly #replay: Replay
   /**
    * Why the application was not restored, as a sentence. The next attempt may take long, and the status shows this
    * meanwhile.
@@ -23,6 +27,7 @@ export class Restorer {
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.#replay = new Replay(parts)
   }
 
   get view(): Pick<DeliveredInstance, 'repair' | 'refusesSnapshot'> {
@@ -61,6 +66,16 @@ export class Restorer {
     const before = state.stage
     const askedMs = clock.monotonicMs()
     let snapshotIndex: number | null = null
+    let isUploaded = false
+    let shownMs = askedMs
+    const show = (progress: string) => {
+      shownMs = clock.monotonicMs()
+      const failure = this.#failure === null ? '' : `. The last attempt failed: ${this.#failure}`
+      state.block(
+        'restoring',
+        `The application is being restored from the snapshot at ${snapshotIndex}${progress}${failure}`,
+      )
+    }
     const outcome = await restoreNewest({
       hooks,
       source,
@@ -69,15 +84,21 @@ export class Restorer {
       isRepair,
       begun: (index) => {
         snapshotIndex = index
-        const failure = this.#failure === null ? '' : `. The last attempt failed: ${this.#failure}`
-        state.block('restoring', `The application is being restored from the snapshot at ${index}${failure}`)
+        show('')
+      },
+      replay: (later, position) => {
+        isUploaded = true
+        return this.#replay.send(later, position, (reached) => {
+          if (clock.monotonicMs() - shownMs >= progressEveryMs) show(`, with ${later.through - reached} entries to go`)
+        })
       },
       saveReplaced: (index) => this.#saveReplaced(index),
       isClosing: () => state.phase !== 'running',
     })
     if (state.phase === 'stopped') return false
     if (outcome.type === 'failed') {
-      const reason = snapshotIndex === null ? outcome.reason : explained(outcome, clock.monotonicMs() - askedMs)
+      const reason =
+        snapshotIndex === null || isUploaded ? outcome.reason : explained(outcome, clock.monotonicMs() - askedMs)
       if (snapshotIndex !== null) this.#failure = reason
       // Delivery cannot continue for an application whose position is unknown now.
       if (isRepair && !at.usesCursor) this.#repair.restoreFailed(reason)

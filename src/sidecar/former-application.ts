@@ -4,6 +4,7 @@
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
 import type { Config } from '../config/config.ts'
 import { decodePart } from '../delivery/application-part.ts'
+import type { StoredSnapshot } from '../node/ports.ts'
 import { replacedStatesIn } from '../storage/replaced-states.ts'
 import { detachApplication, hadApplication } from '../storage/small-files/cursor.ts'
 import type { DurableStorage } from '../storage/storage.ts'
@@ -17,12 +18,15 @@ export async function leaveApplication(config: Config, storage: DurableStorage, 
   const snapshot = storage.hasApplicationState ? await storage.openSnapshot() : null
   try {
     const part = snapshot && (await decodePart(snapshot.application()))
+    const position = part?.later?.through ?? part?.state.position ?? 0
     // The state before the first command holds nothing.
-    if (snapshot && part && part.state.position > 0) {
+    if (snapshot && part && position > 0) {
       if (appWebhookUrl !== null) throw refusal('its snapshot holds the state of an application')
-      const saved = replacedStatesIn(disk, dataDir).save(snapshot.file.lastIncluded.index, async () => part.state.body)
+      // Only a node can give later commands to an application, so they stay in a file that `restore` accepts.
+      const bytes = part.later === undefined ? part.state.body : wholeFile(snapshot)
+      const saved = replacedStatesIn(disk, dataDir).save(snapshot.file.lastIncluded.index, async () => bytes)
       const path = await saved.catch((error: unknown) => Promise.reject(notKept(error)))
-      const kept = `The application's state through command ${part.state.position} is kept in ${path}`
+      const kept = `The application's state through command ${position} is kept in ${path}${part.later ? ', as a backup' : ''}`
       logger.warn(
         { event: 'state-kept', path },
         `APP_URL is not set, so the next snapshot will lack the application. ${kept}`,
@@ -32,6 +36,14 @@ export async function leaveApplication(config: Config, storage: DurableStorage, 
     await snapshot?.close()
   }
   await detachApplication(disk, dataDir)
+}
+
+async function* wholeFile(snapshot: StoredSnapshot): AsyncGenerator<Uint8Array> {
+  const pieceBytes = 256 * 1024
+  for (let offset = 0; offset < snapshot.file.sizeBytes; offset += pieceBytes) {
+    const piece = Buffer.allocUnsafe(pieceBytes)
+    yield piece.subarray(0, await snapshot.read(piece, offset))
+  }
 }
 
 function refusal(why: string): FatalError {

@@ -136,7 +136,7 @@ const head = '{"format":"raft-sidecar-application","version":1,"position":41}\n'
 
 for (const [name, text, problem] of [
   ['another format', '{"format":"x","version":1,"position":41}\n\n', /does not begin with raft-sidecar-application/],
-  ['another version', head.replace(':1,', ':2,').concat('\n'), /has version 2, and this release reads 1/],
+  ['another version', head.replace(':1,', ':3,').concat('\n'), /has version 3, and this release reads 1/],
   ['a negative position', head.replace('41', '-1').concat('\n'), /does not begin/],
   ['an unterminated head', head, /its head is truncated/],
   ['half of its first line', head.slice(0, 9), /its head is truncated/],

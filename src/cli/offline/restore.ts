@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib'
 import { since } from '../../base/cluster-version.ts'
 import { exitCodes, FatalError } from '../../base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../config/config.ts'
-import { beginningAfter, spread } from '../../founding/beginning.ts'
+import { beginningAfter, latestOf, spread } from '../../founding/beginning.ts'
 import { considerOthers } from '../../founding/others.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
@@ -19,21 +19,20 @@ import type { AskNodes } from '../environment.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { checkContents } from './check-contents.ts'
 import { beginCluster, nextSteps, nothing, refusedFor } from './new-cluster.ts'
+import { describePlan, planUntil, type UntilSettings } from './until.ts'
 
-export interface RestoreSettings {
+export interface RestoreSettings extends UntilSettings {
   /** Whether a new cluster begins even if other nodes have one. */
   readonly force?: boolean
   /** Whether the queues and schedules of the backup wait for `resume`. */
   readonly paused?: boolean
   readonly askNodes: AskNodes
-  /** Prints a sentence before anything is changed. */
-  readonly warn: (sentence: string) => void
 }
 
 export async function restore(
   config: DirectoryConfig,
   path: string,
-  { force = false, paused = false, askNodes, warn }: RestoreSettings,
+  { force = false, paused = false, until, log, askNodes, warn }: RestoreSettings,
 ): Promise<Printed> {
   const { nodeId: name, cluster, peerAddress, dataDir, segmentBytes } = config
   if (peerAddress === null) {
@@ -41,24 +40,25 @@ export async function restore(
     throw new FatalError(exitCodes.configuration, `Cannot restore ${name}: its own address is unknown; ${advice}`)
   }
   // All checks come before the first change on disk.
-  const backup = await checkBackup(nodeDisk, resolve(path))
-  await checkContents(nodeDisk, backup)
+  const plan = await planUntil(path, { until, log, warn })
+  const backup = plan?.backup ?? (await checkBackup(nodeDisk, resolve(path)))
+  if (plan === null) await checkContents(nodeDisk, backup)
   const isOfThisName = backup.verified.cluster === crc32(cluster)
   await refuseUsed(nodeDisk, dataDir)
-  const { lastIncluded } = backup.verified.metadata
-  const { index, term } = lastIncluded
+  const { index, term } = plan?.last ?? backup.verified.metadata.lastIncluded
   const places = config.members?.map((member) => member.peerAddress) ?? config.join?.map(formatAddress) ?? []
   const asked = await askNodes(
     { ...config, name, peerAddress },
     places.filter((place) => place !== peerAddress),
   )
-  const { objections, last } = considerOthers(lastIncluded, asked)
+  const { objections, last } = considerOthers({ index, term }, asked)
   if (objections.length > 0 && !force) return refusedFor(objections, { cluster, node: name, index, term })
 
   const lacksState = config.appUrl !== null && !hasApplicationState(backup.verified)
   if (lacksState) warn('This backup does not hold the state of the application, only the keys.')
-  const after = spread(beginningAfter(last, Date.now()), Math.random())
-  const state = await OpenSnapshot.open(nodeDisk, backup.path, backup.verified)
+  if (plan !== null) warn(describePlan(plan))
+  const after = spread(beginningAfter(latestOf(last, plan?.known ?? last), Date.now()), Math.random())
+  const state = await (plan?.open() ?? OpenSnapshot.open(nodeDisk, backup.path, backup.verified))
   try {
     await beginCluster({
       directory: dataDir,
@@ -93,6 +93,11 @@ export async function restore(
     renamed: !isOfThisName,
     lacksState,
     ...(paused && { paused }),
+    ...(plan && {
+      backup: backup.path,
+      timestamp: new Date(plan.last.timestampMs).toISOString(),
+      commands: plan.commands,
+    }),
   }
   return { json, text: text.join('\n') }
 }

@@ -14,6 +14,10 @@ export async function saveState({ path, verified }: CheckedBackup, target: strin
   try {
     const part = await decodePart(source.application())
     if (part === null) throw usageError(`${cannot}: the backup has no state of an application. Leave out --state`)
+    if (part.later !== undefined) {
+      const why = 'this file is from `restore --until`, and holds an earlier state with the commands after it'
+      throw usageError(`${cannot}: ${why}. Take a backup of the restored cluster while its application runs`)
+    }
     await writeNew(target, part.state.body).catch((cause: NodeJS.ErrnoException) => {
       if (cause.code === 'EEXIST') throw usageError(`${cannot}: the file exists. Give another name`)
       throw new FatalError(exitCodes.ioError, `${cannot}: ${messageOf(cause)}`, { cause })

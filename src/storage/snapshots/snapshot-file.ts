@@ -212,6 +212,8 @@ export function hasApplicationState({ file, applicationOffset }: VerifiedSnapsho
 
 /** Verifies every byte of a snapshot, which arrives in pieces of any size. `push` and `end` throw SnapshotFileError. */
 export class SnapshotVerifier {
+  /** Null until the head has arrived. */
+  head: Pick<VerifiedSnapshot, 'cluster' | 'metadata'> | null = null
   readonly #cluster: string | null
   readonly #parts: Generator<number, VerifiedSnapshot, Buffer>
   /** The part that is arriving. `#filled` is the number of its bytes that are here. */
@@ -268,6 +270,7 @@ export class SnapshotVerifier {
     const head = yield headBytes
     if (crc32(head) !== headChecksum) throw this.#damaged('The head does not match its checksum.')
     const metadata = decodeHead(head, this.#offset)
+    this.head = { cluster, metadata }
     checksum = crc32(head, checksum)
     const storeOffset = snapshotHeaderBytes + headBytes
     let applicationOffset: number | null = null

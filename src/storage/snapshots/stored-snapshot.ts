@@ -21,6 +21,25 @@ export async function verifySnapshot(
   return await withFile(disk.open(path, 'read'), (file) => verifyFile(file, cluster))
 }
 
+export type SnapshotHead = NonNullable<SnapshotVerifier['head']>
+
+/** Null when the file does not begin like a snapshot. Says nothing about the rest of the file. */
+export function readSnapshotHead(disk: ReadOnlyDisk, path: string): Promise<SnapshotHead | null> {
+  return withFile(disk.open(path, 'read'), async (file) => {
+    const verifier = new SnapshotVerifier(null)
+    const buffer = Buffer.allocUnsafeSlow(readBytes)
+    try {
+      for (let position = 0, count = readBytes; count === readBytes && verifier.head === null; position += count) {
+        count = await file.read(buffer, position)
+        verifier.push(buffer.subarray(0, count))
+      }
+    } catch (error) {
+      if (!(error instanceof SnapshotFileError)) throw error
+    }
+    return verifier.head
+  })
+}
+
 async function verifyFile(file: Pick<ReadOnlyFile, 'read'>, cluster: string | null): Promise<VerifiedSnapshot> {
   const verifier = new SnapshotVerifier(cluster)
   const buffer = Buffer.allocUnsafeSlow(readBytes)

@@ -139,7 +139,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
     ...bug(
       'restored to another position',
       'delivery/restoration.ts',
-      'hooks.restore({\n    position,',
+      'hooks.restore({\n    position: state.position,',
       'hooks.restore({\n    position: appliedIndex,',
     ),
     directed:

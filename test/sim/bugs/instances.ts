@@ -64,7 +64,12 @@ const versionBugs: readonly PlantedBug[] = [
     ),
   ),
   inHistories(
-    bug('snapshot sent without its version', 'delivery/restoration.ts', '...(machine !== null && { version }),', ''),
+    bug(
+      'snapshot sent without its version',
+      'delivery/restoration.ts',
+      '...(machine !== null && { version: later?.version ?? version }),',
+      '',
+    ),
   ),
   shownBy(
     'versions',

@@ -1,0 +1,78 @@
+// The reading half of `restore --until`: finds the files, shows the progress, and says what is kept and lost.
+
+import { readdir, stat } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
+import { type Continuation, continueUntil, describeMoment } from '../../founding/until.ts'
+import { commandDigest } from '../../storage/command-digest.ts'
+import { holderOf } from '../../storage/directory/directory-lock.ts'
+import { nodeDisk } from '../../storage/disk/node-disk.ts'
+import { hasApplicationState } from '../../storage/snapshots/snapshot-file.ts'
+import { usageError } from '../failure.ts'
+import { checkContents, nextTurn } from './check-contents.ts'
+import { parsePoint } from './point.ts'
+
+export interface UntilSettings {
+  /** A time or an index, as the operator gave it. */
+  readonly until?: string | undefined
+  /** The data directory whose log continues the backup. */
+  readonly log?: string | undefined
+  /** Prints a sentence before the command has ended. */
+  readonly warn: (sentence: string) => void
+}
+
+const progressEveryMs = 2000
+
+/** `backups` is a file or a directory. Resolves with null without `--until`. Changes nothing. */
+export async function planUntil(backups: string, { until, log, warn }: UntilSettings): Promise<Continuation | null> {
+  if (until === undefined && log === undefined) return null
+  if (until === undefined) throw usageError('--log needs --until, with the time or the index to go back to')
+  const point = parsePoint(until)
+  if (log === undefined)
+    throw usageError('--until needs --replace, or --log with the data directory of a stopped member')
+  const directory = resolve(log)
+  const holder = await holderOf(directory).catch(() => null)
+  if (holder !== null) {
+    const message = `Cannot read the log in ${directory}: process ${holder} uses it. Stop that process first.`
+    throw new FatalError(exitCodes.temporaryFailure, message)
+  }
+  warn(`Checking the backups and the log in ${directory}.`)
+  let shownMs = performance.now()
+  try {
+    return await continueUntil({
+      ...{ disk: nodeDisk, backups: await filesOf(resolve(backups)), directory, point },
+      ...{ digest: commandDigest, nextTurn },
+      loadStore: (backup) => checkContents(nodeDisk, backup),
+      onProgress: (step, share) => {
+        if (performance.now() - shownMs < progressEveryMs) return
+        shownMs = performance.now()
+        warn(`${step}: ${Math.floor(100 * share)}%`)
+      },
+    })
+  } catch (cause) {
+    if (!(cause instanceof Error && 'syscall' in cause)) throw cause
+    const message = `Cannot read the backups and the log: ${messageOf(cause)}. Nothing was changed.`
+    throw new FatalError(exitCodes.ioError, message, { cause })
+  }
+}
+
+async function filesOf(path: string): Promise<readonly string[]> {
+  if (!(await stat(path)).isDirectory()) return [path]
+  const files = (await readdir(path, { withFileTypes: true })).filter((each) => each.isFile() || each.isSymbolicLink())
+  return files.filter(({ name }) => !name.endsWith('.part')).map(({ name }) => join(path, name))
+}
+
+export function describePlan({ backup, unusable, last, end, commands }: Continuation): string {
+  const from = backup.verified.metadata.lastIncluded.index
+  const skipped = commands.skipped > 0 ? `, left out as skipped: ${commands.skipped}` : ''
+  const isReplayed = commands.kept > 0 && hasApplicationState(backup.verified)
+  return [
+    ...unusable.map((path) => `${path} cannot be loaded, so an earlier backup is used.`),
+    `Keeps everything through ${describeMoment(last)}: the backup ${backup.path}, and the log after it (entries: ${last.index - from}, commands among them: ${commands.kept}${skipped}).`,
+    `Loses everything later (entries: at least ${end.index - last.index}, commands among them: ${commands.lost}). This log is known to be committed through ${describeMoment(end)}.`,
+    ...(isReplayed
+      ? ['Each instance of the application gets the state of the backup, and then the kept commands.']
+      : []),
+    'Release 0.7 cannot open the new cluster.',
+  ].join('\n')
+}
