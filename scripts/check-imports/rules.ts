@@ -157,6 +157,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'store/jobs/settings.ts',
       'status/equal-problems.ts',
       'status/member-state.ts',
+      'sidecar/data-disk.ts',
       ...offline,
       ...hookRules,
     ],

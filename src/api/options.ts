@@ -30,6 +30,7 @@ export interface ApiOptions {
   readonly problems: (status?: NodeStatus) => readonly KnownProblem[]
   readonly activity: () => ActivityView
   readonly metrics: () => Promise<{ readonly contentType: string; readonly body: string }>
+  readonly dataDisk: () => Promise<{ readonly fileSystem: string | null; readonly pastBytes: number }>
   readonly logger: Logger
   readonly listen: ListenTarget
   /** A second, read-only listener for other machines; null: none. */

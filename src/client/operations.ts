@@ -1,7 +1,7 @@
 // The calls around backups and restores, instances that differ, deliveries, and the audit record.
 
 import type { ActionResponse } from '../api/cluster/audit.ts'
-import type { BackupReportRequest } from '../api/cluster/backups.ts'
+import type { BackupReportRequest, DataDiskResponse } from '../api/cluster/backups.ts'
 import type { Accepted, CommandResults, Comparison, Deliveries, Redelivery, Repair } from './answers.ts'
 import { type Caller, type CallOptions, defaultTimeoutMs, type OnceOptions } from './calls/caller.ts'
 import { read } from './calls/pages.ts'
@@ -26,6 +26,8 @@ export interface Operations {
   audit(options?: ReadOptions): Promise<readonly Action[]>
   /** Tells the cluster that the file of `openBackup` is completely written and verified, or why it is not. */
   reportBackup(report: BackupReport, options?: OnceOptions): Promise<void>
+  /** Identifies the disk of the node's data, which backups must not fill. */
+  dataDisk(options?: OnceOptions): Promise<DataDiskResponse>
   /** Resumes the queues and schedules that `restore --paused` has paused. */
   resumeAll(options?: CallOptions): Promise<{ readonly count: number }>
   /** `count` is 0 if no such schedule was paused. */
@@ -82,6 +84,7 @@ export function createOperations(caller: Caller): Operations {
     async reportBackup(report, options) {
       await caller.callOnce('reportBackup', 'POST /v1/backups', options, undefined, JSON.stringify(report))
     },
+    dataDisk: (options) => caller.callOnce('dataDisk', 'GET /v1/data-disk', options),
     resumeAll: (options) => caller.write('resumeAll', 'POST /v1/resume', options, call),
     resumeSchedule: (name, options) =>
       caller.write('resumeSchedule', `POST /v1/schedules/${encodeURIComponent(name)}/resume`, options, call),

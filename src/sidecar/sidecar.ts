@@ -40,6 +40,7 @@ import { createLogger, type Logger } from '../telemetry/logger.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import { createObserver } from '../telemetry/observer.ts'
 import { createServiceNotifier, type ServiceNotifier } from '../telemetry/systemd-notify.ts'
+import { describeDataDisk } from './data-disk.ts'
 import { setEngineFlags } from './engine-flags.ts'
 import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { awaitOwnNames } from './late-names.ts'
@@ -259,6 +260,7 @@ async function assemble(
       token: config.apiToken,
       tokens,
       openFileLimit,
+      dataDisk: () => describeDataDisk(config.dataDir),
     })
     await tokenFile?.follow()
     const sample = () => {

@@ -2,6 +2,21 @@
 
 import assert from 'node:assert/strict'
 import type { Backup } from '../../src/node/contract.ts'
+import { SnapshotEncoder } from '../../src/storage/snapshots/snapshot-file.ts'
+
+/** A valid file for a FakeBackup. */
+export function snapshotBytes(bodyBytes: number): Buffer {
+  const encoder = new SnapshotEncoder('orders', {
+    lastIncluded: { index: 40, term: 2 },
+    timestampMs: 1_000,
+    clusterTimeMs: 900,
+    configuration: { index: 0, configuration: { members: [{ id: 'n1', peerAddress: 'a:1', role: 'voter' }] } },
+  })
+  const parts = [Buffer.from(encoder.begin())]
+  for (const part of encoder.addApplication(Buffer.alloc(bodyBytes, 'state'))) parts.push(Buffer.from(part))
+  for (const part of encoder.end()) parts.push(Buffer.from(part))
+  return Buffer.concat(parts)
+}
 
 export class FakeBackup implements Backup {
   readonly snapshot: { index: number; term: number; sizeBytes: number }

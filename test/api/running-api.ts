@@ -46,6 +46,7 @@ export function apiOptions(node: ApiOptions['node'], overrides: Partial<ApiOptio
     problems: () => [],
     activity: () => ({ sampleEveryMs: 2_000, samples: [], events: [] }),
     metrics: async () => ({ contentType: 'text/plain; version=0.0.4', body: 'up 1\n' }),
+    dataDisk: async () => ({ fileSystem: null, pastBytes: 0 }),
     logger: pino({ level: 'silent' }),
     openFileLimit: () => 1_024,
     closeTimeoutMs: 1_000,

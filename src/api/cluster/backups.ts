@@ -1,4 +1,5 @@
-// POST /v1/backups takes the outcome of a backup. POST /v1/resume ends the pause after a restore.
+// POST /v1/backups takes the outcome of a backup. GET /v1/data-disk says which disk backups must not fill.
+// POST /v1/resume ends the pause after a restore.
 
 import { type Static, Type } from 'typebox'
 import type { BackupReport } from '../../store/commands/backup-commands.ts'
@@ -8,7 +9,7 @@ import { Duration, durationOf, plainNameOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, WaitQuery } from '../http/schemas.ts'
+import { closed, NoQuery, orNull, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import { changeProblems, changeStore } from '../store/store-calls.ts'
@@ -36,6 +37,15 @@ export const BackupReportRequest = Type.Object(
 )
 export type BackupReportRequest = Static<typeof BackupReportRequest>
 
+const DataDiskResponse = Type.Object(
+  {
+    fileSystem: orNull(Type.String(), 'Identifies the file system until the machine restarts; null when unknown'),
+    pastBytes: Type.Integer({ description: 'Size of the past log, which the node deletes when space runs short' }),
+  },
+  { $id: 'DataDisk' },
+)
+export type DataDiskResponse = Static<typeof DataDiskResponse>
+
 const Resumed = Type.Object(
   { count: Type.Integer({ description: 'Queues and schedules that were paused' }) },
   { $id: 'Resumed' },
@@ -62,6 +72,21 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
       const [outcome, maxAgeMs] = [outcomeOf(report), maxAgeOf(report)]
       return await changeStore(context, request, { op: 'backup', member: context.node.status().id, maxAgeMs, outcome })
     },
+  )
+
+  route(
+    'GET /v1/data-disk',
+    {
+      id: 'getDataDisk',
+      role: 'read',
+      tag: 'cluster',
+      summary: "Identify the disk of this node's data",
+      description: '`raft-sidecar snapshot --keep` uses this to leave room for the node.',
+      query: NoQuery,
+      answers: { 200: json('The disk of the data directory', DataDiskResponse) },
+      problems: [],
+    },
+    () => context.dataDisk(),
   )
 
   const resuming = {

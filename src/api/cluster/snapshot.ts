@@ -12,6 +12,7 @@ import type { ApiContext } from '../options.ts'
 import { recordEvent } from '../store/recording.ts'
 
 const chunkBytes = 256 * 1024
+const barrierMs = 2000
 
 const TakenSnapshotResponse = Type.Object(
   {
@@ -64,6 +65,8 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       await beginCall(node, request)
+      // A follower may not know of the last commits yet. Without a majority, an older backup is better than none.
+      await node.readBarrier('store', barrierMs).catch(() => {})
       const backup = await node.openBackup()
       const { index, term, sizeBytes, warning = null } = backup.snapshot
       // The line comes before the first byte, and after the snapshot, which must not hold an action in progress.

@@ -1,14 +1,15 @@
 // Downloads a backup to a file. The file gets its name only after every checksum is verified and the data is on disk.
 // Only then does the cluster hear of a good backup.
 
-import { open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
-import { exitCodes, FatalError, InvalidSnapshotError, messageOf } from '../../base/errors.ts'
+import { open, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf } from '../../base/errors.ts'
 import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../client/client.ts'
 import { SnapshotFileError, SnapshotVerifier } from '../../storage/snapshots/snapshot-file.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
+import { BackupDirectory } from './backup-directory.ts'
 
 export interface SnapshotOptions {
   readonly force?: boolean
@@ -68,7 +69,10 @@ async function takeSnapshot(client: Client): Promise<Printed> {
 /** Replaces an existing file only if `force` is set. The replacement is atomic. */
 async function downloadBackup(client: Client, path: string, force: boolean): Promise<Saved> {
   await refuseExisting(path, force)
-  const backup = await client.openBackup()
+  return await save(await client.openBackup(), path, force)
+}
+
+async function save(backup: Backup, path: string, force: boolean): Promise<Saved> {
   const part = `${path}.part`
   try {
     await writeFile(part, verified(backup, path), { mode: 0o640, flush: true })
@@ -86,18 +90,29 @@ async function downloadBackup(client: Client, path: string, force: boolean): Pro
   return { json: { file: path, index, term, sizeBytes, warning }, text }
 }
 
-/** Names of `addBackup`, in the order of their times. The end `.part` is left by a download that was killed. */
-const dated = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z\.snapshot(\.part)?$/
-
-/** Adds a backup to a directory, and then removes the oldest ones that it has added. */
-async function addBackup(client: Client, directory: string, keep: number): Promise<Saved> {
-  const name = `${new Date().toISOString().replaceAll(':', '-')}.snapshot`
-  const saved = await downloadBackup(client, join(directory, name), false)
-  const others = (await readdir(directory)).filter((other) => dated.test(other) && other !== name).sort()
-  const whole = others.filter((other) => !other.endsWith('.part'))
-  const kept = new Set(whole.slice(Math.max(0, whole.length - keep + 1)))
-  for (const other of others) if (!kept.has(other)) await rm(join(directory, other))
-  return saved
+/** Adds a backup to a directory, and deletes the oldest ones that it has added. */
+async function addBackup(client: Client, path: string, keep: number): Promise<Saved> {
+  const directory = new BackupDirectory(client, path)
+  const download = new AbortController()
+  const begin = () => client.openBackup({ signal: download.signal })
+  try {
+    await directory.deleteAbandoned()
+    const backup = await begin().catch(async (error: unknown) => {
+      // The backups may have left no room for the node's own snapshot.
+      if (error instanceof SidecarError && error.code === 'storage-full') await directory.makeRoom()
+      if (directory.deletedForRoom === 0) throw error
+      return await begin()
+    })
+    await directory.makeRoom(backup.sizeBytes)
+    const saved = await save({ ...backup, body: directory.paced(backup.body) }, directory.file, false)
+    await directory.keepNewest(keep)
+    if (directory.deletedForRoom === 0) return saved
+    const note = `Deleted ${directory.deletedForRoom} of the oldest backups, to leave room for the node's data`
+    return { ...saved, text: `${saved.text}\n${note}` }
+  } catch (error) {
+    download.abort()
+    throw error instanceof Error && 'syscall' in error ? cannotWrite(directory.file, error) : error
+  }
 }
 
 /** Yields the backup. Throws at its end if a checksum does not match. */
@@ -133,6 +148,9 @@ async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path)
   try {
     await directory.sync()
+  } catch (error) {
+    // Some file systems, such as CIFS, cannot sync a directory. The file itself is synced.
+    if (!['EINVAL', 'ENOTSUP', 'ENOSYS', 'EBADF'].some((code) => hasCode(error, code))) throw error
   } finally {
     await directory.close()
   }

@@ -101,7 +101,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     const { store, options } = this.#core
     const nowMs = options.clock.monotonicMs()
     this.#routing.endBatch(entries)
-    this.#snapshotTaker.countBytes(entries)
+    this.#snapshotTaker.count(entries)
     // Without an application, a command is done when the store has applied its entry.
     const answers = options.delivery === null ? results : results.map((result) => result ?? undefined)
     this.#proposals.giveResults(entries, answers, nowMs)

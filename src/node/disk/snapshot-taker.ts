@@ -12,6 +12,7 @@ import type { Events } from '../members/events.ts'
 import type { SnapshotFile } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
+import { ReusablePart } from './reusable-part.ts'
 import type { SnapshotTurns } from './snapshot-turns.ts'
 import { viewOf } from './snapshots.ts'
 
@@ -74,6 +75,7 @@ export class SnapshotTaker implements Duty {
   #wait: Wait | null = null
   #problem: string | null = null
   readonly #turns: SnapshotTurns
+  readonly #reusable: ReusablePart
   /** The application has answered this process that it has no snapshot hook. */
   #isHookMissing = false
 
@@ -81,6 +83,7 @@ export class SnapshotTaker implements Duty {
     this.#core = core
     this.#events = events
     this.#turns = turns
+    this.#reusable = new ReusablePart(core)
   }
 
   get turn(): SnapshotTurn | null {
@@ -111,8 +114,11 @@ export class SnapshotTaker implements Duty {
   }
 
   /** Counts entries that the store has applied. */
-  countBytes(entries: readonly Entry[]): void {
-    for (const { record } of entries) this.#logBytes += record.length
+  count(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      this.#logBytes += entry.record.length
+      this.#reusable.applied(entry)
+    }
   }
 
   dueMs(): number {
@@ -163,14 +169,14 @@ export class SnapshotTaker implements Duty {
   }
 
   /** Takes a snapshot of everything that the store has applied now. Rejects with SnapshotError. */
-  async take(): Promise<SnapshotFile> {
+  async take({ isBackup = false } = {}): Promise<SnapshotFile> {
     const wanted = this.#core.store.appliedIndex
     for (;;) {
       this.#mustGoOn()
       const { newestSnapshot } = this.#core.options.storage
       if (newestSnapshot !== null && newestSnapshot.lastIncluded.index >= wanted) return newestSnapshot
       // The snapshot in progress may have begun before the wanted index, so check again after it.
-      if (this.#taking === null) return await this.#begin()
+      if (this.#taking === null) return await this.#begin(isBackup)
       await this.#taking.catch(() => {})
     }
   }
@@ -248,14 +254,14 @@ export class SnapshotTaker implements Duty {
     this.#wait.giveUp(new SnapshotError('storage-full', sentence))
   }
 
-  #begin(): Promise<SnapshotFile> {
-    this.#taking = this.#take().finally(() => {
+  #begin(isBackup = false): Promise<SnapshotFile> {
+    this.#taking = this.#take(isBackup).finally(() => {
       this.#taking = null
     })
     return this.#taking
   }
 
-  async #take(): Promise<SnapshotFile> {
+  async #take(isBackup: boolean): Promise<SnapshotFile> {
     const { store, options } = this.#core
     const { clock, observer, snapshots } = options
     this.#startedMs = clock.monotonicMs()
@@ -266,7 +272,9 @@ export class SnapshotTaker implements Duty {
       if (appliedIndex === 0)
         throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${this.#whyNothing()}`)
       const metadata = this.#describe(appliedIndex)
-      const file = await this.#write(metadata)
+      const { inputs } = this.#reusable
+      const file = await this.#write(metadata, isBackup ? this.#reusable.take() : null)
+      this.#reusable.taken(file, inputs)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
       this.#problem = null
@@ -303,10 +311,10 @@ export class SnapshotTaker implements Duty {
    * The store's part is written immediately. The application's state follows when delivery has reached the same entry,
    * which may take long.
    */
-  async #write(metadata: SnapshotMetadata): Promise<SnapshotFile> {
+  async #write(metadata: SnapshotMetadata, reused: AsyncIterable<Uint8Array> | null): Promise<SnapshotFile> {
     const { store, options } = this.#core
     const { storage, delivery } = options
-    const application = delivery?.snapshotAt(metadata.lastIncluded.index) ?? Promise.resolve(null)
+    const application = Promise.resolve(reused ?? delivery?.snapshotAt(metadata.lastIncluded.index) ?? null)
     // Prevents an unhandled rejection, because `application` may fail before it is awaited.
     application.catch(() => {})
     const copy = encodeStore(store.copy(), this.#core.nextTurn)

@@ -202,7 +202,7 @@ export class SnapshotStore {
       await disk.remove(temporary).catch(() => {})
       this.#lackedAfterBytes = writtenBytes
       const attempt = `take a snapshot through entry ${lastIncluded.index}`
-      const need = `It needs more than ${megabytes(writtenBytes)} besides the log. Free some space, or delete keys`
+      const need = `It needs more than ${megabytes(writtenBytes)} besides the log. Free some space, for example by moving backups to another disk`
       throw new StorageFullError(`Cannot ${attempt}: the disk is too full for it. ${need}`, { cause: error })
     } finally {
       space.returned()

@@ -38,6 +38,23 @@ test('both ways to take a snapshot say what it lacks', async (t) => {
   assert.equal((await download(port)).response.headers['raft-snapshot-warning'], warning)
 })
 
+test('a backup waits for a read barrier, and goes on when the barrier fails', async (t) => {
+  const { node, port } = await startApi(t)
+  const steps: string[] = []
+  node.onBarrier = async () => {
+    await new Promise(setImmediate)
+    steps.push('barrier')
+    throw new Error('no majority')
+  }
+  node.onBackup = async () => {
+    steps.push('backup')
+    return new FakeBackup(1)
+  }
+  assert.equal((await download(port)).response.statusCode, 200)
+  assert.deepEqual(steps, ['barrier', 'backup'])
+  assert.deepEqual(node.barriers, [{ reader: 'store', timeoutMs: 2000, mode: undefined }])
+})
+
 for (const sizeBytes of [0, 1, 256 * 1024, 3 * MiB + 17]) {
   test(`GET downloads a backup of ${sizeBytes} bytes, in parts of at most 256 KiB, and closes the file`, async (t) => {
     const backup = new FakeBackup(sizeBytes)

@@ -1,28 +1,14 @@
 // `snapshot` takes a snapshot on the node, or saves a verified backup to a file.
 
 import assert from 'node:assert/strict'
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { type FileHandle, mkdir, mkdtemp, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { SnapshotError } from '../../../src/base/errors.ts'
-import { SnapshotEncoder } from '../../../src/storage/snapshots/snapshot-file.ts'
-import { FakeBackup } from '../../api/fake-backup.ts'
+import { FakeBackup, snapshotBytes } from '../../api/fake-backup.ts'
 import { type RunningApi, startApi } from '../../api/running-api.ts'
 import { type Outcome, runAt } from '../command-line.ts'
-
-function snapshotBytes(bodyBytes: number): Buffer {
-  const encoder = new SnapshotEncoder('orders', {
-    lastIncluded: { index: 40, term: 2 },
-    timestampMs: 1_000,
-    clusterTimeMs: 900,
-    configuration: { index: 0, configuration: { members: [{ id: 'n1', peerAddress: 'a:1', role: 'voter' }] } },
-  })
-  const parts = [Buffer.from(encoder.begin())]
-  for (const part of encoder.addApplication(Buffer.alloc(bodyBytes, 'state'))) parts.push(Buffer.from(part))
-  for (const part of encoder.end()) parts.push(Buffer.from(part))
-  return Buffer.concat(parts)
-}
 
 interface Started extends RunningApi {
   readonly directory: string
@@ -100,6 +86,21 @@ test('`snapshot --keep` adds a backup to a directory, and removes only the oldes
   const names = (await readdir(directory)).sort()
   assert.deepEqual([names.length, names.at(-2), names.at(-1)], [4, future, 'before-migration.snapshot'])
   for (const name of names.slice(0, 2)) assert.ok((await readFile(join(directory, name))).equals(backup.bytes))
+})
+
+test('a backup succeeds where directories cannot be synced, but not when the sync finds an error', async (t) => {
+  const { run, directory, backup, node } = await start(t)
+  node.onBackup = async () => new FakeBackup(backup.bytes)
+  const handle = await open(directory)
+  await handle.close()
+  let code = 'EINVAL'
+  t.mock.method(Object.getPrototypeOf(handle), 'sync', async function (this: FileHandle) {
+    if ((await this.stat()).isDirectory()) throw Object.assign(new Error(code), { code, syscall: 'fsync' })
+  })
+  for (let each = 0; each < 2; each++) assert.equal((await run(directory, '--keep', '1')).exitCode, 0)
+  assert.equal((await readdir(directory)).length, 1)
+  code = 'EIO'
+  assert.equal((await run(directory, '--keep', '1')).exitCode, 74)
 })
 
 test('a directory is never replaced', async (t) => {

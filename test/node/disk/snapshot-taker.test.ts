@@ -2,11 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { newestVersion } from '../../../src/base/cluster-version.ts'
 import { exitCodes, FatalError, SnapshotError, StorageFullError } from '../../../src/base/errors.ts'
 import { SnapshotTaker } from '../../../src/node/disk/snapshot-taker.ts'
 import type { NodeEvent } from '../../../src/node/ports.ts'
 import type { Core } from '../../../src/node/shared/core.ts'
-import { encodeSet } from '../../../src/store/command.ts'
+import type { Entry } from '../../../src/raft/entry.ts'
+import { encodeSet, encodeStoreCommand, type StoreCommand } from '../../../src/store/command.ts'
 import { Store } from '../../../src/store/store.ts'
 import { entry, entryFields } from '../../entries.ts'
 import { FakeDelivery, FakeStorage, ManualClock } from '../fakes.ts'
@@ -61,11 +63,29 @@ class Bench {
   /** Each entry sets the key `last` to its index. */
   applyThrough(index: number): void {
     for (let at = this.store.appliedIndex + 1; at <= index; at++) {
-      const payload = encodeSet('last', Buffer.from(String(at)), null)
-      const next = entry({ term: 1, index: at, clusterTimeMs: at, kind: 'store', payload })
-      this.store.apply(next)
-      this.taker.countBytes([next])
+      this.apply('store', encodeSet('last', Buffer.from(String(at)), null))
     }
+  }
+
+  apply(kind: Entry['kind'], payload: Uint8Array = Buffer.from('1')): void {
+    const index = this.store.appliedIndex + 1
+    const next = entry({ term: 1, index, clusterTimeMs: index, kind, payload })
+    this.store.apply(next)
+    this.taker.count([next])
+  }
+
+  change(command: StoreCommand): void {
+    this.apply('store', encodeStoreCommand(command))
+  }
+
+  /** Sets a key, and returns the application's part of a backup. If the application is asked, it answers `state`. */
+  async backUp(state: string): Promise<string> {
+    this.delivery.state = async () => this.delivery.stateOf([state])
+    this.applyThrough(this.store.appliedIndex + 1)
+    await this.taker.take({ isBackup: true })
+    const stored = await this.storage.openSnapshot()
+    assert.equal(stored?.file.lastIncluded.index, this.store.appliedIndex)
+    return await textOf(stored.application()).finally(() => stored.close())
   }
 
   async tick(appliedIndex = this.store.appliedIndex): Promise<void> {
@@ -137,7 +157,7 @@ test('a large snapshot is taken again only when the log has grown by about as mu
   await b.tick(threshold)
   await b.tick(3 * threshold)
   assert.deepEqual(b.taken, [threshold])
-  b.taker.countBytes([{ ...entryFields({ term: 1, index: 1 }), record: Buffer.alloc(sizeBytes) }])
+  b.taker.count([{ ...entryFields({ term: 1, index: 1 }), record: Buffer.alloc(sizeBytes) }])
   await b.tick()
   assert.deepEqual(b.taken, [threshold, 3 * threshold])
 })
@@ -435,3 +455,56 @@ async function textOf(parts: AsyncIterable<Uint8Array>): Promise<string> {
   for await (const part of parts) all.push(part)
   return Buffer.concat(all).toString()
 }
+
+test('backups of an idle application reuse its part, and a requested snapshot asks for it again', async () => {
+  const b = new Bench()
+  for (const state of ['old', 'new', 'new']) assert.equal(await b.backUp(state), 'old')
+  assert.deepEqual([b.asked, b.storage.shelf.opened], [1, 0])
+  b.apply('noop', Buffer.alloc(0))
+  await b.taker.take()
+  assert.equal(await b.backUp('newer'), 'new')
+})
+
+test('a backup asks for the state again after anything that concerns the application', async () => {
+  const changes: Record<string, (b: Bench) => unknown> = {
+    'a command': (b) => b.apply('json'),
+    'a binary command': (b) => b.apply('bytes'),
+    'a command during the last snapshot': (b) => {
+      b.apply('json')
+      const taking = b.taker.take()
+      b.apply('json')
+      return taking
+    },
+    'a skip': (b) => b.store.skips.skip({ index: 1, reason: 'wrong' }),
+    'a new version': (b) => b.change({ op: 'application-version', version: 2 }),
+    'an upgrade of the state': (b) => Object.assign(b.delivery.instance, { report: { upgradedAt: 2 } }),
+    'another release': (b) => Object.assign(b.delivery.instance, { machine: { version: 2 } }),
+    'an erasure': (b) => b.change({ op: 'erase' }),
+    'a finding': (b) => b.change({ op: 'instances', revision: 0, instances: [] }),
+    'a repair': (b) => b.change({ op: 'repair', member: 'n2', from: 'n1' }),
+    'a received snapshot at the same index': (b) => b.storage.shelf.put(metadataAt(b.store.appliedIndex)),
+    'an obstacle': (b) => Object.assign(b.delivery, { blocked: 'It refuses the snapshot' }),
+    'a doubt': (b) => Object.assign(b.delivery, { warning: 'The state may be cut short' }),
+  }
+  for (const [what, change] of Object.entries(changes)) {
+    const b = new Bench()
+    b.change({ op: 'version', version: newestVersion })
+    await b.backUp('old')
+    await change(b)
+    assert.equal(await b.backUp('new'), 'new', what)
+  }
+})
+
+test('a backup fails when the part to reuse is replaced or damaged, and the next one asks the application', async (t) => {
+  const application = () => {
+    throw new FatalError(exitCodes.dataError, 'wrong checksum')
+  }
+  for (const fault of [{ application }, { file: null }]) {
+    const b = new Bench()
+    await b.backUp('old')
+    const stored = await b.storage.openSnapshot()
+    t.mock.method(b.storage, 'openSnapshot', async () => ({ ...stored, ...fault }), { times: 1 })
+    await assert.rejects(b.backUp('new'), /Cannot copy the last snapshot/)
+    assert.deepEqual([await b.backUp('new'), b.failures], ['new', []])
+  }
+})

@@ -21,7 +21,8 @@ interface Case {
 
 const effect = 'Writes fail. Reads with `consistency=local` still work.'
 const onBoth = "On their machines, run `systemctl status 'raft-sidecar@*'`."
-const freeSome = 'Free some space. `df -h` shows the disks.'
+const freeSome =
+  'Free some space. If backups are on that disk, move the older ones to another. `df -h` shows the disks.'
 const check = 'To see whether it answers, run `curl -im5 http://127.0.0.1:8080/position`.'
 const whyThere = 'On the machine of n3, run `raft-sidecar why`.'
 const GiB = 1024 ** 3
@@ -149,13 +150,13 @@ const cases: readonly Case[] = [
   {
     when: 'the disk of a follower is full',
     change: { disk: { ...disk, isFull: true } },
-    says: 'The disk of n1 is full. Writes succeed, because another node leads. Free some space, and the node continues automatically. `df -h` shows the disks.',
+    says: 'The disk of n1 is full. Writes succeed, because another node leads. Free some space, and the node continues automatically. If backups are on that disk, move the older ones to another. `df -h` shows the disks.',
     fails: ['storage'],
   },
   {
     when: 'the disk of the leader is full, even if it is also slow',
     change: { leader: self, holdsQuorum: true, disk: { ...disk, isFull: true, isStalled: true } },
-    says: 'The disk of n1 is full, so it accepts no new keys, jobs or commands. Free some space, and the node continues automatically. `df -h` shows the disks.',
+    says: 'The disk of n1 is full, so it accepts no new keys, jobs or commands. Free some space, and the node continues automatically. If backups are on that disk, move the older ones to another. `df -h` shows the disks.',
     fails: ['storage'],
     isCritical: true,
   },

@@ -11,6 +11,7 @@ const maxSyncMs = 100
  * milliseconds.
  */
 const maxStoreLagMs = 3_000
+const whereToFree = 'If backups are on that disk, move the older ones to another. `df -h` shows the disks.'
 
 /** The disk of this node, or of another member. `isNeeded`: no other node can lead, or this one does. */
 export function diskProblems(
@@ -23,7 +24,7 @@ export function diskProblems(
     return warning(name, `${what} Writes succeed, because another node leads.`, next, ['storage'])
   }
   if (isFull) {
-    const next = 'Free some space, and the node continues automatically. `df -h` shows the disks.'
+    const next = `Free some space, and the node continues automatically. ${whereToFree}`
     return [
       serious(
         'disk-full',
@@ -42,7 +43,7 @@ export function diskProblems(
   }
   if (isNearlyFull(room)) {
     const what = `The disk of ${id} is nearly full. When it is full, ${id} accepts no new keys, jobs or commands.`
-    problems.push(warning('disk-nearly-full', what, 'Free some space. `df -h` shows the disks.'))
+    problems.push(warning('disk-nearly-full', what, `Free some space. ${whereToFree}`))
   }
   return problems
 }

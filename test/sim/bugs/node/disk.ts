@@ -26,6 +26,15 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
   },
   {
     ...bug(
+      'backup reuses a state that lacks a command',
+      'node/disk/snapshot-taker.ts',
+      'this.#reusable.taken(file, inputs)',
+      'this.#reusable.taken(file, { ...inputs, ...this.#reusable.inputs })',
+    ),
+    directed: 'test/node/disk/snapshot-taker.test.ts: a backup asks for the state again',
+  },
+  {
+    ...bug(
       'snapshot named for an earlier entry',
       'node/disk/snapshot-taker.ts',
       'const metadata = this.#describe(appliedIndex)',

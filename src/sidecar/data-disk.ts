@@ -1,0 +1,30 @@
+// Lets a backup find out whether it shares the file system of the data. Paths cannot show that, because a service
+// or a container has its own mounts, and its directory may be closed to other users.
+
+import { createHash } from 'node:crypto'
+import { readdir, stat } from 'node:fs/promises'
+import { readBootId } from '../storage/directory/directory-lock.ts'
+import { isPastName } from '../storage/log/past-segments.ts'
+
+export async function describeDataDisk(directory: string): Promise<{ fileSystem: string | null; pastBytes: number }> {
+  let pastBytes = 0
+  // The node may delete a past segment meanwhile.
+  for (const name of (await readdir(directory)).filter(isPastName))
+    pastBytes += 512 * ((await stat(`${directory}/${name}`).catch(() => null))?.blocks ?? 0)
+  return { fileSystem: await fileSystemId(directory), pastBytes }
+}
+
+/**
+ * A device has the same number in every mount namespace. Other machines use that number too, so the id includes the
+ * kernel's boot id. Null when the directory or the boot id cannot be read.
+ */
+export async function fileSystemId(directory: string): Promise<string | null> {
+  try {
+    const { dev } = await stat(directory, { bigint: true })
+    return createHash('sha256')
+      .update(`${await readBootId()} ${dev}`)
+      .digest('base64url')
+  } catch {
+    return null
+  }
+}
