@@ -5,6 +5,12 @@ set -eu
 usage() {
   cat <<'END'
 Usage: raft-sidecar-install NAME [SETTING=VALUE ...]   install, change or start the service raft-sidecar@NAME
+       raft-sidecar-install NAME --restore [BACKUP] [--until TIME|INDEX] [--paused]
+                                                       on one machine, after all nodes have stopped: go back to a backup, or to a time
+       raft-sidecar-install NAME --recover [--accept-loss]
+                                                       on one machine, when the majority is lost: continue with the data of this node
+       raft-sidecar-install NAME --rejoin              on each other machine: empty this node, so that it joins again
+       raft-sidecar-install NAME --undo [OLD]          put back the files that one of these three has replaced
        raft-sidecar-install --hand-over NAME FILE      only give the application its token from this file of tokens, before the node requires it
        raft-sidecar-install --restart NAME             restart the service once the other nodes can do without it, and wait until it is ready
        raft-sidecar-install --upgrade                  after you have installed another release: do the same for each running service
@@ -529,6 +535,63 @@ restart() { # NAME
   esac
 }
 
+# Runs a command of raft-sidecar while the service is stopped. If it fails, the service runs only if it ran before.
+while_stopped() { # COMMAND [ARGUMENT ...]
+  before=$(systemctl is-active "raft-sidecar@$name" || true)
+  # An application that restarts would cancel an ordinary stop.
+  systemctl stop --job-mode=replace-irreversibly "raft-sidecar@$name"
+  code=0
+  action=$1
+  shift
+  # These commands load the whole store, so they need the heap of the service.
+  heap=$(saved_value NODE_OPTIONS | grep -Eo -- '--max[-_]old[-_]space[-_]size=[0-9]+' | tail -n 1)
+  NODE_OPTIONS=$heap "$node" "$program" "$action" --instance "$name" "$@" || code=$?
+  if [ "$code" != 0 ]; then
+    case $before in active | activating) start "$name" ;; esac
+    exit "$code"
+  fi
+  start "$name"
+  echo "Started raft-sidecar@$name."
+  [ "$action" = reset ] || echo "To reset and start each other node, run there: raft-sidecar-install $name --rejoin"
+}
+
+restore() { # [ARGUMENT ...]
+  backups=/var/lib/raft-sidecar-backups/$name
+  default=$(find "$backups/" -maxdepth 1 -name '*.snapshot' 2>/dev/null | sort | tail -n 1)
+  given=
+  previous=
+  for argument; do
+    case $argument in
+      --until | --until=*) default=$backups ;;
+      -*) ;;
+      *) case $previous in --until | --log) ;; *) given=yes ;; esac ;;
+    esac
+    previous=$argument
+  done
+  [ -n "$given$default" ] || fail "Cannot restore: $backups has no backup. Give the path of one after --restore"
+  [ -n "$given" ] || set -- "$default" "$@"
+  while_stopped restore --replace "$@"
+}
+
+replace_data() { # NAME FORM [ARGUMENT ...]
+  use_name "$1"
+  form=$2
+  shift 2
+  case " $* " in *' --help '* | *' -h '*) usage && exit ;; esac
+  [ -e "$env" ] || fail "This machine has no service raft-sidecar@$name"
+  find_node
+  case $form in
+    --restore) restore "$@" ;;
+    --recover)
+      directory=$(saved_value DATA_DIR)
+      case $directory in /*) ;; *) directory=$data/$name/$directory ;; esac
+      while_stopped recover "$directory" --replace "$@"
+      ;;
+    --rejoin) while_stopped reset "$@" ;;
+    --undo) while_stopped reset --undo "$@" ;;
+  esac
+}
+
 # Names of all services: those with settings, and those that systemd knows.
 instances() {
   {
@@ -593,5 +656,5 @@ case ${1:-} in
   --upgrade) upgrade ;;
   --uninstall) uninstall ;;
   '' | -*) usage && exit 1 ;;
-  *) install_instance "$@" ;;
+  *) case ${2:-} in --restore | --recover | --rejoin | --undo) replace_data "$@" ;; *) install_instance "$@" ;; esac ;;
 esac

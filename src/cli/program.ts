@@ -68,6 +68,8 @@ interface ClusterOptions {
   readonly paused?: boolean
   readonly until?: string
   readonly log?: string
+  readonly replace?: boolean
+  readonly undo?: string | true
   readonly force?: boolean
   readonly instance?: string | null
 }
@@ -422,14 +424,17 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   addTokenCommands(program, environment, done)
 
+  const warn = (sentence: string) => environment.stderr(`${sentence}\n`)
+
   program
     .command('restore')
     .description(
-      'create the data directory of the first node of a new cluster from a backup, with the settings that run uses. Run it on one machine only: the other nodes join with empty data directories',
+      'create the data directory of the first node of a new cluster from a backup, with the settings that run uses. Run it on one machine only: the other nodes join after `reset`',
     )
     .argument('<file>', 'a backup that `snapshot FILE` has downloaded. With --until, also a directory of backups')
     .option('--until <time|index>', "keep everything through this entry or time, such as '2030-01-01 13:59 +01:00'")
     .option('--log <old-data-dir>', 'for --until: the data directory of a stopped member; it is not changed')
+    .option('--replace', 'keep the current files in DATA_DIR/old-TIME. --until then finds the log without --log')
     .option('--paused', 'begin with all queues and schedules paused, until `resume`')
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
     .option('--json', jsonHelp)
@@ -437,14 +442,18 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .action(
       here(async () => {
         const { restore } = await import('./offline/restore.ts')
-        return (file: string, { instance = null, force = false, paused = false, until, log }: ClusterOptions) =>
+        return (
+          file: string,
+          { instance = null, force = false, paused = false, replace = false, until, log }: ClusterOptions,
+        ) =>
           restore(environment.directoryConfig(instance), file, {
             force,
             paused,
             until,
             log,
+            replace,
             askNodes: environment.askNodes,
-            warn: (sentence) => environment.stderr(`${sentence}\n`),
+            warn,
           })
       }),
     )
@@ -454,18 +463,40 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .description(
       'make one member the only member of a new cluster, when the majority is lost permanently. Without --accept-loss, only show what would be lost',
     )
-    .argument('<old-data-dir>', 'the data directory of the member; it is not changed')
-    .argument('<new-data-dir>', 'an empty or missing directory')
-    .option('--accept-loss', 'create the new directory')
+    .argument('<old-data-dir>', 'the data directory of the member; only --replace changes it')
+    .argument('[new-data-dir]', 'an empty or missing directory')
+    .option('--replace', 'recover in the same directory, and keep its files in the subdirectory old-TIME')
+    .option('--accept-loss', 'begin the new cluster')
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
     .option('--json', jsonHelp)
     .option('--instance <name>', 'ask the other members with the settings of the service raft-sidecar@NAME')
     .action(
       here(async () => {
         const { recover } = await import('./offline/recover.ts')
-        return (from: string, to: string, { instance = null, ...options }: ClusterOptions) => {
+        return (from: string, to: string | undefined, { instance = null, ...options }: ClusterOptions) => {
           const settings = () => environment.directoryConfig(instance)
-          return recover(from, to, { ...options, askNodes: environment.askNodes, settings })
+          return recover(from, to, { ...options, askNodes: environment.askNodes, settings, warn })
+        }
+      }),
+    )
+
+  program
+    .command('reset')
+    .description(
+      'empty this stopped node, so that it joins its cluster again. It uses the settings of run, and keeps the files in DATA_DIR/old-TIME',
+    )
+    .option(
+      '--undo [old-directory]',
+      'put back the files from before the last reset or --replace, and keep the current ones',
+    )
+    .option('--json', jsonHelp)
+    .option('--instance <name>', 'use the settings and the data directory of the service raft-sidecar@NAME')
+    .action(
+      here(async () => {
+        const { reset, undo } = await import('./offline/reset.ts')
+        return ({ instance = null, undo: wanted }: ClusterOptions) => {
+          const config = environment.directoryConfig(instance)
+          return wanted === undefined ? reset(config, warn) : undo(config, wanted === true ? null : wanted, warn)
         }
       }),
     )

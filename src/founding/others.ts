@@ -41,7 +41,7 @@ function objectionOf(own: EntryId, address: string, answer: Asked): string | nul
       const { cluster } = answer
       if (cluster === null) return `${member} is a member of a cluster, and does not say whether it has a majority.`
       if (cluster.hasQuorum)
-        return `${member} belongs to a cluster that has a majority. To join it, start this node with an empty data directory.`
+        return `${member} belongs to a cluster that has a majority. To join it, run \`raft-sidecar reset\` on this node. To replace it, first stop all its nodes.`
       const { last } = cluster
       if (last === null) return `${member} runs, and does not say how far its data reaches.`
       const isNewer = last.term > own.term || (last.term === own.term && last.index > own.index)

@@ -22,6 +22,8 @@ export interface SearchOptions {
   readonly showTo: (founder: string) => Promise<string>
   /** MEMBERS: the nodes that may found a cluster together, including this one. Null: this node only joins. */
   readonly members: Configuration | null
+  /** After `reset`, the node asks the nodes in `members`, but takes no part in a founding. */
+  readonly wasReset?: boolean
   /** No other node can know the port of this one, so there is no call to listen for before a founding. */
   readonly isUnreachable?: boolean
   /** Addresses of nodes in an existing cluster, for a node without `members`. */
@@ -85,7 +87,8 @@ export class Search {
   constructor(options: SearchOptions) {
     this.#options = options
     this.#sleeper = new Sleeper(options)
-    const { name, incarnation, members } = options
+    const { name, incarnation } = options
+    const members = options.wasReset ? null : options.members
     this.#own = { name, incarnation, membersDigest: members === null ? null : foundingDigest(members) }
     this.#founder = members?.members.map(({ id }) => id).sort()[0] ?? null
   }
@@ -278,7 +281,7 @@ export class Search {
       }
       case 'wait':
         this.#awaitedFounder = decision.for.length === 0 ? decision.founder : null
-        await this.#options.onWaiting(...describe(this.#own, decision.for))
+        await this.#options.onWaiting(...describe(this.#options, decision.for))
         return null
       default:
         return decision satisfies never
@@ -322,10 +325,19 @@ export class Search {
 }
 
 /** Returns what the node waits for, and a sentence that explains it. */
-function describe({ membersDigest }: Newcomer, obstacles: readonly Obstacle[]): [places: string, sentence: string] {
+function describe(
+  { members, wasReset }: SearchOptions,
+  obstacles: readonly Obstacle[],
+): [places: string, sentence: string] {
   const places = obstacles.map(({ place }) => place).join(', ')
   const details = obstacles.map(({ place, why }) => `${place} (${why})`).join(', ')
-  if (membersDigest === null) return [places, `Waiting for a node in JOIN that has a cluster: ${details}`]
+  if (wasReset) {
+    const advice =
+      'If no node has the data any more, stop this one, and run `raft-sidecar reset --undo` or restore a backup'
+    const who = members?.members.length === 1 ? 'MEMBERS names no other node' : details
+    return [places, `This node was reset, so it waits for a node that has a cluster: ${who}. ${advice}`]
+  }
+  if (members === null) return [places, `Waiting for a node in JOIN that has a cluster: ${details}`]
   if (obstacles.length === 0) return ['the founder', 'Waiting for the first node in MEMBERS to found the cluster']
   const rule = 'A new cluster needs an empty data directory on every node in MEMBERS'
   return [places, `Waiting for ${places} to found the cluster or to answer for it. ${rule}: ${details}`]

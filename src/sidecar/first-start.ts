@@ -16,7 +16,7 @@ import { prepareLog, type WantedIdentity } from '../storage/directory/open-direc
 import { nodeDisk } from '../storage/disk/node-disk.ts'
 import { decodeRecords } from '../storage/log/record.ts'
 import type { Identity } from '../storage/small-files/metafile.ts'
-import { NewcomerFile } from '../storage/small-files/newcomer-file.ts'
+import { joinOnlyName, NewcomerFile } from '../storage/small-files/newcomer-file.ts'
 import type { Logger } from '../telemetry/logger.ts'
 import type { ServiceNotifier } from '../telemetry/systemd-notify.ts'
 import { openFileLimit } from './open-file-limit.ts'
@@ -80,6 +80,7 @@ export async function findCluster(
     incarnation: newcomer.incarnation,
     showTo: (founder) => newcomer.showTo(founder, newIncarnation()),
     members: members && { members },
+    wasReset: (await nodeDisk.list(dataDir)).includes(joinOnlyName),
     isUnreachable: config.peerListen.port === 0 && members?.length === 1,
     join: () => resolveAll(join ?? []),
     ask: (address, wantsToJoin, incarnation) =>

@@ -5,7 +5,7 @@ import { exitCodes, FatalError, hasCode, messageOf } from '../base/errors.ts'
 import { isDiskFull } from './disk/disk.ts'
 
 const usualRemedy =
-  'Restore the file from a copy of the same moment, or move the whole data directory away and let this node join again as a new member.'
+  'Restore the file from a copy of the same moment, or run `raft-sidecar reset` and let this node join again as a new member.'
 
 /** Durable bytes are not what was written, or a file does not belong where it is. */
 export class DamageError extends FatalError {

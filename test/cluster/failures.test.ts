@@ -194,7 +194,7 @@ async function accusedOfLostData(forgetful: SidecarProcess, reason: RegExp): Pro
     assert.equal(exitCode, 65, log)
     assert.match(log, /n\d refuses this node\. /)
     assert.match(log, reason)
-    assert.match(log, /Restore the data directory that n\d used last\. .* move the DATA_DIR of n\d away/)
+    assert.match(log, /Restore the data directory that n\d used last\. .* run `raft-sidecar reset` on n\d/)
     const refusals = await Promise.all(others.map((other) => refusalBy(other, forgetful)))
     const said = refusals.filter((refusal) => refusal !== null)
     for (const refusal of said) assert.match(refusal, reason)

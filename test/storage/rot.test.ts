@@ -17,7 +17,7 @@ function isDamageAt(offset: number): (error: unknown) => boolean {
     assert.equal(error.exitCode, exitCodes.dataError)
     const start = `Cannot use ${path}: damaged at offset ${offset}. `
     assert(error.message.startsWith(start), error.message)
-    assert.match(error.message, /Restore the file from a copy .* or move the whole data directory away/)
+    assert.match(error.message, /Restore the file from a copy .* or run `raft-sidecar reset`/)
     return true
   }
 }

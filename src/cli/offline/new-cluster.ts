@@ -2,34 +2,32 @@
 // with empty directories.
 
 import { randomBytes } from 'node:crypto'
-import type { FatalError } from '../../base/errors.ts'
 import type { EntryId } from '../../raft/entry.ts'
-import { lockDirectory } from '../../storage/directory/directory-lock.ts'
+import { type HeldDirectory, replaceFiles } from '../../storage/directory/replace-files.ts'
 import { type RestoreOptions, restoreDirectory } from '../../storage/directory/restore-directory.ts'
-import { giveToOwner, nodeDisk } from '../../storage/disk/node-disk.ts'
+import { giveToOwner } from '../../storage/disk/node-disk.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
+import { holding, type Replacement } from './holding.ts'
 
 export interface NewCluster extends Omit<RestoreOptions, 'disk' | 'identity' | 'mayGoOn'> {
   readonly identity: Omit<RestoreOptions['identity'], 'incarnation'>
+  /** Null: the directory must be unused. */
+  readonly replacement: Replacement | null
 }
 
-export async function beginCluster({ identity, ...options }: NewCluster): Promise<void> {
-  const { directory } = options
-  let lost: FatalError | null = null
-  const unlock = await lockDirectory(directory, (error) => {
-    lost = error
-  })
-  const mayGoOn = () => {
-    if (lost !== null) throw lost
+export async function beginCluster({ identity, replacement, ...options }: NewCluster): Promise<void> {
+  const own = { ...identity, incarnation: randomBytes(8).toString('hex') }
+  const create = async ({ disk, directory, mayGoOn }: HeldDirectory) => {
+    await restoreDirectory({ ...options, disk, directory, identity: own, mayGoOn })
   }
-  try {
-    const incarnation = randomBytes(8).toString('hex')
-    await restoreDirectory({ ...options, disk: nodeDisk, identity: { ...identity, incarnation }, mayGoOn })
-  } finally {
-    await unlock()
+  if (replacement === null) return holding(options.directory, create)
+  await replaceFiles(replacement, replacement.oldName, async (directory) => {
+    await create({ ...replacement, directory })
+    // The files have their owner before a node can start with them.
+    await giveToOwner(replacement.directory)
     await giveToOwner(directory)
-  }
+  })
 }
 
 /** The answer of a command that began no cluster because of the others. `json` has the other fields of its answer. */
@@ -46,5 +44,5 @@ export async function* nothing(): AsyncGenerator<never> {}
 /** What to do after `restore` and `recover`. */
 export function nextSteps(name: string, after: EntryId): string {
   return `Its indexes continue after ${after.index}, and its terms after ${after.term}: none of the old cluster repeats.
-Start ${name}. Then start the other machines with empty data directories: they join. Do not run this command there.`
+Start ${name}. On each other machine, run \`raft-sidecar reset\` and start the node: it joins. Do not restore or recover there.`
 }

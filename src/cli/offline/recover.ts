@@ -1,6 +1,7 @@
 // `recover`: one member of a cluster whose majority is lost becomes the only member of a new cluster. Reads its data
-// directory, and writes another one.
+// directory, and writes another one or replaces its files.
 
+import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { exitCodes, FatalError } from '../../base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../config/config.ts'
@@ -15,8 +16,10 @@ import { openSurvivor, type Survivor } from '../../storage/directory/survivor.ts
 import { nodeDisk } from '../../storage/disk/node-disk.ts'
 import type { AskNodes } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
+import { usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { nextTurn } from './check-contents.ts'
+import { type Replacement, replacing, whatIsKept } from './holding.ts'
 import { beginCluster, nextSteps, refusedFor } from './new-cluster.ts'
 import { outvotedWarning } from './outvoted.ts'
 
@@ -24,7 +27,10 @@ export interface RecoverOptions {
   readonly acceptLoss?: boolean
   /** Whether a new cluster begins even if other members have one. */
   readonly force?: boolean
+  readonly replace?: boolean
   readonly askNodes: AskNodes
+  /** Prints a sentence before anything is changed. */
+  readonly warn: (sentence: string) => void
   /**
    * Settings of `run`, with the credentials for questions to the other members. May throw, because this command needs
    * no settings.
@@ -35,16 +41,33 @@ export interface RecoverOptions {
 /** The default of SEGMENT_BYTES. Segments of different sizes may follow each other. */
 const segmentBytes = 16 * 1024 * 1024
 
-export async function recover(from: string, to: string, options: RecoverOptions): Promise<Printed> {
-  const [source, target] = [resolve(from), resolve(to)]
+export async function recover(from: string, to: string | undefined, options: RecoverOptions): Promise<Printed> {
+  if ((to === undefined) !== (options.replace === true))
+    throw usageError('Give either a new data directory or --replace')
+  const source = resolve(from)
+  if (to === undefined) {
+    // Holding a directory would create it.
+    if (!existsSync(source)) throw new FatalError(exitCodes.ioError, `Cannot recover ${source}: it does not exist.`)
+    return replacing(source, options.warn, (replacement) => recoverTo({ source, target: source, replacement }, options))
+  }
   const holder = await holderOf(source).catch(() => null)
   if (holder !== null) {
     const message = `Cannot recover ${source}: process ${holder} uses it. Stop that process first.`
     throw new FatalError(exitCodes.temporaryFailure, message)
   }
+  return recoverTo({ source, target: resolve(to), replacement: null }, options)
+}
+
+interface Directories {
+  readonly source: string
+  readonly target: string
+  readonly replacement: Replacement | null
+}
+
+async function recoverTo({ source, target, replacement }: Directories, options: RecoverOptions): Promise<Printed> {
   const survivor = await openSurvivor(nodeDisk, source)
   try {
-    await refuseUsed(nodeDisk, target)
+    if (replacement === null) await refuseUsed(nodeDisk, target)
     const { identity, recovered, missing } = survivor
     const last = { index: recovered.lastIndex, term: recovered.termRuns.at(-1)?.term ?? recovered.base.term }
     const writtenAt = new Date(recovered.lastTimes.timestampMs).toISOString()
@@ -73,7 +96,7 @@ export async function recover(from: string, to: string, options: RecoverOptions)
 Nothing was changed. With --accept-loss, ${name} becomes the only member of a new cluster:
 - What the other members committed after that entry is lost. If several members are left, recover the one whose log ends with the highest term, and among those with the highest index.
 - Every entry in this log takes effect, even if its client got an error or no answer.
-- The other members of the old cluster are refused. They join again with empty data directories.`
+- The other members of the old cluster are refused. They join again after \`raft-sidecar reset\`.`
       return { ...warned({ ...found, recovered: false }, text), exitCode: cliExitCodes.refused }
     }
     const { currentTerm } = recovered.hardState
@@ -83,10 +106,15 @@ Nothing was changed. With --accept-loss, ${name} becomes the only member of a ne
     }
     const after = spread(beginningAfter(known, Date.now()), Math.random())
     const recovery = recoveryOf(survivor, after, nextTurn, commandDigest)
-    await beginCluster({ directory: target, ...recovery, after, segmentBytes })
-    const text = `Created ${target}: ${name} is the only member of a new cluster ${identity.cluster}, with everything through entry ${last.index} of the old one.
+    if (replacement !== null) {
+      const kept = `The new cluster keeps everything through entry ${last.index} (${writtenAt}), and loses what other members committed later.`
+      options.warn([kept, warning, whatIsKept(replacement)].filter((each) => each !== null).join('\n'))
+    }
+    await beginCluster({ directory: target, ...recovery, after, segmentBytes, replacement })
+    const text = `${replacement ? 'Recovered' : 'Created'} ${target}: ${name} is the only member of a new cluster ${identity.cluster}, with everything through entry ${last.index} of the old one.
 ${nextSteps(name, after)}`
-    return warned({ ...found, recovered: true, dataDir: target, after }, text)
+    const old = replacement && { oldDirectory: replacement.oldDirectory }
+    return warned({ ...found, recovered: true, dataDir: target, after, ...old }, text)
   } finally {
     await survivor.snapshot?.close()
   }

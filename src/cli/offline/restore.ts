@@ -7,6 +7,7 @@ import { exitCodes, FatalError } from '../../base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../config/config.ts'
 import { beginningAfter, latestOf, spread } from '../../founding/beginning.ts'
 import { considerOthers } from '../../founding/others.ts'
+import { describeMoment } from '../../founding/until.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { checkBackup, refuseUsed } from '../../storage/directory/restore-directory.ts'
@@ -18,6 +19,7 @@ import { encodeStoreCommand } from '../../store/command.ts'
 import type { AskNodes } from '../environment.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { checkContents } from './check-contents.ts'
+import { type Replacement, replacing, whatIsKept } from './holding.ts'
 import { beginCluster, nextSteps, nothing, refusedFor } from './new-cluster.ts'
 import { describePlan, planUntil, type UntilSettings } from './until.ts'
 
@@ -26,12 +28,19 @@ export interface RestoreSettings extends UntilSettings {
   readonly force?: boolean
   /** Whether the queues and schedules of the backup wait for `resume`. */
   readonly paused?: boolean
+  /** Whether the data directory may hold a node, whose files are then kept in an old directory. */
+  readonly replace?: boolean
   readonly askNodes: AskNodes
 }
 
-export async function restore(
+export function restore(config: DirectoryConfig, path: string, settings: RestoreSettings): Promise<Printed> {
+  if (!settings.replace) return restoreFrom(config, { path, replacement: null }, settings)
+  return replacing(config.dataDir, settings.warn, (replacement) => restoreFrom(config, { path, replacement }, settings))
+}
+
+async function restoreFrom(
   config: DirectoryConfig,
-  path: string,
+  { path, replacement }: { readonly path: string; readonly replacement: Replacement | null },
   { force = false, paused = false, until, log, askNodes, warn }: RestoreSettings,
 ): Promise<Printed> {
   const { nodeId: name, cluster, peerAddress, dataDir, segmentBytes } = config
@@ -40,11 +49,15 @@ export async function restore(
     throw new FatalError(exitCodes.configuration, `Cannot restore ${name}: its own address is unknown; ${advice}`)
   }
   // All checks come before the first change on disk.
-  const plan = await planUntil(path, { until, log, warn })
+  const plan = await planUntil(path, { until, log, warn }, replacement && dataDir)
   const backup = plan?.backup ?? (await checkBackup(nodeDisk, resolve(path)))
   if (plan === null) await checkContents(nodeDisk, backup)
   const isOfThisName = backup.verified.cluster === crc32(cluster)
-  await refuseUsed(nodeDisk, dataDir)
+  if (replacement === null) await refuseUsed(nodeDisk, dataDir)
+  else if (!isOfThisName && !force) {
+    const message = `Cannot restore ${backup.path}: it is not from the cluster ${cluster}. Nothing was changed. Give another backup, or add --force.`
+    throw new FatalError(exitCodes.dataError, message)
+  }
   const { index, term } = plan?.last ?? backup.verified.metadata.lastIncluded
   const places = config.members?.map((member) => member.peerAddress) ?? config.join?.map(formatAddress) ?? []
   const asked = await askNodes(
@@ -57,6 +70,11 @@ export async function restore(
   const lacksState = config.appUrl !== null && !hasApplicationState(backup.verified)
   if (lacksState) warn('This backup does not hold the state of the application, only the keys.')
   if (plan !== null) warn(describePlan(plan))
+  else if (replacement !== null) {
+    const moment = describeMoment({ index, timestampMs: backup.verified.metadata.timestampMs })
+    warn(`Keeps everything through ${moment}: the backup ${backup.path}. Loses everything later.`)
+  }
+  if (replacement !== null) warn(whatIsKept(replacement))
   const after = spread(beginningAfter(latestOf(last, plan?.known ?? last), Date.now()), Math.random())
   const state = await (plan?.open() ?? OpenSnapshot.open(nodeDisk, backup.path, backup.verified))
   try {
@@ -68,6 +86,7 @@ export async function restore(
       entries: paused ? pausing(state.metadata, after) : nothing(),
       position: 0,
       segmentBytes,
+      replacement,
     })
   } finally {
     await state.close()
@@ -93,6 +112,7 @@ export async function restore(
     renamed: !isOfThisName,
     lacksState,
     ...(paused && { paused }),
+    ...(replacement && { oldDirectory: replacement.oldDirectory }),
     ...(plan && {
       backup: backup.path,
       timestamp: new Date(plan.last.timestampMs).toISOString(),

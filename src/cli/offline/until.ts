@@ -3,9 +3,11 @@
 import { readdir, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
+import { beginningAfter } from '../../founding/beginning.ts'
 import { type Continuation, continueUntil, describeMoment } from '../../founding/until.ts'
 import { commandDigest } from '../../storage/command-digest.ts'
 import { holderOf } from '../../storage/directory/directory-lock.ts'
+import { logDirectoryFor } from '../../storage/directory/old-directories.ts'
 import { nodeDisk } from '../../storage/disk/node-disk.ts'
 import { hasApplicationState } from '../../storage/snapshots/snapshot-file.ts'
 import { usageError } from '../failure.ts'
@@ -23,15 +25,23 @@ export interface UntilSettings {
 
 const progressEveryMs = 2000
 
-/** `backups` is a file or a directory. Resolves with null without `--until`. Changes nothing. */
-export async function planUntil(backups: string, { until, log, warn }: UntilSettings): Promise<Continuation | null> {
+/**
+ * `backups` is a file or a directory. `replaced` is the data directory that this process holds for `--replace`. Resolves
+ * with null without `--until`. Changes nothing.
+ */
+export async function planUntil(
+  backups: string,
+  { until, log, warn }: UntilSettings,
+  replaced: string | null,
+): Promise<Continuation | null> {
   if (until === undefined && log === undefined) return null
   if (until === undefined) throw usageError('--log needs --until, with the time or the index to go back to')
   const point = parsePoint(until)
-  if (log === undefined)
+  const index = 'index' in point ? point.index : beginningAfter({ index: 0, term: 0 }, point.unixMs).index
+  const directory = log === undefined ? replaced && (await logDirectoryFor(nodeDisk, replaced, index)) : resolve(log)
+  if (directory === null)
     throw usageError('--until needs --replace, or --log with the data directory of a stopped member')
-  const directory = resolve(log)
-  const holder = await holderOf(directory).catch(() => null)
+  const holder = directory === replaced ? null : await holderOf(directory).catch(() => null)
   if (holder !== null) {
     const message = `Cannot read the log in ${directory}: process ${holder} uses it. Stop that process first.`
     throw new FatalError(exitCodes.temporaryFailure, message)

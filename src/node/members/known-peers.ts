@@ -266,7 +266,7 @@ function sentence(id: NodeId, what: string): string {
 export function remedyFor(id: NodeId): string {
   return [
     `Restore the data directory that ${id} used last.`,
-    `Or, if another member accepts writes, move the DATA_DIR of ${id} away, and start it: it joins again.`,
+    `Or, if another member accepts writes, run \`raft-sidecar reset\` on ${id}, and start it: it joins again.`,
     'If no member accepts writes, keep all directories, and run `raft-sidecar recover` on the member with the newest data.',
   ].join(' ')
 }

@@ -107,7 +107,10 @@ export class MemberChanges implements Duty {
       // A node that has just left, and is about to stop, does not describe its cluster.
       const isRunningHere = visited.founding.digest === discovery.founding.digest && visited.cluster !== null
       if (isRunningHere && hasDeparted(this.#core.raft.log.configuration.configuration, visited.id)) return visited.id
-      throw unfit(peerAddress, 'it has data of another cluster, or was removed. Move its DATA_DIR away, and start it')
+      throw unfit(
+        peerAddress,
+        'it has data of another cluster, or was removed. Stop it, run `raft-sidecar reset` there, and start it',
+      )
     }
     const clockErrorS = Math.round(Math.abs(visited.unixMs - this.#core.unixMs()) / 1000)
     if (clockErrorS > maxClockErrorS)

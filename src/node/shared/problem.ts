@@ -133,7 +133,7 @@ export interface Problem {
   readonly what: string
   /**
    * What to do, as a sentence. Null when `what` says it already, or when waiting is enough. Following it never destroys
-   * data: recommend to move a directory away instead of emptying it, and only while a leader is known, because the
+   * data: recommend `reset`, which keeps the old files, and only while a leader is known, because the
    * directory may hold the last copy.
    */
   readonly next: string | null

@@ -227,7 +227,7 @@ export class PeerEvents implements TransportEvents {
     const { raft, options } = this.#core
     if (raft.leader !== null || this.#neighbours.forks.status.length > 0) return
     const sentence = `${nodeName(options.id)} was removed from the cluster, as ${by} reports`
-    const remedy = 'To join again as a new member, move its DATA_DIR away, and start it.'
+    const remedy = 'To join again as a new member, run `raft-sidecar reset` there, and start it.'
     this.#core.fail(new FatalError(exitCodes.removed, `${sentence}. ${remedy}`))
   }
 

@@ -18,6 +18,9 @@ import { snapshotId } from '../snapshots/snapshot-file.ts'
 
 /** Name of the file that marks an incomplete directory of a restore. A restore creates it first and removes it last. */
 export const restoringName = 'restoring'
+/** The marker of replace-files.ts, and the name that it gets when the old files are back. */
+export const replacingName = 'replacing'
+export const undoneName = 'undone'
 
 export interface JudgedDirectory {
   readonly scanned: ScannedLog
@@ -92,18 +95,28 @@ export function refuseShortLog(directory: string, { missing, scanned }: JudgedDi
     `${directory}/${segmentName(segment)}`,
     offset,
     `The log ends too early: the entries ${missing.from} to ${missing.through} were on this disk, and are missing.`,
-    'If the other members accept writes, move the whole data directory away, and let this node join again. ' +
+    'If the other members accept writes, run `raft-sidecar reset`, and let this node join again. ' +
       'Restore a backup, or give up these entries with `raft-sidecar recover`, only if no other member has the data.',
   )
 }
 
 /** An interrupted restore may have left any files. */
 export function refuseHalfRestored(directory: string, names: readonly string[]): void {
+  refuseHalfReplaced(directory, names)
   if (!names.includes(restoringName)) return
   throw misplaced(
     `${directory}/${restoringName}`,
     'It marks a `restore` or `recover` that is in progress or was interrupted.',
-    'Run the same command again, or move the directory away.',
+    'Run the same command again. To join a cluster instead, run `raft-sidecar reset`.',
+  )
+}
+
+export function refuseHalfReplaced(directory: string, names: readonly string[]): void {
+  if (!names.includes(replacingName)) return
+  throw misplaced(
+    `${directory}/${replacingName}`,
+    'It marks a `restore --replace`, `recover --replace` or `reset` that is in progress or was interrupted.',
+    'No data is lost. Run that command again, or go back with `raft-sidecar reset --undo`.',
   )
 }
 

@@ -1,6 +1,66 @@
 // A restore, a recovery or a reset keeps the files that it replaces in a subdirectory of the data directory, such as
 // `old-20300101T125900Z`. No node reads an old directory, and only the operator deletes one.
 
+import { DamageError } from '../damage.ts'
+import type { ReadOnlyDisk } from '../disk/disk.ts'
+import { type MetafileContent, metafileName, readMetafile } from '../small-files/metafile.ts'
+import { joinOnlyName } from '../small-files/newcomer-file.ts'
+
+const pattern = /^old-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
+
 export function isOldDirectoryName(name: string): boolean {
-  return /^old-\d{8}T\d{6}Z$/.test(name)
+  return pattern.test(name)
+}
+
+/** Their names, newest first. */
+export async function oldDirectoriesIn(disk: ReadOnlyDisk, directory: string): Promise<string[]> {
+  return (await disk.list(directory)).filter(isOldDirectoryName).reverse()
+}
+
+/** The name sorts after all others, even if the clock has gone back. */
+export async function nextOldName(disk: ReadOnlyDisk, directory: string, unixMs: number): Promise<string> {
+  const [newest = ''] = await oldDirectoriesIn(disk, directory)
+  const newestMs = Date.parse(newest.replace(pattern, '$1-$2-$3T$4:$5:$6Z')) || 0
+  return `old-${new Date(Math.max(unixMs, newestMs + 1000)).toISOString().replace(/[-:]|\.\d+/g, '')}`
+}
+
+/**
+ * Name of the old directory that an undo puts back, or null. A command that is repeated keeps the result of its first
+ * run, with which no node has been a member. The operator wants the files from before that.
+ */
+export async function lastUsedIn(disk: ReadOnlyDisk, directory: string): Promise<string | null> {
+  const olds = await oldDirectoriesIn(disk, directory)
+  for (const old of olds) {
+    const path = `${directory}/${old}`
+    const names = await disk.list(path)
+    const isUnused = names.includes(metafileName)
+      ? (await metafileUnlessDamaged(disk, path))?.run === null
+      : names.includes(joinOnlyName) || names.length === 0
+    if (!isUnused) return old
+  }
+  return olds.at(-1) ?? null
+}
+
+/**
+ * Path of the newest files whose cluster began before this index: the data directory itself, or an old directory. After
+ * a restore at 15:00, the log for 13:00 or 14:30 is in the old directory, and that for 15:30 is in the current files.
+ */
+export async function logDirectoryFor(disk: ReadOnlyDisk, directory: string, index: number): Promise<string> {
+  const olds = await oldDirectoriesIn(disk, directory)
+  let chosen = directory
+  for (const path of [directory, ...olds.map((name) => `${directory}/${name}`)]) {
+    if (!(await disk.list(path)).includes(metafileName)) continue
+    chosen = path
+    const metafile = await metafileUnlessDamaged(disk, path)
+    // The caller reports the damage. An older directory might hold a history that was given up.
+    if (metafile === null || (metafile.run !== null && metafile.identity.after.index <= index)) break
+  }
+  return chosen
+}
+
+function metafileUnlessDamaged(disk: ReadOnlyDisk, path: string): Promise<MetafileContent | null> {
+  return readMetafile(disk, path).catch((error: unknown) => {
+    if (error instanceof DamageError) return null
+    throw error
+  })
 }

@@ -103,7 +103,10 @@ export async function openDirectory(options: DirectoryOptions): Promise<OpenedDi
 
 /** Whether the directory belongs to a node. Such a node knows the cluster's members. */
 export async function isFounded(disk: Disk, directory: string): Promise<boolean> {
-  return (await disk.list(directory)).includes(metafileName)
+  const names = await disk.list(directory)
+  // Otherwise the node would tell the others that it is empty.
+  refuseHalfRestored(directory, names)
+  return names.includes(metafileName)
 }
 
 async function found(options: DirectoryOptions): Promise<Metafile> {

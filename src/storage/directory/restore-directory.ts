@@ -22,8 +22,9 @@ import { newcomerFiles } from '../small-files/newcomer-file.ts'
 import type { VerifiedSnapshot } from '../snapshots/snapshot-file.ts'
 import { SnapshotFileError } from '../snapshots/snapshot-file.ts'
 import { verifySnapshot } from '../snapshots/stored-snapshot.ts'
-import { restoringName } from './judge-directory.ts'
+import { refuseHalfReplaced, restoringName, undoneName } from './judge-directory.ts'
 import { isLockName } from './lock-owner.ts'
+import { isOldDirectoryName } from './old-directories.ts'
 import { createFirstSegment, createSnapshot, isRemains } from './open-directory.ts'
 
 export interface CheckedBackup {
@@ -72,13 +73,14 @@ export async function checkBackup(disk: ReadOnlyDisk, path: string): Promise<Che
 /** Rejects with FatalError (dataError) unless the directory is empty or holds an interrupted restore. Only reads. */
 export async function refuseUsed(disk: ReadOnlyDisk, directory: string): Promise<void> {
   const names = await namesIn(disk, directory)
+  refuseHalfReplaced(directory, names)
   const isInterrupted = names.includes(restoringName)
   const used = names.filter((name) => !isHarmless(name) && !(isInterrupted && isRemains(name)))
   if (used.length === 0) return
   const some = used.length > 3 ? `${used.slice(0, 3).join(', ')} and ${used.length - 3} more` : used.join(', ')
   throw new FatalError(
     exitCodes.dataError,
-    `Cannot create a node in ${directory}: it holds ${some}. Nothing was changed; choose an empty directory.`,
+    `Cannot create a node in ${directory}: it holds ${some}. Nothing was changed; add --replace, which keeps the old files, or choose an empty directory.`,
   )
 }
 
@@ -213,11 +215,12 @@ async function removeRemains(disk: Disk, directory: string): Promise<void> {
 }
 
 /**
- * Whether an unused directory may hold this file: the lock, and what a file system or a restore that had hardly begun
- * leaves.
+ * Whether an unused directory may hold this file: the lock, old directories, and what a file system or a restore that
+ * had hardly begun leaves.
  */
 function isHarmless(name: string): boolean {
-  return [...newcomerFiles, 'lost+found', restoringName + temporaryEnding].includes(name) || isLockName(name)
+  const names = [...newcomerFiles, 'lost+found', undoneName, restoringName + temporaryEnding]
+  return names.includes(name) || isLockName(name) || isOldDirectoryName(name)
 }
 
 async function namesIn(disk: ReadOnlyDisk, directory: string): Promise<string[]> {

@@ -8,7 +8,9 @@ import { createDurably, type Disk, readWhole } from '../disk/disk.ts'
 export const newcomerName = 'newcomer'
 /** Holds the incarnation of the founder that has seen the one in `newcomerName`. */
 const founderName = 'newcomer-founder'
-export const newcomerFiles: readonly string[] = [newcomerName, founderName]
+/** Left by `reset`. The data of this node's cluster exists somewhere, so the node must not found an empty one. */
+export const joinOnlyName = 'join-only'
+export const newcomerFiles: readonly string[] = [newcomerName, founderName, joinOnlyName]
 
 const incarnationPattern = /^[0-9a-f]{16}$/
 

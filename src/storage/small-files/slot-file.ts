@@ -22,7 +22,7 @@ import { readU32, readU48, writeU32, writeU48 } from '../little-endian.ts'
 const headerBytes = 24
 const magic = Buffer.from('RSLT').readUInt32LE()
 const olderRemedy =
-  'This version does not read the data of the earlier version that wrote it: start that version again, or move DATA_DIR away to begin without its data.'
+  'This version does not read the data of the earlier version that wrote it: start that version again, or choose another DATA_DIR to begin without its data.'
 const newerRemedy = 'Start the later version that wrote it.'
 
 export interface SlotFormat {

@@ -74,7 +74,7 @@ test('a restored data directory continues from the backup, with this node as the
     stdout,
     `Restored ${dataDir}: n1 is the only member of a new cluster orders, with the state at entry 40 of term 7.
 Its indexes continue after ${index}, and its terms after ${term}: none of the old cluster repeats.
-Start n1. Then start the other machines with empty data directories: they join. Do not run this command there.
+Start n1. On each other machine, run \`raft-sidecar reset\` and start the node: it joins. Do not restore or recover there.
 `,
   )
   const { storage } = await opened(dataDir)
@@ -184,7 +184,7 @@ test('a restore into a data directory that is not empty is refused', async (t) =
   assert.equal(exitCode, 65)
   assert.match(
     stderr,
-    /^raft-sidecar: Cannot create a node in .*: it holds .*metafile.*; choose an empty directory\.\n$/,
+    /^raft-sidecar: Cannot create a node in .*: it holds .*metafile.*; add --replace, .* or choose an empty directory\.\n$/,
   )
   assert.deepEqual(await readdir(dataDir), before)
 })
@@ -205,7 +205,7 @@ test('a restore changes nothing while another node has a cluster, unless it is f
   assert.equal(refused.exitCode, 1)
   assert.match(
     refused.stdout,
-    /^Nothing was changed, .*\n- n2 at 10\.0\.0\.2:4000 belongs to a cluster .* start this node with an empty/,
+    /^Nothing was changed, .*\n- n2 at 10\.0\.0\.2:4000 belongs to a cluster .* run `raft-sidecar reset`/,
   )
   await assert.rejects(readdir(dataDir), /ENOENT/)
   assert.deepEqual(asked, ['10.0.0.2:4000'])

@@ -133,7 +133,7 @@ test('a node that is reverted to the time when it was the only voter accepts no 
   let accepted = 0
   while (n1.child !== null) if ((await put(n1, 'lost')) === 200) accepted++
   assert.deepEqual([await ended, accepted], [65, 0], n1.log.join(''))
-  assert.match(n1.log.join(''), /if another member accepts writes, move the DATA_DIR of n1 away/)
+  assert.match(n1.log.join(''), /if another member accepts writes, run `raft-sidecar reset` on n1/)
   await rejoin(n1)
   await accepts(n1, 'again')
 })

@@ -348,7 +348,7 @@ test('a leader with a corrupt log stops instead of sending it, says what to do, 
   cluster.start(away.id)
   assert.equal(await end, exitCodes.dataError)
   const [, file, offset] =
-    /Cannot use (\S+): damaged at offset (\d+)\..*move the whole data directory away/.exec(rotten.log.join('')) ?? []
+    /Cannot use (\S+): damaged at offset (\d+)\..*run `raft-sidecar reset`/.exec(rotten.log.join('')) ?? []
   assert.equal(file, path)
   assert(Number(offset) < at && at - Number(offset) < 200, `the record at ${offset} does not hold offset ${at}`)
   const leader = await ledByAnotherThan(rotten.id)

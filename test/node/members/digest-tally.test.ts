@@ -87,7 +87,7 @@ test('a member is no longer blamed when the majority against it falls apart', ()
 test('the advice to replace a member waits until an equal majority answers, and one of it leads', () => {
   const comparison = once({ n1: 'ab', n2: 'ab', n3: 'ax' })
   const adviceOf = (change: Partial<NodeStatus>) => problemOf(comparison, change).next ?? ''
-  assert.match(adviceOf({}), /^Stop n3, move its DATA_DIR away/)
+  assert.match(adviceOf({}), /^Stop n3, run `raft-sidecar reset` there/)
   assert.match(adviceOf({ leader: null }), /^Keep n3/)
   const leader = { id: 'n3', term: 3, self: false, appUrl: null }
   assert.match(adviceOf({ leader }), /^On n3, first run `raft-sidecar transfer n1`/)

@@ -216,7 +216,7 @@ describe('a known member', () => {
         assert.match(answer ?? '', /lost votes or acknowledgements/)
         assert.match(
           answer ?? '',
-          /Restore the data directory .* if another member accepts writes, move the DATA_DIR of n2 away.* `raft-sidecar recover`/,
+          /Restore the data directory .* if another member accepts writes, run `raft-sidecar reset` on n2.* `raft-sidecar recover`/,
         )
         assert.ok((answer ?? '').length < 1024, 'the handshake must be able to carry the whole text')
       }

@@ -397,7 +397,7 @@ const unfit: readonly [why: string, visited: Visited, peerAddress: string, messa
   ['does not answer', waiting, 'n5.test:4000', /n5\.test:4000: No node answers/],
   ['has a wrong clock', { ...waiting, unixMs: 90_000 }, 'n4.test:4000', /its clock is 90 s away from the quorum's/],
   ['has no room for the snapshot', { ...waiting, freeBytes: 1_999 }, 'n4.test:4000', /1999 free bytes, but needs 2000/],
-  ['was a member earlier', formerMember, 'n4.test:4000', /Move its DATA_DIR away/],
+  ['was a member earlier', formerMember, 'n4.test:4000', /Stop it, run `raft-sidecar reset` there/],
 ]
 for (const [why, visited, peerAddress, message] of unfit) {
   test(`a node that ${why} is not added`, async () => {

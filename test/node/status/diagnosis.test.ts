@@ -53,7 +53,7 @@ const cases: readonly Case[] = [
   {
     when: 'the node was removed',
     change: { members: [member('n2'), member('n3')] },
-    says: 'n1 is not a member of the cluster, which continues without it. To join again as a new member, stop it, move its DATA_DIR away, and start it.',
+    says: 'n1 is not a member of the cluster, which continues without it. To join again as a new member, stop it, run `raft-sidecar reset` there, and start it.',
     fails: ['leader', 'caught-up'],
     isCritical: true,
   },
@@ -80,21 +80,21 @@ const cases: readonly Case[] = [
   {
     when: 'another cluster with the same name continues',
     change: { leader: null, otherCluster: { ...otherCluster, continues: 'there' } },
-    says: 'Another cluster with the same name continues, so this one accepts no writes. n2 at 10.0.0.2:4000 belongs to it, and it has 3 voters. To bring n1 into it, stop n1, move its DATA_DIR away, and start it again. Keep the old directory: only it has what was written here last.',
+    says: 'Another cluster with the same name continues, so this one accepts no writes. n2 at 10.0.0.2:4000 belongs to it, and it has 3 voters. To bring n1 into it, stop n1, run `raft-sidecar reset` there, and start it again. Keep the old directory: only it has what was written here last.',
     fails: ['leader', 'caught-up'],
     isCritical: true,
   },
   {
     when: 'the node has an old copy of its data',
     change: { leader: null, otherCluster: { ...otherCluster, continues: 'there', isNewerState: true } },
-    says: 'The data of n1 is from an earlier time: n2 at 10.0.0.2:4000 belongs to the same cluster, which has continued with other members. So n1 accepts no writes. Stop n1, move its DATA_DIR away, and start it again: it then joins the others.',
+    says: 'The data of n1 is from an earlier time: n2 at 10.0.0.2:4000 belongs to the same cluster, which has continued with other members. So n1 accepts no writes. Stop n1, run `raft-sidecar reset` there, and start it again: it then joins the others.',
     fails: ['leader', 'caught-up'],
     isCritical: true,
   },
   {
     when: 'a node of another cluster was found',
     change: { otherCluster },
-    says: 'n2 at 10.0.0.2:4000 belongs to another cluster with the same name. This cluster continues. To bring n2 into this cluster, stop it, move its DATA_DIR away, and start it again.',
+    says: 'n2 at 10.0.0.2:4000 belongs to another cluster with the same name. This cluster continues. To bring n2 into this cluster, stop it, run `raft-sidecar reset` there, and start it again.',
   },
   {
     when: 'no majority is reachable',

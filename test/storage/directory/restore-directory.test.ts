@@ -210,7 +210,7 @@ test('a directory that is not empty is refused and left unchanged', async () => 
       assert(isDataError(error) && error instanceof FatalError)
       assert.match(
         error.message,
-        /^Cannot create a node in \/data: it holds .*\. Nothing was changed; choose an empty directory\.$/,
+        /^Cannot create a node in \/data: it holds .*\. Nothing was changed; add --replace, .* or choose an empty directory\.$/,
       )
       return true
     })

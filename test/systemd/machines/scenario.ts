@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { copyFile, readdir, readFile, writeFile } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { compiledDirectory } from '../../../scripts/build/compile.ts'
 import { until } from '../../../scripts/harness/until.ts'
@@ -314,6 +314,60 @@ class Scenario {
     await this.#settled()
   }
 
+  /** Goes back to a time while clients write, then to a later time, and at last undoes both. */
+  async #goBack([future = '', commands = '', startAgain = '']: readonly string[]): Promise<void> {
+    const [n1] = this.#members as [Machine]
+    const moment = async () => {
+      await this.#clients.write(10)
+      const before = new Set(this.#clients.acknowledged.keys())
+      await this.#clients.write(2)
+      const time = new Date().toISOString()
+      // Writes that are in progress may fall on either side.
+      await this.#clients.write(3)
+      return { time, before, possible: new Set(this.#clients.acknowledged.keys()) }
+    }
+    await n1.sh('systemctl start raft-sidecar-backup@orders')
+    const [early, late] = [await moment(), await moment()]
+
+    await assert.rejects(
+      this.#operator.paste(`ssh -n root@n1 raft-sidecar-install $name --restore`),
+      /Nothing was changed/,
+    )
+    await n1.sh('systemctl is-active raft-sidecar@orders')
+    await assert.rejects(this.#operator.paste(`${future.replace('2030', '2050')}\n${commands}`), /Cannot go back/)
+    for (const machine of this.#members)
+      assert.equal(await machine.sh('systemctl is-active raft-sidecar@orders || true'), 'inactive')
+    await this.#operator.paste(startAgain)
+    await this.#settled()
+
+    const original = [...this.#clients.acknowledged.keys()]
+    for (const { time, before, possible } of [early, late]) {
+      const first = firstIndex()
+      await this.#operator.paste(`until=${time}\n${commands}`)
+      this.#clients.forget((key, index) => index < first && !before.has(key))
+      await this.#settled()
+      for (const machine of this.#members) {
+        const applied = await appliedBy(machine)
+        const wrong = original.filter((key) => (applied.has(key) ? !possible.has(key) : before.has(key)))
+        assert.deepEqual(wrong, [], `${machine.name} has exactly the writes before ${time}`)
+      }
+    }
+
+    await this.#operator.paste('each "systemctl stop application@$name raft-sidecar@$name"')
+    this.#clients.forget(() => true)
+    for (const machine of this.#members) {
+      const oldest = await machine.sh('ls -d /var/lib/private/raft-sidecar/orders/old-* | head -n 1')
+      await machine.sh(`raft-sidecar-install orders --undo ${oldest} && rm -r /var/lib/private/orders/*`)
+    }
+    await this.#operator.paste('each "systemctl start application@$name"')
+    await this.#settled()
+    const applied = await appliedBy(n1)
+    assert.ok(
+      original.every((key) => applied.has(key)),
+      'the undo has brought every write back',
+    )
+  }
+
   async #leader(): Promise<Machine> {
     const [n1] = this.#members as [Machine]
     const { id } = JSON.parse(await n1.sh('raft-sidecar leader --instance orders --json')) as { readonly id: string }
@@ -334,7 +388,6 @@ class Scenario {
     const [n1, n2, n3, n4, n5] = this.#machines as [Machine, Machine, Machine, Machine, Machine]
     const [install = ''] = this.#runbooks.get('Install') ?? []
     const [backUp = ''] = this.#runbooks.get('Back up') ?? []
-    let inBackup: ReadonlyMap<string, number> = new Map()
     return {
       'Five commands': () => this.#onEmptyMachines([n1, n2, n3], checkFiveCommands),
       'The archive': () => this.#onEmptyMachines([n1], checkArchive),
@@ -415,7 +468,6 @@ class Scenario {
         await this.#settled()
       },
       'Back up': async (program = '', commands = '') => {
-        inBackup = new Map(this.#clients.acknowledged)
         const begun = new Date().toISOString().replaceAll(':', '-')
         await this.#operator.paste(`${program}\n${commands}`)
         await this.#settled()
@@ -425,24 +477,9 @@ class Scenario {
           assert.ok(newest > begun && /^\d\S+\.snapshot$/.test(newest), `the newest copy of ${name} is ${newest}`)
         }
       },
-      'Restore a backup': async (chooseName = '', commands = '', goBack = '') => {
-        const damaged = '/var/lib/raft-sidecar-backups/orders/9999.snapshot'
-        await n1.sh(`echo damaged >${damaged}`)
-        await assert.rejects(this.#operator.paste(`${chooseName}\n${commands}`), /Cannot restore/)
-        for (const machine of this.#members)
-          assert.equal(await machine.sh('systemctl is-active raft-sidecar@orders || true'), 'inactive')
-        const old = `old=${basename(await n1.sh('ls -d /var/lib/private/raft-sidecar/orders-*'))}`
-        await assert.rejects(this.#operator.paste(`${old}\n${commands}`), /Cannot restore/)
-        await this.#operator.paste(`${old}\n${goBack}`)
-        await this.#settled()
-        await n1.sh(`rm ${damaged}`)
-        const first = firstIndex()
-        await this.#operator.paste(`${chooseName}\n${commands}`)
-        this.#clients.forget((key, index) => index < first && !inBackup.has(key))
-        await this.#settled()
-      },
+      'Restore a backup': (...blocks) => this.#goBack(blocks),
       'Begin again on new machines': async (commands = '') => {
-        inBackup = new Map(this.#clients.acknowledged)
+        const inBackup = new Map(this.#clients.acknowledged)
         await this.#operator.paste(backUp)
         await this.#replace(n1, n2, n3)
         const first = firstIndex()
@@ -454,6 +491,8 @@ class Scenario {
       'Recover from the loss of a majority': async (commands = '') => {
         const survives = await appliedBy(n1)
         await Promise.all([n2.crash(), n3.crash()])
+        await assert.rejects(this.#operator.paste(commands.replace(' --accept-loss', '')), /Nothing was changed/)
+        await n1.sh('systemctl is-active raft-sidecar@orders')
         const first = firstIndex()
         await this.#operator.paste(commands)
         this.#clients.forget((key, index) => index < first && !survives.has(key))

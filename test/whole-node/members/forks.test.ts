@@ -85,7 +85,7 @@ test('a fork is the worst problem, and only the side with a leader accepts write
   )
 })
 
-test('no advice moves a directory away during a fork', () => {
+test('no advice resets a node during a fork', () => {
   const found = { id: 'n3', peerAddress: 'c:1', digest: '', after: { term: 0, index: 0 }, voters: 3 }
   const otherCluster = {
     ...found,
@@ -95,7 +95,7 @@ test('no advice moves a directory away during a fork', () => {
     isNewerState: true,
   } as const
   for (const change of [{ otherCluster }, { members: [] }]) {
-    assert.match(JSON.stringify(statusOf(change).problems), /DATA_DIR away/)
-    assert.doesNotMatch(JSON.stringify(statusOf({ ...change, forks }).problems), /DATA_DIR away/)
+    assert.match(JSON.stringify(statusOf(change).problems), /raft-sidecar reset/)
+    assert.doesNotMatch(JSON.stringify(statusOf({ ...change, forks }).problems), /raft-sidecar reset/)
   }
 })

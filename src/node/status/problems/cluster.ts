@@ -17,7 +17,7 @@ export function notAMember({ id, leader, members, mayReturn, uptimeMs }: NodeSta
   }
   if (leader !== null) {
     const what = `${id} is not a member of the cluster, which continues without it.`
-    const next = 'To join again as a new member, stop it, move its DATA_DIR away, and start it.'
+    const next = 'To join again as a new member, stop it, run `raft-sidecar reset` there, and start it.'
     return critical('not-a-member', what, next, withoutLeader)
   }
   const what = `${id} is not a member of its cluster any more, and knows no leader.`
@@ -37,18 +37,18 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
   const { id: found, peerAddress, voters, isNewerState } = other
   if (isNewerState) {
     const what = `The data of ${id} is from an earlier time: ${found} at ${peerAddress} belongs to the same cluster, which has continued with other members. So ${id} accepts no writes.`
-    const next = `Stop ${id}, move its DATA_DIR away, and start it again: it then joins the others.`
+    const next = `Stop ${id}, run \`raft-sidecar reset\` there, and start it again: it then joins the others.`
     return critical('other-cluster', what, next, withoutLeader)
   }
   const what = `Another cluster with the same name continues, so this one accepts no writes. ${found} at ${peerAddress} belongs to it, and it has ${plural(voters, 'voter', 'voters')}.`
-  const next = `To bring ${id} into it, stop ${id}, move its DATA_DIR away, and start it again. Keep the old directory: only it has what was written here last.`
+  const next = `To bring ${id} into it, stop ${id}, run \`raft-sidecar reset\` there, and start it again. Keep the old directory: only it has what was written here last.`
   return critical('other-cluster', what, next, withoutLeader)
 }
 
 function besides({ id, peerAddress, continues }: OtherCluster): FoundProblem {
   const what = `${id} at ${peerAddress} belongs to another cluster with the same name`
   if (continues === 'here') {
-    const next = `To bring ${id} into this cluster, stop it, move its DATA_DIR away, and start it again.`
+    const next = `To bring ${id} into this cluster, stop it, run \`raft-sidecar reset\` there, and start it again.`
     return warning('other-cluster', `${what}. This cluster continues.`, next)
   }
   const next =

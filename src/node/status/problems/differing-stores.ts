@@ -30,5 +30,5 @@ function howToReplace(member: string, hasOthers: boolean, { leader, members, sto
   if (!good.some(({ id }) => id === leader.id))
     return `On ${leader.id}, first run \`raft-sidecar transfer ${successor.id}\`, so that a member with the store of the majority leads. This advice then says how to replace ${member}.`
   const more = hasOthers ? ' Replace one member at a time.' : ''
-  return `Stop ${member}, move its DATA_DIR away, and start it: it joins again after a minute. Keep the old directory, and report this as a bug.${more}`
+  return `Stop ${member}, run \`raft-sidecar reset\` there, and start it: it joins again after a minute. Keep the old directory, and report this as a bug.${more}`
 }

@@ -1,0 +1,182 @@
+// Replaces the files of a node inside its data directory, which may be a mount point. Invariant: the old files are only
+// ever renamed, and no node starts until the directory holds all of the old files or all of the new ones.
+//
+// 1. The marker `replacing` names two subdirectories: `from` for the new files, and `to` for the old ones.
+// 2. The new files are written into `from`, while the old ones can be read in place. For an undo, `from` is an old
+//    directory.
+// 3. The old files move to `to`. The marker then records that every file beside it is a new one.
+// 4. The new files move out of `from`, and the marker goes.
+//
+// An interrupted replacement is always rolled back, so every command begins with a whole directory. Files that a node
+// does not create, such as backups, never move.
+
+import { fieldsOf, parseJson } from '../../json/json.ts'
+import { misplaced } from '../damage.ts'
+import { createDurably, type Disk, readWhole, temporaryEnding, unlessMissing } from '../disk/disk.ts'
+import { reserveName } from '../disk/space.ts'
+import { isPastName } from '../log/past-segments.ts'
+import { isReplacedStateName } from '../replaced-states.ts'
+import { knownPeersName } from '../small-files/known-peers.ts'
+import { joinOnlyName, newcomerFiles } from '../small-files/newcomer-file.ts'
+import { replacingName, restoringName, undoneName } from './judge-directory.ts'
+import { isOldDirectoryName } from './old-directories.ts'
+import { isRemains } from './open-directory.ts'
+
+export interface NestedDisk extends Disk {
+  /** The directory must be empty. */
+  removeDirectory(path: string): Promise<void>
+}
+
+/** A data directory to which no other process writes. */
+export interface HeldDirectory {
+  readonly disk: NestedDisk
+  readonly directory: string
+  /** Throws when the directory may no longer be written. */
+  readonly mayGoOn: () => void
+}
+
+interface Marker {
+  readonly from: string
+  readonly to: string
+  readonly areOldFilesOut: boolean
+}
+
+const newFilesName = 'replacing-files'
+
+/** Keeps the node's files in the old directory `to`, and replaces them with those that `create` writes durably. */
+export async function replaceFiles(
+  held: HeldDirectory,
+  to: string,
+  create: (path: string) => Promise<unknown>,
+): Promise<void> {
+  const { disk, directory } = held
+  const marker = { from: newFilesName, to, areOldFilesOut: false }
+  await begin(held, marker)
+  try {
+    await disk.makeDirectory(`${directory}/${newFilesName}`)
+    await create(`${directory}/${newFilesName}`)
+  } catch (error) {
+    // If this fails too, the marker stays, and the next command rolls back.
+    await rollBack(held).catch(() => {})
+    throw error
+  }
+  await exchange(held, marker)
+  await finish(held, { isUndone: false })
+}
+
+/** Keeps the node's files in the old directory `to`, and replaces them with those of the old directory `from`. */
+export async function putBack(held: HeldDirectory, { from, to }: Pick<Marker, 'from' | 'to'>): Promise<void> {
+  const marker = { from, to, areOldFilesOut: false }
+  await begin(held, marker)
+  await exchange(held, marker)
+  await finish(held, { isUndone: true })
+}
+
+/** Returns to the files from before an interrupted replacement. False when there is none. */
+export async function rollBack(held: HeldDirectory): Promise<boolean> {
+  const { disk, directory } = held
+  if (!(await disk.list(directory)).includes(replacingName)) return false
+  // A process that was killed may not have synced its marker.
+  await disk.syncDirectory(directory)
+  const marker = await readMarker(held)
+  const [from, to] = [`${directory}/${marker.from}`, `${directory}/${marker.to}`]
+  if (marker.areOldFilesOut) {
+    await keepEarlierReleasesOut(held)
+    await moveFiles(held, directory, from)
+    await writeMarker(held, { ...marker, areOldFilesOut: false })
+  }
+  const names = await disk.list(directory)
+  if (names.includes(marker.to)) {
+    await moveFiles(held, to, directory)
+    await removeIfEmpty(disk, to)
+  }
+  const wasUndo = marker.from !== newFilesName
+  if (!wasUndo && names.includes(newFilesName)) {
+    for (const name of await disk.list(from)) await disk.remove(`${from}/${name}`)
+    await disk.removeDirectory(from)
+  }
+  await finish(held, { isUndone: !wasUndo })
+  return true
+}
+
+/** Whether the last replacement was undone or rolled back. A repeated undo must not bring back yet other files. */
+export async function isUndone({ disk, directory }: HeldDirectory): Promise<boolean> {
+  return (await disk.list(directory)).includes(undoneName)
+}
+
+/** Names of the files that a replacement would move. */
+export async function filesOfNode(disk: Disk, directory: string): Promise<string[]> {
+  return (await disk.list(directory)).filter((name) => {
+    const finished = name.endsWith(temporaryEnding) ? name.slice(0, -temporaryEnding.length) : name
+    if (finished === restoringName) return false
+    const isNamed = [knownPeersName, undoneName, ...newcomerFiles].includes(finished)
+    return isNamed || isRemains(name) || isPastName(name) || isReplacedStateName(name)
+  })
+}
+
+export function markJoinOnly(disk: Disk, directory: string): Promise<void> {
+  const notice = 'This node was reset. While this file exists, it only joins a cluster, and never founds one.\n'
+  return createDurably(disk, directory, joinOnlyName, (file) => file.write(Buffer.from(notice), 0))
+}
+
+async function begin(held: HeldDirectory, marker: Marker): Promise<void> {
+  const { disk, directory } = held
+  // The reserve holds no data, and makes room for the markers on a full disk. The next start creates it again.
+  await disk.remove(`${directory}/${reserveName}`).catch(unlessMissing)
+  // What an interrupted plain restore has left loses its marker, and must not look empty after an undo.
+  if ((await disk.list(directory)).includes(restoringName)) await markJoinOnly(disk, directory)
+  await writeMarker(held, marker)
+}
+
+async function exchange(held: HeldDirectory, marker: Marker): Promise<void> {
+  const { disk, directory } = held
+  const [from, to] = [`${directory}/${marker.from}`, `${directory}/${marker.to}`]
+  await keepEarlierReleasesOut(held)
+  await moveFiles(held, directory, to)
+  await writeMarker(held, { ...marker, areOldFilesOut: true })
+  await moveFiles(held, from, directory)
+  for (const path of [from, to]) await removeIfEmpty(disk, path)
+}
+
+async function finish({ disk, directory }: HeldDirectory, { isUndone }: { readonly isUndone: boolean }): Promise<void> {
+  await disk.remove(`${directory}/${restoringName}`).catch(unlessMissing)
+  await disk.syncDirectory(directory)
+  const marker = `${directory}/${replacingName}`
+  await (isUndone ? disk.rename(marker, `${directory}/${undoneName}`) : disk.remove(marker))
+  await disk.syncDirectory(directory)
+}
+
+/** Release 0.7 knows only this marker. It never stands alone, because a plain restore would then delete the files. */
+function keepEarlierReleasesOut({ disk, directory }: HeldDirectory): Promise<void> {
+  return createDurably(disk, directory, restoringName, () => {})
+}
+
+async function moveFiles({ disk, mayGoOn }: HeldDirectory, from: string, to: string): Promise<void> {
+  await disk.makeDirectory(to)
+  for (const name of await filesOfNode(disk, from)) {
+    mayGoOn()
+    await disk.rename(`${from}/${name}`, `${to}/${name}`)
+  }
+  await disk.syncDirectory(to)
+  await disk.syncDirectory(from)
+}
+
+async function removeIfEmpty(disk: NestedDisk, path: string): Promise<void> {
+  if ((await disk.list(path)).length === 0) await disk.removeDirectory(path)
+}
+
+function writeMarker({ disk, directory, mayGoOn }: HeldDirectory, marker: Marker): Promise<void> {
+  mayGoOn()
+  return createDurably(disk, directory, replacingName, (file) => file.write(Buffer.from(JSON.stringify(marker)), 0))
+}
+
+async function readMarker({ disk, directory, mayGoOn }: HeldDirectory): Promise<Marker> {
+  mayGoOn()
+  const path = `${directory}/${replacingName}`
+  const { from, to, areOldFilesOut } = fieldsOf<Marker>(parseJson(String(await readWhole(disk, path))))
+  const isOld = (name: unknown): name is string => typeof name === 'string' && isOldDirectoryName(name)
+  if ((from === newFilesName || isOld(from)) && isOld(to) && typeof areOldFilesOut === 'boolean')
+    return { from, to, areOldFilesOut }
+  const remedy = 'Keep this directory, and give the node another DATA_DIR.'
+  throw misplaced(path, 'It is damaged, so the old files cannot be told from the new ones.', remedy)
+}
