@@ -159,6 +159,8 @@ export const since = {
   lulls: 12,
   /** An entry makes every member remove deleted data from its files. */
   erasures: 12,
+  /** With regular backups, compacted segments stay for a restore, and the store records which backups exist. */
+  pastSegments: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -57,6 +57,7 @@ export const sizeRanges = {
   SEGMENT_BYTES: [64 * KiB, GiB],
   SNAPSHOT_SEND_RATE: [64 * KiB, 64 * GiB],
   DISK_RESERVE_BYTES: [0, 64 * GiB],
+  PAST_LOG_BYTES: [0, 1024 * GiB],
   MAX_COMMAND_BYTES: [128, 16 * MiB],
   MAX_STORE_BYTES: [KiB, 64 * GiB],
   MAX_PENDING_BYTES: [KiB, 4 * GiB],
@@ -194,6 +195,7 @@ function parse(
     snapshotSendBytesPerSecond: sizeBytes('SNAPSHOT_SEND_RATE'),
     /** 0 when no reserve is kept. */
     diskReserveBytes: sizeBytes('DISK_RESERVE_BYTES'),
+    pastLogBytes: sizeBytes('PAST_LOG_BYTES'),
     maxCommandBytes: sizeBytes('MAX_COMMAND_BYTES'),
     maxStoreBytes: sizeBytes('MAX_STORE_BYTES'),
     maxPendingBytes: sizeBytes('MAX_PENDING_BYTES'),

@@ -129,6 +129,11 @@ export const settings = Type.Object({
     default: '64MiB',
     description: 'a size such as 64MiB, or 0 for none',
   }),
+  PAST_LOG_BYTES: Type.String({
+    pattern: `^0$|${size}`,
+    default: '1GiB',
+    description: 'a size such as 1GiB, or 0 for none',
+  }),
   MAX_COMMAND_BYTES: sizeBytes('1MiB'),
   MAX_PENDING_PROPOSALS: count(1, 1_000_000, 20_000),
   MAX_PENDING_BYTES: sizeBytes('64MiB'),

@@ -32,7 +32,7 @@ export interface EntryTimes {
 /** What the proposer of an entry decides. The leader adds the position and the times. */
 export interface Proposal {
   readonly kind: EntryKind
-  /** The process that proposed the entry: 48 random bits, drawn at its start. 0 for Raft's own entries. */
+  /** The process that proposed the entry: 48 bits, drawn at its start (origin.ts). 0 for Raft's own entries. */
   readonly origin: number
   /**
    * Counts the proposals of that process. With `origin`, it identifies the request that waits for this entry. 48 bits.

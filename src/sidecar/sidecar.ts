@@ -359,6 +359,7 @@ async function open(
     leaseMs: config.leaseReads ? config.electionTimeoutMinMs : 0,
     segmentBytes: config.segmentBytes,
     reserveBytes: config.diskReserveBytes,
+    pastBytes: config.pastLogBytes,
     after: systemClock.after,
     onTornTail: (tail) => {
       const sentence = `Cut ${tail.bytes} bytes from the end of ${tail.file}: the last write was interrupted or damaged (${tail.problem})`

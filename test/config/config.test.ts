@@ -369,6 +369,7 @@ describe('the defaults', () => {
       compareApplications: true,
       compareStoresMs: 300_000,
       diskReserveBytes: 64 * 1024 * 1024,
+      pastLogBytes: 1024 ** 3,
       maxCommandBytes: 1024 * 1024,
       maxPendingProposals: 20_000,
       maxPendingBytes: 64 * 1024 * 1024,

@@ -78,6 +78,8 @@ export interface Profile extends NodeSettings {
   readonly seed: number
   /** The history checks the status, so nodes keep their counts of failed calls across restarts. */
   readonly checksStatus?: boolean
+  /** Nodes keep this many bytes of past segments, as if the cluster had regular backups. */
+  readonly pastBytes?: number
   /** Clients also use sessions, locks, transactions, queues and schedules. */
   readonly hasSessions: boolean
   /** Null: the machines stay the same, unless an operator changes the members. */
@@ -278,6 +280,11 @@ function drawListener(random: Random): Profile['listener'] {
   return random.chance(0.5) ? null : random.pick(['plain', 'strict', 'stamped'] as const)
 }
 
+function drawPastBytes(random: Random, faults: ReadonlySet<FaultKind>): number {
+  const isKept = faults.size > 0 && random.chance(faults.has('full-disk') ? 0.4 : 0.05)
+  return isKept ? random.pick([10_000, 70_000]) : 0
+}
+
 function drawShortProfile(seed: number, without: readonly string[]): Profile {
   const random = new Random(seed, 'profile')
   const share = random.pick([0.1, 0.2, 0.4])
@@ -316,6 +323,7 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
     syncMs: faults.has('slow-cluster') ? new Random(seed, 'syncs').pick([30, 60, 90]) : random.pick([0.1, 0.5, 2, 8]),
     segmentBytes: random.pick([4096, 4096, 8192, 32_768]),
     reserveBytes: random.pick([0, 4096, 40_000]),
+    pastBytes: drawPastBytes(new Random(seed, 'past'), faults),
     raft: {
       electionTimeoutMinMs: 150,
       electionTimeoutMaxMs: 300,

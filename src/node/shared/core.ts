@@ -5,6 +5,7 @@ import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
 import { assert } from '../../raft/assert.ts'
 import { type Configuration, isManaged, isMember, type Member, nodeName, voterIds } from '../../raft/configuration.ts'
 import type { EncodeEntry, Entry, EntryId, NodeId } from '../../raft/entry.ts'
+import { originOf } from '../../raft/origin.ts'
 import { Raft } from '../../raft/raft.ts'
 import type { RaftOptions } from '../../raft/state.ts'
 import type { Input } from '../../raft/work.ts'
@@ -151,7 +152,7 @@ export class Core {
   constructor(options: NodeOptions, loop: Turns) {
     this.options = options
     this.startedMs = options.clock.monotonicMs()
-    this.origin = this.randomId()
+    this.origin = originOf(nodeName(options.id), options.random())
     const { id, encodeEntry, random, storage } = options
     const { recovered, found: saved } = storage
     this.raft = new Raft({ id, encodeEntry, random, recovered, saved, ...options.raft }, this.startedMs)

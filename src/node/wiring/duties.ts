@@ -1,6 +1,7 @@
 // All background work of a node, in the order in which a tick runs it. To add a duty, write a class that implements
 // shared/duty.ts, and add a line here.
 
+import { PastWatch } from '../disk/past-watch.ts'
 import { LeftSessions } from '../services/sessions/left-sessions.ts'
 import { Sweeper } from '../services/sweeper.ts'
 import type { Core } from '../shared/core.ts'
@@ -15,6 +16,7 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     { runsOn: 'every node', tick: () => options.transport.checkLinks?.() },
     parts.routing,
     parts.diskWatch,
+    new PastWatch(core),
     // The algorithm may end the role of a leader, so it comes before the duties of that role.
     { runsOn: 'every node', dueMs: () => raft.tickDueMs, tick: (nowMs) => tickRaft(core, parts, nowMs) },
     parts.snapshotTaker,

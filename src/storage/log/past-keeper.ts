@@ -40,6 +40,7 @@ export class PastKeeper {
   #isEmpty: boolean
   #isWanted: boolean
   #oldestMs = 0
+  #isCheckWaiting = false
   #restart: LogRestart
   #baseIndex: number | null = null
   #work: Promise<void> = Promise.resolve()
@@ -70,7 +71,13 @@ export class PastKeeper {
   async follow({ isWanted, oldestMs }: PastRule): Promise<void> {
     this.#isWanted = isWanted ?? this.#isWanted
     this.#oldestMs = oldestMs
-    if (this.#isWanted || !this.#isEmpty) await this.#inTurn(() => (this.#isWanted ? this.#trim() : this.#drop()))
+    // While the disk hangs, checks must not pile up.
+    if (this.#isCheckWaiting || (!this.#isWanted && this.#isEmpty)) return
+    this.#isCheckWaiting = true
+    await this.#inTurn(() => {
+      this.#isCheckWaiting = false
+      return this.#isWanted ? this.#trim() : this.#drop()
+    })
   }
 
   /** Makes the first segment of the log a past one, or removes it. The call may be repeated after a failure. */

@@ -230,6 +230,18 @@ export const storageBugs: readonly PlantedBug[] = [
     ),
     directed: 'test/storage/disk/full-disk.test.ts: the storage continues after the disk was full for a moment',
   },
+  bug(
+    'disk full in spite of past segments',
+    'storage/disk/space.ts',
+    'this.#hasPast ? await this.#dropPast() : this.#hasGivenWay',
+    'false',
+  ),
+  bug(
+    'past segments claimed across an installed snapshot',
+    'storage/log/past-keeper.ts',
+    'this.#restart = restart\n',
+    'void restart\n',
+  ),
   {
     ...bug(
       'waiting write not repeated when there is room',
